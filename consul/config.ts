@@ -66,6 +66,12 @@ export function agentNodeId(name: string): string {
 /** With 10 s, DNS gave no answer once the servers had had no leader for that long (test/local/dns.test.ts). */
 const maxStale = "24h";
 
+/**
+ * How long an agent caches the result of a prepared query. Consul does not refresh these results in the background, so
+ * without a limit they never expire. Service lookups are refreshed, and the limit does not apply to them (docs/dns.md).
+ */
+const preparedQueryMaxAge = "2s";
+
 /** Seconds for which an answer about a service may be kept. */
 export const serviceTtl = 5;
 
@@ -226,7 +232,7 @@ function agentContent(config: AgentConfig, layout: NodeLayout) {
     server: false,
     // Asked anew each time, one lookup in twenty failed when the leader was killed. Followed by streams, names had no answer
     // for up to 7 s after one server in ten was stopped: a stream that is cut off at its start begins from nothing.
-    dns_config: { ...shared.dns_config, use_cache: true },
+    dns_config: { ...shared.dns_config, use_cache: true, cache_max_age: preparedQueryMaxAge },
     discovery_max_stale: maxStale,
     use_streaming_backend: false,
     // Once a lookup with `?cached` has ended, its answer is never renewed, for DNS neither (consul#23368, since 1.22.5).

@@ -85,6 +85,28 @@ describe("DNS for pods", function () {
     await until("late.service.consul", (reply) => reply.rcode === "NOERROR");
   });
 
+  it("removes a failed instance from the answer to a prepared query", async () => {
+    const api = cluster.api("agent-1");
+    for (const id of [1, 2]) {
+      const check = { CheckID: `db-${id}`, TTL: "1h" };
+      await api.put("agent/service/register", { ID: `db-${id}`, Name: "db", Address: `10.0.0.${id}`, Check: check });
+      // Unlike an initial status, an update survives the agent restart in a later test.
+      await api.put(`agent/check/update/db-${id}`, { Status: "passing" });
+    }
+    await until("db.service.consul", (reply) => addresses(reply).length === 2);
+
+    const response = await fetch(`http://${prefix}.21:${ports.http}/v1/query`, {
+      method: "POST",
+      headers: { "X-Consul-Token": cluster.managementToken },
+      body: JSON.stringify({ Name: "db", Service: { Service: "db" } }),
+    });
+    equal(response.status, 200, await response.text());
+    await until("db.query.consul", (reply) => addresses(reply).length === 2);
+
+    await api.put("agent/check/update/db-2", { Status: "critical" });
+    await until("db.query.consul", (reply) => addresses(reply).join() === "10.0.0.1");
+  });
+
   it("leaves every other name to the resolver that had it before, and never asks an agent", async () => {
     asked.length = 0;
     deepEqual(addresses(await ask(resolver, "consul.example.com")), ["192.0.2.7"]);
@@ -117,6 +139,24 @@ describe("DNS for pods", function () {
     await until("steady.service.consul", (reply) => addresses(reply)[0] === "10.0.0.9");
     const agent = { address: `${prefix}.21`, port: ports.dns };
     for (let i = 0; i < 5; i++) deepEqual(addresses(await ask(agent, "steady.service.consul")), ["10.0.0.9"]);
+  });
+
+  it("resolves cached service names, but no prepared queries, while all servers are down", async () => {
+    const agent = { address: `${prefix}.21`, port: ports.dns };
+    for (const name of ["db.service.consul", "db.query.consul"]) {
+      await cluster.until(`${name} is not cached`, async () => {
+        deepEqual(addresses(await ask(agent, name)), ["10.0.0.1"]);
+      });
+    }
+
+    const servers = cluster.runningNodes.filter(({ role }) => role === "server");
+    await Promise.all(servers.map(({ name }) => cluster.kill(name)));
+    await sleep(3000); // longer than cache_max_age
+
+    await cluster.until("the prepared query does not fail", async () => {
+      equal((await ask(agent, "db.query.consul")).rcode, "SERVFAIL");
+    });
+    deepEqual(addresses(await ask(agent, "db.service.consul")), ["10.0.0.1"]);
   });
 
   it("tells a person where the block goes", () => {

@@ -75,6 +75,7 @@ const open = [
   "disable_update_check",
   "discovery_max_stale",
   "dns_config.allow_stale",
+  "dns_config.cache_max_age",
   "dns_config.enable_additional_node_meta_txt",
   "dns_config.enable_truncate",
   "dns_config.max_stale",
