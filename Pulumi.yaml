@@ -4,10 +4,10 @@ runtime:
   name: nodejs
   options:
     packagemanager: npm
-    # TypeScript is translated, never checked, when the program runs: a preview takes a sixth of the time. `npm run check`
-    # does the checking. Sucrase keeps line numbers, so stack traces need no source maps.
+    # For faster previews, TypeScript is transpiled without type checking; `npm run check` checks the types.
+    # Sucrase keeps line numbers, so stack traces need no source maps.
     typescript: false
-    nodeargs: --require ./local/pulumi.js --require ./local/typescript.js
+    nodeargs: --require ./local/typescript.js
 main: index.ts
 # No `config` here: `pulumi new` would write each answer, and each default, over the settings in the stack's own file.
 template:

@@ -1,15 +1,15 @@
 import * as pulumi from "@pulumi/pulumi";
 import { explainCreateFailures } from "./components/create-failures";
 import { ecsApi } from "./components/ecs/ecs-api";
-import { withoutPromiseTraces } from "./components/promise-traces";
+import { repairUncaughtStackTraces, withRejectionHandlers } from "./components/error-reporting";
 import { replaceDefaultProviders } from "./components/providers";
 import { loadCloudConfig, loadSettings } from "./settings";
 import { consulStack } from "./stacks/consul";
 import { withReadme } from "./stacks/readme";
 
-withoutPromiseTraces();
+repairUncaughtStackTraces();
 
 pulumi.runtime.registerStackTransformation(explainCreateFailures);
 replaceDefaultProviders();
 
-export = withReadme(consulStack(loadSettings(), ecsApi(loadCloudConfig())));
+export = withRejectionHandlers(withReadme(consulStack(loadSettings(), ecsApi(loadCloudConfig()))));

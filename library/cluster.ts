@@ -2,6 +2,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { explainCreateFailures } from "../components/create-failures";
 import { Cloud } from "../components/ecs/cloud";
 import { podWay } from "../components/kubernetes/pod-way";
+import { withRejectionHandlers } from "../components/error-reporting";
 import { parseSettings, warningsOf } from "../settings";
 import { consulStack } from "../stacks/consul";
 import type { ConsulOutputs } from "../stacks/outputs";
@@ -32,7 +33,7 @@ export class ConsulCluster extends pulumi.ComponentResource {
     const { cloud, pods } = ways as { readonly cloud?: Cloud; readonly pods?: typeof podWay };
     // A stack of the program's own has the same resources at its top.
     const scope = { name, opts: { parent: this, aliases: [{ parent: pulumi.rootStackResource }] } };
-    const outputs = consulStack(settings, cloud ?? cloudOf(this), pods, scope);
+    const outputs = withRejectionHandlers(consulStack(settings, cloud ?? cloudOf(this), pods, scope));
     Object.assign(this, outputs);
     // Tasks such as `status` read the settings from the state: no stack file has them.
     this.registerOutputs({ ...outputs, settings: pulumi.secret(args) });

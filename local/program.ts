@@ -1,7 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 import { MockMonitor } from "@pulumi/pulumi/runtime/mocks";
 import { Cloud } from "../components/ecs/cloud";
-import { withoutPromiseTraces } from "../components/promise-traces";
 import { Way } from "../components/servers/way";
 import { stableJson } from "../consul/node";
 import { digest } from "../consul/secrets";
@@ -71,8 +70,6 @@ Object.assign(MockMonitor.prototype, {
   registerResourceHook: (_: unknown, done: (error: unknown, reply: object) => void) => done(null, {}),
   registerErrorHook: (_: unknown, done: (error: unknown, reply: object) => void) => done(null, {}),
 });
-
-withoutPromiseTraces();
 
 /**
  * Runs the whole program in this process against Pulumi's own test monitor, until everything is registered.

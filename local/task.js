@@ -5,6 +5,5 @@ const { resolve } = require("path");
 
 require("./setup").setUp();
 require("./typescript");
-require("./pulumi");
 const [file = "", ...args] = process.argv.slice(2);
 require("./command").runAlone(require(resolve(__dirname, "..", file)).task, args);

@@ -1,5 +1,5 @@
 // What reads TypeScript here: Sucrase, which keeps line numbers. A file is translated once, until it changes, and
-// node_modules/.cache has the translations: Sucrase itself takes a fifth of the program's time to load. Plain JavaScript: it
+// node_modules/.cache has the translations: Sucrase itself is slow to load. Plain JavaScript: it
 // is there before any TypeScript can be read.
 "use strict";
 const { createHash } = require("crypto");
@@ -42,6 +42,10 @@ const translated = remembering(
   root,
   join(root, `node_modules/.cache/sucrase-${version}-plain`),
 );
-require.extensions[".ts"] = (module, file) => module._compile(translated(readFileSync(file, "utf8"), file), file);
+require.extensions[".ts"] = (module, file) => {
+  // A shebang is valid only at the very start of a file, which is where the cache key goes.
+  const source = readFileSync(file, "utf8").replace(/^#!/, "//");
+  module._compile(translated(source, file), file);
+};
 
 module.exports = { remembering };

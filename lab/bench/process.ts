@@ -32,6 +32,10 @@ export interface ProcessOptions {
   readonly config?: Readonly<Record<string, string>>;
   /** Pulumi's own way of loading a TypeScript program, instead of what Pulumi.yaml says. */
   readonly pulumiDefault?: boolean;
+  /** Entry point, relative to the directory. Defaults to index.ts. */
+  readonly main?: string;
+  /** Runs an update instead of a preview. The entry point must use a fake cloud. */
+  readonly update?: boolean;
 }
 
 /**
@@ -68,7 +72,8 @@ export async function runProcess(
       process.execPath,
       [...nodeArgs, "--require", measure, runner, "--monitor", server.address, "--engine", server.address]
         .concat(["--project", "consul", "--stack", stack, "--organization", "organization", "--pwd", directory])
-        .concat(["--dry-run", "--parallel", "16", join(directory, "index.ts")]),
+        .concat(options.update ? [] : ["--dry-run"])
+        .concat(["--parallel", "16", join(directory, options.main ?? "index.ts")]),
       {
         cwd: directory,
         env: {

@@ -96,7 +96,7 @@ export const { retryJoin } = new ConsulCluster("second", { ...args, servers: { .
     const played = `require(${JSON.stringify(join(__dirname, "region"))}).played()[0]`;
     const ask = (task: string, ...words: string[]) => {
       const code = `require("./local/command").runAlone(${task}, ${JSON.stringify(words)})`;
-      return project.run(`node --require ./local/pulumi.js --require ./local/typescript.js -e '${code}'`);
+      return project.run(`node --require ./local/typescript.js -e '${code}'`);
     };
     const status = (...words: string[]) => ask(`require("./operate/status").statusTask(${played})`, ...words);
     // Its settings are in its program: what is left in the stack's file is of no use.

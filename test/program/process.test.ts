@@ -1,6 +1,8 @@
 import { equal, match, ok } from "assert/strict";
 import { rmSync } from "fs";
-import { stackConfig } from "../../local/program";
+import { runInNewContext } from "vm";
+import { plain } from "../../local/marks";
+import { Providers, stackConfig } from "../../local/program";
 import { FixtureProviders, prodOutputs, runFixture } from "../../local/fixtures";
 import { runProcess } from "../../lab/bench/process";
 import { defaultWay } from "../../lab/bench/program";
@@ -32,6 +34,36 @@ describe("the program in its own process, as the Pulumi CLI starts it", function
     } finally {
       rmSync(directory, { recursive: true, force: true });
     }
+  });
+
+  it("serializes a working provider for a dynamic resource", async () => {
+    const fixtures = new FixtureProviders(prodOutputs);
+    let source = "";
+    const providers: Providers = {
+      call: (args) => fixtures.call(args),
+      resource: (args) => {
+        if (args.type !== "pulumi-nodejs:dynamic:Resource") return fixtures.resource(args);
+
+        source = (plain(args.inputs) as { __provider: string }).__provider;
+        return { id: args.name, state: {} };
+      },
+    };
+
+    const run = await runProcess("local", providers, { main: "test/program/programs/dynamic-resource.ts" });
+    equal(run.exitCode, 0, run.log + run.printed);
+
+    const script = `${source}\nexports.handler().create({ path: "/world" })`;
+    const created = (await runInNewContext(script, { exports: {}, require, global })) as { id: string };
+    equal(created.id, "hello-world");
+  });
+
+  // Without components/error-reporting.ts, this hangs on Node 20.
+  it("reports a failure of the final health check and exits", async () => {
+    const options = { main: "test/program/programs/failing-update.ts", update: true };
+    const run = await runProcess("prod-servers", new FixtureProviders(prodOutputs), options);
+
+    ok(run.exitCode !== 0);
+    match(run.log, /simulated permission error/);
   });
 
   it("needs no default provider where the stack forbids them", async () => {

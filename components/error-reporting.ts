@@ -1,0 +1,44 @@
+import * as pulumi from "@pulumi/pulumi";
+
+// Workarounds for two Node.js problems that make a failed update hang before it prints its error. Both use public APIs
+// only. See docs/facts/pulumi.md, "Loading the program".
+
+/**
+ * Attaches a rejection handler to each output. No error is suppressed: the output still fails for all its consumers.
+ *
+ * Pulumi runs programs with the V8 debugger enabled. On Node 20, every rejection then triggers a search for a handler
+ * along all paths through the dependent promises. The number of paths grows exponentially with each `apply`, so the
+ * search can take many minutes if a chain of outputs ends without a handler.
+ */
+export function withRejectionHandlers<T extends object>(outputs: T): T {
+  for (const output of Object.values(outputs)) {
+    if (pulumi.Output.isInstance(output)) {
+      // isSecret is the public way to get a promise that settles with an output.
+      pulumi.isSecret(output).catch((error: unknown) => repairStackTrace(error));
+    }
+  }
+
+  return outputs;
+}
+
+/** Repairs the stack trace of every uncaught error before Pulumi formats it. Call this from an entry point only. */
+export function repairUncaughtStackTraces(): void {
+  process.on("uncaughtExceptionMonitor", (error: unknown) => repairStackTrace(error));
+  process.prependListener("unhandledRejection", (error: unknown) => repairStackTrace(error));
+}
+
+/**
+ * Pulumi's source maps produce paths without a package name, such as `node_modules/@pulumi/output.ts`. On such a path,
+ * `util.inspect` with colors loops until it runs out of memory (nodejs/node#64011). This restores the package name.
+ */
+function repairStackTrace(error: unknown, visited = new Set<Error>()): void {
+  if (!(error instanceof Error) || visited.has(error)) return;
+  visited.add(error);
+
+  const stack = error.stack?.replace(/(node_modules([/\\])@pulumi\2)(?=[\w.-]+:\d)/g, "$1pulumi$2");
+  // Unlike an assignment, this does not throw if the error is frozen.
+  Reflect.set(error, "stack", stack);
+
+  const nested: unknown[] = error instanceof AggregateError ? error.errors : [];
+  for (const inner of [error.cause, ...nested]) repairStackTrace(inner, visited);
+}
