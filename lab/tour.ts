@@ -4,6 +4,7 @@ import { join, relative } from "path";
 import { createInterface } from "readline/promises";
 import { ports } from "../consul/config";
 import { defineTask, showProgress, untilInterrupted } from "../local/command";
+import { ignoreInGit } from "../local/git-ignore";
 import { programDir } from "../local/program";
 import { Cluster, onLoopback } from "../local/supervisor";
 import { stops } from "./tour/stops";
@@ -35,6 +36,7 @@ async function tour({ yes, prefix, dir }: TourOptions): Promise<number> {
       const said = await step.run((line, passing) => showProgress(`  ${line}`, passing));
       console.error(`+ ${step.title}${said ? `: ${said}` : ""}`);
     }
+    ignoreInGit(cluster.dir, ["header"]);
     writeFileSync(join(cluster.dir, "header"), `X-Consul-Token: ${cluster.managementToken}\n`, { mode: 0o600 });
     const file = relative(process.cwd(), cluster.tokenFile) || cluster.tokenFile;
     console.log(`\nFor another terminal, here:\n  alias consul=${cluster.consul}`);

@@ -1,5 +1,6 @@
 #!/usr/bin/env node
 import { aligned, runAlone, Task } from "../local/command";
+import { ignoreExistingState } from "../local/git-ignore";
 import { taskFiles } from "../local/tasks";
 
 // npx consul-alicloud TASK [OPTION…]: the tasks of package.json that are of use without a clone. Stack files are those of the
@@ -10,7 +11,6 @@ const load = (file: string) => (require(file) as { readonly task: Task }).task;
 
 const [name = "", ...args] = process.argv.slice(2);
 const file = files.get(name);
-require("../local/pulumi");
 if (file === undefined) {
   const rows = Array.from(files, ([task, path]) => [`  ${task}`, load(path).about.split("\n")[0] ?? ""]);
   const usage = `npx consul-alicloud TASK [OPTION…]   TASK --help says more\n\n${aligned(rows).join("\n")}\n`;
@@ -20,5 +20,12 @@ if (file === undefined) {
   );
   process.exitCode = wanted ? 0 : 2;
 } else {
+  try {
+    ignoreExistingState(process.cwd());
+  } catch (error) {
+    // Commands that write nothing must still work in a read-only checkout.
+    process.stderr.write(`warning: cannot exclude the keys in .local/ from git: ${(error as Error).message}\n`);
+  }
+
   runAlone(load(file), args);
 }

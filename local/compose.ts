@@ -10,6 +10,7 @@ import { withApi } from "../consul/scripts";
 import { consulImage } from "../consul/pod/image";
 import { defineTask, Misuse } from "./command";
 import { describeCluster, Description } from "./description";
+import { ignoreComposeFiles } from "./git-ignore";
 import { projectDir, stackConfig } from "./program";
 import { LocalProviders } from "./providers";
 import { onLoopback } from "./supervisor";
@@ -171,6 +172,8 @@ export async function compose(
   settings: Readonly<Record<string, string>> = stackConfig("local"),
 ): Promise<readonly ConsulNode[]> {
   mkdirSync(dir, { recursive: true, mode: 0o700 });
+  ignoreComposeFiles(dir);
+
   const prefix = "127.22.0";
   const config = { ...settings, ...onLoopback(prefix, 3, 1) };
   const described = await describeCluster("local", config, new LocalProviders(join(dir, "state.json")));
@@ -216,7 +219,8 @@ export const task = defineTask({
     if (!/^(10|172|192)(\.\d{1,3}){2}$/.test(subnet)) {
       throw new Misuse(`--subnet ${subnet}: three numbers of a private network are wanted, such as ${usual.subnet}`);
     }
-    if (reset) rmSync(dir, { recursive: true, force: true });
+    // The other generated files are rewritten anyway, and the directory may hold the user's own files.
+    if (reset) rmSync(join(dir, "state.json"), { force: true });
     const nodes = await compose(dir, subnet);
     const shown = relative(process.cwd(), dir) || ".";
     write(`${shown}/compose.yaml: ${nodes.map(({ name, address }) => `${name} ${address}`).join(", ")}

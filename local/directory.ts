@@ -6,6 +6,7 @@ import type { AclObject } from "../consul/acl";
 import { keyringPaths } from "../consul/gossip";
 import { knows } from "../consul/known-keys";
 import { ConsulNode, stableJson } from "../consul/node";
+import { ignoreClusterFiles, ignoreInGit } from "./git-ignore";
 import { identity, ProcessId } from "./processes";
 
 /** The processes that run in a directory: the next supervisor there looks whether any of them is left. */
@@ -60,6 +61,8 @@ export class RunDirectory {
    */
   async claim(): Promise<number> {
     mkdirSync(this.path, { recursive: true, mode: 0o700 });
+    ignoreClusterFiles(this.path);
+
     const left = existsSync(this.runFile) ? (JSON.parse(readFileSync(this.runFile, "utf8")) as RunFile) : undefined;
     if (left && lives(left.supervisor)) {
       throw new Error(
@@ -131,6 +134,8 @@ export class RunDirectory {
           "put that file back as it was, or forget keys and data with npm start -- --reset",
       );
     }
+
+    ignoreInGit(this.path, [`${node.name}/`]);
     for (const directory of new Set(node.files.map(({ path }) => dirname(join(this.path, path))))) {
       rmSync(directory, { recursive: true, force: true });
       mkdirSync(directory, { recursive: true, mode: 0o700 });

@@ -1,0 +1,88 @@
+import { deepEqual, equal } from "assert/strict";
+import { execFileSync } from "child_process";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
+import { devNull, tmpdir } from "os";
+import { dirname, join } from "path";
+import { perform } from "../../local/command";
+import { compose, task as composeTask } from "../../local/compose";
+import { programDir } from "../../local/project-dir";
+import { Cluster, onLoopback } from "../../local/supervisor";
+
+describe("generated secrets in a user's git repository", () => {
+  let project: string;
+
+  beforeEach(() => {
+    project = mkdtempSync(join(tmpdir(), "consul-git-"));
+    execFileSync("git", ["init", "--quiet"], { cwd: project });
+  });
+
+  afterEach(() => rmSync(project, { recursive: true }));
+
+  function listUntrackedFiles(): string[] {
+    const args = ["-c", `core.excludesFile=${devNull}`, "ls-files", "--others", "--exclude-standard"];
+    return execFileSync("git", args, { cwd: project, encoding: "utf8" }).split("\n").filter(Boolean);
+  }
+
+  function writeUserFile(path: string, content = ""): void {
+    mkdirSync(dirname(join(project, path)), { recursive: true });
+    writeFileSync(join(project, path), content);
+  }
+
+  /** Runs the first step of `start`, which writes keys, tokens and node configuration. */
+  async function writeCluster(path: string, agents = 1): Promise<void> {
+    const cluster = new Cluster({ dir: join(project, path), config: onLoopback("127.22.0", 3, agents) });
+    await cluster.steps()[0]?.run(() => undefined);
+    await cluster.stop();
+  }
+
+  it("are ignored in a new directory, unlike files that the user adds later", async () => {
+    await writeCluster(".local/cluster-local");
+    await compose(join(project, "docker"), "172.28.5");
+    writeUserFile(".local/notes.md");
+    writeUserFile("docker/compose.override.yaml");
+
+    deepEqual(listUntrackedFiles(), [".local/notes.md", "docker/compose.override.yaml"]);
+  });
+
+  it("are added once to the user's own .gitignore", async () => {
+    writeUserFile(".gitignore", "*.bak");
+    for (const path of ["old.bak", "app/state.json", "app/keys"]) writeUserFile(path);
+
+    await writeCluster(".");
+    const rules = readFileSync(join(project, ".gitignore"), "utf8");
+    await writeCluster(".");
+
+    equal(readFileSync(join(project, ".gitignore"), "utf8"), rules);
+    deepEqual(listUntrackedFiles(), [".gitignore", "app/keys", "app/state.json"]);
+  });
+
+  it("are ignored in a --dir from an earlier release, including nodes that no longer exist", async () => {
+    await writeCluster("cluster", 2);
+    rmSync(join(project, "cluster/.gitignore"), { force: true });
+
+    await writeCluster("cluster", 1);
+
+    deepEqual(listUntrackedFiles(), ["cluster/.gitignore"]);
+  });
+
+  it("are ignored in a .local/ from an earlier release as soon as any command runs", async () => {
+    await writeCluster(".local/cluster-old");
+    await compose(join(project, ".local/compose"), "172.28.5");
+    for (const name of ["cluster-old", "compose"]) rmSync(join(project, ".local", name, ".gitignore"), { force: true });
+    writeUserFile(".local/mine/state.json");
+
+    const command = ["--require", join(programDir, "local/typescript.js"), join(programDir, "library/command.ts")];
+    execFileSync(process.execPath, [...command, "adopt", "--help"], { cwd: project });
+
+    deepEqual(listUntrackedFiles(), [".local/mine/state.json"]);
+  });
+
+  it("are replaced by compose --reset without deleting the user's files", async () => {
+    writeUserFile("docker/notes.md");
+    const discard = (): void => undefined;
+
+    equal(await perform(composeTask, ["--reset", "--dir", join(project, "docker")], discard, discard), 0);
+
+    deepEqual(listUntrackedFiles(), ["docker/.gitignore", "docker/notes.md"]);
+  });
+});
