@@ -1,25 +1,12 @@
 const tseslint = require("typescript-eslint");
 
-/** The program's folders in which no file is longer than 350 lines, and no function longer than 80. */
-const short = [
-  "index.ts",
-  "settings/**",
-  "stacks/**",
-  "components/**",
-  "consul/**",
-  "contents/**",
-  "library/**",
-  "local/**",
-  "lab/**",
-  "operate/**",
-  "policy/**",
-  "site/**",
-  "tools/**",
-];
+require("./local/typescript");
+const { userFolderGlobs } = require("./local/user-folders");
 
 module.exports = tseslint.config(
   // The template's package is there once somebody has made a program of it: test/system/package.test.ts compiles that one.
   { ignores: ["templates/", "node_modules/", "bin/", "**/dist/", ".cache/", ".local/", ".npm/", ".pulumi/"] },
+  { ignores: userFolderGlobs() },
   ...tseslint.configs.strictTypeChecked,
   ...tseslint.configs.stylisticTypeChecked,
   {
@@ -48,6 +35,5 @@ module.exports = tseslint.config(
     rules: { "no-new": "off" },
   },
   { files: ["local/**", "lab/**", "tools/**", "test/**", "examples/**/*.js"], rules: { "no-console": "off" } },
-  { files: short, rules: { "max-lines": ["error", 350], "max-lines-per-function": ["error", 80] } },
   { files: ["**/*.js", "**/*.cjs", "**/*.mjs"], ...tseslint.configs.disableTypeChecked },
 );

@@ -2,7 +2,7 @@
 // this by `prepare`, before it packs a tarball and where somebody installs the package by its git URL. A clone needs no dist/.
 "use strict";
 const { spawnSync } = require("child_process");
-const { copyFileSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync } = require("fs");
+const { copyFileSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync } = require("fs");
 const { dirname, join } = require("path");
 
 const root = join(__dirname, "..");
@@ -29,6 +29,10 @@ function typesOf(file, seen = new Set()) {
 }
 
 function build() {
+  require("../local/typescript");
+  const { isUserPath } = require("../local/user-folders");
+  const filter = (path) => !isUserPath(path);
+
   rmSync(dist, { recursive: true, force: true });
   const tsc = require.resolve("typescript/bin/tsc");
   const { status } = spawnSync(process.execPath, [tsc, "-p", __dirname], { cwd: root, stdio: ["ignore", 2, 2] });
@@ -38,9 +42,10 @@ function build() {
     const file = join(dist, entry);
     if (file.endsWith(".d.ts") && !types.has(file)) rmSync(file);
   }
-  for (const path of read) cpSync(join(root, path), join(dist, path), { recursive: true });
-  for (const folder of ["consul", "operate"]) {
+  for (const path of read) cpSync(join(root, path), join(dist, path), { recursive: true, filter });
+  for (const folder of ["consul", "lib", "operate"].filter((name) => existsSync(join(root, name)))) {
     for (const name of readdirSync(join(root, folder), { recursive: true }).filter((name) => name.endsWith(".sh"))) {
+      if (isUserPath(join(folder, name))) continue;
       mkdirSync(dirname(join(dist, folder, name)), { recursive: true });
       copyFileSync(join(root, folder, name), join(dist, folder, name));
     }

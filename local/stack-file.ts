@@ -58,11 +58,28 @@ export function readStackFile(stack: string, directory = projectDir): StackFile 
 }
 
 /**
- * The settings of a stack, with defaults, for whoever can do without the encrypted ones.
+ * The infrastructure settings of a stack, with defaults. Encrypted settings and the contents settings are omitted, so
+ * tests and generated files never depend on a user's data. `readStackFile` and `knownConfig` include the contents.
  * @throws as `readStackFile`
  */
 export function stackConfig(stack: string, directory = projectDir): Record<string, string> {
-  return { ...defaults(), ...readStackFile(stack, directory).config };
+  return { ...defaults(), ...withoutContents(readStackFile(stack, directory).config) };
+}
+
+/** The top-level settings that describe a user's data in Consul. */
+export const contentsSettings: readonly string[] = ["consul:contents", "consul:secretKeys"];
+
+/** Returns a configuration without `contentsSettings` and `consul:apps[].contents`. */
+export function withoutContents(config: Readonly<Record<string, string>>): Record<string, string> {
+  const result = Object.fromEntries(Object.entries(config).filter(([key]) => !contentsSettings.includes(key)));
+
+  const apps = blockOf(config, "consul:apps");
+  if (Array.isArray(apps)) {
+    for (const app of apps as ({ contents?: unknown } | null)[]) delete app?.contents;
+    result["consul:apps"] = JSON.stringify(apps);
+  }
+
+  return result;
 }
 
 /** What the program itself takes for settings that are no blocks and that nobody set, as text. */

@@ -8,6 +8,7 @@ import { languages, pageOf, pictures } from "./links";
 import { serve } from "./serve";
 import { withNote } from "./translations";
 import { words } from "./words";
+import { isUserPath } from "../local/user-folders";
 
 const { setUp } = require("../local/setup") as { setUp: (directory: string) => void };
 
@@ -19,7 +20,7 @@ export const built = join(directory, "dist");
 export function documentsOfSite(): string[] {
   const inDocs = readdirSync(join(programDir, "docs"), { recursive: true, encoding: "utf8" })
     .map((name) => `docs/${name}`)
-    .filter((name) => name.endsWith(".md"));
+    .filter((name) => name.endsWith(".md") && !isUserPath(name));
   return [...Object.values(languages).map(({ readme }) => readme), ...inDocs].sort();
 }
 

@@ -4,6 +4,7 @@ import { join, posix } from "path";
 import { defineTask, Misuse } from "../local/command";
 import { programDir } from "../local/program";
 import { words } from "./words";
+import { isUserPath } from "../local/user-folders";
 
 // A translated page begins with the revision of the English page that it translates. A commit may change an English page
 // alone: its translations are older than it then, the site says so, and the next release waits for them.
@@ -55,7 +56,7 @@ export function withNote(file: string, text: string): string {
 function englishPages(): string[] {
   const inDocs = readdirSync(join(programDir, "docs"), { recursive: true, encoding: "utf8" })
     .map((name) => `docs/${name}`)
-    .filter((name) => name.endsWith(".md") && englishOf(name) === undefined);
+    .filter((name) => name.endsWith(".md") && !isUserPath(name) && englishOf(name) === undefined);
   return ["README.md", ...inDocs.sort()];
 }
 

@@ -1,11 +1,11 @@
 import { ConsulClusterArgs } from "../library";
-import { blockOf, readStackFile } from "../local/stack-file";
+import { blockOf, readStackFile, withoutContents } from "../local/stack-file";
 
 type StackArgs = ConsulClusterArgs & { servers: { platform: "ecs"; nodes: { name: string }[] } };
 
 /** The settings of a stack file with ECS servers, as the arguments of `ConsulCluster`. */
 export function clusterArgs(stack: string, directory?: string): StackArgs {
-  const { config } = readStackFile(stack, directory);
+  const config = withoutContents(readStackFile(stack, directory).config);
   const own = Object.keys(config).filter((key) => key.startsWith("consul:"));
   return Object.fromEntries(own.map((key) => [key.replace("consul:", ""), blockOf(config, key)])) as never;
 }

@@ -2,6 +2,7 @@ import { readdirSync, readFileSync } from "fs";
 import { join } from "path";
 import { programDir } from "../local/program";
 import { englishOf } from "../site/translations";
+import { isUserPath } from "../local/user-folders";
 
 /** Every document of this repository that people read to run something. */
 export const documents = [
@@ -15,7 +16,9 @@ export const documents = [
     .map((name) => `examples/${name}`),
   "reader/README.md",
   "tools/README.md",
-].sort();
+]
+  .filter((path) => !isUserPath(path))
+  .sort();
 
 /** The beginning of a command within a sentence. */
 const program = /^(aliyun|consul|curl|docker|journalctl|kubectl|node|npm|npx|pulumi|systemctl) /;

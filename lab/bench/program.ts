@@ -1,4 +1,4 @@
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { environments, FixtureProviders, prodOutputs } from "../../local/fixtures";
@@ -6,6 +6,7 @@ import { programDir } from "../../local/program";
 import { quantile } from "../load";
 import { markdown, spreadOf } from "./contenders";
 import { ProcessRun, runProcess } from "./process";
+import { isUserPath } from "../../local/user-folders";
 
 const runs = 3;
 
@@ -56,7 +57,8 @@ function figures(all: readonly ProcessRun[]): string {
  */
 export function defaultWay(): string {
   const copy = mkdtempSync(join(tmpdir(), "consul-default-"));
-  for (const name of ["components", "consul", "contents", "settings", "stacks"]) {
+  for (const name of ["components", "consul", "contents", "lib", "monitoring", "settings", "stacks"]) {
+    if (!existsSync(join(programDir, name))) continue;
     cpSync(join(programDir, name), join(copy, name), { recursive: true });
   }
   const files = readdirSync(programDir).filter((name) =>
@@ -66,7 +68,7 @@ export function defaultWay(): string {
   symlinkSync(join(programDir, "node_modules"), join(copy, "node_modules"));
   for (const folder of ["components", "stacks"]) {
     for (const name of readdirSync(join(copy, folder), { encoding: "utf8", recursive: true })) {
-      if (!name.endsWith(".ts")) continue;
+      if (!name.endsWith(".ts") || isUserPath(join(folder, name))) continue;
       const path = join(copy, folder, name);
       const source = withNamespaces(readFileSync(path, "utf8"));
       if (deepImport.test(source)) throw new Error(`${folder}/${name} imports a part of a provider in an unknown way`);

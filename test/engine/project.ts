@@ -6,10 +6,11 @@ import { delimiter, join, relative, sep } from "path";
 import { parse, stringify } from "yaml";
 import { pinnedVersion } from "../../consul/releases";
 import { programDir } from "../../local/program";
+import { copyStackFiles } from "../project-files";
 
 /** Files of a clone that a deployment needs. The engine writes into stack files, so tests copy the files. */
 export const needed =
-  /^(index\.ts|settings|package\.json|tsconfig\.json|Pulumi\..*yaml|components|consul|contents|library|local|monitoring|operate|policy|stacks)$/;
+  /^(index\.ts|settings|package\.json|tsconfig\.json|Pulumi\..*yaml|components|consul|contents|lib|library|local|monitoring|operate|policy|stacks)$/;
 
 /** For a `before` hook: skips what follows, and says why, where a program is not there. */
 export function needPrograms(context: Mocha.Context, ...programs: readonly string[]): void {
@@ -103,6 +104,7 @@ export class Project {
     const top = (path: string) => relative(source, path).split(sep)[0] ?? "";
     const filter = (path: string) => path === source || needed.test(top(path));
     cpSync(source, this.workDir, { recursive: true, filter });
+    copyStackFiles(this.workDir, source);
     symlinkSync(join(programDir, "node_modules"), join(this.workDir, "node_modules"));
     if (settings) writeFileSync(this.stackFile, settings);
   }
@@ -133,8 +135,8 @@ export class Project {
   private placePlugins(real: Readonly<Record<string, string>>): string {
     const plugins = join(this.directory, "plugins");
     mkdirSync(plugins);
-    const needed = ["local/typescript.js", "local/pulumi.js"].map((file) => `--require '${join(programDir, file)}'`);
-    const command = `exec node ${needed.join(" ")} '${join(__dirname, "provider.ts")}' "$@"`;
+    const loader = join(programDir, "local/typescript.js");
+    const command = `exec node --require '${loader}' '${join(__dirname, "provider.ts")}' "$@"`;
     for (const name of played) {
       const script = `#!/bin/sh\nPLAYED=${name} ${command}\n`;
       const kept = join(this.directory, `home/plugins/resource-${name}-v${pluginVersion(name)}`);

@@ -1,6 +1,6 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { execFile } from "child_process";
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { promisify } from "util";
@@ -12,6 +12,7 @@ import { programDir } from "../../local/program";
 import { committedText, expectedText } from "../../local/expected-text";
 import { environments } from "../../local/fixtures";
 import { committedRun } from "../committed-run";
+import { copyStackFiles, readProjectFile } from "../project-files";
 
 /** Runs the command and returns what it printed. */
 async function run(...args: string[]) {
@@ -27,6 +28,21 @@ async function run(...args: string[]) {
 }
 
 describe("npm run preview", () => {
+  // The command reads the project's stack files. Point it at copies that do not name a user's folders.
+  const projectModule = require.resolve("../../local/project-dir");
+  let projectDir: string;
+
+  before(() => {
+    projectDir = mkdtempSync(join(tmpdir(), "consul-stacks-"));
+    copyStackFiles(projectDir);
+    Object.assign(require(projectModule) as object, { projectDir });
+  });
+
+  after(() => {
+    Object.assign(require(projectModule) as object, { projectDir: programDir });
+    rmSync(projectDir, { recursive: true });
+  });
+
   for (const environment of environments) {
     it(`lists every resource of ${environment}, shows files as text and no secret`, async () => {
       const { resources, secrets, outputs } = await committedRun(environment);
@@ -80,9 +96,15 @@ describe("npm run preview", () => {
   });
 
   it("ends calmly, with its own exit code, where the reader has seen enough", async () => {
+    const preload = join(projectDir, "preload.js");
+    writeFileSync(preload, `require(${JSON.stringify(projectModule)}).projectDir = __dirname;`);
+
     // `true` reads nothing and is gone before there is anything to read.
-    const pipeline = '{ "$0" local/task.js local/preview prod; echo "status $?" >&2; } | true';
-    const { stderr } = await promisify(execFile)("sh", ["-c", pipeline, process.execPath], { cwd: programDir });
+    const pipeline =
+      '{ "$0" -r ./local/typescript.js -r "$1" local/task.js local/preview prod; echo "status $?" >&2; } | true';
+    const { stderr } = await promisify(execFile)("sh", ["-c", pipeline, process.execPath, preload], {
+      cwd: programDir,
+    });
     equal(stderr, "status 0\n");
   });
 
@@ -135,7 +157,7 @@ describe("npm run preview", () => {
   describe("of a stack with encrypted settings", () => {
     let directory: string;
     const given = (more: string, change = (text: string) => text) => {
-      const file = change(readFileSync(join(programDir, "Pulumi.prod.yaml"), "utf8"));
+      const file = change(readProjectFile("Pulumi.prod.yaml"));
       writeFileSync(join(directory, "Pulumi.mine.yaml"), `${file.trimEnd()}\n${more}`);
       return preview("mine", undefined, directory);
     };

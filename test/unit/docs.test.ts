@@ -1,5 +1,5 @@
 import { deepEqual, ok } from "assert/strict";
-import { existsSync, readdirSync, readFileSync } from "fs";
+import { existsSync, readdirSync } from "fs";
 import { dirname, join } from "path";
 import { pinnedVersion } from "../../consul/releases";
 import { ports } from "../../consul/config";
@@ -8,8 +8,8 @@ import { secretOutputs } from "../../stacks/outputs";
 import { anchorOf } from "../../site/links";
 import { isOlder } from "../../site/translations";
 import { codes, commandsOf, documented, documents, rows, section } from "../documents";
-
-const read = (name: string) => readFileSync(join(programDir, name), "utf8");
+import { isUserPath } from "../../local/user-folders";
+import { listTrackedFiles, readProjectFile as read } from "../project-files";
 
 /** Every file in which people read and write prose: documents, and code with its comments. Older translations wait. */
 function prose(): string[] {
@@ -17,6 +17,7 @@ function prose(): string[] {
   const walk = (directory: string): string[] =>
     readdirSync(join(programDir, directory), { withFileTypes: true }).flatMap((entry) => {
       const path = join(directory, entry.name);
+      if (isUserPath(path)) return [];
       if (entry.isDirectory()) return elsewhere.test(entry.name) ? [] : walk(path);
       return /\.(md|ts|js|sh|py|ya?ml)$/.test(entry.name) ? [path] : [];
     });
@@ -110,9 +111,11 @@ describe("the documents", () => {
       paths.filter((path) => !existsSync(join(programDir, path))),
       [],
     );
+    const tracked = listTrackedFiles();
     const folders = readdirSync(programDir, { withFileTypes: true })
       .filter((entry) => entry.isDirectory() && !/^(node_modules|dist|bin|docs|monitoring|\..*)$/.test(entry.name))
-      .map(({ name }) => name);
+      .map(({ name }) => name)
+      .filter((name) => tracked.some((path) => path.startsWith(`${name}/`)));
     deepEqual(
       folders.filter((name) => !paths.some((path) => path.startsWith(`${name}/`))),
       [],

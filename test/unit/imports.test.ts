@@ -1,11 +1,11 @@
 import { deepEqual } from "assert/strict";
-import { execFileSync } from "child_process";
 import { readFileSync } from "fs";
 import { dirname, join, sep } from "path";
 import { programDir } from "../../local/program";
+import { listTrackedFiles } from "../project-files";
 
 /** The folders of the program. Each may import from those before it, and from no other. */
-const floors = ["consul", "contents", "settings", "components", "stacks"];
+const floors = ["consul", "lib", "settings", "components", "stacks"];
 
 /** Files that each of these imports from, by its path. @param sources by path */
 function importsOf(sources: ReadonlyMap<string, string>): Map<string, readonly string[]> {
@@ -47,7 +47,7 @@ describe("imports", () => {
     deepEqual(circles(new Map(Object.entries(sources))), ["a/b.ts", "c.ts", "d/index.ts"]);
   });
 
-  const paths = execFileSync("git", ["ls-files", "*.ts"], { cwd: programDir, encoding: "utf8" }).trim().split("\n");
+  const paths = listTrackedFiles().filter((path) => path.endsWith(".ts"));
   const sources = new Map(paths.map((path) => [path, readFileSync(join(programDir, path), "utf8")]));
 
   it("go in no circle: what two files need, a type too, stands in the one that needs nothing of the other", () => {

@@ -1,8 +1,7 @@
 import { deepEqual, equal, match, ok, throws } from "assert/strict";
 import * as pulumi from "@pulumi/pulumi";
 import Ajv from "ajv";
-import { execFileSync } from "child_process";
-import { existsSync, readdirSync, readFileSync } from "fs";
+import { existsSync, readdirSync } from "fs";
 import { join } from "path";
 import { parse } from "yaml";
 import {
@@ -19,8 +18,8 @@ import { jsonSchema, loadSettings, parseSettings } from "../../settings";
 import { Json, listSettings } from "../../settings/json-schema";
 import { codes, rows } from "../documents";
 import { mistakesIn } from "./given-settings";
+import { listTrackedFiles, readProjectFile as read } from "../project-files";
 
-const read = (name: string) => readFileSync(join(programDir, name), "utf8");
 const stackFiles = readdirSync(programDir).filter((name) => /^Pulumi\..+\.yaml$/.test(name));
 const validate = new Ajv({ allErrors: true, allowUnionTypes: true }).compile(JSON.parse(read(schemaFile)) as object);
 
@@ -120,7 +119,7 @@ describe("what pulumi new makes", () => {
   });
 
   it("leaves no placeholder of pulumi new anywhere, which would be filled in", () => {
-    const files = execFileSync("git", ["ls-files"], { cwd: programDir, encoding: "utf8" }).trim().split("\n");
+    const files = listTrackedFiles();
     const placeholder = new RegExp("\\$\\{" + "(PROJECT|DESCRIPTION)\\}");
     deepEqual(
       files.filter((file) => existsSync(join(programDir, file)) && placeholder.test(read(file))),
