@@ -856,6 +856,16 @@ export interface ConsulClusterArgs {
     [k: string]: pulumi.Input<string>;
   };
   /**
+   * secrets that files in contents folders refer to as `${pulumi-secret:NAME}`
+   */
+  contentsSecrets?: {
+    [k: string]: pulumi.Input<string>;
+  };
+  /**
+   * allows an update to delete up to this many items even if they are most of a contents folder
+   */
+  contentsAllowDeletions?: number;
+  /**
    * when the scheduled pipeline may run `pulumi up`: docs/how-it-works.md. Without the block it never does
    */
   maintenance?: {

@@ -6,7 +6,7 @@ import { keyName, Path } from "../settings/mistakes";
  * Settings that may be outputs of resources of the same program, by their last key, each with a text of the form that the
  * setting has: it stands in the output's place until the value is known.
  */
-const examples: Readonly<Record<FromResources | "secretKeys", string>> = {
+const examples: Readonly<Record<FromResources | "secretKeys" | "contentsSecrets", string>> = {
   vpcId: "vpc-#",
   vswitchId: "vsw-#",
   imageId: "image-#",
@@ -21,6 +21,7 @@ const examples: Readonly<Record<FromResources | "secretKeys", string>> = {
   managementToken: "management-token-#",
   // The value of each.
   secretKeys: "value of an output #",
+  contentsSecrets: "value of an output #",
 };
 export const fromResources = Object.keys(examples);
 
@@ -39,7 +40,7 @@ export function parseWithOutputs<S>(given: Given, parse: (given: Given) => S): S
   const held = replaced(given, (value, path) => {
     if (!pulumi.Output.isInstance(value)) return value;
     const example = (examples as Readonly<Record<string, string>>)[
-      String(path[path[0] === "secretKeys" ? 0 : path.length - 1])
+      String(path[path[0] === "secretKeys" || path[0] === "contentsSecrets" ? 0 : path.length - 1])
     ];
     if (example === undefined) {
       const accepted = `a plain value: only ${fromResources.join(", ")} may be outputs`;

@@ -1,21 +1,24 @@
-import { largePieces, Pieces, sending } from "../components/contents/exchange";
-import { existsSync, readFileSync, writeFileSync } from "fs";
-import { join, resolve } from "path";
-import type { Way } from "../components/servers/way";
-import type { Send } from "../contents/apply-requests";
-import { applyChanges, ConflictError } from "../contents/apply";
-import { conflictsText } from "../contents/conflicts";
-import type { Contents } from "../contents/contents";
-import { readContents } from "../contents/folder";
-import { changesOf, noContents } from "../contents/plan";
-import { countsOf } from "../contents/plan-text";
+import { existsSync, readFileSync, rmSync } from "fs";
+import { join } from "path";
+import { createRemoteClient } from "../components/contents/client";
+import { ExchangeArgs, execLimits } from "../components/contents/exchange";
+import type { ConsulClient } from "../lib/consul-client";
+import { attachFolder, legacyItems, LegacyState } from "../lib/contents/attach";
+import { configuredFolders, loadDesiredState, mainFolder, resolveSecrets } from "../lib/contents/desired";
+import { formatKept, formatResult, formatSection } from "../lib/contents/format";
+import { PlanRejectedError } from "../lib/contents/guards";
+import { ownerOf } from "../lib/contents/ledger";
+import { sync } from "../lib/contents/sync";
+import { loadSettings } from "../settings";
+import { asCalled } from "./command";
 import { runAt } from "./server-commands";
+import { readProject } from "./stack-file";
 import type { Cluster, Step } from "./supervisor";
 
-/** Servers of this machine. Plain values, for another process too. */
+/** The servers of a local cluster, as plain values that can be passed to another process. */
 export interface LocalServers {
   readonly servers: readonly { readonly name: string; readonly address: string }[];
-  /** The file of the management token. */
+  /** The file that holds the management token. */
   readonly tokenFile: string;
   /** Secret. */
   readonly managementToken: string;
@@ -26,42 +29,61 @@ export function serversIn({ runningNodes, tokenFile, managementToken }: Cluster)
   return { servers: servers.map(({ name, address }) => ({ name, address })), tokenFile, managementToken };
 }
 
-/** Sends requests to servers of this machine, by the script that servers elsewhere run. */
-export function sendingTo(
-  { servers, tokenFile, managementToken }: LocalServers,
-  token = managementToken,
-  pieces: Pieces = largePieces,
-): Send {
-  const way: Pick<Way, "list" | "run"> = {
+export function localTransport({ servers, tokenFile }: LocalServers): ExchangeArgs["transport"] {
+  return {
     list: () => Promise.resolve(servers.map(({ name }) => ({ id: name, name, status: "Running" }))),
     run: runAt(servers, tokenFile),
   };
-  return sending({ way, pieces, token, managementToken });
 }
 
-/**
- * The step of a start that writes contents, where the settings name a folder. What was written last is kept beside the
- * cluster's data, as Pulumi keeps it for a deployment.
- */
-export function contentsSteps(cluster: Cluster, config: Readonly<Record<string, string>>): Step[] {
+/** A client for local servers. It runs the same scripts as for remote ones. */
+export function localClient(servers: LocalServers, overrides: Partial<ExchangeArgs> = {}): ConsulClient {
+  const { managementToken } = servers;
+  return createRemoteClient({
+    transport: localTransport(servers),
+    limits: execLimits,
+    token: managementToken,
+    managementToken,
+    ...overrides,
+  });
+}
+
+/** The step of `npm start` that syncs consul:contents. It follows the step that runs the program and loads its settings. */
+export function contentsSteps(cluster: Cluster, config: Readonly<Record<string, string>>, isCheck: boolean): Step[] {
   const folder = config["consul:contents"];
   if (folder === undefined) return [];
-  const secretKeys = JSON.parse(config["consul:secretKeys"] ?? "{}") as Readonly<Record<string, string>>;
-  const run = async () => {
-    const file = join(cluster.dir, "contents.json");
-    const own = readContents(resolve(folder));
-    const wanted = { ...own, keys: { ...own.keys, ...secretKeys } };
-    const written = existsSync(file) ? (JSON.parse(readFileSync(file, "utf8")) as Contents) : noContents;
-    const changes = changesOf(written, wanted);
-    await applyChanges(sendingTo(serversIn(cluster)), changes).catch((error: unknown) => {
-      if (!(error instanceof ConflictError)) throw error;
-      throw new Error(
-        conflictsText(cluster.stack, error.conflicts, (key) => key in secretKeys),
-        { cause: error },
-      );
+
+  const run: Step["run"] = async (progress) => {
+    const { stack } = cluster;
+    const settings = loadSettings();
+    const owner = ownerOf(readProject().name, stack);
+    const desired = loadDesiredState({
+      stack,
+      owner,
+      settings,
+      sources: configuredFolders(settings, "."),
+      otherDirectories: [],
     });
-    writeFileSync(file, JSON.stringify(wanted), { mode: 0o600 });
-    return changes.length === 0 ? "nothing has changed" : countsOf(changes);
+    for (const line of formatSection("Check these files:", desired.warnings)) progress(line);
+
+    const client = localClient(serversIn(cluster));
+    const legacyFile = join(cluster.dir, "contents.json");
+    if (existsSync(legacyFile)) {
+      const legacy = legacyItems(JSON.parse(readFileSync(legacyFile, "utf8")) as LegacyState, mainFolder);
+      for (const line of formatKept(await attachFolder(client.send, desired, mainFolder, legacy))) progress(line);
+      rmSync(legacyFile);
+    }
+
+    try {
+      const { written, kept } = await sync(client, resolveSecrets(desired, settings), {
+        progress: (message) => progress(message, true),
+      });
+      return formatResult(written, kept);
+    } catch (error) {
+      // The commands that resolve a conflict need the cluster, so it keeps running.
+      if (error instanceof PlanRejectedError && !isCheck) return `NOT SYNCED: ${asCalled(error.message)}`;
+      throw error;
+    }
   };
-  return [{ title: `Write what ${folder} says`, run }];
+  return [{ title: `Sync ${folder}`, run }];
 }

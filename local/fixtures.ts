@@ -47,6 +47,8 @@ export class FixtureProviders implements Providers {
         const secretOutputNames = [...secretOutputs];
         return { id: name, state: { name, outputs: this.stackOutputs, secretOutputNames } };
       }
+      case "pulumi:index:Stash":
+        return { id: `${name}-id`, state: given };
       case "alicloud:ecs/ecsDisk:EcsDisk":
         return { id: `d-${createHash("sha256").update(name).digest("hex").slice(0, 20)}`, state: given };
       case "alicloud:ram/role:Role":

@@ -1,7 +1,10 @@
 import { createPatch } from "diff";
-import { ConsulContents } from "../components/contents/contents";
+import { ContentsSync } from "../components/contents/sync";
 import { stableJson } from "../consul/node";
 import { tokenUuid } from "../consul/secrets";
+import { maskLines } from "../lib/contents/mask";
+import { DeclaredItem, pathOf } from "../lib/contents/model";
+import { visible } from "../lib/visible";
 import type { Seen } from "../policy/resources";
 import { stackSettings, violations } from "../policy/rules";
 import { defineTask, Misuse } from "./command";
@@ -62,9 +65,13 @@ function readable(resource: Shown): Shown {
   const { userData, data } = resource.inputs;
   const inputs = { ...resource.inputs };
   if (Array.isArray(userData)) inputs.userData = userData.join("\n");
-  if (resource.type === ConsulContents.type) {
-    const { keys, secrets } = resource.inputs as { keys: Record<string, unknown>; secrets: string[] };
-    inputs.keys = { ...keys, ...Object.fromEntries(secrets.map((key) => [key, "[secret]"])) };
+  if (resource.type === ContentsSync.type) {
+    const items = JSON.parse(String(inputs.items)) as DeclaredItem[];
+    const show = (item: DeclaredItem): string => (item.file && maskLines(item)?.join("\n")) ?? "[secret]";
+    return {
+      ...resource,
+      inputs: Object.fromEntries(items.map((item) => [visible(pathOf(item), ""), visible(show(item))])),
+    };
   }
   if (resource.type === "kubernetes:core/v1:Secret") {
     inputs.data = deep(data, (text) => Buffer.from(text, "base64").toString());

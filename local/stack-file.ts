@@ -67,7 +67,12 @@ export function stackConfig(stack: string, directory = projectDir): Record<strin
 }
 
 /** The top-level settings that describe a user's data in Consul. */
-export const contentsSettings: readonly string[] = ["consul:contents", "consul:secretKeys"];
+export const contentsSettings: readonly string[] = [
+  "consul:contents",
+  "consul:secretKeys",
+  "consul:contentsSecrets",
+  "consul:contentsAllowDeletions",
+];
 
 /** Returns a configuration without `contentsSettings` and `consul:apps[].contents`. */
 export function withoutContents(config: Readonly<Record<string, string>>): Record<string, string> {

@@ -73,7 +73,7 @@ async function start({ flags: values }: Given<typeof flags>): Promise<number> {
   const results: Result[] = [];
   let up = false as boolean;
   const work = async () => {
-    const contents = contentsSteps(cluster, { ...knownConfig(values.stack), ...config });
+    const contents = contentsSteps(cluster, { ...knownConfig(values.stack), ...config }, check);
     await perform([...cluster.steps(), ...contents], { json, stop: true });
     if (check) results.push(...(await perform(checks(cluster), { json, stop: false })));
     const overview = await overviewOf(cluster);

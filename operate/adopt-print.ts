@@ -1,4 +1,4 @@
-import { visible as visibleText } from "../contents/visible";
+import { visible as visibleText } from "../lib/visible";
 import { aligned } from "../local/command";
 import type { Cluster, Member } from "./adopt-look";
 import type { WayIn } from "./adopt-plan";

@@ -46,14 +46,3 @@ function forms(secret: string): string[] {
     : [];
   return [secret, JSON.stringify(secret).slice(1, -1), Buffer.from(secret).toString("base64"), ...lines];
 }
-
-/** Names under which people keep secrets, and addresses with a password in them. */
-const secretName =
-  /(^|[^a-z])(pass(word|wd|phrase)?|secret|token|credentials?|(api|access|private)[^a-z]?key)s?([^a-z]|$)/i;
-const withPassword = /:\/\/[^\s/:@]*:[^\s/@]+@/;
-
-/** Whether a key looks as if its value were secret. */
-export function looksSecret(key: string, value: string): boolean {
-  if (secretName.test(key) || withPassword.test(value)) return true;
-  return patterns.some((pattern) => value.search(pattern) !== -1);
-}

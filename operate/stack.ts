@@ -7,7 +7,7 @@ import { runningIn } from "../local/directory";
 import { ProgramRun, runProgram } from "../local/program";
 import { packaged, projectDir } from "../local/project-dir";
 import { LocalProviders } from "../local/providers";
-import { blockOf, hasStackFile, knownConfig, readProject, stackConfig } from "../local/stack-file";
+import { blockOf, hasStackFile, knownConfig, readProject, stackConfig, withoutContents } from "../local/stack-file";
 import { CloudConfig, loadCloudConfig, loadSettings, parseSettings, PlainSettings } from "../settings";
 import type { Expiry } from "../stacks/expiry";
 import { outputsVersion } from "../stacks/outputs";
@@ -16,6 +16,8 @@ import { Component, componentsOf, outputsOf, parseState } from "./state";
 /** What a stack's settings say, and what its last `pulumi up` said. */
 export interface Stack {
   readonly name: string;
+  /** The name of the Pulumi project. */
+  readonly project: string;
   readonly settings: PlainSettings;
   readonly cloud: CloudConfig;
   readonly outputs: StackOutputs;
@@ -70,7 +72,7 @@ async function readConfig(given: string): Promise<void> {
 }
 
 /** What is known of a deployed cluster. The outputs are those of stacks/outputs.ts. Secret. */
-export interface Deployed extends Pick<Stack, "settings" | "cloud" | "component"> {
+export interface Deployed extends Pick<Stack, "project" | "settings" | "cloud" | "component"> {
   readonly outputs: Readonly<Record<string, unknown>>;
 }
 
@@ -84,7 +86,8 @@ export async function readDeployed(given: string, wanted?: string): Promise<Depl
   await readConfig(given);
   const state = parseState(await askPulumi("stack", "export", "--show-secrets", "--stack", given));
   const components = componentsOf(state);
-  if (components.length > 0) return readComponent(given, chosen(given, components, wanted));
+  const project = state[0]?.urn.split("::")[1] ?? "";
+  if (components.length > 0) return { project, ...readComponent(given, chosen(given, components, wanted)) };
   const outputs = outputsOf(state);
   if (state.length > 1 && outputs.outputsVersion === undefined) {
     throw new Error(
@@ -93,10 +96,10 @@ export async function readDeployed(given: string, wanted?: string): Promise<Depl
   }
   if (wanted !== undefined) throw new Error(`${given} has no ConsulCluster: leave out --component`);
   checkVersion(given, outputs);
-  return { settings: loadSettings(), cloud: loadCloudConfig(), outputs };
+  return { project, settings: loadSettings(), cloud: loadCloudConfig(), outputs };
 }
 
-function readComponent(given: string, { name, outputs, cloud }: Component): Deployed {
+function readComponent(given: string, { name, outputs, cloud }: Component): Omit<Deployed, "project"> {
   checkVersion(given, outputs);
   if (outputs.settings === undefined) throw new Error(otherRelease(given));
   const region = pulumi.runtime.allConfig()["alicloud:region"];
@@ -128,12 +131,14 @@ async function readLocalStack(name: string, { dir, config = {} }: StackOptions):
   if (!existsSync(state)) throw new Error(`no cluster was started in ${directory}: npm start -- --stack ${name}`);
   const running = runningIn(directory)?.version;
   const settings = { ...knownConfig(name), ...(running === undefined ? {} : { "consul:version": running }), ...config };
+  // Only the outputs are needed, so a missing or invalid contents folder must not fail the run.
   // Not saved: a certificate that is due would be made anew here, and the nodes know nothing of it.
-  const run = await runProgram(name, settings, new LocalProviders(state));
+  const run = await runProgram(name, withoutContents(settings), new LocalProviders(state));
+  pulumi.runtime.setAllConfig(settings);
   const output = (key: keyof StackOutputs) => [key, valueOf(run, key)];
   const keys = ["gossipKeys", "agentToken", "managementToken", "caCertificate", "expiry"] as const;
   const outputs = Object.fromEntries(keys.map(output)) as unknown as StackOutputs;
-  return { name, settings: loadSettings(), cloud: loadCloudConfig(), outputs, directory };
+  return { name, project: readProject().name, settings: loadSettings(), cloud: loadCloudConfig(), outputs, directory };
 }
 
 const valueOf = ({ outputs }: ProgramRun, key: string) => outputs[key]?.value;

@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from "fs";
 import { parseArgs } from "util";
-import { contentsChange } from "./contents";
+import { contentsChange, countDeletions } from "./contents";
 
 const usage = `node --require sucrase/register/ts policy/precious.ts FILE --stack NAME [--allow] [--comment FILE]
 
@@ -117,9 +117,15 @@ export function report(stack: string, all: readonly Change[], allowed: boolean, 
     ({ op, name, type, because, loses }) =>
       `| ${loses ? `**${op}: a ${loses} is lost**` : op} | ${cell(name)} | ${cell(type)} | ${cell(because.join(", "))} |`,
   );
+  const deletions = countDeletions(contents);
+  const deleted =
+    deletions === 1
+      ? "1 key, config entry, query or service"
+      : `${deletions} keys, config entries, queries or services`;
+  const headline = deletions === 0 ? "" : `**This deletes ${deleted} from Consul.** `;
   const verdict =
     lost.length === 0
-      ? "No server, disk or key is replaced or deleted."
+      ? `No server, disk or ${contents === "" ? "key" : "credential"} is replaced or deleted.`
       : `**${lost.length} of these replace or delete a server, a disk, a key or a backup.** ` +
         (allowed
           ? "The label `allow-replacement` says that this is wanted."
@@ -128,9 +134,16 @@ export function report(stack: string, all: readonly Change[], allowed: boolean, 
     rows.length === 0
       ? ["Nothing changes."]
       : ["| what | resource | type | because of |", "| --- | --- | --- | --- |", ...rows];
-  const text = [marker(stack), `### Preview of ${stack}`, "", verdict, "", ...table, "", ...fenced(contents)].join(
-    "\n",
-  );
+  const text = [
+    marker(stack),
+    `### Preview of ${stack}`,
+    "",
+    headline + verdict,
+    "",
+    ...table,
+    "",
+    ...fenced(contents),
+  ].join("\n");
   // A comment may have 65,536 characters.
   return text.length > 60_000 ? `${text.slice(0, 60_000)}\n\n... cut here; the job's log has the rest.\n` : text;
 }

@@ -5,7 +5,7 @@ import { agents, machines } from "./agents";
 import { apps } from "./apps";
 import { backups } from "./backups";
 import { cluster, dns } from "./cluster";
-import { contents, secretKeys } from "./contents";
+import { contents, contentsAllowDeletions, contentsSecrets, secretKeys } from "./contents";
 import { Json } from "./json-schema";
 import { logins } from "./logins";
 import { maintenance } from "./maintenance";
@@ -104,6 +104,12 @@ export const schema = z.strictObject({
   secretKeys: secretKeys
     .optional()
     .describe("keys whose values are secret, beside those of `contents`; encrypted in the stack's file"),
+  contentsSecrets: contentsSecrets
+    .optional()
+    .describe("secrets that files in contents folders refer to as `${pulumi-secret:NAME}`"),
+  contentsAllowDeletions: contentsAllowDeletions
+    .optional()
+    .describe("allows an update to delete up to this many items even if they are most of a contents folder"),
   maintenance: maintenance
     .optional()
     .describe("when the scheduled pipeline may run `pulumi up`: docs/how-it-works.md. Without the block it never does"),
@@ -131,7 +137,8 @@ type Deep<T, Id> = T extends (infer U)[]
 type Checked = Omit<Blocks, "dns"> & { dns: z.output<typeof dns>; protect: boolean; region: string | undefined };
 
 /** Settings that were checked, with every default filled in. */
-export type Settings = Omit<Deep<Checked, pulumi.Input<string>>, "secretKeys"> & {
+export type Settings = Omit<Deep<Checked, pulumi.Input<string>>, "secretKeys" | "contentsSecrets"> & {
+  readonly contentsSecrets?: Readonly<Record<string, pulumi.Input<string>>> | undefined;
   readonly secretKeys?: Readonly<Record<string, pulumi.Input<string>>> | undefined;
 };
 /** Settings of a stack file, which has no outputs of other resources. Frozen. */

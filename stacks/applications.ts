@@ -7,7 +7,7 @@ import { createMonitoring } from "../components/kubernetes/monitoring";
 import { createSnapshots } from "../components/snapshots/cron-job";
 import { appRules, metricsRules, snapshotRules } from "../consul/applications";
 import { Settings } from "../settings";
-import { sendingWith } from "./contents";
+import { connectToConsul } from "./contents";
 import { ConsulOutputs } from "./outputs";
 import { Servers } from "./servers";
 import { Stack, stackName } from "./stack";
@@ -27,8 +27,9 @@ export function createTokens({ settings, scope, cluster }: Stack, servers: Serve
   // They wait for a leader, not until all servers are well: a leaked token is revoked while a server is lost.
   const dependsOn = servers.exist;
   if (!cluster) {
-    const send = sendingWith(servers.outputs.managementToken, settings, servers);
-    if (send === undefined) return undefined;
+    const connect = connectToConsul(settings, servers);
+    if (connect === undefined) return undefined;
+    const send = async () => (await connect()).send;
     const args = { ...tokens, servers: { send, waitMinutes: gate.waitMinutes } };
     return new AccessTokens(name, args, { ...scope.opts, dependsOn });
   }

@@ -8,7 +8,7 @@ import { Scope } from "../components/scope";
 import { Settings } from "../settings";
 import { createAgents } from "./agents";
 import { appOutputs, createTokens, createTools } from "./applications";
-import { createContents, readFolders } from "./contents";
+import { createContents, loadContents } from "./contents";
 import { daysLeft, warnBefore } from "./expiry";
 import { machineUserData } from "./machines";
 import { ConsulOutputs, outputsVersion } from "./outputs";
@@ -23,7 +23,7 @@ export function consulStack(
 ): ConsulOutputs {
   // Hooks guard the servers. Before this version a failure of one may be no more than a warning.
   const cli = pulumi.requirePulumiVersion(">=3.238.0");
-  const folders = readFolders(settings);
+  const contents = loadContents(settings, scope);
   const cluster = settings.cluster && reachCluster(settings, settings.cluster, scope);
   const stack = { settings, scope, cluster, cloud, pods };
   const servers = createServers(stack);
@@ -32,7 +32,7 @@ export function consulStack(
   const agents = createAgents(stack, servers);
   const retired = servers.retire(agents.ready);
   const access = createTokens(stack, servers);
-  createContents(stack, folders, servers, agents, access);
+  if (contents) createContents(stack, contents, { servers, agents, access, retired });
   createTools(stack, servers, access);
   const { datacenter, retryJoin, serverNames, serverUrls, caCertificate, expiry } = servers.outputs;
   const { gossipKey, gossipKeys, agentToken, managementToken } = servers.outputs;

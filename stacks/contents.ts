@@ -1,92 +1,94 @@
-import { resolve } from "path";
 import * as pulumi from "@pulumi/pulumi";
-import { ConsulContents } from "../components/contents/contents";
-import { largePieces, sending, smallPieces } from "../components/contents/exchange";
+import { createRemoteClient } from "../components/contents/client";
+import { cloudAssistantLimits, execLimits } from "../components/contents/exchange";
+import { ContentsFolder } from "../components/contents/folder";
+import { ContentsSync } from "../components/contents/sync";
 import type { AccessTokens } from "../components/kubernetes/access-tokens";
+import type { Scope } from "../components/scope";
 import { valueOf } from "../components/value-of";
-import type { Contents } from "../contents/contents";
-import { readContents } from "../contents/folder";
+import type { ConsulClient } from "../lib/consul-client";
+import { configuredFolders, DesiredState, loadDesiredState } from "../lib/contents/desired";
+import { formatList } from "../lib/contents/format";
+import { ownerOf } from "../lib/contents/ledger";
 import { Settings } from "../settings";
 import { throughAgents } from "../settings/contents";
+import { foldersOfRelatedStacks } from "../settings/related-stacks";
 import type { Agents } from "./agents";
 import type { Servers } from "./servers";
 import { Stack } from "./stack";
 
-/** What the folders of the settings say. */
-export interface Folders {
-  readonly own: Contents | undefined;
-  /** Keys of applications, by the application's name. */
-  readonly ofApps: ReadonlyMap<string, Contents>;
-}
+/** Reads and validates the contents folders before any resource is created. Undefined if the stack has none. */
+export function loadContents(settings: Settings, scope: Scope): DesiredState | undefined {
+  const sources = configuredFolders(settings, ".");
+  if (sources.length === 0) return undefined;
 
-/** Reads every folder of contents. @throws RunError with what is wrong; nothing was created then */
-export function readFolders({ contents, secretKeys = {}, apps = [] }: Settings): Folders {
-  const secrets = Object.keys(secretKeys);
-  const own = contents === undefined ? undefined : readFolder("consul:contents", contents, secrets);
-  const ofApps = new Map<string, Contents>();
-  for (const [i, { name, contents, kv }] of apps.entries()) {
-    if (contents === undefined) continue;
-    const setting = `consul:apps[${i}].contents`;
-    const folder = readFolder(setting, contents);
-    const keys = Object.keys(folder.keys);
-    const outside = keys.filter((key) => !kv.write.some((prefix) => key.startsWith(prefix)));
-    const others = Object.keys({ ...folder.entries, ...folder.queries, ...folder.services });
-    const twice = keys.filter((key) => own && Object.hasOwn(own.keys, key));
-    refuse(setting, outside, `outside of what ${name} may write, ${kv.write.join(", ") || "nothing"} (kv.write)`);
-    refuse(setting, others, "no keys: an application has keys alone");
-    refuse(setting, twice, "in consul:contents too: leave them in one of both");
-    ofApps.set(name, folder);
-  }
-  return { own, ofApps };
-}
-
-function readFolder(setting: string, folder: string, secretKeys: readonly string[] = []): Contents {
+  const stack = pulumi.getStack();
+  const owner = ownerOf(pulumi.getProject(), stack, scope.name);
   try {
-    return readContents(resolve(folder), secretKeys);
+    const otherDirectories = foldersOfRelatedStacks(".", stack, settings);
+    const desired = loadDesiredState({ stack, owner, settings, sources, otherDirectories });
+    // For a local cluster, `npm start` prints them.
+    if (desired.warnings.length > 0 && settings.servers?.platform !== "local") {
+      void pulumi.log.warn(`${scope.name}-contents: check these files:\n${formatList(desired.warnings, 20)}`);
+    }
+    return desired;
   } catch (error) {
-    throw new pulumi.RunError(`${setting}: ${(error as Error).message}`);
+    throw new pulumi.RunError((error as Error).message);
   }
 }
 
-function refuse(setting: string, names: readonly string[], why: string): void {
-  if (names.length === 0) return;
-  const more = names.length > 10 ? ` and ${names.length - 10} more` : "";
-  throw new pulumi.RunError(`${setting}: ${names.slice(0, 10).join(", ")}${more}: ${why}; nothing was created`);
+export interface ContentsDependencies {
+  readonly servers: Servers;
+  readonly agents: Agents;
+  readonly access: AccessTokens | undefined;
+  /** Resolves when rollouts and rotations have finished. */
+  readonly retired: pulumi.Output<unknown>;
 }
 
-/**
- * What is in Consul, as the folders say: written once the servers are well, or the agents where requests go through those.
- * @param access what applications have there is written with each one's own token
- */
+/** Syncs the folders once the servers are healthy, and the agents too if requests go through them. */
 export function createContents(
   { settings, scope }: Stack,
-  { own, ofApps }: Folders,
-  servers: Servers,
-  agents: Agents,
-  access: AccessTokens | undefined,
+  desired: DesiredState,
+  { servers, agents, access, retired }: ContentsDependencies,
 ): void {
+  const name = `${scope.name}-contents`;
+  const connect = connectToConsul(settings, servers);
   const ready = pulumi.all([servers.ready, throughAgents(settings) && agents.ready]).apply(([ready]) => ready);
-  if (own) {
-    const send = sendingWith(servers.outputs.managementToken, settings, servers);
-    const args = { contents: own, secretKeys: settings.secretKeys ?? {}, send };
-    new ConsulContents(`${scope.name}-contents`, args, { ...scope.opts, dependsOn: ready });
+
+  const folders: ContentsFolder[] = [];
+  const tokens: Record<string, pulumi.Output<string>> = {};
+  for (const { id, app } of desired.folders) {
+    const args = { desired, folder: id, connect };
+    folders.push(new ContentsFolder(app ? `${name}-${app.name}` : name, args, { ...scope.opts, dependsOn: ready }));
+
+    const token = app && access?.secrets[app.name];
+    if (token) tokens[id] = token;
   }
-  for (const [app, contents] of ofApps) {
-    const token = access?.secrets[app];
-    if (!access || token === undefined) continue;
-    const dependsOn = ready.apply((ready) => [...ready, access]);
-    const args = { contents, secretKeys: {}, send: sendingWith(token, settings, servers) };
-    new ConsulContents(`${scope.name}-contents-${app}`, args, { ...scope.opts, dependsOn });
-  }
+
+  // Naming a component without children in `dependsOn` would not wait for it.
+  const dependsOn = pulumi.all([ready, folders.map(({ urn }) => urn), tokens]).apply(([ready]) => ready);
+  const { secretKeys = {}, contentsSecrets = {} } = settings;
+  const clusterUpdated = pulumi.all([retired, access?.tokens]);
+  const args = { desired, folders, secretKeys, contentsSecrets, tokens, connect, clusterUpdated };
+  new ContentsSync(name, args, { ...scope.opts, dependsOn });
 }
 
-/** Makes a way to send requests with a token's rights; undefined for servers that `npm start` runs. */
-export function sendingWith(token: pulumi.Output<string>, settings: Settings, { way, outputs }: Servers) {
-  if (way === undefined) return undefined;
-  const pieces = settings.servers?.platform === "ecs" ? smallPieces : largePieces;
+/** Creates a client with the management token. Undefined for the servers of `npm start`. */
+export function connectToConsul(
+  settings: Settings,
+  { way: transport, outputs }: Servers,
+): (() => Promise<ConsulClient>) | undefined {
+  if (transport === undefined) return undefined;
+
+  const limits = settings.servers?.platform === "ecs" ? cloudAssistantLimits : execLimits;
   return async () => {
+    const token = await valueOf(outputs.managementToken);
     // Agents do not have the management token in a file.
-    const managementToken = throughAgents(settings) ? undefined : await valueOf(outputs.managementToken);
-    return sending({ way, pieces, token: await valueOf(token), managementToken });
+    return createRemoteClient({
+      transport,
+      limits,
+      token,
+      managementToken: throughAgents(settings) ? undefined : token,
+    });
   };
 }

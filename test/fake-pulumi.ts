@@ -16,7 +16,16 @@ export function fakePulumi(
   const write = (name: string, text: string) => writeFileSync(join(directory, name), text, { mode: 0o600 });
   write("config.json", JSON.stringify(Object.fromEntries(entries)));
   write("outputs.json", JSON.stringify(outputs));
-  write("export.json", JSON.stringify({ deployment: { resources: [{ type: "pulumi:pulumi:Stack", outputs }] } }));
+  write(
+    "export.json",
+    JSON.stringify({
+      deployment: {
+        resources: [
+          { urn: "urn:pulumi:prod::consul::pulumi:pulumi:Stack::consul-prod", type: "pulumi:pulumi:Stack", outputs },
+        ],
+      },
+    }),
+  );
   const answer = (call: string, file: string) => `"${call}") cat '${join(directory, file)}' ;;`;
   const answers = [
     answer("config --json", "config.json"),

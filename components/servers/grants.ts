@@ -1,7 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { setTimeout as sleep } from "timers/promises";
 import { AclObject } from "../../consul/acl";
-import { AnswerError, Request, Send, successOf } from "../../contents/apply-requests";
+import { ConsulError, isSuccess, parseResponse, Request, Send } from "../../lib/consul-client";
 import { hookBeforeUpdate } from "../hook";
 import { valueOf } from "../value-of";
 import { usualPause } from "./args";
@@ -72,8 +72,7 @@ interface Listed {
  */
 export async function putGrants(send: Send, owner: string, objects: readonly AclObject[]): Promise<void> {
   const lists = ["acl/tokens", "acl/policies"].map((path): Request => ({ method: "GET", path }));
-  const answers = await send(lists);
-  const [tokens = [], policies = []] = lists.map((list, i) => successOf(list, answers[i]) as Listed[]);
+  const [tokens = [], policies = []] = (await send(lists)).map((response) => parseResponse(response) as Listed[]);
   // By the names of their files (consul/acl.ts).
   const there = new Map<string, { readonly path: string; readonly Description: string }>();
   for (const one of tokens) there.set(`token.${one.AccessorID}.json`, { ...one, path: `acl/token/${one.AccessorID}` });
@@ -88,7 +87,7 @@ export async function putGrants(send: Send, owner: string, objects: readonly Acl
     }),
   ];
   const done = await send(requests);
-  const problems = requests.flatMap((request, i) => problemOf(request, done[i]));
+  const problems = done.filter((response) => !isSuccess(response)).map((response) => new ConsulError(response).message);
   if (problems.length === 0) return;
   const Kind = problems.some((problem) => refused.test(problem)) ? RefusedError : Error;
   throw new Kind(problems.join("; "));
@@ -96,12 +95,3 @@ export async function putGrants(send: Send, owner: string, objects: readonly Acl
 
 /** As scripts/acl.sh has it (docs/facts/consul.md, "ACLs and tokens"). */
 const refused = /: (\d+ )?(Failed to parse ACL rules|Invalid )|: 400 /;
-
-function problemOf(...[request, answer]: Parameters<typeof successOf>): string[] {
-  try {
-    successOf(request, answer);
-    return [];
-  } catch (error) {
-    return [(error as AnswerError).message];
-  }
-}

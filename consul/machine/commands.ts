@@ -132,7 +132,7 @@ function callText({ script, args, environment = {}, files, managementToken }: Ca
   return ["umask 077", "secrets=$(mktemp -d)", `trap 'rm -rf "$secrets"' EXIT`, ...secrets, run];
 }
 
-function quoted(word: string): string {
+export function quoted(word: string): string {
   return `'${word.replaceAll("'", `'\\''`)}'`;
 }
 

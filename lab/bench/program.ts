@@ -1,4 +1,4 @@
-import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { environments, FixtureProviders, prodOutputs } from "../../local/fixtures";
@@ -57,8 +57,7 @@ function figures(all: readonly ProcessRun[]): string {
  */
 export function defaultWay(): string {
   const copy = mkdtempSync(join(tmpdir(), "consul-default-"));
-  for (const name of ["components", "consul", "contents", "lib", "monitoring", "settings", "stacks"]) {
-    if (!existsSync(join(programDir, name))) continue;
+  for (const name of ["components", "consul", "lib", "monitoring", "settings", "stacks"]) {
     cpSync(join(programDir, name), join(copy, name), { recursive: true });
   }
   const files = readdirSync(programDir).filter((name) =>

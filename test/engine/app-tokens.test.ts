@@ -13,10 +13,10 @@ const program = `
 import { readFileSync } from "fs";
 import * as pulumi from "@pulumi/pulumi";
 import { AccessTokens } from "./components/kubernetes/access-tokens";
-import { sendingTo } from "./local/contents";
+import { localClient } from "./local/contents";
 const read = (file: string) => JSON.parse(readFileSync(file, "utf8"));
 const holders = read("holders.json").map((holder: object) => ({ secretName: "", generation: 1, revokeOld: false, ...holder }));
-const servers = { send: async () => sendingTo(read("servers.json")), waitMinutes: 1 };
+const servers = { send: async () => localClient(read("servers.json")).send, waitMinutes: 1 };
 const stackName = { project: "consul", stack: "tokens" };
 const access = new AccessTokens("consul-access", { holders, stackName, servers, protect: true });
 // As an application's contents of Consul do.

@@ -1,5 +1,5 @@
 import { equal, match, ok } from "assert/strict";
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { dirname, join } from "path";
 import { stringify } from "yaml";
@@ -8,6 +8,7 @@ import { tokenUuid } from "../../consul/secrets";
 import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
 import { parseState } from "../../operate/state";
 import { testedConsul, testedVersion } from "../consul";
+import { fakeAgentKubectl } from "../support/fake-agent-kubectl";
 import { needPrograms, Project } from "./project";
 
 // A stack of agents at servers that it has not made: `up` writes through an agent's pod. The pod is played by a kubectl that
@@ -27,16 +28,6 @@ describe("contents of Consul at servers of somebody else, by the real engine", f
     writeFileSync(full, text);
   };
   const read = (key: string) => cluster.api("server-1").get<string>(`kv/${key}?raw&consistent`);
-
-  /** A kubectl of a cluster with one agent, which `exec` reaches as in its pod. */
-  function playKubectl(conditions: readonly object[]) {
-    const items = [{ metadata: { name: "consul-agent-x7k2p" }, status: { conditions } }];
-    const exec = `exec env -i PATH="$PATH" CONSUL_HTTP_ADDR='${cluster.api("agent-1").address}' sh`;
-    const listed = `*"get pods"*component=agent*) echo '${JSON.stringify({ items })}' ;;`;
-    const cases = `${listed} *"exec -i consul-agent-x7k2p -c consul -- sh") ${exec} ;; *) echo "played: $*" >&2; exit 1 ;;`;
-    writeFileSync(join(directory, "kubectl"), `#!/bin/sh\ncase "$*" in ${cases} esac\n`);
-    chmodSync(join(directory, "kubectl"), 0o755);
-  }
 
   before(async function () {
     needPrograms(this, "pulumi");
@@ -69,19 +60,19 @@ describe("contents of Consul at servers of somebody else, by the real engine", f
   });
 
   it("wait for an agent that is ready", async () => {
-    playKubectl([{ type: "Ready", status: "False" }]);
+    fakeAgentKubectl(directory, cluster.api("agent-1").address, false);
     const { status, text } = await project.run(up);
     ok(status !== 0, text);
     match(text, /no agent of namespace consul is ready, and requests go through one of them/);
   });
 
   it("are written through an agent, those of an application with its own token", async () => {
-    playKubectl([{ type: "Ready", status: "True" }]);
+    fakeAgentKubectl(directory, cluster.api("agent-1").address);
     const early = await project.run(up);
     equal(await read("config/limit"), "5");
     // The Job that makes the token is played: until the token is there, Consul refuses.
     ok(early.status !== 0, early.text);
-    match(early.text, /consul-contents-orders: Consul, .*403/);
+    match(early.text, /kv\/config\/orders\/currency: 403/);
     const state = parseState(await project.done("pulumi stack export --show-secrets -s existing"));
     const made = state.find(({ urn }) => urn.endsWith("::consul-access-orders-1"));
     const secret = tokenUuid(String(made?.outputs?.result));
@@ -89,23 +80,20 @@ describe("contents of Consul at servers of somebody else, by the real engine", f
     await cluster.api("server-1").put("acl/policy", { Name: "orders", Rules });
     const token = { AccessorID: accessorId(secret), SecretID: secret, Policies: [{ Name: "orders" }] };
     await cluster.api("server-1").put("acl/token", token);
-    match(await project.done(up), /consul-contents-orders: 1 added/);
+    match(await project.done(up), /consul-contents: 1 added/);
     equal(await read("config/orders/currency"), "EUR");
   });
 
   it("are compared and taken over through an agent", async () => {
     // What local/task.js does, but for the packages, which are there.
     const script = `require("./local/command").runAlone(require("./operate/contents").task, process.argv.slice(1))`;
-    const node = `node --require ./local/typescript.js --require ./local/pulumi.js --eval '${script}'`;
+    const node = `node --require ./local/typescript.js --eval '${script}'`;
     const contents = `PATH='${directory}':"$PATH" ${node}`;
-    match(
-      await project.done(`${contents} diff existing`),
-      /Consul has what .*existing says\n.*Consul has what .*orders says/s,
-    );
+    match(await project.done(`${contents} diff existing`), /Consul matches .*existing\n.*Consul matches .*orders/s);
     await cluster.api("server-1").put("kv/config/orders/currency", "CNY");
     const { status, text } = await project.run(`${contents} diff existing --names`);
     equal(status, 1, text);
-    match(text, /Consul has what .*existing says\n.*: 1 differ from .*orders\n {2}kv\/config\/orders\/currency\n/);
+    match(text, /Consul matches .*existing\n.*: 1 differ from .*orders\n {2}kv\/config\/orders\/currency\n/);
     await project.done(`${contents} pull existing kv/config/orders/currency --overwrite`);
     match(await project.done("cat contents/orders/kv/config/orders/currency"), /^CNY$/m);
     file("contents/orders/kv/config/orders/currency", "JPY");

@@ -1,107 +1,225 @@
-import { deepEqual, equal, match, ok } from "assert/strict";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
-import { dirname, join } from "path";
-import { serversIn } from "../../local/contents";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
-import { contentsChange } from "../../policy/contents";
-import { testedConsul } from "../consul";
-import { needPrograms, Project } from "./project";
-
-/** A program with a folder of contents, for servers of this machine. */
-const program = `
+import { deepEqual, doesNotMatch, equal, match, notEqual } from "assert/strict";
 import { readFileSync } from "fs";
-import { RandomPassword } from "@pulumi/random/randomPassword";
-import { ConsulContents } from "./components/contents/contents";
-import { readContents } from "./contents/folder";
-import { sendingTo } from "./local/contents";
-const servers = JSON.parse(readFileSync("servers.json", "utf8"));
-const made = new RandomPassword("made", { length: 32 }).result;
-const secretKeys = { "config/orders/password": readFileSync("password", "utf8"), "config/orders/made": made };
-new ConsulContents("consul-contents", { contents: readContents("contents/prod"), secretKeys, send: async () => sendingTo(servers) }, {});
-`;
+import { join } from "path";
+import { stringify } from "yaml";
+import { tokenUuid } from "../../consul/secrets";
+import { programDir } from "../../local/program";
+import { onLoopback } from "../../local/supervisor";
+import { parseState } from "../../operate/state";
+import { contentsChange } from "../../policy/contents";
+import { report } from "../../policy/precious";
+import { testedVersion } from "../consul";
+import { useContentsCluster } from "../support/contents-cluster";
+import { fakeAgentKubectl } from "../support/fake-agent-kubectl";
+import { Files, writeFiles } from "../support/files";
+import { needPrograms, programOf, Project } from "./project";
 
-describe("contents of Consul, by the real engine", function () {
-  this.timeout(300_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-contents-engine-"));
-  let project: Project;
-  let cluster: Cluster;
-
-  const file = (path: string, text: string | undefined) => {
-    const full = join(project.workDir, path);
-    mkdirSync(dirname(full), { recursive: true });
-    if (text === undefined) rmSync(full);
-    else writeFileSync(full, text);
-  };
-  const read = (key: string) => cluster.api("server-1").get<string>(`kv/${key}?raw&consistent`);
-
-  before(async function () {
+describe("contents with the real engine", function () {
+  this.timeout(900_000);
+  before(function () {
     needPrograms(this, "pulumi");
-    const config = onLoopback("127.62.0", 3, 1);
-    cluster = await startCluster({ dir: directory, config, binary: await testedConsul() });
-    project = new Project("contents");
-    project.write(program);
-    file("servers.json", JSON.stringify(serversIn(cluster)));
-    file("password", "hush-1");
-    file("contents/prod/kv/config/orders/application.yml", "limit: 5\ncurrency: EUR\n");
-    file("contents/prod/kv/config/orders/old", "goes");
-    file("contents/prod/entries/web.json", '{"Kind":"service-defaults","Name":"web","Protocol":"http"}');
-    await project.done("pulumi stack init contents");
-  });
-  after(async () => {
-    await (cluster as Cluster | undefined)?.stop();
-    (project as Project | undefined)?.remove();
-    rmSync(directory, { recursive: true, force: true });
   });
 
-  it("are written by the first up, and a secret is nowhere to be seen", async () => {
-    // A secret that another resource has yet to make is previewed too.
-    match(await project.done("pulumi preview -s contents --non-interactive"), /consul-contents: 5 added/);
-    const text = await project.done(project.up);
-    match(text, /consul-contents: 5 added/);
-    match(await read("config/orders/made"), /^\S{16,}$/);
-    match(await read("config/orders/application.yml"), /^limit: 5\ncurrency: EUR/);
-    equal(await read("config/orders/password"), "hush-1");
-    ok(!text.includes("hush"));
-  });
+  describe("and real Consul", () => {
+    const test = useContentsCluster(onLoopback("127.62.0", 3, 1));
+    const orders = { name: "orders", namespace: "shop", kv: { write: ["config/"] } };
+    const withOrders = { "consul:apps": [{ ...orders, contents: "data/orders" }] };
+    let project: Project;
 
-  it("are previewed as a difference of text, which the comment of a pull request has too", async () => {
-    file("contents/prod/kv/config/orders/application.yml", "limit: 7\ncurrency: EUR\n");
-    file("contents/prod/kv/config/orders/old", undefined);
-    file("password", "hush-2");
-    const preview = await project.done(
-      "pulumi preview -s contents --json --non-interactive >preview.json; cat preview.json",
-    );
-    ok(!preview.includes("hush"));
-    const text = contentsChange(JSON.parse(readFileSync(join(project.workDir, "preview.json"), "utf8")));
-    match(text, /2 changed, 1 removed/);
-    match(text, /~ kv\/config\/orders\/application.yml\n +-limit: 5\n +\+limit: 7\n/);
-    match(text, /- kv\/config\/orders\/old/);
-    match(text, /~ kv\/config\/orders\/password\n +\[secret\]/);
-  });
+    const edit = (files: Files): void => writeFiles(join(project.workDir, "data"), files);
+    const configure = (config: object): void => project.edit((current) => Object.assign(current, config));
+    const hasKeys = async (keys: Record<string, string>): Promise<void> => deepEqual(await test.consul.keys(), keys);
+    const up = (options = "", stack = "one"): Promise<string> =>
+      project.done(`pulumi up -s ${stack} --yes --skip-preview --non-interactive ${options}`);
 
-  it("stay where somebody else has changed them: both versions are shown", async () => {
-    await cluster.api("server-1").put("kv/config/orders/application.yml", "limit: 6\ncurrency: EUR\n");
-    const { status, text } = await project.run(project.up);
-    notZero(status, text);
-    match(text, /kv\/config\/orders\/application.yml: - in Consul, \+ in the folder\s+-limit: 6\s+\+limit: 7/);
-    equal(await read("config/orders/old"), "goes");
-    equal(await read("config/orders/password"), "hush-1");
-  });
+    async function failedUp(): Promise<string> {
+      const { status, text } = await project.run(project.up);
+      notEqual(status, 0, text);
+      return text;
+    }
 
-  it("are written by the next up, once that is settled", async () => {
-    await cluster.api("server-1").put("kv/config/orders/application.yml", "limit: 7\ncurrency: EUR\n");
-    match(await project.done(project.up), /2 changed, 1 removed/);
-    const { keys } = await cluster
-      .api("server-1")
-      .get<string[]>("kv/?keys")
-      .then((keys) => ({ keys }));
-    deepEqual(keys, ["config/orders/application.yml", "config/orders/made", "config/orders/password"]);
-    equal(await read("config/orders/password"), "hush-2");
-    ok(!/\d (added|changed|removed)/.test(await project.done(project.up)));
+    async function createStack(name: string, settings: object): Promise<void> {
+      const { managementToken } = test.cluster;
+      const config = {
+        "consul:environment": "dev",
+        "consul:version": testedVersion,
+        "consul:cluster": { context: "fake" },
+        "consul:servers": { platform: "existing", addresses: [test.cluster.node("server-1").address], managementToken },
+        "consul:agents": {},
+        ...settings,
+      };
+      writeFiles(project.workDir, { [`Pulumi.${name}.yaml`]: stringify({ config }) });
+      await project.done(`pulumi stack init ${name}`);
+    }
+
+    /** Does the work of the token Job, which the fake Kubernetes provider does not run. */
+    async function createAppToken(stack = "one"): Promise<void> {
+      const state = parseState(await project.done(`pulumi stack export --show-secrets -s ${stack}`));
+      const password = state.find(({ urn }) => urn.endsWith("::consul-access-orders-1"))?.outputs?.result;
+      await test.consul.put("acl/policy", { Name: "orders", Rules: 'key_prefix "config/" { policy = "write" }' });
+      await test.consul.put("acl/token", { SecretID: tokenUuid(String(password)), Policies: [{ Name: "orders" }] });
+    }
+
+    async function previewComment(): Promise<string> {
+      await project.run("pulumi preview -s one --json --non-interactive >preview.json");
+      const json = readFileSync(join(project.workDir, "preview.json"), "utf8");
+      return report("one", [], false, contentsChange(JSON.parse(json)));
+    }
+
+    beforeEach(async () => {
+      project = new Project("one");
+      project.envVars.PATH = `${test.directory}:${project.envVars.PATH}`;
+      fakeAgentKubectl(test.directory, test.cluster.api("agent-1").address);
+      await createStack("one", { "consul:contents": "data/main" });
+      edit({ "main/kv/config/limit": "5", "orders/.gitkeep": "" });
+    });
+    afterEach(() => project.remove());
+
+    it("keeps a key that moves between two folders", async () => {
+      configure(withOrders);
+      await up();
+      await createAppToken();
+      const before = await test.consul.get("kv/config/limit");
+
+      for (const [from, to] of [
+        ["main", "orders"],
+        ["orders", "main"],
+      ]) {
+        edit({ [`${from}/kv`]: null, [`${to}/kv/config/limit`]: "5" });
+        doesNotMatch(await previewComment(), /removed/);
+        await up();
+        deepEqual(await test.consul.get("kv/config/limit"), before);
+      }
+    });
+
+    it("keeps a key that moves between two stacks, in either order", async () => {
+      await createStack("two", withOrders);
+      await up();
+      const before = await test.consul.get("kv/config/limit");
+
+      for (const [from, to] of [
+        ["main", "orders"],
+        ["orders", "main"],
+      ]) {
+        edit({ [`${from}/kv`]: null, [`${to}/kv/config/limit`]: "5" });
+        for (const stack of ["one", "two"]) {
+          await up("", stack);
+          deepEqual(await test.consul.get("kv/config/limit"), before);
+        }
+      }
+    });
+
+    it("checks Consul even if the folders are unchanged", async () => {
+      const restore = await test.consul.snapshot();
+      await up();
+      await restore();
+      await up("--refresh");
+      await hasKeys({ "config/limit": "5" });
+
+      edit({ "main/kv/config/limit": "999", "main/entries/bad.json": { Kind: "service-splitter", Name: "web" } });
+      match(await failedUp(), /Consul rejected:\s+entries\/bad\.json/);
+      edit({ "main/kv/config/limit": "5", "main/entries": null });
+      await up();
+      await hasKeys({ "config/limit": "5" });
+      await project.done("pulumi preview -s one --expect-no-changes");
+
+      await test.consul.putKeys({ "config/limit": "6" });
+      match(await failedUp(), /kv\/config\/limit \(changed in Consul\)\s+-6\s+\+5/);
+      await project.done(project.destroy);
+      await hasKeys({ "config/limit": "6" });
+    });
+
+    it("previews masked changes and counts deletions, without access to Consul", async () => {
+      edit({ "main/kv/a.yml": "client-secret: hunter2\nlimit: 5\n", "main/kv/dbPassword": "hunter2" });
+      configure({ "consul:secretKeys": { pin: "hunter2" } });
+      await up();
+      fakeAgentKubectl(test.directory, test.consul.address, false);
+
+      edit({ "main/kv/a.yml": "client-secret: hunter2\nlimit: 7\n", "main/kv/dbPassword": "hunter3" });
+      configure({ "consul:secretKeys": { pin: "hunter3" } });
+      const comment = await previewComment();
+      doesNotMatch(
+        comment + (await project.done("pulumi preview -s one --diff && pulumi stack export -s one")),
+        /hunter/,
+      );
+      match(comment, /3 changed.*-limit: 5\n\+limit: 7/s);
+      match(comment, /dbPassword: may contain a plaintext secret/);
+
+      edit({ "main/kv": null });
+      match(await previewComment(), /\*\*This deletes 3 keys/);
+      match((await project.run("pulumi preview -s one")).text, /refusing to delete 3 of the 4/);
+    });
+
+    it("writes nothing if the update targets other resources, and follows a stack rename", async () => {
+      await up();
+      edit({ "main/kv/config/limit": "6" });
+      await up("--target '**DaemonSet**'");
+      await hasKeys({ "config/limit": "5" });
+
+      await project.done("pulumi stack rename renamed -s one");
+      await up("", "renamed");
+      await hasKeys({ "config/limit": "6" });
+    });
+
+    it("inserts a secret that another resource creates", async () => {
+      edit({ "main/kv/config/limit": "${pulumi-secret:generated}" });
+      writeFiles(project.workDir, {
+        "index.ts": `
+          import { Config } from "@pulumi/pulumi";
+          import { RandomPassword } from "@pulumi/random/randomPassword";
+          import { ConsulCluster } from "./library";
+          const generated = new RandomPassword("generated", { length: 32 }).result;
+          new ConsulCluster("own", {
+            environment: "dev", cluster: { context: "fake" }, agents: {}, servers: new Config().requireObject("servers"),
+            contents: "data/main", contentsSecrets: { generated }, secretKeys: { generated },
+          });`,
+      });
+      match(await previewComment(), /own-contents: 2 added/);
+      await up();
+
+      const keys = await test.consul.keys();
+      match(keys.generated ?? "", /^\S{32}$/);
+      equal(keys["config/limit"], keys.generated);
+    });
+
+    it("upgrades a stack of 59dd39f in one update, and deletes nothing", async () => {
+      const files = {
+        "main/kv/config/limit": "5",
+        "main/kv/config/limit.bak": "4",
+        "main/kv/dbPassword": "hunter2",
+        "main/kv/vault/core/keyring": "k",
+        "main/entries/web.json": { Kind: "service-defaults", Name: "web", Protocol: "HTTP" },
+        "orders/kv/config/currency": "EUR",
+      };
+      project.load(programOf("59dd39f", test.directory));
+      edit({ ...files, "main/kv/bin/path": "ignored by git" });
+      configure({ "consul:apps": [orders] });
+      await up();
+      await createAppToken();
+      configure(withOrders);
+      await up();
+      const before = await test.consul.keys();
+
+      project.load(programDir);
+      edit({ ...files, "main/kv/config/limit": "6", "orders/kv/config/currency": "CNY" });
+      const preview = await project.done("pulumi preview -s one --diff");
+      match(preview, /consul-contents: 2 changed\n/);
+      doesNotMatch(preview, /hunter/);
+      match(await up(), /kv\/bin\/path: no longer managed/);
+      await hasKeys({ ...before, "config/limit": "6", "config/currency": "CNY" });
+      await project.done("pulumi preview -s one --expect-no-changes");
+
+      edit({ "orders/kv": null, "main/kv/vault": null });
+      match(await up(), /consul-contents: 1 removed\s+Deleted:\s+kv\/config\/currency/);
+    });
+
+    it("writes only the changed one of 10,000 keys", async () => {
+      edit(
+        Object.fromEntries(Array.from({ length: 10_000 }, (_, i) => [`main/kv/${i % 100}/${i}.yml`, `port: ${i}\n`])),
+      );
+      match(await up(), /10001 added/);
+      edit({ "main/kv/config/limit": "6" });
+      match(await up(), /consul-contents: 1 changed\n/);
+    });
   });
 });
-
-function notZero(status: number | null, text: string): void {
-  ok(status !== 0, text);
-}

@@ -13,6 +13,7 @@ import { changeRegion, readRegion } from "./region";
 const earlier = {
   d12c139: "the earliest that this program follows",
   "7557ffd": "before rollouts were written anew",
+  "59dd39f": "before the contents ledger",
 };
 
 /** What has to stay as it is: machines, disks, keys, claims and what holds them. */

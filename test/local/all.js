@@ -9,7 +9,14 @@ const { availableParallelism } = require("os");
 const { join } = require("path");
 
 /** What takes longest is started first: it would be the last to end. */
-const first = ["migration", "operations-tokens", "operations-authority", "operations-version", "restore"];
+const first = [
+  "contents-command",
+  "migration",
+  "operations-tokens",
+  "operations-authority",
+  "operations-version",
+  "restore",
+];
 /** Minutes each: `npm run test:system` has them. */
 const withSystem = [
   "faults",
@@ -18,6 +25,7 @@ const withSystem = [
   "migration-five",
   "kube-changes",
   "contents",
+  "contents-model",
   "contents-examples",
   "spring-app",
   "operations-move",

@@ -1,136 +1,508 @@
-import { deepEqual, equal, match, ok } from "assert/strict";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
-import { healthy } from "../../lab/healthy";
+import * as pulumi from "@pulumi/pulumi";
+import { deepEqual, doesNotMatch, equal, match, ok, rejects } from "assert/strict";
+import { execFileSync } from "child_process";
+import { setMaxListeners } from "events";
+import { existsSync, readdirSync, readFileSync } from "fs";
+import { join, relative } from "path";
 import { perform } from "../../local/command";
-import { programDir } from "../../local/program";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
+import { contentsSteps } from "../../local/contents";
+import { knownConfig } from "../../local/stack-file";
+import { onLoopback } from "../../local/supervisor";
 import { task } from "../../operate/contents";
-import { toStderr } from "../../tools/progress";
+import { useContentsCluster } from "../support/contents-cluster";
+import { Files, writeFiles } from "../support/files";
 
-const config = onLoopback("127.84.0");
+const nodes = onLoopback("127.84.0", 3, 1);
 
-describe("npm run contents, on a cluster of this machine", function () {
-  this.timeout(600_000);
-  const directory = mkdtempSync(join(tmpdir(), "contents-"));
-  const [dir, folder] = [join(directory, "run"), join(directory, "prod")];
-  const options = ["--dir", dir, ...Object.entries(config).flatMap(([key, value]) => ["--config", `${key}=${value}`])];
-  let cluster: Cluster;
+describe("contents, through npm start and npm run contents", () => {
+  const test = useContentsCluster(nodes);
+  // Each run of the command adds listeners for Ctrl-C.
+  before(() => setMaxListeners(0, process, process.stdout, process.stderr));
 
-  const consul = async (method: string, path: string, body?: string) => {
-    const { address } = cluster.api("server-1");
-    const headers = { "X-Consul-Token": cluster.managementToken };
-    const answer = await fetch(`${address}/v1/${path}`, { method, headers, ...(body === undefined ? {} : { body }) });
-    const text = await answer.text();
-    ok(answer.ok, text);
-    return text;
-  };
+  let settings: Record<string, string>;
+  beforeEach(() => {
+    settings = { ...nodes, "consul:contents": relative(".", test.directory) };
+    writeFiles(test.cluster.dir, { "contents.json": null });
+  });
 
-  before(async function () {
-    this.timeout(1_800_000); // the first build of Consul
-    cluster = await startCluster({ dir, config }, toStderr);
-    await healthy(cluster);
-    for (let i = 0; i < 2000; i += 64) {
-      const some = Array.from({ length: Math.min(64, 2000 - i) }, (_, n) => i + n);
-      const Value = Buffer.from("a: 1\nb: 2\n").toString("base64");
-      const writes = some.map((n) => ({ KV: { Verb: "set", Key: `config/app-${n % 50}/${n}.yml`, Value } }));
-      await consul("PUT", "txn", JSON.stringify(writes));
+  const edit = (files: Files): void => writeFiles(test.directory, files);
+  const readFile = (path: string): string => readFileSync(join(test.directory, path), "utf8");
+  const hasKeys = async (keys: Record<string, string>): Promise<void> => deepEqual(await test.consul.keys(), keys);
+
+  /** Edits the folder and runs the sync step of `npm start`. @returns what it prints */
+  async function start(files: Files = {}, isCheck = true): Promise<string> {
+    edit(files);
+    pulumi.runtime.setAllConfig({ ...knownConfig("local"), ...settings });
+    const lines: string[] = [];
+    for (const step of contentsSteps(test.cluster, settings, isCheck)) {
+      lines.push(await step.run((line) => lines.push(line)));
     }
-    await consul("PUT", "kv/config/app-1", "a folder too");
-    await consul("PUT", "kv/config/orders/password", "kept secret");
-    await consul("PUT", "kv/metrics/visits", "1");
-    const Check = {
-      CheckID: "tcp",
-      Name: "TCP",
-      Status: "passing",
-      ServiceID: "orders-db",
-      Definition: { TCP: "db:1", Interval: "10s" },
-    };
-    const database = JSON.parse(
-      readFileSync(join(programDir, "examples/catalog-sync/external.json"), "utf8"),
-    ) as object;
-    await consul("PUT", "catalog/register", JSON.stringify({ ...database, Checks: [Check] }));
-    const query = { Name: "orders", Service: { Service: "orders", Failover: { NearestN: 2 } }, DNS: { TTL: "10s" } };
-    await consul("POST", "query", JSON.stringify(query));
-    await consul("PUT", "config", JSON.stringify({ Kind: "service-defaults", Name: "web", Protocol: "http" }));
-  });
-  after(async () => {
-    await cluster.stop();
-    rmSync(directory, { recursive: true, force: true });
-  });
-
-  async function run(...args: string[]) {
-    let [out, error] = ["", ""];
-    const write = (text: string) => void (out += text);
-    const status = await perform(task, [...args, ...options], write, (text) => void (error += text));
-    return { status, out, error };
+    return lines.join("\n");
   }
 
-  it("begins a folder from 2,000 keys in seconds, and names what looks like a secret", async () => {
-    const begin = Date.now();
-    const { status, out, error } = await run("pull", "local", folder, "--without", "metrics/");
-    const seconds = (Date.now() - begin) / 1000;
-    equal(status, 0, out + error);
-    match(
-      out,
-      /^local: Consul has 2002 keys, 1 entry, 1 query, 1 service\. In .*prod: 2005 files are new, 0 changed\.$/m,
+  async function run(status: number, action: string, ...args: string[]): Promise<string> {
+    let output = "";
+    const write = (text: string): void => void (output += text);
+    const config = Object.entries(settings).flatMap(([key, value]) => ["--config", `${key}=${value}`]);
+    equal(
+      await perform(task, [action, "local", ...args, "--dir", test.cluster.dir, ...config], write, write),
+      status,
+      output,
     );
-    match(out, /These look like secrets.*\n {2}kv\/config\/orders\/password\n/);
-    ok(!out.includes("kept secret"));
-    equal(readFileSync(join(folder, "kv/config/app-1%value"), "utf8"), "a folder too\n");
-    ok(seconds < 60, `it took ${seconds} s`);
-    const same = await run("diff", "local", folder);
-    deepEqual([same.status, same.error], [0, ""], same.out);
-    match(same.out, /^local: Consul has what .*prod says\n1 more in Consul, of which the folder says nothing\n$/);
+    return output;
+  }
+
+  const service = (ID: string, fields: object = {}): object => ({
+    Node: "db",
+    Address: "db.example",
+    Service: { ID, Service: "pg", Port: 5432 },
+    ...fields,
+  });
+  const serviceIds = async (node = "db"): Promise<string[]> =>
+    Object.keys((await test.consul.get(`catalog/node/${node}`))?.Services ?? {});
+  const rejectedEntry = { Kind: "service-splitter", Name: "web", Splits: [{ Weight: 1 }] };
+  const httpDefaults = { Kind: "service-defaults", Name: "web", Protocol: "http" };
+
+  describe("deletion", () => {
+    it("deletes only what was managed", async () => {
+      await test.consul.putKeys({ "app/other": "x" });
+      await start({ "kv/app/a": "1", "kv/app/b": "2" });
+      await start({ "kv/app/b": null });
+      await hasKeys({ "app/a": "1", "app/other": "x" });
+    });
+
+    it("needs an opt-in to delete most keys", async () => {
+      await start({ "kv/a": "1", "kv/b": "2", "kv/c": "3" });
+      await rejects(start({ kv: null }), /refusing to delete 3 of the 3 .*contentsAllowDeletions to 3/s);
+      match(await run(2, "push", "kv", "--prune"), /refusing to delete/);
+      settings["consul:contentsAllowDeletions"] = "2";
+      await rejects(start(), /refusing to delete/);
+      await hasKeys({ a: "1", b: "2", c: "3" });
+
+      settings["consul:contentsAllowDeletions"] = "3";
+      await start();
+      await hasKeys({});
+    });
+
+    it("never takes over other programs' state", async () => {
+      const state = {
+        "vault/core/keyring": "k",
+        "vault/other": "o",
+        "safe/core/seal-config": "s",
+        "safe/logical/1": "l",
+        "service/pg/initialize": "1",
+        "infra/network": '{"terraform_version": "1.5.7", "lineage": "a"}',
+      };
+      await test.consul.putKeys({ ...state, limit: "5" });
+      await test.consul.put("kv/jobs/leader?flags=3304740253564472344");
+
+      const output = await run(0, "pull");
+      deepEqual(readdirSync(join(test.directory, "kv")), ["limit"]);
+      match(output, /another program's state:[^]*kv\/vault\/core\/keyring/);
+      await start();
+      await start({ kv: null });
+      await hasKeys({ ...state, "jobs/leader": "" });
+    });
+
+    it("stops managing what .consulignore lists, by item or by file", async () => {
+      await start({ "kv/a": "1", "kv/run/b": "2", "entries/web.json": httpDefaults });
+      await start({ ".consulignore": "\ufeffkv/run/\r\nentries/web.json\r\n", "kv/run": null });
+      await run(0, "pull");
+      ok(!existsSync(join(test.directory, "kv/run")));
+
+      await start({ ".consulignore": null, entries: null });
+      await hasKeys({ a: "1", "run/b": "2" });
+      ok(await test.consul.get("config/service-defaults/web"));
+    });
+
+    it("keeps an entry whose file is ignored and removed in one change", async () => {
+      await start({ "entries/web.json": httpDefaults });
+      await start({ ".consulignore": "entries/web.json", entries: null });
+      ok(await test.consul.get("config/service-defaults/web"));
+    });
+
+    it("names the files that would not reach git", async () => {
+      const git = (...args: string[]): Buffer => execFileSync("git", args, { cwd: test.directory });
+      git("init", "--quiet");
+      edit({ ".gitignore": "*.log\ndist/\nbin/\n" });
+      await test.consul.putKeys({ "app/access.log": "1", "dist/url": "2", "bin/path": "3" });
+
+      const names = /kv\/app\/access\.log.*kv\/bin\/path.*kv\/dist\/url/s;
+      match(await run(1, "pull"), names);
+      await rejects(start(), names);
+      git("add", "--force", "kv");
+      await start();
+    });
+
+    it("pushes deletions only if they are named or pruned", async () => {
+      await test.consul.putKeys({ app: "also a directory", "app/other": "x" });
+      edit({ "kv/app/a": "1", "kv/app/b": "2", "kv/app/c": "3" });
+      await run(0, "push", "kv/app");
+      edit({ "kv/app/b": null, "kv/app/c": null });
+
+      match(await run(0, "push", "kv"), /Not deleted:\n {2}kv\/app\/b: .*--prune/);
+      match(await run(0, "push", "kv/app/b"), /deleted:\n {2}kv\/app\/b\n$/);
+      await run(0, "push", "kv", "--prune");
+      await hasKeys({ app: "also a directory", "app/a": "1", "app/other": "x" });
+      await run(0, "diff");
+    });
+
+    it("keeps what was pushed from a folder that is not in the settings", async () => {
+      writeFiles(test.cluster.dir, { "import/kv/imported": "1" });
+      await run(0, "push", join(test.cluster.dir, "import"), "kv");
+      await start({ "kv/a": "1" });
+      await hasKeys({ a: "1", imported: "1" });
+    });
   });
 
-  it("says what somebody has changed, by names alone where others read it", async () => {
-    await consul("PUT", "kv/config/app-2/2.yml", "a: 1\nb: 3\n");
-    await consul("PUT", "kv/config/orders/password", "another secret");
-    await consul("DELETE", "config/service-defaults/web");
-    const { status, out } = await run("diff", "local", folder);
-    equal(status, 1);
-    match(out, /^local: 3 differ from /);
-    match(out, /^~ kv\/config\/app-2\/2\.yml\n(.*\n)*? {4}-b: 2\n {4}\+b: 3$/m);
-    ok(!out.includes("another secret"));
-    const names = ["kv/config/app-2/2.yml", "kv/config/orders/password", "entries/service-defaults/web"];
-    const short = await run("diff", "local", folder, "--names");
-    equal(short.out.split("\n").slice(1, 4).join(), names.map((name) => `  ${name}`).join());
-    const { ok: same, differences } = JSON.parse((await run("diff", "local", folder, "--json")).out) as {
-      ok: boolean;
-      differences: { path: string; consul: string }[];
+  describe("live state", () => {
+    it("is rewritten after a restore", async () => {
+      await start({ "kv/a": "1", "entries/web.json": httpDefaults });
+      const restore = await test.consul.snapshot();
+      await start({ "kv/a": "2", "kv/b": "2", "entries/web.json": { ...httpDefaults, Protocol: "grpc" } });
+      await restore();
+
+      await start();
+      await hasKeys({ a: "2", b: "2" });
+      await run(0, "diff");
+    });
+
+    it("follows a revert after a failed run", async () => {
+      await start({ "kv/limit": "5" });
+      await rejects(start({ "kv/limit": "999", "entries/bad.json": rejectedEntry, "entries/web.json": httpDefaults }));
+      await start({ "kv/limit": "5", entries: null });
+      await hasKeys({ limit: "5" });
+      equal(await test.consul.get("config/service-defaults/web"), null);
+    });
+
+    it("is not overwritten after a manual change, until pull or push resolves it", async () => {
+      await start({ "kv/a": "1", "kv/b": "1", "kv/c": "1" });
+      await test.consul.putKeys({ a: "manual", b: "manual" });
+      await rejects(start({ "kv/c": "2" }), /kv\/a \(changed in Consul\)\n +-manual\n +\+1/);
+      match(await start({}, false), /NOT SYNCED/);
+      await hasKeys({ a: "manual", b: "manual", c: "1" });
+
+      await run(1, "pull", "kv/a");
+      equal(readFile("kv/a"), "1");
+      await run(0, "pull", "kv/a", "--overwrite");
+      await run(0, "push", "kv/b");
+      await start();
+      await hasKeys({ a: "manual", b: "1", c: "2" });
+    });
+
+    it("is migrated from format 1 with nothing deleted", async () => {
+      const keys = { a: "1", b: "1", "a.bak": "0", "bin/path": "ignored by git", "vault/core/keyring": "k" };
+      const entry = { ...httpDefaults, Protocol: "HTTP" };
+      await test.consul.putKeys(keys);
+      await test.consul.put("config", entry);
+      writeFiles(test.cluster.dir, {
+        "contents.json": { keys, entries: { "service-defaults/web": entry }, queries: {}, services: {} },
+      });
+
+      await start({
+        "kv/a": "2",
+        "kv/b": "1",
+        "kv/a.bak": "0",
+        "kv/vault/core/keyring": "k",
+        "entries/web.json": entry,
+      });
+      await hasKeys({ ...keys, a: "2" });
+      await start({ "kv/b": null, "kv/vault": null, "kv/a.bak": null });
+      deepEqual(Object.keys(await test.consul.keys()), ["a", "a.bak", "bin/path", "vault/core/keyring"]);
+    });
+  });
+
+  describe("external services", () => {
+    it("survive a change of ID, of its case, and of the node's name", async () => {
+      const ID = "40e4a748-2192-161a-0510-9bf59fe950b5";
+      for (const id of ["pg-3", "pg-1", "PG-1", "pg-9"]) {
+        await start({ "services/pg.json": service(id, { Check: { Name: "port", ServiceID: id } }) });
+        deepEqual(await serviceIds(), [id]);
+        await run(0, "diff");
+      }
+      await start({ "services/pg.json": service("pg", { ID }) });
+      await start({ "services/pg.json": service("pg", { ID, Node: "rds" }) });
+      deepEqual([await serviceIds("db"), await serviceIds("rds")], [[], ["pg"]]);
+
+      await start({ services: null });
+      equal(await test.consul.get("catalog/node/rds"), null);
+    });
+
+    it("leave other services, checks and check results on their node alone", async () => {
+      const checks = async (): Promise<string[] | undefined> =>
+        (await test.consul.get<{ CheckID: string; Status: string }[]>("health/node/db"))?.map(
+          ({ CheckID, Status }) => `${CheckID} ${Status}`,
+        );
+      const Check = { Name: "ping", Status: "passing" };
+      await start({ "services/a.json": service("a", { Check }), "services/b.json": service("b") });
+      await test.consul.put(
+        "catalog/register",
+        service("other", { Checks: [{ Name: "esm" }, { ...Check, Status: "critical" }] }),
+      );
+
+      await start({ "services/b.json": service("b", { Service: { ID: "b", Service: "replica" } }) });
+      deepEqual(await checks(), ["esm critical", "ping critical"]);
+      await start({ "services/a.json": null });
+      await start({ "services/b.json": null });
+      deepEqual([await serviceIds(), await checks()], [["other"], ["esm critical"]]);
+    });
+  });
+
+  describe("comparison", () => {
+    const normalized: Record<string, Files> = {
+      "intentions with * first": {
+        "entries/a.json": {
+          Kind: "service-intentions",
+          Name: "web",
+          Sources: [
+            { Name: "*", Action: "deny" },
+            { Name: "api", Action: "allow" },
+          ],
+        },
+      },
+      "a node ID": { "services/a.json": service("pg", { ID: "40e4a748-2192-161a-0510-9bf59fe950b5" }) },
+      "a listener without Protocol": {
+        "entries/a.json": {
+          Kind: "ingress-gateway",
+          Name: "in",
+          Listeners: [{ Port: 80, Services: [{ Name: "db" }] }],
+        },
+      },
+      "Protocol: HTTP": { "entries/a.json": { ...httpDefaults, Protocol: "HTTP" } },
+      "ConnectTimeout: 0s": { "entries/a.json": { Kind: "service-resolver", Name: "web", ConnectTimeout: "0s" } },
     };
-    deepEqual([same, differences.map(({ path }) => path)], [false, names]);
-    equal(differences[2]?.consul, "has nothing");
+    for (const [name, files] of Object.entries(normalized)) {
+      it(`finds no drift in ${name}, with or without the ledger`, async () => {
+        await start(files);
+        await run(0, "diff");
+        await test.consul.request("DELETE", "kv/consul-contents/?recurse");
+        await run(0, "diff");
+      });
+    }
+
+    it("finds no drift in a normalization that it has no rule for", async () => {
+      const Splits = [
+        { Weight: 33.333333, Service: "web" },
+        { Weight: 66.666667, Service: "api" },
+      ];
+      await start({ "entries/a.json": [httpDefaults, { ...httpDefaults, Name: "api" }, { ...rejectedEntry, Splits }] });
+      await run(0, "diff");
+      await run(0, "pull");
+    });
+
+    it("finds drift in Redirect.Datacenter and in metadata", async () => {
+      const entry = {
+        Kind: "service-resolver",
+        Name: "web",
+        Redirect: { Service: "api", Datacenter: "a" },
+        Meta: { Status: "60s" },
+      };
+      await start({ "entries/web.json": entry });
+      for (const drift of [{ Redirect: { Service: "api", Datacenter: "b" } }, { Meta: { Status: "1m" } }]) {
+        await test.consul.put("config", { ...entry, ...drift });
+        await run(1, "diff");
+      }
+    });
+
+    it("changes a protocol and removes the router that needs it in one run", async () => {
+      await start({ "entries/web.json": httpDefaults, "entries/router.json": { Kind: "service-router", Name: "web" } });
+      await start({ "entries/web.json": { ...httpDefaults, Protocol: "tcp" }, "entries/router.json": null });
+      await run(0, "diff");
+    });
+
+    it("fails for a path that matches nothing", async () => {
+      await start({ "kv/app/limit": "5" });
+      for (const action of ["diff", "push", "pull"]) {
+        match(await run(2, action, "kv/app/limti"), /matches nothing\. Did you mean kv\/app\/limit\?/);
+        match(await run(2, action, "entries/wbe.hcl"), /matches nothing/);
+      }
+    });
+
+    it("selects by file name", async () => {
+      edit({ "entries/web.hcl": 'Kind = "service-defaults"\nName = "web"', "kv/a%3Ab%bytes": "1", "kv/other": "1" });
+      await run(1, "diff", "entries/web.hcl");
+      await run(0, "push", "entries/web.hcl", "kv/a%3Ab%bytes");
+      await run(0, "diff", "entries/service-defaults/web");
+      await hasKeys({ "a:b": "1" });
+    });
+
+    it("reports differences and the number of other items as JSON", async () => {
+      await start({ "kv/app/a": "1", "kv/app/b": "1" });
+      await test.consul.putKeys({ "app/a": "2", "app/c": "", "metrics/a": "", top: "" });
+      await test.consul.put("config", httpDefaults);
+      await test.consul.request("DELETE", "kv/app/b");
+
+      const report = async (...args: string[]) =>
+        JSON.parse(await run(1, "diff", "--json", ...args)) as {
+          differences: { path: string; consul: string }[];
+          onlyInConsul: number;
+        };
+      const { differences, onlyInConsul } = await report();
+      deepEqual(
+        differences.map(({ path, consul }) => `${path} ${consul}`),
+        ["kv/app/a has something else", "kv/app/b has nothing"],
+      );
+      equal(onlyInConsul, 4);
+      equal((await report("--without", "metrics/")).onlyInConsul, 3);
+      equal((await report("kv/app")).onlyInConsul, 1);
+      match(await run(1, "diff", "--names"), /\n {2}kv\/app\/a\n {2}kv\/app\/b\n/);
+    });
   });
 
-  it("takes nothing over without a word, and each side where it is asked to", async () => {
-    const file = join(folder, "kv/config/app-2/2.yml");
-    const kept = await run("pull", "local", folder, "kv/config/app-2");
-    equal(kept.status, 1);
-    match(kept.out, /--overwrite takes what Consul has:\n {2}kv\/config\/app-2\/2\.yml$/m);
-    equal(readFileSync(file, "utf8"), "a: 1\nb: 2\n");
-    equal((await run("pull", "local", folder, "kv/config/app-2/2.yml", "--overwrite")).status, 0);
-    equal(readFileSync(file, "utf8"), "a: 1\nb: 3\n");
-    writeFileSync(file, "a: 1\r\nb: 4\r\n");
-    match(
-      (await run("push", "local", folder, "kv/config/app-2/2.yml")).out,
-      /written:\n {2}kv\/config\/app-2\/2\.yml\n/,
-    );
-    equal(await consul("GET", "kv/config/app-2/2.yml?raw"), "a: 1\nb: 4\n");
-    await run("push", "local", folder, "entries", "kv/config/orders");
-    match((await run("diff", "local", folder)).out, /^local: Consul has what/);
+  describe("secrets", () => {
+    it("keeps a query's token off the disk and in Consul", async () => {
+      const query = { Name: "db", Service: { Service: "pg" } };
+      await test.consul.request("POST", "query", { ...query, Token: "hunter2" });
+      const output = await run(0, "pull");
+      doesNotMatch(output + readFile("queries/db.json"), /hunter2/);
+      match(output, /queries\/db: Token/);
+
+      await start();
+      edit({ "queries/db.json": { ...query, DNS: { TTL: "5s" } } });
+      doesNotMatch(await run(1, "diff"), /hunter2/);
+      await start();
+      equal((await test.consul.get<{ Token: string }[]>("query"))?.[0]?.Token, "hunter2");
+    });
+
+    it("warns about plaintext secrets and masks them, in context lines too", async () => {
+      await test.consul.putKeys({ "app/dbPassword": "hunter2", "app/a.yml": "client-secret: hunter2\nlimit: 5\n" });
+      match(await run(0, "pull"), /secrets.*\n {2}kv\/app\/a\.yml\n {2}kv\/app\/dbPassword/);
+
+      await test.consul.putKeys({ "app/dbPassword": "hunter3", "app/a.yml": "client-secret: hunter2\nlimit: 6\n" });
+      const output = (await run(1, "diff")) + (await start({}, false));
+      match(output, /client-secret: \[secret\]\n +-limit: 5\n +\+limit: 6/);
+      doesNotMatch(output, /hunter/);
+    });
+
+    it("inserts Pulumi secrets, and shows or pulls neither the old nor the new one", async () => {
+      const template = "a: ${pulumi-secret-json:db}\nb: ${pulumi-secret:db}\nc: ${SPRING}\n";
+      await rejects(start({ "kv/app": template }), /kv\/app: unknown secret/);
+      settings["consul:contentsSecrets"] = JSON.stringify({ db: 'hunter"$&' });
+      await start();
+      await hasKeys({ app: 'a: "hunter\\"$&"\nb: hunter"$&\nc: ${SPRING}\n' });
+      await run(0, "pull");
+
+      settings["consul:contentsSecrets"] = JSON.stringify({ db: "hunter3" });
+      doesNotMatch(await run(1, "diff"), /hunter/);
+      await run(1, "pull", "--overwrite");
+      equal(readFile("kv/app"), template);
+
+      edit({ "kv/app": null });
+      doesNotMatch(await run(1, "diff"), /hunter/);
+      match(await run(0, "pull"), /contains a Pulumi secret:\n {2}kv\/app/);
+    });
   });
 
-  it("ends with 2 where nobody can be asked, or the folder is wrong", async () => {
-    writeFileSync(join(folder, "kv/latin"), Buffer.from("Grüße", "latin1"));
-    const wrong = await run("diff", "local", folder);
-    deepEqual([wrong.status, wrong.out], [2, ""]);
-    match(wrong.error, /kv\/latin: line 1 is no UTF-8/);
-    equal((await run("diff")).status, 2);
-    equal((await run("push", "local", folder)).status, 2);
-    await cluster.stop();
-    match((await run("diff", "local", folder)).error, /^contents: no cluster runs in /m);
+  describe("round trips", () => {
+    it("reports flags and preserves all 64 bits of them", async () => {
+      await test.consul.put("kv/a?flags=18446744073709551615", "1");
+      match(await run(0, "pull"), /kv\/a: flags 18446744073709551615/);
+      await start();
+      for (const value of ["2", "x".repeat(512 << 10)]) {
+        await start({ "kv/a": value });
+        await hasKeys({ a: value });
+        match(String(await test.consul.request("GET", "kv/a")), /"Flags":18446744073709551615/);
+      }
+    });
+
+    it("recreates pulled items, including the catch-all query", async () => {
+      const restoreEmpty = await test.consul.snapshot();
+      const keys = {
+        "a/": "",
+        a: "Сʱ",
+        'a/"\t\\ 配置': "${pulumi-secret:x}",
+        "a//b": "<<<<<<< x\r\n",
+        constructor: "1",
+      };
+      await test.consul.putKeys(keys);
+      await test.consul.request("POST", "query", {
+        Template: { Type: "name_prefix_match" },
+        Service: { Service: "${name.full}" },
+      });
+      await test.consul.put("config", { ...httpDefaults, Meta: { Hash: "1", empty: "" } });
+      const Check = { Name: "port", ServiceID: "pg", Status: "passing", Definition: { TCP: "db:1", Interval: "10s" } };
+      await test.consul.put("catalog/register", service("pg", { Check }));
+      await run(0, "pull");
+      await run(0, "diff");
+
+      await restoreEmpty();
+      await start();
+      equal((await test.consul.get<{ Nodes: object[] }>("query/pg/execute"))?.Nodes.length, 1);
+      deepEqual((await test.consul.get("config/service-defaults/web"))?.Meta, { Hash: "1", empty: "" });
+      await hasKeys(keys);
+      await run(0, "diff");
+    });
+
+    it("reports services of an external source, and pulls them on request", async () => {
+      await test.consul.put(
+        "catalog/register",
+        service("pg", { Service: { Service: "pg", Meta: { "external-source": "terraform" } } }),
+      );
+      match(await run(0, "pull"), /terraform.*\n {2}services\/db\/pg/);
+      edit({ ".consulignore": "!services/db/" });
+      await run(0, "pull");
+      match(readFile("services/db/pg.json"), /terraform/);
+    });
+
+    it("keeps version 1.10", async () => {
+      await start({ "entries/web.yml": "Kind: service-defaults\nName: web\nMeta: {version: 1.10}" });
+      deepEqual((await test.consul.get("config/service-defaults/web"))?.Meta, { version: "1.10" });
+    });
+  });
+
+  describe("validation", () => {
+    const invalid: [string, string | Buffer, RegExp][] = [
+      ["kv/gbk", Buffer.from("d0a1cab1", "hex"), /kv\/gbk: it looks like GBK/],
+      ["kv/merged", "<<<<<<< HEAD\n5\n=======\n6\n>>>>>>> main\n", /line 1 is a merge conflict marker/],
+      ["kv/ a", "", /starts or ends with a space/],
+      ["kv/a%20", "", /starts or ends with a space/],
+      ["kv/%value/a", "", /starts with \//],
+      ["kv/a/%2E%2E/b", "", /contains \.\./],
+      ["kv/a%2520b", "", /contains %20/],
+      ["kv/consul-contents/a", "", /reserved/],
+    ];
+    for (const [path, content, message] of invalid) {
+      it(`rejects "${path}" before any write`, async () => {
+        await rejects(start({ "kv/valid": "1", [path]: content }), message);
+        match(await run(2, "push", "kv"), message);
+        await hasKeys({});
+      });
+    }
+
+    it("skips backup and editor files", async () => {
+      const output = await start({ "kv/limit": "5", "kv/limit.bak": "4", "kv/.idea/workspace.xml": "" });
+      await hasKeys({ limit: "5" });
+      match(output, /limit\.bak: skipped/);
+    });
+
+    it("warns about JSON and YAML values that do not parse", async () => {
+      const output = await start({ "kv/a.json": '{"a": hunter2}', "kv/b.yml": "a: 1\nb: [hunter2\n" });
+      match(output, /a\.json: invalid JSON.*b\.yml: line \d: invalid YAML/s);
+      doesNotMatch(output, /hunter/);
+    });
+
+    it("writes 128 keys of a directory in one transaction", async () => {
+      await start(Object.fromEntries(Array.from({ length: 128 }, (_, i) => [`kv/app/${i}`, "1"])));
+      const pairs = (await test.consul.get<{ ModifyIndex: number }[]>("kv/app/?recurse")) ?? [];
+      deepEqual([pairs.length, new Set(pairs.map(({ ModifyIndex }) => ModifyIndex)).size], [128, 1]);
+    });
+
+    it("needs a path for push", async () => {
+      match(await run(2, "push"), /push needs/);
+    });
+  });
+
+  describe("output", () => {
+    it("marks a truncated diff", async () => {
+      edit({ "kv/long": "line\n".repeat(100) });
+      match(await run(1, "diff"), /\.\.\. 60 more lines not shown/);
+    });
+
+    it("escapes control characters in names", async () => {
+      edit({ "kv/a%1B[2Jb": "1" });
+      for (const output of [await run(1, "diff"), await run(1, "diff", "--names"), await run(0, "push", "kv")]) {
+        match(output, /kv\/a\\u001b\[2Jb/);
+      }
+    });
   });
 });

@@ -5,7 +5,7 @@ import { readFile } from "fs/promises";
 import { tmpdir } from "os";
 import { join } from "path";
 import { healthy } from "../../lab/healthy";
-import { readContents } from "../../contents/folder";
+import { readFolder } from "../../lib/contents/folder/read";
 import { perform } from "../../local/command";
 import { programDir } from "../../local/program";
 import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
@@ -89,12 +89,12 @@ describe("a folder of contents, in a cluster of this machine", function () {
   }
 
   it("is the same saved on Windows", () => {
-    deepEqual(readContents(folder), readContents(join(programDir, "examples/contents")));
+    deepEqual(readFolder(folder).items, readFolder(join(programDir, "examples/contents")).items);
   });
 
   it("says what consul-template renders within a second", async () => {
     await contents("push", "local", folder, "kv", "entries", "queries", "services");
-    match(await contents("diff", "local", folder), /^local: Consul has what/);
+    match(await contents("diff", "local", folder), /^local: Consul matches/);
     const [source, result] = [join(directory, "timeout.ctmpl"), join(directory, "timeout")];
     writeFileSync(source, '[{{ key "config/edge/timeout" }}]');
     const { managementToken: token } = cluster;
@@ -147,19 +147,19 @@ describe("a folder of contents, in a cluster of this machine", function () {
       writeFileSync(file, text);
       execFileSync(await testedConsul(), ["config", "write", file], { env: environment });
     }
-    match(await contents("diff", "local", own), /^local: Consul has what/);
+    match(await contents("diff", "local", own), /^local: Consul matches/);
     // And Consul takes what was read.
-    for (const entry of Object.values(readContents(own).entries)) {
+    for (const { value: entry } of readFolder(own).items) {
       const body = JSON.stringify(entry);
       const headers = { "X-Consul-Token": cluster.managementToken };
       const answer = await fetch(`${address}/v1/config`, { method: "PUT", headers, body });
       ok(answer.ok, `${body}: ${await answer.text()}`);
     }
-    match(await contents("diff", "local", own), /^local: Consul has what/);
+    match(await contents("diff", "local", own), /^local: Consul matches/);
   });
 
   it("knows the fields that HashiCorp's client of the API has", async () => {
     const printed = execFileSync(await buildTool("consul-fields", toStderr), { encoding: "utf8" });
-    equal(printed, readFileSync(join(programDir, "contents/api-types.json"), "utf8"));
+    equal(printed, readFileSync(join(programDir, "lib/contents/api-types.json"), "utf8"));
   });
 });

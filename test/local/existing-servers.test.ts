@@ -2,15 +2,17 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { execFileSync } from "child_process";
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
-import { largePieces, sending } from "../../components/contents/exchange";
+import { createRemoteClient } from "../../components/contents/client";
+import { execLimits } from "../../components/contents/exchange";
 import { runEach } from "../../components/kubernetes/pod-way";
 import type { Way } from "../../components/servers/way";
 import { plainCommandText } from "../../consul/machine/commands";
 import { stableJson } from "../../consul/node";
-import { applyChanges } from "../../contents/apply";
-import { contentsIn } from "../../contents/apply-read";
-import { changesOf, noContents } from "../../contents/plan";
+import { sync } from "../../lib/contents/sync";
+import { getKeys } from "../../lib/contents/transactions";
+import { programDir } from "../../local/program";
 import { testedConsul, testedVersion } from "../consul";
+import { loadStack } from "../support/contents-project";
 import { clusterProviders, eventually, namespace, skipWithoutPods, succeeded, Wanted } from "./kube-cluster";
 import { Pod, PodSpec, World } from "./pods";
 
@@ -195,10 +197,11 @@ describe("agents at existing servers", function () {
       run: (pods, command) =>
         runEach(pods, async () => succeeded(await agent.exec(["sh"], { input: plainCommandText(command) }))),
     };
-    const send = sending({ way, pieces: largePieces, token });
-    const keys = { "config/orders/limit": "5", "config/orders/logo": { base64: "/wD/" } };
-    await applyChanges(send, changesOf(noContents, { ...noContents, keys }));
-    deepEqual((await contentsIn(send)).keys, keys);
+    const client = createRemoteClient({ transport: way, limits: execLimits, token });
+    const desired = loadStack(programDir, "existing", { contents: "examples/contents" });
+    equal((await sync(client, desired)).written.length, desired.items.length);
+    deepEqual((await sync(client, desired)).written, []);
+    equal((await getKeys(client.send, ["config/edge/timeout"]))[0]?.value, "30s");
     equal(succeeded(await agent.exec(["ls", "/dev/shm"])), "");
   }
 

@@ -2,13 +2,13 @@ import { deepEqual, rejects } from "assert/strict";
 import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { smallPieces } from "../../components/contents/exchange";
+import { cloudAssistantLimits } from "../../components/contents/exchange";
 import { putGrants } from "../../components/servers/grants";
 import { RefusedError } from "../../components/servers/way";
 import { appRules, Grant, grantObjects, grantOwner, StackName } from "../../consul/applications";
 import { accessorId } from "../../consul/acl";
-import type { Send } from "../../contents/apply-requests";
-import { sendingTo, serversIn } from "../../local/contents";
+import type { Send } from "../../lib/consul-client";
+import { localClient, serversIn } from "../../local/contents";
 import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
 
 const uuid = (n: number) => `f1c70e5a-0000-4000-8000-${String(n).padStart(12, "0")}`;
@@ -29,7 +29,7 @@ describe("tokens that `up` puts in place through a server's machine", function (
   before(async function () {
     this.timeout(1_800_000); // a first build of Consul
     cluster = await startCluster({ dir: directory, config: onLoopback("127.97.0", 3, 1) });
-    send = sendingTo(serversIn(cluster), undefined, smallPieces);
+    send = localClient(serversIn(cluster), { limits: cloudAssistantLimits }).send;
   });
   after(async () => {
     await (cluster as Cluster | undefined)?.stop();

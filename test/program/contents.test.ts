@@ -1,7 +1,8 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { join, relative } from "path";
-import { ConsulContents } from "../../components/contents/contents";
+import { ContentsFolder } from "../../components/contents/folder";
+import { ContentsSync } from "../../components/contents/sync";
 import { first } from "../../lab/healthy";
 import { runFixture } from "../../local/fixtures";
 import { programDir } from "../../local/program";
@@ -23,12 +24,13 @@ describe("contents of Consul in the program", () => {
   for (const stack of ["prod", "dev"]) {
     it(`are written by hooks, once the servers of ${stack} are well`, async () => {
       const { resources } = await runFixture(stack, (config) => Object.assign(config, settings));
-      const found = resources.filter(({ type }) => type === ConsulContents.type);
+      const found = resources.filter(({ type }) => type === ContentsSync.type);
       equal(found.length, 1);
       const { inputs, secretInputs, options } = first(found);
-      deepEqual(inputs.keys, { "config/limit": "5", "config/orders/password": "hush" });
-      deepEqual(secretInputs, ["keys"]);
-      deepEqual(options.hooks, { BeforeCreate: ["consul-contents"], BeforeUpdate: ["consul-contents"] });
+      match(String(inputs.items), /"name":"config\/limit","value":"5"/);
+      deepEqual(inputs.secretKeys, { "config/orders/password": "hush" });
+      deepEqual(secretInputs, Object.keys(inputs).sort());
+      deepEqual(options.hooks, { BeforeCreate: ["consul-contents:sync"], BeforeUpdate: ["consul-contents:sync"] });
       ok(
         options.dependsOn.some((urn) => urn.includes("Servers$")),
         options.dependsOn.join(),
@@ -44,25 +46,22 @@ describe("contents of Consul in the program", () => {
     const run = (write: string, stack = "prod") => runFixture(stack, (config) => (config["consul:apps"] = apps(write)));
     for (const stack of ["prod", "prod-agents"]) {
       const { resources } = await run("config/", stack);
-      const found = resources.filter(({ type }) => type === ConsulContents.type);
+      const found = resources.filter(({ type }) => type === ContentsFolder.type);
       deepEqual(
-        found.map(({ name, inputs }) => [name, inputs.keys]),
-        [["consul-contents-orders", { "config/limit": "5" }]],
+        found.map(({ name, inputs }) => [name, inputs.owner]),
+        [["consul-contents-orders", `consul/${stack}`]],
       );
       // Where the servers are another stack's, an agent has to be there.
       const waits = first(found).options.dependsOn.some((urn) => urn.includes("DaemonSet"));
       equal(waits, stack === "prod-agents");
     }
-    await rejects(
-      run("state/"),
-      /consul:apps\[0\]\.contents: config\/limit: outside of what orders may write, state\//,
-    );
+    await rejects(run("state/"), /app orders .*kv\/config\/limit: outside the application's kv\.write \(state\/\)/s);
   });
 
   it("are refused before anything is made, where the folder is wrong or the servers are another stack's", async () => {
     writeFileSync(join(folder, "stray.txt"), "");
     const run = (stack: string) => runFixture(stack, (config) => Object.assign(config, settings));
-    await rejects(run("prod"), /consul:contents: .*stray\.txt/s);
+    await rejects(run("prod"), /consul:contents .*stray\.txt/s);
     await rejects(run("prod-agents"), (error: Error) => {
       match(error.message, /consul:contents: .* - only in the stack that has the servers, \S*prod-servers/);
       return true;

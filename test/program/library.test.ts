@@ -83,9 +83,9 @@ describe("a cluster as a component", function () {
     const secretKeys = { "config/orders/password": pulumi.output(Promise.resolve("hush")) };
     const args = { ...clusterArgs("prod"), contents: "examples/contents", secretKeys };
     const { resources } = await run((ways) => void new ConsulCluster("consul", args, {}, ways));
-    const made = resources.find(({ type }) => type === "consul:index:Contents");
-    equal((made?.inputs.keys as Record<string, string>)["config/orders/password"], "hush");
-    deepEqual(made?.secretInputs, ["keys"]);
+    const made = resources.find(({ type }) => type === "consul:index:ContentsSync");
+    equal((made?.inputs.secretKeys as Record<string, string>)["config/orders/password"], "hush");
+    deepEqual(made?.secretInputs, ["contentsSecrets", "items", "secretKeys"]);
   });
 
   it("refuses an output where the program has to know the value", async () => {

@@ -1,5 +1,5 @@
 import { equal, match, ok } from "assert/strict";
-import { rmSync } from "fs";
+import { mkdirSync, mkdtempSync, rmSync } from "fs";
 import { runInNewContext } from "vm";
 import { plain } from "../../local/marks";
 import { Providers, stackConfig } from "../../local/program";
@@ -61,6 +61,24 @@ describe("the program in its own process, as the Pulumi CLI starts it", function
   it("reports a failure of the final health check and exits", async () => {
     const options = { main: "test/program/programs/failing-update.ts", update: true };
     const run = await runProcess("prod-servers", new FixtureProviders(prodOutputs), options);
+
+    ok(run.exitCode !== 0);
+    match(run.log, /simulated permission error/);
+  });
+
+  it("reports that failure with many contents folders too", async () => {
+    mkdirSync(".local", { recursive: true });
+    const contents = mkdtempSync(".local/contents-");
+    const apps = Array.from({ length: 8 }, (_, i) => ({ name: `app-${i}`, namespace: "shop", contents }));
+    const config = {
+      ...stackConfig("prod"),
+      "consul:contents": "examples/contents",
+      "consul:apps": JSON.stringify(apps),
+    };
+    const options = { main: "test/program/programs/failing-update.ts", update: true, config };
+    const run = await runProcess("prod", new FixtureProviders(prodOutputs), options).finally(() =>
+      rmSync(contents, { recursive: true }),
+    );
 
     ok(run.exitCode !== 0);
     match(run.log, /simulated permission error/);

@@ -53,6 +53,7 @@ describe("the status of a deployment", () => {
     pulumi.runtime.setAllConfig(prodConfig());
     stack = {
       name: "prod",
+      project: "consul",
       settings: loadSettings(),
       cloud: { region: "cn-hangzhou" },
       directory: undefined,

@@ -1,4 +1,4 @@
-// Prints the fields of what contents/ writes into Consul, by their types, as HashiCorp's own client of the API has them.
+// Prints the fields of what lib/contents/ writes into Consul, by their types, as HashiCorp's own client of the API has them.
 package main
 
 import (

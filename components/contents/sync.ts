@@ -1,0 +1,130 @@
+import * as pulumi from "@pulumi/pulumi";
+import type { ConsulClient } from "../../lib/consul-client";
+import { DesiredState, resolveSecrets, secretsOf, SecretValues } from "../../lib/contents/desired";
+import { formatChanges, formatCounts, formatKept, formatResult } from "../../lib/contents/format";
+import { checkDeletions, checkKeyNames } from "../../lib/contents/guards";
+import { DeclaredItem, digestOf, idOf } from "../../lib/contents/model";
+import { previewChanges, Revision } from "../../lib/contents/preview";
+import { sync } from "../../lib/contents/sync";
+import { withRejectionHandlers } from "../error-reporting";
+import { progress } from "../servers/way";
+import { valueOf } from "../value-of";
+import type { ContentsFolder } from "./folder";
+import { beforeChange, throwRunError } from "./hooks";
+
+type SecretInputs = Readonly<Record<string, pulumi.Input<string>>>;
+
+export interface ContentsSyncArgs {
+  readonly desired: DesiredState;
+  readonly folders: readonly ContentsFolder[];
+  readonly secretKeys: SecretInputs;
+  readonly contentsSecrets: SecretInputs;
+  /** Applications' ACL tokens by folder ID. */
+  readonly tokens: SecretInputs;
+  /** Undefined for a local cluster, which `npm start` syncs. */
+  readonly connect: (() => Promise<ConsulClient>) | undefined;
+  /** Resolves when the rest of the cluster is updated. Drift fails the update, and must not interrupt a rollout. */
+  readonly clusterUpdated: pulumi.Output<unknown>;
+}
+
+/** All inputs are secret, so that Pulumi's own diff cannot print a password in a plain file. */
+interface Inputs extends SecretValues {
+  /** The declared items as JSON. */
+  readonly items: string;
+}
+
+/**
+ * Syncs all folders of a stack to Consul on every update. The inputs hold the last revision that was synced. They serve
+ * only previews: an update plans against Consul itself.
+ */
+export class ContentsSync extends pulumi.ComponentResource {
+  static readonly type = "consul:index:ContentsSync";
+
+  constructor(name: string, args: ContentsSyncArgs, opts: pulumi.ComponentResourceOptions) {
+    const { desired, connect } = args;
+    const inputs = {
+      items: pulumi.secret(JSON.stringify(desired.items)),
+      secretKeys: pulumi.secret(args.secretKeys),
+      contentsSecrets: pulumi.secret(args.contentsSecrets),
+    };
+
+    let syncing: Promise<void> | undefined;
+    const syncOnce = async (): Promise<void> => (syncing ??= connect && runSync(name, await connect(), args));
+    const hooks =
+      connect &&
+      beforeChange<Inputs>(`${name}:sync`, (old, next) =>
+        pulumi.runtime.isDryRun() ? reportPreview(name, desired, previousRevision(old, args), next) : syncOnce(),
+      );
+    super(ContentsSync.type, name, inputs, { ...opts, hooks });
+
+    // Pulumi calls no hook if the inputs are unchanged, but Consul may have changed, for example by a restore.
+    const isCurrent = connect && trackRevision(`${name}-revision`, pulumi.output(inputs).apply(digestOf), this);
+    const checked = pulumi.all([isCurrent, args.clusterUpdated]).apply(async ([isCurrent]) => {
+      if (isCurrent && !pulumi.runtime.isDryRun()) {
+        await syncOnce().catch(throwRunError);
+      }
+    });
+    this.registerOutputs(withRejectionHandlers({ checked }));
+  }
+}
+
+/**
+ * Whether the engine has accepted this revision. Hooks are also skipped for a changed resource that `--target` or
+ * `--exclude` leaves out, and only a custom resource reveals that, by returning its old state. Mocks set no `output`.
+ */
+function trackRevision(name: string, revision: pulumi.Output<string>, parent: pulumi.Resource): pulumi.Output<boolean> {
+  const stash = new pulumi.Stash(name, { input: revision }, { parent });
+  return pulumi
+    .all<string | undefined>([revision, stash.input, stash.output])
+    .apply(([wanted, stored, output]) => output !== undefined && stored === wanted);
+}
+
+async function runSync(name: string, client: ConsulClient, args: ContentsSyncArgs): Promise<void> {
+  const { secretKeys, contentsSecrets, tokens } = args;
+  const values = await valueOf(pulumi.output({ secretKeys, contentsSecrets, tokens }));
+
+  const { written, kept } = await sync(client, resolveSecrets(args.desired, values), {
+    tokens: values.tokens,
+    progress: (message) => progress(`${name}: ${message}`),
+  });
+  if (written.length + kept.length > 0) await pulumi.log.info(`${name}: ${formatResult(written, kept)}`);
+}
+
+function previousRevision(old: Partial<Inputs>, { desired, folders }: ContentsSyncArgs): Revision {
+  if (old.items !== undefined) return { ...old, items: JSON.parse(old.items) as DeclaredItem[] };
+
+  // The migration from format 1 deletes nothing.
+  const declared = new Set(desired.items.map(idOf));
+  return { items: folders.flatMap(({ legacy }) => legacy).filter((item) => declared.has(idOf(item))) };
+}
+
+async function reportPreview(
+  name: string,
+  desired: DesiredState,
+  previous: Revision,
+  next: SecretValues,
+): Promise<void> {
+  const secrets = {
+    secretKeys: replaceUnknown(next.secretKeys),
+    contentsSecrets: replaceUnknown(next.contentsSecrets),
+  };
+  const { changes, kept } = previewChanges(previous, desired, secrets);
+  if (changes.length + kept.length === 0) return;
+
+  const diff = formatChanges(changes, [...secretsOf(previous), ...secretsOf(secrets)]);
+  await pulumi.log.info([`${name}: ${formatCounts(changes)}`, diff, ...formatKept(kept)].filter(Boolean).join("\n"));
+
+  checkKeyNames(changes.filter(({ before }) => before === undefined));
+  checkDeletions(
+    desired,
+    previous.items,
+    changes.filter(({ after }) => after === undefined),
+  );
+}
+
+/** In a preview, the output of a resource that does not exist yet has no value. */
+function replaceUnknown(secrets: Readonly<Record<string, unknown>> = {}): Record<string, string> {
+  return Object.fromEntries(
+    Object.entries(secrets).map(([name, value]) => [name, typeof value === "string" ? value : "[unknown]"]),
+  );
+}

@@ -1,0 +1,161 @@
+import { chunk } from "../collections";
+import { isSuccess, Response, Send } from "../consul-client";
+import { fingerprint, isEquivalent } from "./compare";
+import type { DesiredState } from "./desired";
+import { Ledger, LedgerRecord, saveLedger } from "./ledger";
+import { idOf, indexById, Kind, LiveItem } from "./model";
+import { isWrite, Step } from "./plan";
+import { confirmedRecord, pendingRecord } from "./records";
+import { nodeOf } from "./registration";
+import { readItems, stores } from "./stores";
+import { removeEmptyNodes } from "./stores/services";
+import type { Write } from "./stores/store";
+import { parseResults, transactionsPerBatch } from "./transactions";
+
+export interface ApplyOptions {
+  /** ACL tokens by folder ID. Other folders are written with the client's token. Secret. */
+  readonly tokens?: Readonly<Record<string, string>>;
+  /** Called with the steps of each batch that succeeded. */
+  readonly onWritten: (steps: readonly Step[]) => void;
+}
+
+export interface WriteResult extends Write {
+  readonly response: Response;
+}
+
+/** Keys come last: Consul validates objects only when they are written, and a rejected one then changes no key. */
+const writeOrder: readonly Kind[] = ["entries", "queries", "services", "keys"];
+
+/**
+ * Carries out a plan: records the intended writes, sends them, and records their results. It can be killed at any point.
+ * @returns the writes that failed
+ */
+export async function applySteps(
+  send: Send,
+  desired: DesiredState,
+  ledger: Ledger,
+  steps: readonly Step[],
+  options: ApplyOptions,
+): Promise<WriteResult[]> {
+  const { owner } = desired;
+  const changes = steps.filter(isWrite);
+  const neighbors = findNeighbors(steps);
+
+  const intended = replaceRecords(ledger, owner, steps, (step) => {
+    const record = recordBeforeWrite(owner, step);
+    return record && step.live && neighbors.has(step) ? { ...record, pending: fingerprint(step.live) } : record;
+  });
+  const prepared = await saveLedger(send, ledger, intended);
+
+  const results = await sendWrites(send, desired, changes, options);
+  const failures = results.filter(({ response }) => !isSuccess(response));
+  const failed = new Set(failures.flatMap(({ steps }) => steps));
+  const written = [...new Set(results.flatMap(({ steps }) => steps))].filter((step) => !failed.has(step));
+
+  const deleted = written.filter(({ declared }) => !declared);
+  await removeEmptyNodes(send, deleted.filter(({ kind }) => kind === "services").map(nodeOf));
+
+  // Steps that failed or were not sent keep their pending record, because a failed request may still have been applied.
+  const live = await readBack(send, [...written, ...neighbors], results);
+  const settled = [...written, ...neighbors].filter((step) => !step.declared || live.has(idOf(step)));
+  const confirmed = replaceRecords(prepared, owner, settled, (step) => {
+    const stored = live.get(idOf(step));
+    return step.declared && stored && confirmedRecord(owner, step.declared, stored);
+  });
+  await saveLedger(send, prepared, confirmed);
+
+  return failures;
+}
+
+/** Unchanged services on a node that is written to. The write can change what Consul returns for them. */
+function findNeighbors(steps: readonly Step[]): Set<Step> {
+  const services = steps.filter(({ kind }) => kind === "services");
+  const nodes = new Set(services.filter(isWrite).map(nodeOf));
+  return new Set(services.filter((step) => step.action === "adopt" && nodes.has(nodeOf(step))));
+}
+
+function recordBeforeWrite(owner: string, step: Step): LedgerRecord | undefined {
+  const { action, declared, record, live } = step;
+  if (action === "release") return undefined;
+  if (action === "transfer") return record && { ...record, moved: true };
+  if (!declared) return record;
+  return action === "adopt" && live ? confirmedRecord(owner, declared, live) : pendingRecord(owner, declared, step);
+}
+
+function replaceRecords(
+  ledger: Ledger,
+  owner: string,
+  steps: readonly Step[],
+  recordOf: (step: Step) => LedgerRecord | undefined,
+): LedgerRecord[] {
+  const ids = new Set(steps.map(idOf));
+  const untouched = ledger.records.filter((record) => record.owner !== owner || !ids.has(idOf(record)));
+  return [...untouched, ...steps.flatMap((step) => recordOf(step) ?? [])];
+}
+
+/** Stops after a failure. Deletions follow the other writes of their kind, so a failed rename keeps the old item. */
+async function sendWrites(
+  send: Send,
+  desired: DesiredState,
+  changes: readonly Step[],
+  { tokens = {}, onWritten }: ApplyOptions,
+): Promise<WriteResult[]> {
+  const results: WriteResult[] = [];
+
+  for (const kind of writeOrder) {
+    const writes = stores[kind].writes(
+      changes.filter((step) => step.kind === kind),
+      desired.items,
+    );
+    const deletes = (write: Write): boolean => write.steps.some(({ action }) => action === "delete");
+    const stages = [writes.filter((write) => !deletes(write)), writes.filter(deletes)];
+
+    for (const batch of stages.flatMap((stage) => chunk(stage, transactionsPerBatch))) {
+      const failures = results.filter(({ response }) => !isSuccess(response));
+      if (failures.some(({ response }) => kind !== "entries" || !dependsOnOtherEntry(response))) return results;
+
+      const responses = await send(
+        batch.map(({ request, steps }) => ({ ...request, token: tokens[steps[0]?.folder ?? ""] })),
+      );
+      const sent = responses.map((response, i) => ({
+        request: response.request,
+        steps: batch[i]?.steps ?? [],
+        response,
+      }));
+      results.push(...sent);
+      onWritten(sent.flatMap(({ steps, response }) => (isSuccess(response) ? steps : [])));
+    }
+  }
+  return results;
+}
+
+/** Whether writing or deleting another entry may fix the rejection, as when a protocol changes and its router is removed. */
+function dependsOnOtherEntry({ text }: Response): boolean {
+  return /discovery chain|has protocol|does not have a subset|circular|jwt.provider/i.test(text);
+}
+
+/** What Consul stored for the declared items among the steps. Transactions return the index, so their keys are not read. */
+async function readBack(
+  send: Send,
+  steps: readonly Step[],
+  results: readonly WriteResult[],
+): Promise<Map<string, LiveItem>> {
+  const transactions = results.filter(({ request, response }) => request.path.startsWith("txn") && isSuccess(response));
+  const returned = indexById(transactions.flatMap(({ response }) => parseResults(response)));
+
+  const items = steps.flatMap(({ declared }) => declared ?? []);
+  const read = await readItems(
+    send,
+    items.filter((item) => !returned.has(idOf(item))),
+  );
+
+  return indexById(
+    items.flatMap((item) => {
+      const key = returned.get(idOf(item));
+      if (key) return [{ ...key, value: item.value }];
+
+      const live = read.get(idOf(item));
+      return live && (item.kind !== "keys" || isEquivalent(item, live)) ? [live] : [];
+    }),
+  );
+}

@@ -1,0 +1,183 @@
+import { existsSync } from "fs";
+import { relative, resolve } from "path";
+import { findGitIgnored, gitIgnoredMessage } from "./folder/git";
+import { isReserved } from "./folder/ignore";
+import { checkValueSize, lintItem } from "./folder/lint";
+import { Folder, FolderError, readFolder } from "./folder/read";
+import { DeclaredItem, idOf, ItemRef, pathOf, Value } from "./model";
+import { insertSecrets, referencedSecrets } from "./secrets";
+
+/** The settings that affect contents. */
+export interface ContentsSettings<Secret = unknown> {
+  readonly contents?: string | undefined;
+  readonly secretKeys?: Readonly<Record<string, Secret>> | undefined;
+  readonly contentsSecrets?: Readonly<Record<string, Secret>> | undefined;
+  readonly contentsAllowDeletions?: number | undefined;
+  readonly apps?:
+    | readonly {
+        readonly name: string;
+        readonly contents?: string | undefined;
+        readonly kv: { readonly write: readonly string[] };
+      }[]
+    | undefined;
+}
+
+export interface FolderSource {
+  /** Identifies the folder in the ledger and in messages. It does not change if the directory moves. */
+  readonly id: string;
+  readonly directory: string;
+  /** The application that the folder belongs to, and its kv.write. */
+  readonly app?: { readonly name: string; readonly prefixes: readonly string[] };
+}
+
+export type StackFolder = FolderSource & Folder;
+
+/** Everything that one stack declares. */
+export interface DesiredState {
+  readonly stack: string;
+  readonly owner: string;
+  readonly folders: readonly StackFolder[];
+  readonly items: readonly DeclaredItem[];
+  /** The folder of each item, by ID, that another stack of the same cluster declares. These are never deleted. */
+  readonly elsewhere: ReadonlyMap<string, string>;
+  readonly allowedDeletions: number;
+  /** The values of the stack's secrets, for masking. Empty before `resolveSecrets`. */
+  readonly secrets: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+export const mainFolder = "consul:contents";
+
+export function configuredFolders({ contents, apps = [] }: ContentsSettings, projectDir: string): FolderSource[] {
+  const ofApps = apps.flatMap(({ name, contents, kv }) => {
+    if (contents === undefined) return [];
+    return [{ id: `app ${name}`, directory: resolve(projectDir, contents), app: { name, prefixes: kv.write } }];
+  });
+  return contents === undefined ? ofApps : [{ id: mainFolder, directory: resolve(projectDir, contents) }, ...ofApps];
+}
+
+export interface LoadArgs extends Pick<DesiredState, "stack" | "owner"> {
+  readonly settings: ContentsSettings;
+  readonly sources: readonly FolderSource[];
+  /** The directories of the cluster's other folders. */
+  readonly otherDirectories: readonly string[];
+  /** For `pull`, which creates folders and reports ignored files itself. */
+  readonly isPull?: boolean;
+}
+
+/** Reads and validates all folders. Secrets are not inserted yet, because they may be unknown in a preview. */
+export function loadDesiredState({
+  stack,
+  owner,
+  settings,
+  sources,
+  otherDirectories,
+  isPull,
+}: LoadArgs): DesiredState {
+  const items = new Map<string, DeclaredItem>();
+  const warnings: string[] = [];
+
+  const folders = sources.map((source) => {
+    const folder = { ...source, ...readFolder(source.directory) };
+    const errors = [...folder.errors, ...(isPull ? [] : checkoutErrors(folder))];
+
+    for (const item of declaredItems(folder, settings)) {
+      const error = validateItem(item, folder, items.get(idOf(item)), settings);
+      if (error !== undefined) errors.push(`${item.file ?? pathOf(item)}: ${error}`);
+      items.set(idOf(item), item);
+    }
+    if (errors.length > 0) throw new FolderError(`${source.id} (${source.directory})`, errors);
+
+    for (const warning of [...folder.warnings, ...folder.items.flatMap(lintItem)]) {
+      warnings.push(`${relative(".", source.directory)}/${warning}`);
+    }
+    return folder;
+  });
+
+  // Errors in another stack's folder are reported when that stack is deployed.
+  const elsewhere = new Map(
+    otherDirectories.flatMap((directory) =>
+      readFolder(directory).ids.map((id) => [id, relative(".", directory)] as const),
+    ),
+  );
+  const allowedDeletions = settings.contentsAllowDeletions ?? 0;
+  return { stack, owner, folders, items: [...items.values()], elsewhere, allowedDeletions, secrets: [], warnings };
+}
+
+function checkoutErrors({ directory, items }: StackFolder): string[] {
+  if (!existsSync(directory)) return ["there is no such folder. Git does not keep an empty one: add a .gitkeep file"];
+  return findGitIgnored(
+    directory,
+    items.map(({ file }) => file),
+  ).map((file) => `${file}: ${gitIgnoredMessage}`);
+}
+
+function declaredItems(folder: StackFolder, { secretKeys = {} }: ContentsSettings): DeclaredItem[] {
+  const fromSettings = Object.keys(folder.app ? {} : secretKeys)
+    .map((name) => ({ kind: "keys", name, value: "", secret: true }) as const)
+    .filter((item) => isReserved(item) || !folder.ignore.isListed(pathOf(item)));
+  return [...fromSettings, ...folder.items].map((item) => ({ ...item, folder: folder.id }));
+}
+
+function validateItem(
+  item: DeclaredItem,
+  { app }: FolderSource,
+  duplicate: DeclaredItem | undefined,
+  { contentsSecrets = {} }: ContentsSettings,
+): string | undefined {
+  if (isReserved(item)) return "this key is reserved for consul-alicloud";
+  if (duplicate) {
+    return `also declared in ${duplicate.file === undefined ? "consul:secretKeys" : duplicate.folder}. Keep one of the two`;
+  }
+  if (app && item.kind !== "keys") return "an application's folder can contain only keys";
+  if (app && !app.prefixes.some((prefix) => item.name.startsWith(prefix))) {
+    return `outside the application's kv.write (${app.prefixes.join(", ") || "empty"})`;
+  }
+
+  const missing = item.secret
+    ? referencedSecrets(item.value).find((name) => !Object.hasOwn(contentsSecrets, name))
+    : undefined;
+  if (missing === undefined) return undefined;
+  return `unknown secret. Run: pulumi config set --secret --path 'consul:contentsSecrets["${missing}"]'`;
+}
+
+export type SecretValues = Pick<ContentsSettings<string>, "secretKeys" | "contentsSecrets">;
+
+export function resolveItem(item: DeclaredItem, { secretKeys = {}, contentsSecrets = {} }: SecretValues): DeclaredItem {
+  if (!item.secret) return item;
+
+  const value =
+    item.file === undefined
+      ? (secretKeys[item.name] ?? item.value)
+      : (insertSecrets(item.value, contentsSecrets) as Value);
+  if (typeof value === "string") checkValueSize(Buffer.byteLength(value), pathOf(item));
+  return { ...item, value };
+}
+
+export function secretsOf({ secretKeys = {}, contentsSecrets = {} }: SecretValues): string[] {
+  return [...Object.values(secretKeys), ...Object.values(contentsSecrets)];
+}
+
+export function resolveSecrets(desired: DesiredState, values: SecretValues): DesiredState {
+  return { ...desired, items: desired.items.map((item) => resolveItem(item, values)), secrets: secretsOf(values) };
+}
+
+/** The folder that an undeclared item belongs in: that of an application that may write it, or else the main one. */
+export function folderFor(folders: readonly StackFolder[], { kind, name }: ItemRef): StackFolder | undefined {
+  const ofApp = folders.find(({ app }) => kind === "keys" && app?.prefixes.some((prefix) => name.startsWith(prefix)));
+  return ofApp ?? folders.find(({ app }) => !app);
+}
+
+/** Why a managed item that is no longer declared stays in Consul. Undefined if it is to be deleted. */
+export function reasonToRelease(
+  { folders }: DesiredState,
+  item: ItemRef & Pick<DeclaredItem, "folder" | "file">,
+): string | undefined {
+  const folder = folders.find(({ id }) => id === item.folder);
+  if (!folder) return "its folder is not in the stack's settings";
+  if (!folderFor([folder], item)) return "outside the application's kv.write";
+  if (isReserved(item)) return "reserved for consul-alicloud";
+
+  const isFileIgnored = folder.ignoredIds.has(idOf(item)) || folder.ignore.isListed(item.file ?? pathOf(item));
+  return folder.ignore.reasonFor(pathOf(item)) ?? (isFileIgnored ? "its file is ignored" : undefined);
+}

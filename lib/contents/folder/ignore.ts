@@ -1,0 +1,75 @@
+import ignore, { Ignore } from "ignore";
+import { snapshotMetricsKey } from "../../../consul/applications";
+import { ledgerRoot } from "../ledger";
+import type { ItemRef } from "../model";
+
+export const ignoreFile = ".consulignore";
+
+/** Keys that this program writes for itself. They can never be declared or pulled. */
+export const reservedPrefixes = [ledgerRoot, snapshotMetricsKey];
+
+export function isReserved({ kind, name }: ItemRef): boolean {
+  return kind === "keys" && reservedPrefixes.some((prefix) => name.startsWith(prefix));
+}
+
+const editorFiles = ["*.bak", "*.BAK", "*.orig", "*.rej", "*.tmp", "*.iml", ".idea/", ".vscode/", ".svn/", "__MACOSX/"];
+
+/** Where other programs keep their state by default. */
+const statePatterns = [
+  ...["core", "sys", "logical", "auth", "audit"].map((directory) => `/kv/vault/${directory}/`),
+  "/kv/consul-esm/",
+  "/kv/consul-terraform-sync/",
+  "/kv/_rexec/",
+  "/kv/traefik/acme/",
+  "/kv/caddytls/",
+  "/kv/stolon/cluster/",
+  "*.tfstate",
+  ".lock",
+  ".lockinfo",
+];
+
+/** Keys that identify the prefix of a program whose prefix is configurable: Vault and Patroni. */
+const stateMarkers = [
+  /^(kv\/(?:.*\/)?[^/]*vault[^/]*\/)core\/keyring$/,
+  /^(kv\/.+\/)core\/(?:seal-config|local-mounts)$/,
+  /^(kv\/service\/[^/]+\/)initialize$/,
+];
+
+export interface IgnoreRules {
+  /** The text of the ignore file. */
+  readonly text: string;
+  /** Why a path is ignored. Undefined if it is not. */
+  readonly reasonFor: (path: string) => string | undefined;
+  /** Whether the ignore file lists the path. */
+  readonly isListed: (path: string) => boolean;
+  /** Whether a `!` line includes the path or a directory above it, which overrides the defaults. */
+  readonly isIncluded: (path: string) => boolean;
+}
+
+/** @param text gitignore syntax @param paths all known paths, in which other programs' prefixes are detected */
+export function createIgnoreRules(text: string, paths: readonly string[]): IgnoreRules {
+  const lines = text.split("\n");
+  const listed = matcher(lines);
+  const included = matcher(lines.filter((line) => line.startsWith("!")).map((line) => line.slice(1)));
+  const editors = matcher(editorFiles);
+  const state = matcher(statePatterns);
+  const statePrefixes = paths.flatMap((path) => stateMarkers.flatMap((marker) => marker.exec(path)?.[1] ?? []));
+
+  return {
+    text,
+    isListed: (path) => listed.ignores(path),
+    isIncluded: (path) => included.ignores(path),
+    reasonFor: (path) => {
+      if (listed.ignores(path)) return `listed in ${ignoreFile}`;
+      if (included.ignores(path)) return undefined;
+      if (editors.ignores(path)) return "a backup or editor file";
+
+      const isState = state.ignores(path) || statePrefixes.some((prefix) => path.startsWith(prefix));
+      return isState ? "another program's state" : undefined;
+    },
+  };
+}
+
+function matcher(patterns: readonly string[]): Ignore {
+  return ignore({ ignorecase: false, allowRelativePaths: true }).add(patterns);
+}

@@ -1,0 +1,64 @@
+import { extname } from "path";
+import { parseAllDocuments } from "yaml";
+import { looksSecret } from "../mask";
+import type { Item, ItemRef } from "../model";
+import { insertSecrets, referencedSecrets } from "../secrets";
+import { parseJson } from "./parse";
+
+/** Consul's default for `limits.kv_max_value_size`. */
+export const maxValueSize = 512 << 10;
+
+export function checkValueSize(bytes: number, subject = "the value"): void {
+  if (bytes > maxValueSize) {
+    throw new Error(`${subject} has ${bytes} bytes, and Consul accepts ${maxValueSize} (512 KB)`);
+  }
+}
+
+/** A line of equals signs alone is not enough, because it also underlines headings. */
+export function checkConflictMarkers(text: string): void {
+  const line = text.split("\n").findIndex((line) => /^(<{7}|>{7}|\|{7})( |\r?$)/.test(line));
+  if (line !== -1) throw new Error(`line ${line + 1} is a merge conflict marker. Resolve the conflict`);
+}
+
+/** See "Key names" in docs/facts/consul.md. */
+const invalidKeys: readonly (readonly [RegExp, string])[] = [
+  [/^$/, "is empty"],
+  [/^\s|\s$/, "starts or ends with a space"],
+  [/^\//, "starts with /"],
+  [/(\.|%2e){2}/i, "contains .."],
+  [/%20/, "contains %20"],
+];
+
+export function invalidKeyReason({ kind, name }: ItemRef): string | undefined {
+  const problem = kind === "keys" ? invalidKeys.find(([pattern]) => pattern.test(name))?.[1] : undefined;
+  return problem && `the name ${problem}, which is not portable to Consul 1.22`;
+}
+
+/** Warnings about an item. They never quote its value. */
+export function lintItem(item: Item & { readonly file: string }): string[] {
+  const secret = looksSecret(item) ? "may contain a plaintext secret. See Secrets in docs/contents.md" : undefined;
+  return [invalidKeyReason(item), syntaxWarning(item), secret].flatMap((warning) =>
+    warning === undefined ? [] : [`${item.file}: ${warning}`],
+  );
+}
+
+function syntaxWarning({ name, value }: Item): string | undefined {
+  if (typeof value !== "string") return undefined;
+
+  const text = insertSecrets(
+    value,
+    Object.fromEntries(referencedSecrets(value).map((secret) => [secret, "0"])),
+  ) as string;
+  const extension = extname(name).toLowerCase();
+
+  if (extension === ".yml" || extension === ".yaml") {
+    const [error] = parseAllDocuments(text).flatMap(({ errors }) => errors);
+    return error && `line ${error.linePos?.[0].line ?? 1}: invalid YAML (${error.code})`;
+  }
+  try {
+    if (extension === ".json") parseJson(text);
+    return undefined;
+  } catch (error) {
+    return (error as Error).message;
+  }
+}

@@ -1,0 +1,85 @@
+import { randomUUID } from "crypto";
+import { parseAllDocuments, visit } from "yaml";
+import { Literal } from "../fields";
+import { isObject, Json } from "../model";
+
+/** Parses a file of config entries, queries or services. Numbers such as 1.10 are returned as a `Literal`. */
+export function parseObjects(text: string, extension: string): Json[] {
+  const objects = parseDocuments(text, extension).flat();
+  if (objects.length === 0 || !objects.every(isObject)) throw new Error("expected an object or a list of objects");
+  return objects;
+}
+
+function parseDocuments(text: string, extension: string): unknown[] {
+  if (extension === ".hcl") return [keepNumberSpelling(text, hclToJson)];
+  if (extension !== ".json") return parseYaml(text);
+
+  parseJson(text);
+  return [keepNumberSpelling(text, (json) => json)];
+}
+
+/** Node's own message can quote the input, which may be secret. */
+export function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (cause) {
+    const [, problem, position] = /^([^"]*?)(?: in JSON)? at position (\d+)/.exec((cause as Error).message) ?? [];
+    if (problem === undefined) throw new Error("invalid JSON", { cause });
+    throw new Error(`line ${text.slice(0, Number(position)).split("\n").length}: invalid JSON (${problem})`, { cause });
+  }
+}
+
+function parseYaml(text: string): unknown[] {
+  const values = parseAllDocuments(text, { stringKeys: true }).map((document): unknown => {
+    const [error] = document.errors;
+    if (error) {
+      throw new Error(`line ${error.linePos?.[0].line ?? "?"}: ${error.message.split(/ at line |\n/)[0] ?? ""}`);
+    }
+
+    visit(document, {
+      Scalar: (_, node) => {
+        const { value, source } = node;
+        if (source === undefined || (typeof value !== "number" && typeof value !== "boolean")) return;
+        node.value = new Literal(source, value);
+      },
+    });
+    return document.toJS() as unknown;
+  });
+  return values.filter((value) => value !== null);
+}
+
+/** In JSON and HCL: a string, comment, heredoc or identifier to skip, or a decimal number. */
+const token =
+  /"(?:[^"\\]|\\.)*"|(?:#|\/\/).*|\/\*[^]*?\*\/|<<-?(\w+)\n[^]*?^\s*\1$|0x\w+|[\p{L}_][\p{L}\d_.-]*|(-?\d[\d.]*(?:e[+-]?\d+)?)/gimu;
+
+/** Neither parser exposes the source of a number, so those that parsing would alter pass through it as marked strings. */
+function keepNumberSpelling(text: string, toJson: (text: string) => string): unknown {
+  const marker = randomUUID();
+  const marked = text.replace(token, (match, _: unknown, number: string | undefined) => {
+    const isAltered = Number.isFinite(Number(number)) && String(Number(number)) !== number;
+    return isAltered ? `"${marker}${match}"` : match;
+  });
+
+  return JSON.parse(toJson(marked), (_, value: unknown) => {
+    if (typeof value !== "string" || !value.startsWith(marker)) return value;
+
+    const source = value.slice(marker.length);
+    // HCL reads a leading zero as octal.
+    return new Literal(source, /^-?0[0-7]+$/.test(source) ? parseInt(source, 8) : Number(source));
+  });
+}
+
+/** Uses Consul's own HCL parser, compiled to JavaScript. It is slow to load, so it is loaded on demand. */
+function hclToJson(text: string): string {
+  const parser = require("js-hcl-parser") as { parse(text: string): string };
+  const result = parser.parse(text);
+  if (result.startsWith("{")) return result;
+
+  const [, line, problem] = /At (\d+):\d+: (.*)/s.exec(result) ?? [];
+  if (line !== undefined) throw new Error(`line ${line}: ${problem ?? ""}`);
+
+  const number = /parsing "(\d+)": value out of range/.exec(result)?.[1];
+  throw new Error(
+    number === undefined ? result.replace(/^unable to parse JSON: /, "") : `write the number in quotes: "${number}"`,
+  );
+}

@@ -1,0 +1,48 @@
+import { groupBy } from "../collections";
+import type { DesiredState } from "./desired";
+import { formatList } from "./format";
+import { invalidKeyReason } from "./folder/lint";
+import { ItemRef, pathOf } from "./model";
+
+/** The plan needs a decision by the user. Nothing of it was written. */
+export class PlanRejectedError extends Error {}
+
+type FolderItem = ItemRef & { readonly folder: string };
+
+/** Rejects deletions that look like a missing directory or a bad merge. A single deletion is always allowed. */
+export function checkDeletions(
+  desired: DesiredState,
+  managed: readonly FolderItem[],
+  deleted: readonly FolderItem[],
+): void {
+  if (deleted.length <= desired.allowedDeletions) return;
+
+  const groupOf = ({ kind, folder }: FolderItem): string => `${kind} of ${folder}`;
+  const managedGroups = groupBy(managed, groupOf);
+  const declaredGroups = new Set(desired.items.filter(({ file }) => file !== undefined).map(groupOf));
+
+  for (const [group, items] of groupBy(deleted, groupOf)) {
+    const total = managedGroups.get(group)?.length ?? 0;
+    const deletesMostKeys = items[0]?.kind === "keys" && items.length > total / 2;
+    const emptiesDirectory = !declaredGroups.has(group);
+    if (items.length === 1 || !(deletesMostKeys || emptiesDirectory)) continue;
+
+    throw new PlanRejectedError(
+      [
+        `refusing to delete ${items.length} of the ${total} managed ${group}:`,
+        formatList(items.map(pathOf), 10),
+        `If this is intended, set consul:contentsAllowDeletions to ${deleted.length} for this update.`,
+        "To leave them in Consul unmanaged, list them in the folder's .consulignore.",
+      ].join("\n"),
+    );
+  }
+}
+
+/** Rejects new keys that would fail their whole transaction on Consul 1.22, or be unreadable after an upgrade to it. */
+export function checkKeyNames(created: readonly ItemRef[]): void {
+  const invalid = created.flatMap((item) => {
+    const reason = invalidKeyReason(item);
+    return reason === undefined ? [] : [`"${pathOf(item)}": ${reason}`];
+  });
+  if (invalid.length > 0) throw new PlanRejectedError(`rename these keys:\n${formatList(invalid)}`);
+}

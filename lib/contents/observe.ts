@@ -1,0 +1,110 @@
+import { groupBy } from "../collections";
+import type { ConsulClient, Send } from "../consul-client";
+import { DesiredState, folderFor, reasonToRelease } from "./desired";
+import { allShards, isKeyShard, Ledger, LedgerRecord, loadLedger, scanLedger, shardOf, summarize } from "./ledger";
+import { compareItems, DeclaredItem, idOf, indexById, ItemRef } from "./model";
+import type { ItemState } from "./plan";
+import { expectedRecord } from "./records";
+import { readItems } from "./stores";
+import { runReads } from "./transactions";
+
+export interface Observation {
+  readonly ledger: Ledger;
+  /** The selected items that may need work. Keys that are known to be up to date are left out. */
+  readonly items: readonly ItemState[];
+  /** Everything that the stack manages now. */
+  readonly managed: readonly (ItemRef & { readonly folder: string })[];
+}
+
+export interface ObserveOptions {
+  /** Limits the run to some items. */
+  readonly isSelected?: (item: ItemRef & { readonly folder: string }) => boolean;
+  /** Items to read even if they are neither declared nor managed. */
+  readonly named?: readonly ItemRef[];
+}
+
+/** Reads the live state. A key's value is transferred only if it changed in its folder or in Consul, or has no record. */
+export async function observe(
+  client: ConsulClient,
+  desired: DesiredState,
+  options: ObserveOptions,
+): Promise<Observation> {
+  const { owner } = desired;
+  const { isSelected = () => true, named = [] } = options;
+  const scan = await scanLedger(client, owner);
+
+  const expected = groupBy(
+    desired.items.map((item) => expectedRecord(owner, item)),
+    shardOf,
+  );
+  const namedShards = new Set(named.map(shardOf));
+  const shards = new Set(
+    allShards.filter((shard) => {
+      if (namedShards.has(shard) || scan.modified.has(shard)) return true;
+      if (!expected.has(shard) && !scan.summaries.has(shard)) return false;
+      return !isKeyShard(shard) || scan.summaries.get(shard) !== summarize(expected.get(shard) ?? []);
+    }),
+  );
+
+  const ledger = await loadLedger(client.send, [...shards]);
+  const records = ledger.records.filter((record) => record.owner === owner);
+  const declared = desired.items.filter((item) => shards.has(shardOf(item)));
+  const selected = joinItems(desired, declared, records, named).filter(isSelected);
+
+  const suspects = selected.filter((item) => item.declared && scan.modified.has(shardOf(item)));
+  const modified = await findModifiedKeys(
+    client.send,
+    suspects.flatMap(({ record }) => record ?? []),
+  );
+
+  const isUpToDate = ({ name, declared, record }: ItemState): boolean => {
+    if (!declared || record?.index === undefined || modified.has(name)) return false;
+    return summarize([record]) === summarize([expectedRecord(owner, declared)]);
+  };
+  const items = selected.filter((item) => !isUpToDate(item));
+  // An ignored key is never read: it may be another program's secret, or have a name that Consul now rejects.
+  const live = await readItems(
+    client.send,
+    items.filter((item) => item.declared ?? !reasonToRelease(desired, item)),
+  );
+
+  return {
+    ledger,
+    items: items.map((item) => ({ ...item, live: live.get(idOf(item)) })),
+    managed: [...records, ...[...expected].flatMap(([shard, verified]) => (shards.has(shard) ? [] : verified))],
+  };
+}
+
+async function findModifiedKeys(send: Send, records: readonly LedgerRecord[]): Promise<Set<string>> {
+  const checks = records
+    .filter(({ index }) => index !== undefined)
+    .map(({ name, index }) => ({ Verb: "check-index", Key: name, Index: index }) as const);
+  const { failed } = await runReads(send, checks);
+  return new Set(failed.map(({ Key }) => Key));
+}
+
+function joinItems(
+  desired: DesiredState,
+  declared: readonly DeclaredItem[],
+  records: readonly LedgerRecord[],
+  named: readonly ItemRef[],
+): ItemState[] {
+  const declaredById = indexById(declared);
+  const recordsById = indexById(records);
+  const namedInFolders = named.flatMap((item) => {
+    const recorded = desired.folders.find(({ id }) => id === recordsById.get(idOf(item))?.folder);
+    const folder = recorded ?? folderFor(desired.folders, item);
+    return folder ? [{ ...item, folder: folder.id }] : [];
+  });
+
+  // For an item in several lists, the last list decides the folder.
+  return [...indexById([...records, ...namedInFolders, ...declared])]
+    .map(([id, { kind, name, folder }]) => ({
+      kind,
+      name,
+      folder,
+      declared: declaredById.get(id),
+      record: recordsById.get(id),
+    }))
+    .sort(compareItems);
+}

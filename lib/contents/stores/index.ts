@@ -1,0 +1,33 @@
+import { groupBy } from "../../collections";
+import type { Send } from "../../consul-client";
+import { indexById, ItemRef, Kind, LiveItem } from "../model";
+import { entryStore, listEntries } from "./entries";
+import { keyStore } from "./keys";
+import { listQueries, queryStore } from "./queries";
+import { listServices, serviceStore } from "./services";
+import type { Store } from "./store";
+
+export const stores: Readonly<Record<Kind, Store>> = {
+  keys: keyStore,
+  entries: entryStore,
+  queries: queryStore,
+  services: serviceStore,
+};
+
+/** Reads items of any kind. Returns those that exist, by ID. */
+export async function readItems(send: Send, items: readonly ItemRef[]): Promise<Map<string, LiveItem>> {
+  const reads = [...groupBy(items, ({ kind }) => kind)].map(([kind, group]) =>
+    stores[kind].read(
+      send,
+      group.map(({ name }) => name),
+    ),
+  );
+  return indexById((await Promise.all(reads)).flat());
+}
+
+/** Lists everything of the given kinds, except keys. */
+export async function listObjects(send: Send, kinds: readonly Kind[]): Promise<LiveItem[]> {
+  const list = { entries: listEntries, queries: listQueries, services: listServices };
+  const reads = kinds.flatMap((kind) => (kind === "keys" ? [] : [list[kind](send)]));
+  return (await Promise.all(reads)).flat();
+}

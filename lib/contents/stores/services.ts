@@ -1,0 +1,106 @@
+import { getAll, parseResponse, Request, Send } from "../../consul-client";
+import { DeclaredItem, Json, LiveItem, omit, splitName } from "../model";
+import { stripGenerated } from "../normalize";
+import type { Step } from "../plan";
+import { checksOf, nodeOf } from "../registration";
+import type { Store } from "./store";
+
+interface CatalogNode {
+  readonly node: Json;
+  readonly services: readonly Json[];
+  readonly checks: readonly Json[];
+}
+
+/** The check that every node with a Consul agent has. */
+const agentCheck = "serfHealth";
+
+export const serviceStore: Store = {
+  read: async (send, names) => {
+    const wanted = new Set(names.map((name) => name.toLowerCase()));
+    const nodes = await readNodes(
+      send,
+      names.map((name) => splitName(name)[0]),
+    );
+    return nodes.flatMap(toLiveItems).filter(({ name }) => wanted.has(name.toLowerCase()));
+  },
+  writes: (steps, declared) => {
+    const services = declared.filter(({ kind }) => kind === "services");
+    return steps.flatMap((step) =>
+      [toRequest(step), ...removeObsoleteChecks(step, services)].map((request) => ({ steps: [step], request })),
+    );
+  },
+};
+
+/** Lists the services of nodes that have no Consul agent. */
+export async function listServices(send: Send): Promise<LiveItem[]> {
+  const filter = encodeURIComponent(`CheckID == "${agentCheck}"`);
+  const [nodes = [], checks = []] = await getAll<{ Node: string }[]>(send, [
+    "catalog/nodes",
+    `health/state/any?filter=${filter}`,
+  ]);
+
+  const agents = new Set(checks.map(({ Node }) => Node));
+  const external = nodes.map(({ Node }) => Node).filter((name) => !agents.has(name));
+  return (await readNodes(send, external)).flatMap(toLiveItems);
+}
+
+/** Deregisters those of the nodes that have no service and no agent. It reads them again, after all other writes. */
+export async function removeEmptyNodes(send: Send, names: readonly string[]): Promise<void> {
+  const empty = (await readNodes(send, names)).filter(
+    ({ services, checks }) => services.length === 0 && !checks.some(({ CheckID }) => CheckID === agentCheck),
+  );
+  const responses = await send(empty.map(({ node }) => deregister({ Node: node.Node })));
+  responses.forEach(parseResponse);
+}
+
+async function readNodes(send: Send, names: readonly string[]): Promise<CatalogNode[]> {
+  const encoded = [...new Set(names)].map(encodeURIComponent);
+  const results = await getAll(
+    send,
+    encoded.flatMap((name) => [`catalog/node/${name}`, `health/node/${name}`]),
+  );
+
+  return encoded.flatMap((_, i) => {
+    const catalog = results[2 * i] as { Node: Json; Services: Record<string, Json> | null } | undefined;
+    const checks = (results[2 * i + 1] ?? []) as Json[];
+    return catalog ? [{ node: catalog.Node, services: Object.values(catalog.Services ?? {}), checks }] : [];
+  });
+}
+
+/** For each service of a node, the registration that would recreate it. */
+function toLiveItems({ node, services, checks }: CatalogNode): LiveItem[] {
+  const { Node, ID, Address, Meta: NodeMeta, TaggedAddresses, Locality } = node;
+
+  return services.map((Service) => {
+    const Checks = checks
+      .filter(({ ServiceID }) => !ServiceID || ServiceID === Service.ID)
+      .map((check) => omit(check, "ServiceName", "ServiceTags", "Type", "Output"));
+    const value = { Node, ID, Address, NodeMeta, TaggedAddresses, Locality, Service, Checks };
+    const item = { kind: "services", name: `${String(Node)}/${String(Service.ID)}`, value } as const;
+    return { ...item, value: stripGenerated(item) };
+  });
+}
+
+function toRequest({ name, declared, live }: Step): Request {
+  const [Node, ServiceID] = splitName(live?.name ?? name);
+  if (!declared) return deregister({ Node, ServiceID });
+  return { method: "PUT", path: "catalog/register", body: JSON.stringify(declared.value) };
+}
+
+/** Registering never removes a check. Checks that another service declares, or someone else put on the node, stay. */
+function removeObsoleteChecks(step: Step, services: readonly DeclaredItem[]): Request[] {
+  const onNode = services.filter((service) => nodeOf(service) === nodeOf(step));
+  const wanted = new Set(onNode.flatMap(({ value }) => checksOf(value)).map(({ CheckID }) => CheckID.toLowerCase()));
+
+  return (
+    checksOf(step.live?.value)
+      .filter(({ CheckID }) => !wanted.has(CheckID.toLowerCase()))
+      // Deregistering a service removes its own checks.
+      .filter(({ CheckID, ServiceID }) => (ServiceID ? step.declared : step.record?.nodeChecks?.includes(CheckID)))
+      .map(({ CheckID }) => deregister({ Node: splitName(step.name)[0], CheckID }))
+  );
+}
+
+function deregister(body: Json): Request {
+  return { method: "PUT", path: "catalog/deregister", body: JSON.stringify(body) };
+}

@@ -1,0 +1,17 @@
+import type { Request, Send } from "../../consul-client";
+import type { DeclaredItem, LiveItem } from "../model";
+import type { Step } from "../plan";
+
+/** A request, and the steps that it carries out. */
+export interface Write {
+  readonly steps: readonly Step[];
+  readonly request: Request;
+}
+
+/** How one kind of item is read from and written to Consul. */
+export interface Store {
+  /** Returns those of the named items that exist. */
+  readonly read: (send: Send, names: readonly string[]) => Promise<LiveItem[]>;
+  /** The requests for create, update and delete steps, in order. @param declared all items of the stack */
+  readonly writes: (steps: readonly Step[], declared: readonly DeclaredItem[]) => Write[];
+}

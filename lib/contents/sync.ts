@@ -1,0 +1,110 @@
+import { quoted } from "../../consul/machine/commands";
+import { ConsulClient, ConsulError, isTransient } from "../consul-client";
+import { visible } from "../visible";
+import { ApplyOptions, applySteps, WriteResult } from "./apply";
+import type { DesiredState } from "./desired";
+import { formatChanges, formatList, toChange } from "./format";
+import { checkDeletions, checkKeyNames, PlanRejectedError } from "./guards";
+import { maskKnownSecrets } from "./mask";
+import { compareItems, idOf, pathOf } from "./model";
+import { Observation, observe, ObserveOptions } from "./observe";
+import { isWrite, PlanOptions, planSteps, Step } from "./plan";
+import { retryTransient } from "./retry";
+
+export interface SyncOptions extends ObserveOptions, PlanOptions, Pick<ApplyOptions, "tokens"> {
+  /** Receives the first plan before anything is written, and can reject it by throwing. */
+  readonly review?: (steps: readonly Step[]) => void;
+  readonly progress?: (message: string) => void;
+}
+
+export interface SyncResult {
+  readonly written: readonly Step[];
+  /** Items that are no longer declared and were not deleted, each with its reason. */
+  readonly kept: readonly Step[];
+}
+
+export interface Plan extends Observation {
+  readonly steps: readonly Step[];
+}
+
+/** Plans all folders of a stack against the live state. Writes nothing. */
+export async function planSync(client: ConsulClient, desired: DesiredState, options: SyncOptions = {}): Promise<Plan> {
+  const observation = await observe(client, desired, options);
+  return { ...observation, steps: planSteps(desired, observation.items, observation.ledger.records, options) };
+}
+
+/**
+ * Makes Consul match the desired state. `pulumi up`, `npm start` and `contents push` all run this.
+ * @throws PlanRejectedError on a conflict, a mass deletion or an invalid key
+ */
+export async function sync(
+  client: ConsulClient,
+  desired: DesiredState,
+  options: SyncOptions = {},
+): Promise<SyncResult> {
+  const written = new Map<string, Step>();
+  const kept = new Map<string, Step>();
+  let attempts = 0;
+
+  async function attempt(): Promise<void> {
+    const plan = await planSync(client, desired, options);
+    if (attempts++ === 0) options.review?.(plan.steps);
+    checkPlan(desired, plan, options);
+    for (const step of plan.steps) if (step.reason !== undefined) kept.set(idOf(step), step);
+
+    const writtenBefore = written.size;
+    const total = writtenBefore + plan.steps.filter(isWrite).length;
+    const onWritten = (steps: readonly Step[]): void => {
+      for (const step of steps) written.set(idOf(step), step);
+      options.progress?.(`${written.size} of ${total} changes written`);
+    };
+    const failures = await applySteps(client.send, desired, plan.ledger, plan.steps, { ...options, onWritten });
+    if (failures.length === 0) return;
+
+    // A config entry may have been rejected only because of another one, which is now written.
+    if (written.size > writtenBefore) return attempt();
+
+    const transient = failures.map(({ response }) => new ConsulError(response)).find(isTransient);
+    throw transient ?? new Error(describeFailures(desired, failures, written.size));
+  }
+
+  await retryTransient(attempt);
+  return { written: [...written.values()].sort(compareItems), kept: [...kept.values()] };
+}
+
+function checkPlan(desired: DesiredState, { steps, managed }: Plan, { named = [] }: SyncOptions): void {
+  const namedIds = new Set(named.map(idOf));
+  checkKeyNames(steps.filter(({ action }) => action === "create"));
+  checkDeletions(
+    desired,
+    managed,
+    steps.filter((step) => step.action === "delete" && !namedIds.has(idOf(step))),
+  );
+
+  const conflicts = steps.filter(({ action }) => action === "conflict");
+  const [first] = conflicts;
+  if (!first) return;
+
+  const target = `${desired.stack} ${visible(quoted(pathOf(first)), "")}`;
+  throw new PlanRejectedError(
+    [
+      "the sync stopped because it would overwrite values that it did not write (- in Consul, + in the folder):",
+      formatChanges(conflicts.map(toChange), desired.secrets),
+      "Resolve each conflict, then run the sync again:",
+      `  keep Consul's value:     npm run contents -- pull ${target} --overwrite`,
+      `  use the folder's value:  npm run contents -- push ${target}`,
+      "  stop managing it:        add its path to the folder's .consulignore",
+    ].join("\n"),
+  );
+}
+
+function describeFailures({ secrets }: DesiredState, failures: readonly WriteResult[], written: number): string {
+  const lines = failures.map(({ steps, response }) => {
+    const [first = "", ...more] = steps.map((step) => step.declared?.file ?? pathOf(step));
+    const subject = more.length === 0 ? first : `${first} and ${more.length} more`;
+    // Consul quotes invalid values in its errors.
+    const message = maskKnownSecrets(response.text.trim(), secrets);
+    return `${subject}: ${response.status} ${message.length > 500 ? `${message.slice(0, 500)} ...` : message}`;
+  });
+  return `Consul rejected:\n${formatList(lines, 10)}\nChanges written before that: ${written}. Fix or revert the folder and sync again.`;
+}

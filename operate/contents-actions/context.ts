@@ -1,0 +1,88 @@
+import { relative, resolve } from "path";
+import { createRemoteClient } from "../../components/contents/client";
+import { cloudAssistantLimits, execLimits } from "../../components/contents/exchange";
+import { agentWay } from "../../components/kubernetes/pod-way";
+import type { ConsulClient } from "../../lib/consul-client";
+import {
+  configuredFolders,
+  DesiredState,
+  FolderSource,
+  loadDesiredState,
+  resolveSecrets,
+} from "../../lib/contents/desired";
+import { ownerOf } from "../../lib/contents/ledger";
+import type { ObserveOptions } from "../../lib/contents/observe";
+import { projectDir } from "../../local/project-dir";
+import { throughAgents } from "../../settings/contents";
+import { foldersOfRelatedStacks } from "../../settings/related-stacks";
+import { serversOf, WayOptions } from "../servers";
+import type { Stack } from "../stack";
+import type { Selection } from "./selection";
+
+/** What `pull`, `diff` and `push` work with. */
+export interface Context {
+  readonly client: ConsulClient;
+  readonly desired: DesiredState;
+  readonly selection: Selection;
+}
+
+/** An action's result for one folder. */
+export interface Report {
+  readonly status: number;
+  readonly lines: readonly string[];
+  readonly json: object;
+}
+
+/** Connects through the stack's servers, or through its agents if the servers are not its own. */
+export function connect(stack: Stack, options: WayOptions): ConsulClient {
+  const { settings, outputs } = stack;
+  const { cluster, servers } = settings;
+  const token = outputs.managementToken;
+
+  if (!throughAgents(settings)) {
+    const limits = servers?.platform === "ecs" ? cloudAssistantLimits : execLimits;
+    return createRemoteClient({ transport: serversOf(stack, options), limits, token, managementToken: token });
+  }
+
+  if (cluster === undefined) {
+    throw new Error("the stack has neither servers nor Kubernetes agents to send requests through");
+  }
+  const kubectlOptions = { ...cluster, context: options.context ?? cluster.context };
+  return createRemoteClient({ transport: agentWay(() => Promise.resolve(kubectlOptions)), limits: execLimits, token });
+}
+
+/** Loads the stack's folders, or only the given one. The others then still protect their items from deletion. */
+export function loadFolders(
+  { name, project, component, settings }: Stack,
+  folder: string | undefined,
+  isPull: boolean,
+): DesiredState {
+  const configured = configuredFolders(settings, projectDir);
+  // A folder that is not in the settings has its own ID, so that `pulumi up` does not delete what is pushed from it.
+  const sourceAt = (directory: string): FolderSource =>
+    configured.find((source) => source.directory === directory) ?? {
+      id: `folder ${relative(projectDir, directory)}`,
+      directory,
+    };
+
+  const defaults = configured.length > 0 ? configured : [sourceAt(resolve(projectDir, "contents", name))];
+  const sources = folder === undefined ? defaults : [sourceAt(resolve(folder))];
+  const otherDirectories = [
+    ...configured.filter((source) => !sources.includes(source)).map(({ directory }) => directory),
+    ...foldersOfRelatedStacks(projectDir, name, settings),
+  ];
+
+  const owner = ownerOf(project, name, component);
+  return resolveSecrets(
+    loadDesiredState({ stack: name, owner, settings, sources, otherDirectories, isPull }),
+    settings,
+  );
+}
+
+/** Limits a plan to the selected items of the loaded folders. */
+export function planScope({ desired, selection }: Context): ObserveOptions {
+  return {
+    isSelected: (item) => selection.includes(item) && desired.folders.some(({ id }) => id === item.folder),
+    named: selection.undeclared,
+  };
+}

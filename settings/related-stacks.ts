@@ -1,0 +1,59 @@
+import { readdirSync, readFileSync } from "fs";
+import { join, resolve } from "path";
+import { parseDocument } from "yaml";
+import { z } from "zod";
+import { decodeText } from "../lib/contents/folder/text";
+
+/** The settings that tell which cluster a stack belongs to. */
+interface ClusterSettings {
+  readonly serversStack?: string | undefined;
+  readonly servers?: { readonly platform?: string; readonly addresses?: readonly string[] | undefined } | undefined;
+}
+
+const optional = <T extends z.ZodType>(schema: T) => schema.optional().catch(undefined);
+/** Pulumi also accepts a structured setting as JSON text. */
+const structured = <T extends z.ZodType>(schema: T) =>
+  optional(z.preprocess((value): unknown => (typeof value === "string" ? parseDocument(value).toJS() : value), schema));
+
+/** Lenient: another stack's invalid or encrypted settings must not fail this stack. */
+const otherSettings = z.object({
+  serversStack: optional(z.string()),
+  servers: structured(z.object({ addresses: optional(z.array(z.string())) })),
+  contents: optional(z.string()),
+  apps: structured(z.array(z.object({ contents: optional(z.string()) }))),
+});
+
+/**
+ * The contents folders that the project's other stack files declare for the same Consul servers. A key that moves to one
+ * of them must survive, whichever stack is deployed first.
+ */
+export function foldersOfRelatedStacks(projectDir: string, stack: string, settings: ClusterSettings): string[] {
+  const cluster = clusterIdentifiers(stack, settings);
+
+  return readdirSync(projectDir).flatMap((file) => {
+    const name = /^Pulumi\.(.+)\.(ya?ml|json)$/.exec(file)?.[1];
+    if (name === undefined || name === stack) return [];
+
+    const other = readOtherSettings(join(projectDir, file));
+    if (!clusterIdentifiers(name, other).some((id) => cluster.includes(id))) return [];
+    return [other, ...(other.apps ?? [])].flatMap(({ contents }) =>
+      contents === undefined ? [] : resolve(projectDir, contents),
+    );
+  });
+}
+
+/** The addresses of existing servers, or else the name of the stack that has the servers. */
+function clusterIdentifiers(stack: string, { serversStack, servers }: ClusterSettings): readonly string[] {
+  return servers?.addresses ?? [serversStack?.split("/").at(-1) ?? stack];
+}
+
+function readOtherSettings(file: string): z.output<typeof otherSettings> {
+  try {
+    const document = parseDocument(decodeText(readFileSync(file)) ?? "", { merge: true });
+    const config = (document.toJS() as { config?: Record<string, unknown> } | null)?.config ?? {};
+    const entries = Object.entries(config).map(([key, value]) => [key.replace(/^consul:/, ""), value]);
+    return otherSettings.parse(Object.fromEntries(entries));
+  } catch (cause) {
+    throw new Error(`cannot check ${file} for keys that moved to that stack: ${(cause as Error).message}`, { cause });
+  }
+}
