@@ -6,7 +6,7 @@ import type { AclObject } from "../consul/acl";
 import { keyringPaths } from "../consul/gossip";
 import { knows } from "../consul/known-keys";
 import { ConsulNode, stableJson } from "../consul/node";
-import { ignoreClusterFiles, ignoreInGit } from "./git-ignore";
+import { ignoreClusterFiles, ignoreInGit, isNodeDirectory } from "./git-ignore";
 import { identity, ProcessId } from "./processes";
 
 /** The processes that run in a directory: the next supervisor there looks whether any of them is left. */
@@ -98,8 +98,14 @@ export class RunDirectory {
       rmSync(path, { recursive: true, force: true });
     }
     for (const name of readdirSync(this.path)) {
-      if (existsSync(join(this.path, name, "keys"))) rmSync(join(this.path, name), { recursive: true });
+      if (isNodeDirectory(join(this.path, name))) rmSync(join(this.path, name), { recursive: true });
     }
+  }
+
+  /** Deletes the cluster's files, and the directory too unless the user has files in it. */
+  remove(): void {
+    this.forget();
+    if (readdirSync(this.path).every((name) => name === ".gitignore")) rmSync(this.path, { recursive: true });
   }
 
   /**

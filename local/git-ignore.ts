@@ -39,7 +39,7 @@ export function ignoreClusterFiles(directory: string): void {
 }
 
 /** Whether a directory was created for a node of a local cluster. */
-function isNodeDirectory(directory: string): boolean {
+export function isNodeDirectory(directory: string): boolean {
   return ["keys", "config/consul.json"].every((name) => existsSync(join(directory, name)));
 }
 

@@ -1,9 +1,9 @@
-import { rmSync } from "fs";
 import { join } from "path";
 import { ports } from "../consul/config";
 import { checks, Member } from "./check";
 import { aligned, asCalled, configOf, defineTask, Given, showProgress, untilInterrupted } from "./command";
 import { contentsSteps } from "./contents";
+import { RunDirectory } from "./directory";
 import { packaged, projectDir } from "./project-dir";
 import { knownConfig } from "./stack-file";
 import { Cluster, Step } from "./supervisor";
@@ -84,7 +84,7 @@ async function start({ flags: values }: Given<typeof flags>): Promise<number> {
     }
     const ok = results.every((result) => result.ok);
     await cluster.stop();
-    if (ok) rmSync(cluster.dir, { recursive: true });
+    if (ok) new RunDirectory(cluster.dir).remove();
     const seconds = Math.round(process.uptime() * 10) / 10;
     if (json) console.log(JSON.stringify({ ok, seconds, checks: results, ...overview }, null, 2));
     else console.log(ok ? `All is well, ${seconds} s` : `NOT well, ${seconds} s; logs: ${cluster.dir}/*/consul.log`);

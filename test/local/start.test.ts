@@ -1,11 +1,12 @@
 import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { ChildProcess, execFileSync, spawn } from "child_process";
 import { once } from "events";
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { programDir } from "../../local/program";
 import { onLoopback } from "../../local/supervisor";
+import { writeFiles } from "../support/files";
 
 interface Overview {
   members: { name: string; role: string; address: string; status: string; pid: number }[];
@@ -72,6 +73,14 @@ describe("npm start", function () {
     for (const { pid } of report.members) ok(!alive(pid));
     ok(!existsSync(join(dir, "run")));
     match(text.error, /^\+ Start the servers: leader server-\d$/m);
+  });
+
+  it("--check syncs a contents folder, and keeps the user's files in --dir", async () => {
+    writeFiles(dir, { "run/notes/keys": "mine" });
+    const { text, ended } = npmStart("--check", "--config", "consul:contents=examples/contents");
+    equal(await ended, 0, text.error);
+    match(text.error, /Sync examples\/contents: 5 added/);
+    deepEqual(readdirSync(join(dir, "run")), [".gitignore", "notes"]);
   });
 
   it("shows members, where the UI and the token are, and commands that work; Ctrl-C ends every node", async () => {
