@@ -1,6 +1,11 @@
 # The end of the user data: brings the machine to what stands in $stage, at each boot, and with CONSUL_APPLY (apply.sh) while
-# it runs. Variables from above: those of staged.sh, config and start (digests), units, and lib and acl (directories).
+# it runs. Variables from above: those of staged.sh, config and start (digests), units, lib and acl (directories),
+# left_marker (a path) and legacy_servers (a count).
 say() { echo "consul-converge: $*"; }
+
+if [ -n "${CONSUL_APPLY:-}" ] && [ -e "$left_marker" ]; then
+  fail "this server has left the cluster. To rejoin, run as root: rm $left_marker && systemctl start consul"
+fi
 validate
 
 # consul.service notes at its start what it starts with.
@@ -35,13 +40,28 @@ if [ -n "$absent" ]; then
 fi
 
 CONSUL_HTTP_ADDR=http://127.0.0.1:8500 CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token API_SECONDS=30
+
+# During a migration, the cluster rejects this stack's management token until a new server has been the leader.
+token_is_pending() {
+  [ "$legacy_servers" -gt 0 ] && api GET acl/token/self 2>/dev/null | grep -q 'ACL not found'
+}
+
+reload() {
+  if token_is_pending; then
+    systemctl reload consul.service || fail "consul.service does not reload: $(last_words)"
+    return
+  fi
+
+  # Prefer the API: SIGHUP returns before Consul has read anything, and reports no errors.
+  answer=$(request PUT agent/reload 2>&1) || fail "Consul does not answer: $answer"
+  case $answer in *' 200') ;; *) fail "Consul refuses to reload: $answer" ;; esac
+}
+
 if must_restart; then
   restart
   result=restarted
 elif [ "$runs" != "$config $start" ]; then
-  # Not SIGHUP: that returns before Consul has read anything, and says nothing of what it refuses.
-  answer=$(request PUT agent/reload 2>&1) || fail "Consul does not answer: $answer"
-  case $answer in *' 200') ;; *) fail "Consul refuses to reload: $answer" ;; esac
+  reload
   cp "$lib/wanted" /run/consul.runs
   result=reloaded
 else
@@ -60,7 +80,10 @@ until works; do
 done
 # Noted once they are in place, so that a change that ended before that is made up for.
 policies=$(cat "$acl"/* "$lib/acl.sh" | sha256sum)
-if [ "$(cat /run/consul.acl 2>/dev/null)" != "$policies" ]; then
+if token_is_pending; then
+  # The unit retries until the token is accepted.
+  systemctl restart --no-block consul-acl.service
+elif [ "$(cat /run/consul.acl 2>/dev/null)" != "$policies" ]; then
   timeout 90 systemctl restart consul-acl.service || fail "policies and tokens are not in place: journalctl -u consul-acl"
   echo "$policies" >/run/consul.acl
 fi

@@ -19,6 +19,9 @@ export function scriptFile(path: ScriptPath, text = withoutComments(readScript(p
 
 export const dataMount = "/opt/consul";
 
+/** Exists after `consul leave` on a server. It is on the data disk, so it survives a new system disk or instance. */
+export const leftMarker = `${dataMount}/left-cluster`;
+
 export function machineLayout(version: string): NodeLayout {
   return {
     // The next version is installed beside the one that runs.

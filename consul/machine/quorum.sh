@@ -28,6 +28,7 @@ while [ "$look" -lt "$1" ]; do
     unit=$(systemctl show --property SubState consul.service 2>/dev/null) || unit=
     # User data writes the unit at the first boot.
     case $(systemctl show --property LoadState consul.service 2>/dev/null) in *not-found) unit=absent ;; esac
+    if [ -e /opt/consul/left-cluster ]; then unit=left; fi
     printf '{"leader":null,"health":null,"raft":null,"members":null,"self":null,"runs":"%s","minQuorum":0,"unit":"%s"}\n' \
       "${runs% *}" "${unit#SubState=}"
     exit 0

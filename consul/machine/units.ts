@@ -1,7 +1,7 @@
 import { owners } from "../acl";
 import { installKeyring } from "../gossip";
 import { ConsulFile, ConsulNode } from "../node";
-import { aclDir, dataMount, machineLayout, scriptDir, unitFile } from "./layout";
+import { aclDir, dataMount, leftMarker, machineLayout, scriptDir, unitFile } from "./layout";
 
 interface Named {
   readonly node: ConsulNode;
@@ -12,6 +12,7 @@ interface Named {
 export function serverUnits(machine: Named): ConsulFile[] {
   return [
     unitFile("consul.service", consulUnit(machine)),
+    unitFile("consul.service.d/leave.conf", leaveDropIn),
     unitFile("consul-disk.service", diskUnit(machine)),
     unitFile("consul-grow.service", growUnit),
     unitFile("consul-grow.timer", growTimer),
@@ -93,6 +94,20 @@ StartLimitIntervalSec=0
 ${consulProcess(version, node.command.join(" "), noteStart)}`;
 }
 
+/**
+ * Makes `consul leave` permanent. A server that rejoined would be a voter again when its instance is deleted.
+ *
+ * A server exits with status 0 only after leaving. SIGTERM and crashes give other statuses, so `Restart=always` still
+ * covers them (docs/facts/cloud.md). This is a drop-in because any change to consul.service restarts every server.
+ */
+const leaveDropIn = `[Unit]
+ConditionPathExists=!${leftMarker}
+
+[Service]
+RestartPreventExitStatus=0
+ExecStopPost=+/bin/sh -c 'if [ "$$EXIT_STATUS" = 0 ]; then touch ${leftMarker} && sync -f ${leftMarker}; fi'
+`;
+
 /** A unit of its own: a sandboxed unit mounts for itself alone and sees no disk, even by "ExecStartPre=+". */
 function diskUnit({ diskId }: Named): string {
   return `[Unit]
@@ -132,6 +147,7 @@ const aclUnit = `[Unit]
 Description=Consul ACL policies and tokens
 Wants=consul.service
 After=consul.service
+ConditionPathExists=!${leftMarker}
 
 [Service]
 Type=oneshot

@@ -5,7 +5,7 @@ import { restartConfig } from "../reload";
 import { readScript, ScriptPath, withApi, withoutComments } from "../scripts";
 import { digest, fingerprint, piecesOf } from "../secrets";
 import { snapshotFiles, Snapshots } from "../snapshots/snapshots";
-import { aclDir, dataMount, etcDir, machineLayout, scriptDir, scriptFile } from "./layout";
+import { aclDir, dataMount, etcDir, leftMarker, machineLayout, scriptDir, scriptFile } from "./layout";
 import { serverUnits } from "./units";
 
 /** The cloud takes 32 KB of user data, counted before base64 (RunInstances, ModifyInstanceAttribute). */
@@ -22,6 +22,8 @@ export interface ServerMachine {
   readonly managementToken: string;
   readonly acl: readonly AclObject[];
   readonly snapshots?: Snapshots | undefined;
+  /** Set during a migration; `servers` are the legacy servers that are still in the cluster. */
+  readonly migration?: { readonly servers: readonly string[] } | undefined;
 }
 
 /** The digests give nothing away. */
@@ -65,6 +67,7 @@ export function renderUserData(machine: ServerMachine): UserData {
       ["scripts/api.sh", "machine/staged.sh", "machine/converge.sh"],
       [
         `lib=${scriptDir} etc=${etcDir} acl=${aclDir} consul=${machineLayout(machine.version).consul}`,
+        `left_marker=${leftMarker} legacy_servers=${machine.migration?.servers.length ?? 0}`,
         `units="${units.join(" ")}"`,
         `install -d -m 0700 ${aclDir}`,
       ],
