@@ -1,3 +1,4 @@
+import { inServerShell } from "./hints";
 import { isTree, Tree } from "./tree";
 
 export interface Refusal {
@@ -29,7 +30,7 @@ const kept = {
   "advertise_addr_wan_ipv6 serf_lan serf_wan serf_lan_allowed_cidrs addresses client_addr ports unix_sockets": fixed,
   domain: "nothing: certificates, CoreDNS and applications count on .consul; alt_domain is a second name",
   data_dir: "consul:agents.hostDataPath; servers have their data on their own disks",
-  autopilot: "`consul operator autopilot set-config`: Consul reads this key when a cluster begins, and never again",
+  autopilot: `\`consul operator autopilot set-config\` ${inServerShell}: Consul reads this key when a cluster begins, and never again`,
   "rejoin_after_leave skip_leave_on_interrupt server_rejoin_age_max":
     "nothing: a restart must not look like a departure",
   leave_on_terminate: "consul:agents.leaveOnStop; servers never leave by themselves",

@@ -1,3 +1,6 @@
+import { inServerShell } from "./hints";
+import { leftMarker } from "./machine/layout";
+
 /** Looks of each server before one goes down, and seconds between them. Autopilot looks at the servers every 2 s. */
 export const passes = { samples: 2, seconds: 2 } as const;
 
@@ -216,6 +219,10 @@ const units: Readonly<Record<string, readonly [what: string, remedy: string]>> =
   "start-pre": ["is installing Consul", journal],
   "auto-restart": ["starts its Consul again and again", journal],
   dead: ["has not started its Consul yet", journal],
+  left: [
+    "has left the cluster",
+    `remove it from consul:servers.nodes, or rejoin as root: \`rm ${leftMarker} && systemctl start consul\``,
+  ],
   absent: [
     "has not run its user data",
     "its image's cloud-init cannot read user data here, `cloud-init status --long` says why: set another consul:servers.imageId, or servers.metadataTokens to optional",
@@ -278,7 +285,8 @@ function doubtsOfLeader(
   for (const { Node, ID, Address } of raft.Servers) {
     if (ours.includes(Node) || guests.includes(Address.split(":")[0] ?? "")) continue;
     if (Node === "(unknown)" && nameless-- > 0) continue;
-    found.push([Node, "is in raft and none of ours", `\`consul operator raft remove-peer -id=${ID}\``]);
+    const hint = `${inServerShell}, run \`consul operator raft remove-peer -id=${ID}\``;
+    found.push([Node, "is in raft and none of ours", hint]);
   }
   return found;
 }

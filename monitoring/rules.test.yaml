@@ -114,14 +114,14 @@ tests:
           - exp_labels: { consul_datacenter: dc1, instance: a, severity: critical }
             exp_annotations:
               summary: "Consul dc1 cannot lose one more server"
-              action: "`consul operator autopilot state` on any server says which one is missing or not a healthy voter"
+              action: "`consul operator autopilot state` on a server (on ECS: as root, after `export CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token`) says which one is missing or not a healthy voter"
       - eval_time: 1600m
         alertname: ConsulAutopilotUnhealthy
         exp_alerts:
           - exp_labels: { consul_datacenter: dc1, instance: a, severity: warning }
             exp_annotations:
               summary: "A server of Consul dc1 is not healthy"
-              action: "`consul operator autopilot state` on any server says which one and why; `pulumi up` waits until it is"
+              action: "`consul operator autopilot state` on a server (on ECS: as root, after `export CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token`) says which one and why; `pulumi up` waits until it is"
       - eval_time: 1600m
         alertname: ConsulRaftCommitSlow
         exp_alerts:
@@ -149,7 +149,7 @@ tests:
           - exp_labels: { consul_datacenter: dc1, instance: a, severity: warning }
             exp_annotations:
               summary: "The CA from which agents get their certificates has 50d 0h 0m 0s left"
-              action: "Rotate it: `consul connect ca set-config`, in Consul's documentation of its built-in CA"
+              action: "Rotate it: `consul connect ca set-config` on a server (on ECS: as root, after `export CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token`), as in Consul's documentation of its built-in CA"
       - eval_time: 1600m
         alertname: ConsulAgentsMissing
         exp_alerts:

@@ -25,7 +25,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Consul {{ $labels.consul_datacenter }} cannot lose one more server"
-          action: "`consul operator autopilot state` on any server says which one is missing or not a healthy voter"
+          action: "`consul operator autopilot state` on a server (on ECS: as root, after `export CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token`) says which one is missing or not a healthy voter"
 
       - alert: ConsulAutopilotUnhealthy
         expr: (consul_autopilot_healthy == 0) and on (instance) (consul_server_isLeader == 1)
@@ -33,7 +33,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A server of Consul {{ $labels.consul_datacenter }} is not healthy"
-          action: "`consul operator autopilot state` on any server says which one and why; `pulumi up` waits until it is"
+          action: "`consul operator autopilot state` on a server (on ECS: as root, after `export CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token`) says which one and why; `pulumi up` waits until it is"
 
       - alert: ConsulRaftCommitSlow
         expr: max by (consul_datacenter) (consul_raft_commitTime{quantile="0.99"} and on (instance) consul_server_isLeader == 1) > 100
@@ -65,7 +65,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The CA from which agents get their certificates has {{ $value | humanizeDuration }} left"
-          action: "Rotate it: `consul connect ca set-config`, in Consul's documentation of its built-in CA"
+          action: "Rotate it: `consul connect ca set-config` on a server (on ECS: as root, after `export CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token`), as in Consul's documentation of its built-in CA"
 
   - name: consul-agents
     rules:

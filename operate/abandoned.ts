@@ -1,4 +1,11 @@
+import { inServerShell } from "../consul/hints";
 import { printed } from "../consul/without-token";
+
+/** Input for `curl -K -`. printf is a shell builtin, so the token appears in no argument list. */
+const printTokenHeader = `printf 'header = "X-Consul-Token: %s"' "$(cat "$CONSUL_HTTP_TOKEN_FILE")"`;
+
+/** The variable is set in pods, but not on ECS instances. */
+const apiAddress = "${CONSUL_HTTP_ADDR:-http://127.0.0.1:8500}";
 
 /** An instance that was registered with a token which is gone, where no other token may write its service. */
 export interface Abandoned {
@@ -22,11 +29,11 @@ export function readAbandoned(output: string): Abandoned[] {
 export function abandonedText(instances: readonly Abandoned[]): string[] {
   const command = ({ node, id }: Abandoned) => {
     const body = JSON.stringify({ Node: node, ServiceID: id }).replaceAll("'", "'\\''");
-    return `curl -X PUT -H "X-Consul-Token: $CONSUL_HTTP_TOKEN" -d '${body}' "$CONSUL_HTTP_ADDR/v1/catalog/deregister"`;
+    return `${printTokenHeader} | curl -K - -X PUT -d '${body}' "${apiAddress}/v1/catalog/deregister"`;
   };
   if (instances.length === 0) return [];
   return [
-    "Once such an instance has ended, take it out with the management token:",
+    `Once such an instance has ended, deregister it ${inServerShell}:`,
     ...instances.map((instance) => `- ${instance.id} on ${instance.node}: ${command(instance)}`),
   ];
 }

@@ -1,4 +1,5 @@
 import { isIPv4 } from "net";
+import { withOwnToken } from "../consul/hints";
 import { isNewer, lineName, lineOf, oldestDeployed, pinnedVersion, refusedRelease } from "../consul/releases";
 import { UpgradeStep, upgradePath } from "./upgrade-path";
 import { schema } from "../settings";
@@ -53,11 +54,14 @@ function takeover(cluster: Cluster, stack: string): WayIn {
       : []),
   ];
   const steps: Step[] = [
-    { what: "Run `consul snapshot save before.snap` on a server: it is the way back", applications: nothing },
+    {
+      what: `Run \`consul snapshot save before.snap\` on a server, for rollback. Run all consul commands ${withOwnToken}`,
+      applications: nothing,
+    },
     ...upgrades(oldest, oldestToJoin),
     { what: `Fill in Pulumi.${stack}.yaml and run ${up}: the new servers join yours`, applications: nothing },
     {
-      what: "Have a new server lead, then `consul leave` on one old server after another; empty consul:migration.servers",
+      what: "Have a new server lead, then disable automatic restarts and run `consul leave` on one old server after another; empty consul:migration.servers",
       applications: `who names an old server's address asks the agent of its own node from now on; ${elections}`,
     },
     {

@@ -3,6 +3,7 @@ import { ecsApi } from "../components/ecs/ecs-api";
 import { machineWay } from "../components/ecs/machine-way";
 import { podWay } from "../components/kubernetes/pod-way";
 import { Way } from "../components/servers/way";
+import { withOwnToken } from "../consul/hints";
 import { aclDir, dataMount, etcDir } from "../consul/machine/layout";
 import { podLayout } from "../consul/pod/pod";
 import { RunDirectory, runningIn } from "../local/directory";
@@ -41,7 +42,7 @@ export function serversOf(stack: Stack, { cloud, context }: WayOptions = {}): Se
       return processServers(stack, servers.nodes);
     case "existing":
       throw new Error(
-        "its servers are existing ones, which this program does not look after: ask one of them, `consul operator raft list-peers`",
+        `its servers are existing ones, which this program does not look after: ask one of them, \`consul operator raft list-peers\`, ${withOwnToken}`,
       );
     default:
       throw new Error(

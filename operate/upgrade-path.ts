@@ -1,3 +1,4 @@
+import { withOwnToken } from "../consul/hints";
 import { furthestLine, isNewer, lineName, lineOf } from "../consul/releases";
 
 /** Something that an upgrade is known to lose or to stumble over. docs/facts/consul.md has the sources. */
@@ -22,7 +23,7 @@ const known: readonly (Loss & { readonly since: string })[] = [
   {
     since: "1.6.0",
     what: "keys that were written by 1.5.3 or earlier may have their first value again",
-    remedy: "`consul kv export` before, compare after, and `consul kv import` what went back",
+    remedy: `\`consul kv export\` before, compare after, and \`consul kv import\` what went back, ${withOwnToken}`,
     source: "hashicorp/consul#9329",
   },
   {
@@ -46,7 +47,7 @@ const known: readonly (Loss & { readonly since: string })[] = [
   {
     since: "1.16.0",
     what: "servers do not start with the data of tokens that have no accessor id",
-    remedy: "delete such tokens before: `consul acl token list`",
+    remedy: `delete such tokens before: \`consul acl token list\`, ${withOwnToken}`,
     source: "hashicorp/consul#21368",
   },
 ];

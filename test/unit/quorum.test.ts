@@ -152,6 +152,7 @@ describe("whether a server may go down", () => {
     ["start-pre", /^consul-2 is installing Consul: its journal says why: `journalctl -u consul -u consul-disk`$/],
     ["auto-restart", /^consul-2 starts its Consul again and again: its journal/],
     ["dead", /^consul-2 has not started its Consul yet: its journal/],
+    ["left", /^consul-2 has left the cluster: remove it from .* `rm \/opt\/consul\/left-cluster && /],
     ["absent", /^consul-2 has not run its user data: its image's cloud-init cannot .* another consul:servers\.imageId/],
     ["running", /^consul-2 runs, but its Consul does not answer: restart it: /],
   ] as const) {
@@ -247,7 +248,7 @@ describe("whether a server may go down", () => {
       });
     },
     "consul-1",
-    /^old is in raft and none of ours: `consul operator raft remove-peer -id=old-id`$/,
+    /^old is in raft and none of ours: on a server .*TOKEN_FILE.*, run `consul operator raft remove-peer -id=old-id`$/,
   );
   looks(
     "autopilot has no list of servers yet",
