@@ -1,16 +1,17 @@
-import { ok } from "assert/strict";
-import { execFile } from "child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "fs";
+import { deepEqual, equal, match, ok } from "assert/strict";
+import { copyFileSync, mkdtempSync, readFileSync, rmSync } from "fs";
 import { writeFile } from "fs/promises";
 import { tmpdir } from "os";
-import { delimiter, join } from "path";
-import { promisify } from "util";
+import { join } from "path";
 import { handsOver } from "../../consul/releases";
 import { healthy } from "../../lab/healthy";
 import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
 import { programDir, stackConfig } from "../../local/program";
+import { abandonedText } from "../../operate/abandoned";
 import { testedVersion } from "../consul";
-import { documented } from "../documents";
+import { documents } from "../documents";
+import { findCommand, readRunbook, toScript } from "../runbook";
+import { runInServerShell } from "./server-shell";
 import { toStderr } from "../../tools/progress";
 
 /** What has to be there before a command, what stands for its placeholders, and what it has to say. */
@@ -30,9 +31,7 @@ describe("commands of the documents, on a cluster of this machine", function () 
   before(async function () {
     this.timeout(1_800_000); // the first build of Consul
     cluster = await startCluster({ dir: join(directory, "run"), config: onLoopback("127.49.0") }, toStderr);
-    mkdirSync(join(directory, "bin"));
-    symlinkSync(cluster.consul, join(directory, "bin", "consul"));
-    symlinkSync(join(programDir, "examples"), join(directory, "examples"));
+    copyFileSync(join(programDir, "examples/catalog-sync/external.json"), join(directory, "external.json"));
   });
   after(async () => {
     await cluster.stop();
@@ -63,8 +62,8 @@ describe("commands of the documents, on a cluster of this machine", function () 
       placeholders: () => Promise.resolve({ [agent]: cluster.node("agent-1").address }),
       says: /"Node":"server-3"/,
     },
-    'curl -X PUT -H "X-Consul-Token: $CONSUL_HTTP_TOKEN" --data @examples/catalog-sync/external.json "$CONSUL_HTTP_ADDR/v1/catalog/register"':
-      { says: /^true$/ },
+    [findCommand("examples/catalog-sync/README.md", "What is outside of Kubernetes and of the VPC's machines", "curl")
+      .command]: { says: /^true$/ },
     "consul members": { says: /^agent-3 +127\.49\.0\.23:8301 +alive +client +1\./m },
     "consul catalog services": { says: /^consul-members$/m },
     "consul kv get -recurse -keys | wc -l": {
@@ -88,10 +87,13 @@ describe("commands of the documents, on a cluster of this machine", function () 
     },
     "consul snapshot save before.snap": { says: /Saved and verified snapshot/ },
     "consul snapshot inspect FILE": { placeholders: () => Promise.resolve({ FILE: "before.snap" }), says: /KVS/ },
-    "CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token consul snapshot restore FILE": {
-      placeholders: () =>
-        Promise.resolve({ " FILE": " before.snap", "/etc/consul.management-token": cluster.tokenFile }),
+    "consul snapshot restore FILE": {
+      placeholders: () => Promise.resolve({ FILE: "before.snap" }),
       says: /Restored snapshot/,
+    },
+    [findCommand("docs/restore.md", "A snapshot", "catalog/deregister").command]: {
+      placeholders: () => Promise.resolve({ $server: "server-3" }),
+      says: /^true$/,
     },
     "consul acl policy list": { says: /^discovery:$/m },
     "consul acl policy update -id=ID -name=NEW": {
@@ -124,7 +126,7 @@ describe("commands of the documents, on a cluster of this machine", function () 
       placeholders: () => Promise.resolve({ "<name>": "agent-3" }),
       says: /^$/,
     },
-    "consul leave": { says: /Graceful leave complete/ },
+    "ls /etc/systemd/system/consul.service.d/leave.conf && consul leave": { says: /Graceful leave complete/ },
     "consul operator raft remove-peer -id=…": {
       at: "server-2",
       before: () => cluster.until("server-1 is still in raft", async () => ok((await peers("server-2")).length === 2)),
@@ -133,39 +135,107 @@ describe("commands of the documents, on a cluster of this machine", function () 
     },
   };
 
-  /** What needs more than such a cluster: peering needs gRPC, a login an API server, maintenance a service. */
+  /** Names of commands in a sentence, which nobody is asked to paste. */
+  const mention =
+    /^consul (exec|join|lock|login|kv export|services register|snapshot save|tls cert create|acl token delete)$/;
+
+  /** Commands that the table above does not cover. */
   const elsewhere = [
+    // Peering needs gRPC and a second cluster.
     /^consul (peering|config write) /,
-    // Sentences name these, without what they take.
-    /^consul (exec|join|lock|kv export|services register|snapshot save|tls cert create|acl token delete)$/,
-    // test/system/logins.test.ts
-    /^consul login$/,
-    // test/local/client-suite.ts
-    /^curl .*\/agent\/service\/maintenance\//,
+    // test/system/machine-rollback.test.ts
+    /^systemctl /,
   ];
 
   /** Consul before 1.15 calls these otherwise. */
   const inOldWords = (command: string) =>
     command.replace("-accessor-id", "-id").replace("-append-policy-name", "-merge-policies -policy-name");
 
-  /** As in a shell on a server, with the management token. */
-  async function shell(command: string, at: string): Promise<string> {
-    const env = {
-      PATH: `${join(directory, "bin")}${delimiter}${process.env.PATH ?? ""}`,
-      CONSUL_HTTP_ADDR: `http://${cluster.node(at).address}:8500`,
-      CONSUL_HTTP_TOKEN: readFileSync(cluster.tokenFile, "utf8").trim(),
-      CONSUL_HTTP_TOKEN_FILE: cluster.tokenFile,
-    };
-    const { stdout } = await promisify(execFile)("sh", ["-e", "-c", command], { env, cwd: directory, timeout: 60_000 });
-    return stdout.trim();
-  }
+  const shell = (script: string, at = "server-1"): Promise<string> => runInServerShell(cluster, at, script, directory);
+
+  /** Commands for an operator's shell, in all languages. Background pages give no instructions. */
+  const operatorCommands = [...documents, "README.ja.md"]
+    .filter((document) => !/\/facts\/|origins\.md$/.test(document))
+    .flatMap(readRunbook)
+    .filter(({ command }) => /(^|\| |&& )([A-Z_]+=\S+ )?(consul|curl) /.test(command))
+    .filter(({ command }) => !mention.test(command) && !command.includes("/agent/service/maintenance/"));
 
   const wanted = new Set(
-    documented()
+    operatorCommands
       .map(({ command }) => command)
-      .filter((command) => /^([A-Z_]+=\S+ )?(consul|curl) /.test(command))
       .filter((command) => !elsewhere.some((pattern) => pattern.test(command))),
   );
+
+  it("get the management token from their own section, unless they are anonymous lookups", async () => {
+    const anonymous = /^consul (members|catalog services)$|\/v1\/health\//;
+    const privileged = operatorCommands.filter(({ command }) => !anonymous.test(command));
+    deepEqual(
+      privileged.filter(({ tokenSetup }) => tokenSetup === ""),
+      [],
+    );
+
+    for (const tokenSetup of new Set(privileged.map((each) => each.tokenSetup))) {
+      match(await shell(toScript({ tokenSetup, command: "consul acl token read -self" })), /global-management/);
+    }
+  });
+
+  it("pass no token as an argument", () => {
+    const tokenArgument = /(-H|--header) ["']?(X-Consul-Token|Authorization)| -(peering-)?token[= ]|[?&]token=/;
+    deepEqual(
+      documents.flatMap(readRunbook).filter(({ command }) => tokenArgument.test(command)),
+      [],
+    );
+  });
+
+  it("include a preStop hook that works with the environment of an application pod", async () => {
+    const id = "orders-10-0-0-7";
+    const agentApi = api("agent-1");
+    await agentApi.put("agent/service/register", { ID: id, Name: "orders" });
+    const { SecretID } = await api().put<{ SecretID: string }>("acl/token", {
+      ServiceIdentities: [{ ServiceName: "orders" }],
+    });
+    await writeFile(join(directory, "pod.env"), `CONSUL_HTTP_ADDR=${agentApi.address} CONSUL_HTTP_TOKEN=${SecretID}\n`);
+    const { command } = findCommand("examples/README.md", "An instance without code for its end", "curl");
+
+    await cluster.until("the instance is not in maintenance", async () => {
+      await shell(`. ./pod.env; ${command}`);
+      ok(`_service_maintenance:${id}` in (await agentApi.get<object>("agent/checks")));
+    });
+    await agentApi.put(`agent/service/deregister/${id}`);
+  });
+
+  it("include an export from an old pod that passes the token through kubectl", async () => {
+    await api().put("kv/exported", "value");
+    // Like kubectl, this forwards standard input but not the environment.
+    const kubectl = `kubectl() {
+      while [ "$1" != -- ]; do shift; done
+      shift
+      env -i PATH="$PWD:$PATH" CONSUL_HTTP_ADDR=${api().address} "$@"
+    }`;
+    const script = toScript(findCommand("docs/migration.md", "From pods in Kubernetes", "kv export"));
+
+    match(await shell(`ln -s "$CONSUL_BIN" consul\n${kubectl}\n${script}\ncat keys.json`), /"key": "exported"/);
+  });
+
+  const tokenSetupIn = (hint: string): string => /`(export [^`]+)`/.exec(hint)?.[1] ?? "";
+
+  it("work as printed by status for an abandoned instance", async () => {
+    await api().put("catalog/register", { Node: "gone", Address: "192.0.2.1", Service: { Service: "abandoned" } });
+    const [introduction = "", item = ""] = abandonedText([{ node: "gone", id: "abandoned" }]);
+    const command = item.replace("- abandoned on gone: ", "");
+
+    equal(await shell(toScript({ tokenSetup: tokenSetupIn(introduction), command })), "true");
+    deepEqual(await api().get("catalog/service/abandoned"), []);
+  });
+
+  it("work as printed in alerts", async () => {
+    const command = "consul operator autopilot state";
+    const lines = readFileSync(join(programDir, "monitoring/rules.yaml"), "utf8").split("\n");
+    const hints = lines.filter((line) => line.includes(command));
+    ok(hints.length > 0);
+
+    for (const hint of hints) match(await shell(toScript({ tokenSetup: tokenSetupIn(hint), command })), /^Healthy:/m);
+  });
 
   it("are all among those below, and none of those has gone from the documents", () => {
     const [inDocuments, here] = [[...wanted].sort().join("\n"), Object.keys(cases).sort().join("\n")];
@@ -184,7 +254,13 @@ describe("commands of the documents, on a cluster of this machine", function () 
         (text, [from, to]) => text.replace(from, to),
         command,
       );
-      const said = await shell(handsOver(testedVersion) ? replaced : inOldWords(replaced), at);
+      // If any page prints the command without a token, the empty setup sorts first.
+      const [tokenSetup = ""] = operatorCommands
+        .filter((each) => each.command === command)
+        .map((each) => each.tokenSetup)
+        .sort();
+      const script = toScript({ tokenSetup, command: handsOver(testedVersion) ? replaced : inOldWords(replaced) });
+      const said = await shell(script, at);
       ok(says.test(said), `${replaced} says:\n${said}`);
     });
   }

@@ -1,10 +1,8 @@
 import { equal, match, notEqual, ok, rejects } from "assert/strict";
-import { readFileSync } from "fs";
-import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { certificateOf } from "../../lab/trust";
-import { programDir } from "../../local/program";
-import { commandsOf, section } from "../documents";
+import { readRunbook, toScript } from "../runbook";
+import { runInServerShell } from "./server-shell";
 import { Operations } from "./operations";
 
 const servers = ["server-1", "server-2", "server-3"];
@@ -55,14 +53,14 @@ describe("operations: every server certificate has expired", function () {
 
   /** What a reader is told to do, carried out: `pulumi up` is the gate with its machines here. */
   async function runbook(change: Record<string, string> = {}): Promise<void> {
-    const text = section(readFileSync(join(programDir, "docs/repair.md"), "utf8"), "## Certificates that have expired");
-    const steps = [...text.matchAll(/^```sh\n([\s\S]*?)^```/gm)].flatMap(([block]) => commandsOf(block));
-    equal(steps.join("\n"), "pulumi up\nconsul operator raft list-peers");
+    const [first, ...checks] = readRunbook("docs/repair.md").filter(
+      ({ heading, inBlock }) => heading === "Certificates that have expired" && inBlock,
+    );
+    equal(first?.command, "pulumi up");
     await operations.rollout.up(change);
-    const { Servers } = await operations.cluster
-      .api("server-1")
-      .get<{ Servers: { Voter: boolean }[] }>("operator/raft/configuration");
-    equal(Servers.filter(({ Voter }) => Voter).length, 3);
+
+    const peers = await runInServerShell(operations.cluster, "server-1", checks.map(toScript).join("\n"));
+    equal(peers.match(/\btrue\b/g)?.length, 3, peers);
     for (const end of await ends()) ok(end > Date.now() + 86_400_000, new Date(end).toISOString());
   }
 

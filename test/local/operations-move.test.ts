@@ -1,13 +1,8 @@
 import { deepEqual, equal, ok } from "assert/strict";
-import { execFile } from "child_process";
-import { readFileSync } from "fs";
-import { join } from "path";
-import { promisify } from "util";
-import { ports } from "../../consul/config";
-import { programDir } from "../../local/program";
-import { commandsOf, section } from "../documents";
+import { readRunbook, toScript } from "../runbook";
 import { eventually } from "./kube-cluster";
 import { Operations } from "./operations";
+import { runInServerShell } from "./server-shell";
 
 const prefix = "127.89.0";
 
@@ -15,8 +10,7 @@ const prefix = "127.89.0";
 describe("operations: a server is moved", function () {
   this.timeout(900_000);
   let operations: Operations;
-  const text = section(readFileSync(join(programDir, "docs/servers.md"), "utf8"), "## Remove two");
-  const blocks = [...text.matchAll(/^ *```sh\n[\s\S]*?^ *```/gm)].map(([block]) => commandsOf(block));
+  const steps = readRunbook("docs/servers.md").filter(({ heading, inBlock }) => heading === "Remove two" && inBlock);
 
   before(async function () {
     this.timeout(1_800_000); // the first build of Consul
@@ -31,23 +25,12 @@ describe("operations: a server is moved", function () {
     }),
   });
 
-  /** A documented command on a server, as it stands there. */
-  async function run(server: string, command: string): Promise<string> {
-    const { cluster } = operations;
-    const { stdout } = await promisify(execFile)("sh", ["-c", command.replace(/^consul\b/, cluster.consul)], {
-      env: {
-        PATH: process.env.PATH,
-        CONSUL_HTTP_ADDR: `http://${cluster.node(server).address}:${ports.http}`,
-        CONSUL_HTTP_TOKEN_FILE: cluster.tokenFile,
-      },
-    });
-    return stdout;
-  }
+  const run = (server: string, script: string): Promise<string> => runInServerShell(operations.cluster, server, script);
   const voters = (peers: string) => [...peers.matchAll(/^(\S+) .* true /gm)].map(([, name]) => name).sort();
 
   it("one after another, with all data, and nothing of it is left in raft", async () => {
     const { cluster, crashes } = operations;
-    const [[autopilot = ""] = [], [leave = "", stop = "", peers = ""] = [], ...others] = blocks;
+    const [autopilot = "", leave = "", peers = "", ...others] = steps.map(toScript);
     deepEqual(others, [], "more steps than this test carries out");
     const api = cluster.api("server-1");
     for (let i = 0; i < 200; i++) await api.put(`kv/before/${i}`, String(i));
@@ -64,8 +47,6 @@ describe("operations: a server is moved", function () {
     await run("server-1", autopilot);
     for (const [i, goes] of ["server-3", "server-5"].entries()) {
       await run(goes, leave);
-      // What the unit's `Restart=` would undo; a process that is not started again is stopped.
-      equal(stop, "systemctl stop consul");
       await eventually(`${goes} has left`, async () => {
         equal(cluster.pid(goes), undefined);
         const left = voters(await run("server-1", peers));

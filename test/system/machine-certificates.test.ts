@@ -1,19 +1,16 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { readFileSync } from "fs";
-import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import * as pulumi from "@pulumi/pulumi";
 import { Tags } from "../../components/ecs/change";
-import { programDir, stackConfig } from "../../local/program";
-import { commandsOf, section } from "../documents";
+import { stackConfig } from "../../local/program";
+import { readRunbook, toScript } from "../runbook";
 import { createNetwork, Machine, Network } from "./machine";
 import { MachineCloud } from "./machine-cloud";
 import { mirrorAddress } from "./machine-services";
 import { acceptingProviders, describeProd, gateOf, idOf, testedProd, updateAll } from "./prod-servers";
 import { machinesOrSkip } from "./machines-available";
 import { testedConsul, testedVersion } from "../consul";
-
-const asManager = "CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token";
 
 /** From "every server certificate has expired" to healthy, by the steps of docs/repair.md, on machines. */
 describe("machines whose server certificates have all expired", function () {
@@ -77,14 +74,14 @@ describe("machines whose server certificates have all expired", function () {
 
   /** The documented steps, each one carried out. */
   async function runbook(changed: Readonly<Record<string, string>>): Promise<void> {
-    const text = section(readFileSync(join(programDir, "docs/repair.md"), "utf8"), "## Certificates that have expired");
-    const steps = [...text.matchAll(/^```sh\n([\s\S]*?)^```/gm)].flatMap(([block]) => commandsOf(block));
-    const [first, ...then] = steps;
-    equal(first, "pulumi up");
+    const [first, ...checks] = readRunbook("docs/repair.md").filter(
+      ({ heading, inBlock }) => heading === "Certificates that have expired" && inBlock,
+    );
+    equal(first?.command, "pulumi up");
     console.log(`      healthy after ${(await up(changed)).toFixed(0)} s`);
     match(said.join("\n"), /consul-3: its certificate has expired today; it gets the new one before anything else/);
-    for (const command of then) {
-      const shown = await machines[0]?.run(`${asManager} ${command}`);
+    for (const command of checks) {
+      const shown = await machines[0]?.run(toScript(command));
       equal(shown?.match(/\btrue\b/g)?.length, 3, shown);
     }
     for (const machine of machines) {

@@ -10,6 +10,7 @@ import { mirrorAddress } from "./machine-services";
 import { machinesOrSkip } from "./machines-available";
 import { acceptingProviders, allReady, describeProd, DescribedServer, gateOf, idOf, testedProd } from "./prod-servers";
 import { testedConsul, testedVersion } from "../consul";
+import { findCommand, toScript } from "../runbook";
 
 // docs/restore.md, carried out: the commands are read from the page, and each does to machines of this level what the
 // cloud, Pulumi or a shell on a server does. A command that is not known here fails the test.
@@ -96,6 +97,7 @@ describe("docs/restore.md, carried out on machines", function () {
     ok(commands.length > 0, `docs/restore.md has no commands below "${heading}"`);
     const began = Date.now();
     cloud.log.length = 0;
+    let tokenSetup = "";
     for (const command of commands) {
       if (command === "aliyun ecs DeleteInstance --InstanceId INSTANCE --Force true") {
         for (const name of lost) await deleteInstance(name);
@@ -106,8 +108,9 @@ describe("docs/restore.md, carried out on machines", function () {
           generations.set(name, (generations.get(name) ?? 0) + 1);
         }
       } else if (command === "pulumi up --refresh") await up();
-      else if (/^(CONSUL_HTTP_TOKEN_FILE=\S+ )?consul |^systemctl /.test(command)) {
-        await of(shell).run(command.replace(/ FILE$/, ` ${snapshotFile}`));
+      else if (command.startsWith("export ")) tokenSetup = command;
+      else if (/^(consul|systemctl) /.test(command)) {
+        await of(shell).run(toScript({ tokenSetup, command: command.replace(/ FILE$/, ` ${snapshotFile}`) }));
       } else throw new Error(`docs/restore.md has a command that this test does not know: ${command}`);
     }
     console.log(`      ${((Date.now() - began) / 1000).toFixed(0)} s: ${commands.join("; ")}`);
@@ -198,6 +201,7 @@ describe("docs/restore.md, carried out on machines", function () {
     await of("consul-2").run(`base64 -d >${snapshotFile}`, { input: file });
     await carryOut("A snapshot", [], "consul-2");
     await has("old", "without-2", "last");
+    equal(await of("consul-2").run(toScript(findCommand("docs/restore.md", "A snapshot", "wc -l"))), "3\n");
     notEqual((await of("consul-1").exec(`${asManager} consul kv get too-late`)).code, 0);
     await of("consul-2").until("systemctl is-active consul-acl.service");
     equal(await of("consul-1").run(tokens), before);

@@ -9,6 +9,7 @@ import { acceptingProviders, describeProd, resigned, testedProd } from "./prod-s
 import { machinesOrSkip } from "./machines-available";
 import { newerThan, relabelled } from "./versions";
 import { testedConsul, testedVersion } from "../consul";
+import { findCommand, toScript } from "../runbook";
 
 // The servers of Pulumi.prod.yaml, booted from exactly the user data that the program renders for them, with keys,
 // certificates and tokens as the real providers make them. Each test goes on with the cluster that the last test left.
@@ -226,6 +227,8 @@ describe("machines from the program's user data", function () {
         "/etc/systemd/system/consul-grow.service": "644 root root",
         "/etc/systemd/system/consul-grow.timer": "644 root root",
         "/etc/systemd/system/consul.service": "644 root root",
+        "/etc/systemd/system/consul.service.d": "755 root root",
+        "/etc/systemd/system/consul.service.d/leave.conf": "644 root root",
         "/opt/consul": "755 root root",
         "/opt/consul/data": "700 consul consul",
         "/usr/local/bin/consul": "777 root root",
@@ -287,15 +290,15 @@ describe("machines from the program's user data", function () {
     assert.equal((await one.exec(`echo $$ >${group} && ${ask}`)).stdout, "000");
   });
 
-  it("leave for good where that is wanted, and stay away until they are started", async () => {
+  it("leave for good where that is wanted, and stay away until they are told to rejoin", async () => {
     const last = machines.at(-1) ?? assert.fail("no machine");
-    await last.run(`${asManager} consul leave && systemctl stop consul`);
+    await last.run(toScript(findCommand("docs/servers.md", "Remove two", "consul leave")));
     const voters = `test "$(${asManager} consul operator raft list-peers | grep -cw true)" = 2`;
     await one.until(voters);
     // Longer than systemd's pause before it starts a service again.
     assert.notEqual((await last.exec("sleep 7; systemctl is-active consul")).code, 0);
     await one.run(voters);
-    await last.run("systemctl start consul");
+    await last.run(toScript(findCommand("docs/servers.md", "Rejoin after leaving", "systemctl start")));
     await healthy(one);
   });
 
