@@ -5,7 +5,7 @@ import { ExchangeArgs, execLimits } from "../components/contents/exchange";
 import type { ConsulClient } from "../lib/consul-client";
 import { attachFolder, legacyItems, LegacyState } from "../lib/contents/attach";
 import { configuredFolders, loadDesiredState, mainFolder, resolveSecrets } from "../lib/contents/desired";
-import { formatKept, formatResult, formatSection } from "../lib/contents/format";
+import { formatKept, formatList, formatResult } from "../lib/contents/format";
 import { PlanRejectedError } from "../lib/contents/guards";
 import { ownerOf } from "../lib/contents/ledger";
 import { sync } from "../lib/contents/sync";
@@ -64,7 +64,7 @@ export function contentsSteps(cluster: Cluster, config: Readonly<Record<string, 
       sources: configuredFolders(settings, "."),
       otherDirectories: [],
     });
-    for (const line of formatSection("Check these files:", desired.warnings)) progress(line);
+    if (desired.warnings.length > 0) progress(`Check these files:\n${formatList(desired.warnings)}`);
 
     const client = localClient(serversIn(cluster));
     const legacyFile = join(cluster.dir, "contents.json");

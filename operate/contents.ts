@@ -75,7 +75,10 @@ as kv/config/orders, entries/web.hcl or entries/service-defaults/web. See docs/c
       };
       const reports = await Promise.race([interruption(), runAction().catch(unanswered)]);
       showProgress("", true);
-      if (typeof reports === "string") return 130;
+      if (typeof reports === "string") {
+        showProgress(`${action} was interrupted. It is safe to run it again`);
+        return 130;
+      }
 
       const json = reports.map((report) => report.json);
       const lines = flags.json

@@ -93,6 +93,9 @@ function replaceRecords(
   return [...untouched, ...steps.flatMap((step) => recordOf(step) ?? [])];
 }
 
+const deletes = ({ steps }: Write): boolean => steps.some(({ action }) => action === "delete");
+const creates = ({ steps }: Write): boolean => steps.some(({ action }) => action === "create");
+
 /** Stops after a failure. Deletions follow the other writes of their kind, so a failed rename keeps the old item. */
 async function sendWrites(
   send: Send,
@@ -107,12 +110,13 @@ async function sendWrites(
       changes.filter((step) => step.kind === kind),
       desired.items,
     );
-    const deletes = (write: Write): boolean => write.steps.some(({ action }) => action === "delete");
     const stages = [writes.filter((write) => !deletes(write)), writes.filter(deletes)];
 
     for (const batch of stages.flatMap((stage) => chunk(stage, transactionsPerBatch))) {
       const failures = results.filter(({ response }) => !isSuccess(response));
-      if (failures.some(({ response }) => kind !== "entries" || !dependsOnOtherEntry(response))) return results;
+      const canBeFixed = kind === "entries" && failures.every(dependsOnOtherEntry);
+      const mayBeRename = batch.some(deletes) && failures.some(creates);
+      if (failures.length > 0 && (!canBeFixed || mayBeRename)) return results;
 
       const responses = await send(
         batch.map(({ request, steps }) => ({ ...request, token: tokens[steps[0]?.folder ?? ""] })),
@@ -130,8 +134,8 @@ async function sendWrites(
 }
 
 /** Whether writing or deleting another entry may fix the rejection, as when a protocol changes and its router is removed. */
-function dependsOnOtherEntry({ text }: Response): boolean {
-  return /discovery chain|has protocol|does not have a subset|circular|jwt.provider/i.test(text);
+export function dependsOnOtherEntry({ response }: WriteResult): boolean {
+  return /discovery chain|has protocol|does not have a subset|circular|jwt.provider/i.test(response.text);
 }
 
 /** What Consul stored for the declared items among the steps. Transactions return the index, so their keys are not read. */

@@ -49,3 +49,10 @@ export function isEquivalent(declared: Item, live: Item): boolean {
     nodeMatches && checksOf(wanted).every((check) => actualChecks.some((other) => isDeepStrictEqual(check, other)))
   );
 }
+
+/** The fields of a live service's node that registering `declared` would change or clear. */
+export function changedNodeFields(declared: Item, live: Item): string[] {
+  const wanted = normalize(declared);
+  const actual = normalize(live);
+  return wanted.SkipNodeUpdate ? [] : nodeFields.filter((field) => !isDeepStrictEqual(wanted[field], actual[field]));
+}

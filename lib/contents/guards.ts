@@ -19,13 +19,18 @@ export function checkDeletions(
 
   const groupOf = ({ kind, folder }: FolderItem): string => `${kind} of ${folder}`;
   const managedGroups = groupBy(managed, groupOf);
-  const declaredGroups = new Set(desired.items.filter(({ file }) => file !== undefined).map(groupOf));
+  const declaredGroups = groupBy(
+    desired.items.filter(({ file }) => file !== undefined),
+    groupOf,
+  );
 
   for (const [group, items] of groupBy(deleted, groupOf)) {
     const total = managedGroups.get(group)?.length ?? 0;
-    const deletesMostKeys = items[0]?.kind === "keys" && items.length > total / 2;
-    const emptiesDirectory = !declaredGroups.has(group);
-    if (items.length === 1 || !(deletesMostKeys || emptiesDirectory)) continue;
+    const remaining = declaredGroups.get(group)?.length ?? 0;
+    // Replacing objects, such as services whose IDs change, is routine. Applications read keys by name.
+    const areReplaced = items[0]?.kind !== "keys" && remaining >= total / 2;
+    const deletesMost = remaining === 0 || (items.length > total / 2 && !areReplaced);
+    if (items.length === 1 || !deletesMost) continue;
 
     throw new PlanRejectedError(
       [

@@ -17,7 +17,7 @@ const secretValues = [
   /PRIVATE KEY( BLOCK)?-----/,
   /\b(LTAI|STS\.|AKIA|gh[pousr]_|glpat-|hvs\.|xox[bp]-|sk-|sk_live_)[\w-]{12}/,
   /\beyJ[\w-]{10,2000}\.[\w-]{10}/,
-  /\bBearer \S{8}/,
+  /\bBearer (?!\$\{)\S{8}/,
   // Gossip keys of 32 and 16 bytes.
   /(?<![A-Za-z0-9+/])([A-Za-z0-9+/]{43}=|[A-Za-z0-9+/]{22}==)(?![A-Za-z0-9+/=])/,
 ];
@@ -27,7 +27,7 @@ const assignment = /^([\s#-]*(?:export )?["']?[\p{L}_][\p{L}\d_.[\]-]*["']?\s*[:
 /** A value that does not open a block, list, heredoc or multi-line string, and is not a YAML alias. */
 const singleLineValue = /^("([^"\\]|\\.)*",?|'[^']*',?|[^\s"'`|>[{(<&*!#](.*[^\\])?)$/;
 /** A reference to a Pulumi secret, or a Spring placeholder without a default. */
-const placeholder = /^["']?\$\{(pulumi-secret(-json)?:)?[\w.-]+\}["']?,?$/;
+const placeholder = /^["']?(Bearer )?\$\{(pulumi-secret(-json)?:)?[\w.-]+\}["']?,?$/;
 
 function hasSecretWord(text: string): boolean {
   const withoutReferences = text.replaceAll(/\$\{pulumi-secret(-json)?:[\w.-]+\}/g, "");

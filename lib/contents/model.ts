@@ -24,6 +24,14 @@ export interface Item extends ItemRef {
   readonly value: Value;
 }
 
+/** An item as read from a folder. */
+export interface FileItem extends Item {
+  /** Relative to the folder, with slashes. */
+  readonly file: string;
+  /** Whether the value refers to a Pulumi secret. */
+  readonly secret: boolean;
+}
+
 /** An item that a stack declares. */
 export interface DeclaredItem extends Item {
   /** The ID of its folder. */

@@ -2,9 +2,10 @@ import { groupBy } from "../collections";
 import type { ConsulClient, Send } from "../consul-client";
 import { DesiredState, folderFor, reasonToRelease } from "./desired";
 import { allShards, isKeyShard, Ledger, LedgerRecord, loadLedger, scanLedger, shardOf, summarize } from "./ledger";
-import { compareItems, DeclaredItem, idOf, indexById, ItemRef } from "./model";
+import { compareItems, DeclaredItem, idOf, indexById, ItemRef, LiveItem } from "./model";
 import type { ItemState } from "./plan";
 import { expectedRecord } from "./records";
+import { nodeOf } from "./registration";
 import { readItems } from "./stores";
 import { runReads } from "./transactions";
 
@@ -67,12 +68,31 @@ export async function observe(
     client.send,
     items.filter((item) => item.declared ?? !reasonToRelease(desired, item)),
   );
+  const occupants = findOccupants([...live.values()], [...desired.items, ...records], records);
 
   return {
     ledger,
-    items: items.map((item) => ({ ...item, live: live.get(idOf(item)) })),
+    items: items.map((item) => ({
+      ...item,
+      live: live.get(idOf(item)),
+      occupant: item.kind === "services" ? occupants.get(nodeOf(item)) : undefined,
+    })),
     managed: [...records, ...[...expected].flatMap(([shard, verified]) => (shards.has(shard) ? [] : verified))],
   };
+}
+
+/** For each node on which the stack manages nothing yet, one of the services that others registered there. */
+function findOccupants(
+  live: readonly LiveItem[],
+  own: readonly ItemRef[],
+  records: readonly LedgerRecord[],
+): Map<string, LiveItem> {
+  const isService = ({ kind }: ItemRef): boolean => kind === "services";
+  const ownIds = new Set(own.filter(isService).map(idOf));
+  const managedNodes = new Set(records.filter(isService).map(nodeOf));
+
+  const foreign = live.filter(isService).filter((item) => !ownIds.has(idOf(item)) && !managedNodes.has(nodeOf(item)));
+  return new Map(foreign.map((item) => [nodeOf(item), item]));
 }
 
 async function findModifiedKeys(send: Send, records: readonly LedgerRecord[]): Promise<Set<string>> {
@@ -92,6 +112,10 @@ function joinItems(
   const declaredById = indexById(declared);
   const recordsById = indexById(records);
   const namedInFolders = named.flatMap((item) => {
+    // The path of a removed directory does not also name an unmanaged key.
+    const isDirectory = records.some((record) => idOf(record).startsWith(`${idOf(item)}/`));
+    if (isDirectory && !recordsById.has(idOf(item))) return [];
+
     const recorded = desired.folders.find(({ id }) => id === recordsById.get(idOf(item))?.folder);
     const folder = recorded ?? folderFor(desired.folders, item);
     return folder ? [{ ...item, folder: folder.id }] : [];

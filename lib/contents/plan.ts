@@ -1,8 +1,8 @@
 import { groupBy } from "../collections";
-import { fingerprint, isEquivalent, liveDigest, valueDigest } from "./compare";
+import { changedNodeFields, fingerprint, isEquivalent, liveDigest, valueDigest } from "./compare";
 import { DesiredState, reasonToRelease } from "./desired";
 import type { LedgerRecord } from "./ledger";
-import { DeclaredItem, idOf, ItemRef, LiveItem } from "./model";
+import { DeclaredItem, idOf, ItemRef, Json, LiveItem } from "./model";
 
 export type Action =
   | "create"
@@ -26,6 +26,8 @@ export interface ItemState extends ItemRef {
   /** This stack's record. */
   readonly record?: LedgerRecord | undefined;
   readonly live?: LiveItem | undefined;
+  /** An unmanaged service on the same node, if the stack manages nothing on that node. */
+  readonly occupant?: LiveItem | undefined;
 }
 
 interface Decision {
@@ -84,11 +86,18 @@ export function planSteps(
 
 function planDeclared(
   declared: DeclaredItem,
-  { record, live }: ItemState,
+  { record, live, occupant }: ItemState,
   others: readonly LedgerRecord[],
   { force }: PlanOptions,
 ): Decision {
-  if (!live) return { action: "create" };
+  if (!live) {
+    const fields = occupant && !force ? changedNodeFields(declared, occupant) : [];
+    if (fields.length === 0) return { action: "create" };
+    return {
+      action: "conflict",
+      reason: `it would change ${fields.join(", ")} of an unmanaged node; set SkipNodeUpdate`,
+    };
+  }
   if (isInSync(declared, live, record)) return { action: "adopt" };
 
   const writer = others.find((other) => matchesRecord(live, other));
@@ -122,6 +131,11 @@ function planUndeclared(
   const isUnchanged = matchesRecord(live, record);
   if (!isUnchanged && record?.stored === undefined) return { action: "release", reason: "not written by this stack" };
   if (!prune) return { action: "skip", reason: "no longer in the folder; --prune deletes it" };
+
+  const hasUnmanagedToken = item.kind === "queries" && (live.value as Json).Token !== undefined && !record?.secret;
+  if (hasUnmanagedToken && !force) {
+    return { action: "conflict", reason: "its Token is not in the folder and would be lost" };
+  }
   if (isUnchanged || force) return { action: "delete" };
   return { action: "conflict", reason: "removed from the folder, but changed in Consul" };
 }

@@ -1,9 +1,9 @@
 import { quoted } from "../../consul/machine/commands";
 import { ConsulClient, ConsulError, isTransient } from "../consul-client";
 import { visible } from "../visible";
-import { ApplyOptions, applySteps, WriteResult } from "./apply";
+import { ApplyOptions, applySteps, dependsOnOtherEntry, WriteResult } from "./apply";
 import type { DesiredState } from "./desired";
-import { formatChanges, formatList, toChange } from "./format";
+import { formatChanges, formatList, formatResult, toChange } from "./format";
 import { checkDeletions, checkKeyNames, PlanRejectedError } from "./guards";
 import { maskKnownSecrets } from "./mask";
 import { compareItems, idOf, pathOf } from "./model";
@@ -65,7 +65,7 @@ export async function sync(
     if (written.size > writtenBefore) return attempt();
 
     const transient = failures.map(({ response }) => new ConsulError(response)).find(isTransient);
-    throw transient ?? new Error(describeFailures(desired, failures, written.size));
+    throw transient ?? new Error(describeFailures(desired, failures, [...written.values()]));
   }
 
   await retryTransient(attempt);
@@ -98,7 +98,11 @@ function checkPlan(desired: DesiredState, { steps, managed }: Plan, { named = []
   );
 }
 
-function describeFailures({ secrets }: DesiredState, failures: readonly WriteResult[], written: number): string {
+function describeFailures(
+  { secrets }: DesiredState,
+  failures: readonly WriteResult[],
+  written: readonly Step[],
+): string {
   const lines = failures.map(({ steps, response }) => {
     const [first = "", ...more] = steps.map((step) => step.declared?.file ?? pathOf(step));
     const subject = more.length === 0 ? first : `${first} and ${more.length} more`;
@@ -106,5 +110,13 @@ function describeFailures({ secrets }: DesiredState, failures: readonly WriteRes
     const message = maskKnownSecrets(response.text.trim(), secrets);
     return `${subject}: ${response.status} ${message.length > 500 ? `${message.slice(0, 500)} ...` : message}`;
   });
-  return `Consul rejected:\n${formatList(lines, 10)}\nChanges written before that: ${written}. Fix or revert the folder and sync again.`;
+  const hint =
+    "Consul validates entries one at a time. If they depend on each other, add, switch and remove in separate syncs.";
+  return [
+    "Consul rejected:",
+    formatList(lines, 10),
+    `Applied before that: ${formatResult(written, [])}`,
+    "Fix or revert the folder and sync again.",
+    ...(failures.some(dependsOnOtherEntry) ? [hint] : []),
+  ].join("\n");
 }

@@ -1,4 +1,5 @@
-import { relative, resolve } from "path";
+import { existsSync } from "fs";
+import { join, relative, resolve, sep } from "path";
 import { createRemoteClient } from "../../components/contents/client";
 import { cloudAssistantLimits, execLimits } from "../../components/contents/exchange";
 import { agentWay } from "../../components/kubernetes/pod-way";
@@ -58,6 +59,8 @@ export function loadFolders(
   isPull: boolean,
 ): DesiredState {
   const configured = configuredFolders(settings, projectDir);
+  if (folder !== undefined) checkFolderArgument(folder, configured);
+
   // A folder that is not in the settings has its own ID, so that `pulumi up` does not delete what is pushed from it.
   const sourceAt = (directory: string): FolderSource =>
     configured.find((source) => source.directory === directory) ?? {
@@ -77,6 +80,18 @@ export function loadFolders(
     loadDesiredState({ stack: name, owner, settings, sources, otherDirectories, isPull }),
     settings,
   );
+}
+
+/** Catches a PATH that lacks `kv/` or includes its folder. `pull` would copy the whole store into a directory of that name. */
+function checkFolderArgument(argument: string, configured: readonly FolderSource[]): void {
+  for (const { directory } of configured) {
+    if (resolve(argument).startsWith(directory + sep)) {
+      throw new Error(`a PATH is relative to its folder. Did you mean ${relative(directory, argument)}?`);
+    }
+    if (!existsSync(argument) && existsSync(join(directory, "kv", argument))) {
+      throw new Error(`${argument} is not a folder. Did you mean kv/${argument}?`);
+    }
+  }
 }
 
 /** Limits a plan to the selected items of the loaded folders. */

@@ -47,9 +47,13 @@ export async function pull(context: Context, overwrite: boolean): Promise<Report
 }
 
 async function listInventory({ client: { send }, selection }: Context): Promise<Inventory> {
+  // Vault's storage is recognized by its core/ directory, which may be above the selected keys.
+  const vaultPrefixes = selection.keyPrefixes.flatMap((prefix) =>
+    [...prefix.matchAll(/\//g)].map(({ index }) => `${prefix.slice(0, index)}/core/`),
+  );
   const names = await getAll<string[]>(
     send,
-    selection.keyPrefixes.map((prefix) => `kv/${encodeKey(prefix)}?keys`),
+    [...selection.keyPrefixes, ...vaultPrefixes].map((prefix) => `kv/${encodeKey(prefix)}?keys`),
   );
   return {
     keys: [...new Set(names.flatMap((list = []) => list))].map((name) => ({ kind: "keys", name })),
@@ -88,7 +92,7 @@ async function download(
     if (existing?.secret) return true;
 
     const isRecordedSecret = records.get(idOf(item))?.some(({ secret }) => secret) ?? false;
-    if (isRecordedSecret || containsKnownSecret(textOfItem(withoutToken(item)), desired.secrets)) {
+    if (isRecordedSecret || containsKnownSecret(textOfItem(storablePart(item)), desired.secrets)) {
       return accept(item, "contains a Pulumi secret");
     }
 
@@ -129,13 +133,23 @@ function differsFromFolder(desired: DesiredState, { records }: Inventory): (live
   };
 }
 
-function withoutToken(item: Item): Item {
+function intentionsOf({ kind, value }: Item): Json[] {
+  return (kind === "entries" ? ((value as Json).Sources as Json[] | undefined) : undefined) ?? [];
+}
+
+/** Removes a query's token, and the metadata of legacy intentions, which Consul returns but does not accept. */
+function storablePart(item: Item): Item {
+  const Sources = intentionsOf(item).map((source) => omit(source, "LegacyMeta"));
+  if (Sources.length > 0) return { ...item, value: { ...(item.value as Json), Sources } };
   return item.kind === "queries" ? { ...item, value: omit(item.value as Json, "Token") } : item;
 }
 
-/** The parts of an item that a folder does not store. A sync preserves them in Consul. */
+/** The parts of an item that a folder does not store. */
 function omittedParts(item: LiveItem): Omission[] {
   const path = pathOf(item);
+  if (intentionsOf(item).some(({ LegacyMeta }) => LegacyMeta)) {
+    return [{ path, reason: "LegacyMeta (also lost on update)" }];
+  }
   if (item.flags !== undefined && item.flags !== "0") return [{ path, reason: `flags ${item.flags}` }];
   return item.kind === "queries" && (item.value as Json).Token ? [{ path, reason: "Token" }] : [];
 }
@@ -154,7 +168,7 @@ function writeAndReport(
   overwrite: boolean,
 ): Report {
   const { directory } = folder;
-  const written = writeFolder(directory, folder.items, changed.map(withoutToken), overwrite);
+  const written = writeFolder(directory, folder.items, changed.map(storablePart), overwrite);
 
   const pulledIds = new Set(items.map(idOf));
   const files = readFolder(directory).items.filter((item) => pulledIds.has(idOf(item)));
@@ -174,7 +188,7 @@ function writeAndReport(
       ),
     ),
     ...formatSection(
-      "Not stored in the folder. Updates keep these in Consul, but a recreated item will lack them:",
+      "Not stored in the folder, so a renamed or recreated item will lack these:",
       omitted.map(({ path, reason }) => `${path}: ${reason}`),
     ),
     ...formatSection("These may contain secrets. Before you commit them, see Secrets in docs/contents.md:", secrets),

@@ -53,7 +53,12 @@ export function select(desired: DesiredState, paths: readonly string[], without:
 
       const candidates = desired.items.flatMap((item) => [pathOf(item), item.file ?? ""]);
       const similar = candidates.find((candidate) => distance(path, candidate) <= 2);
-      throw new Error(visible(`${path} matches nothing${similar ? `. Did you mean ${similar}?` : ""}`, ""));
+      throw new Error(
+        visible(
+          `${path} matches nothing in the folders or in Consul, or is ignored${similar ? `. Did you mean ${similar}?` : ""}`,
+          "",
+        ),
+      );
     },
   };
 }

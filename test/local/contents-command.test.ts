@@ -53,12 +53,12 @@ describe("contents, through npm start and npm run contents", () => {
   }
 
   const service = (ID: string, fields: object = {}): object => ({
-    Node: "db",
+    Node: "host",
     Address: "db.example",
     Service: { ID, Service: "pg", Port: 5432 },
     ...fields,
   });
-  const serviceIds = async (node = "db"): Promise<string[]> =>
+  const serviceIds = async (node = "host"): Promise<string[]> =>
     Object.keys((await test.consul.get(`catalog/node/${node}`))?.Services ?? {});
   const rejectedEntry = { Kind: "service-splitter", Name: "web", Splits: [{ Weight: 1 }] };
   const httpDefaults = { Kind: "service-defaults", Name: "web", Protocol: "http" };
@@ -96,6 +96,7 @@ describe("contents, through npm start and npm run contents", () => {
       await test.consul.putKeys({ ...state, limit: "5" });
       await test.consul.put("kv/jobs/leader?flags=3304740253564472344");
 
+      await run(0, "pull", "kv/safe/logical");
       const output = await run(0, "pull");
       deepEqual(readdirSync(join(test.directory, "kv")), ["limit"]);
       match(output, /another program's state:[^]*kv\/vault\/core\/keyring/);
@@ -145,6 +146,33 @@ describe("contents, through npm start and npm run contents", () => {
       await run(0, "push", "kv", "--prune");
       await hasKeys({ app: "also a directory", "app/a": "1", "app/other": "x" });
       await run(0, "diff");
+    });
+
+    it("keeps an entry if its replacement is rejected", async () => {
+      const router = { Kind: "service-router", Name: "web" };
+      await start({ "entries/web.json": httpDefaults, "entries/router.json": router });
+      await rejects(start({ "entries/router.json": { ...router, Name: "wbe" } }), /Consul rejected/);
+      ok(await test.consul.get("config/service-router/web"));
+    });
+
+    it("needs an opt-in to delete most entries, even if another is added", async () => {
+      await start({ "entries/all.json": ["a", "b", "c"].map((Name) => ({ ...httpDefaults, Name })) });
+      await rejects(start({ "entries/all.json": httpDefaults }), /refusing to delete 3 of the 3 managed entries/);
+    });
+
+    it("keeps an unmanaged key that has the name of a removed directory", async () => {
+      await test.consul.putKeys({ app: "unmanaged" });
+      await start({ "kv/app/a": "1" });
+      edit({ "kv/app": null });
+      await run(0, "push", "kv/app", "--prune");
+      await hasKeys({ app: "unmanaged" });
+    });
+
+    it("ignores a pasted path that looks like a glob, and rejects one that lacks kv/", async () => {
+      await start({ "kv/app/hosts[0]": "1" });
+      await rejects(start({ kv: null, ".consulignore": "app/hosts[0]" }), /line 1 matches nothing/);
+      await start({ ".consulignore": "kv/app/hosts[0]" });
+      await hasKeys({ "app/hosts[0]": "1" });
     });
 
     it("keeps what was pushed from a folder that is not in the settings", async () => {
@@ -222,15 +250,27 @@ describe("contents, through npm start and npm run contents", () => {
       }
       await start({ "services/pg.json": service("pg", { ID }) });
       await start({ "services/pg.json": service("pg", { ID, Node: "rds" }) });
-      deepEqual([await serviceIds("db"), await serviceIds("rds")], [[], ["pg"]]);
+      deepEqual([await serviceIds("host"), await serviceIds("rds")], [[], ["pg"]]);
 
       await start({ services: null });
       equal(await test.consul.get("catalog/node/rds"), null);
     });
 
+    it("do not overwrite a node that someone else registered", async () => {
+      await test.consul.put("catalog/register", service("theirs", { NodeMeta: { team: "dba" } }));
+      await rejects(start({ "services/a.json": service("a") }), /would change NodeMeta of an unmanaged node/);
+      await start({ "services/a.json": service("a", { SkipNodeUpdate: true }) });
+      match(JSON.stringify(await test.consul.get("catalog/node/host")), /"team":"dba"/);
+    });
+
+    it("must not share a check ID", async () => {
+      const services = ["a", "b"].map((id) => service(id, { Check: { Name: "alive", ServiceID: id } }));
+      await rejects(start({ "services/all.json": services }), /different check alive on the same node/);
+    });
+
     it("leave other services, checks and check results on their node alone", async () => {
       const checks = async (): Promise<string[] | undefined> =>
-        (await test.consul.get<{ CheckID: string; Status: string }[]>("health/node/db"))?.map(
+        (await test.consul.get<{ CheckID: string; Status: string }[]>("health/node/host"))?.map(
           ({ CheckID, Status }) => `${CheckID} ${Status}`,
         );
       const Check = { Name: "ping", Status: "passing" };
@@ -313,8 +353,11 @@ describe("contents, through npm start and npm run contents", () => {
     it("fails for a path that matches nothing", async () => {
       await start({ "kv/app/limit": "5" });
       for (const action of ["diff", "push", "pull"]) {
-        match(await run(2, action, "kv/app/limti"), /matches nothing\. Did you mean kv\/app\/limit\?/);
+        match(await run(2, action, "kv/app/limti"), /matches nothing.* Did you mean kv\/app\/limit\?/);
         match(await run(2, action, "entries/wbe.hcl"), /matches nothing/);
+      }
+      for (const path of ["app/limit", join(test.directory, "kv/app/limit")]) {
+        match(await run(2, "pull", path), /Did you mean kv\/app\/limit\?/);
       }
     });
 
@@ -362,6 +405,7 @@ describe("contents, through npm start and npm run contents", () => {
       doesNotMatch(await run(1, "diff"), /hunter2/);
       await start();
       equal((await test.consul.get<{ Token: string }[]>("query"))?.[0]?.Token, "hunter2");
+      await rejects(start({ "queries/db.json": { ...query, Name: "renamed" } }), /its Token is not in the folder/);
     });
 
     it("warns about plaintext secrets and masks them, in context lines too", async () => {
@@ -438,10 +482,20 @@ describe("contents, through npm start and npm run contents", () => {
         "catalog/register",
         service("pg", { Service: { Service: "pg", Meta: { "external-source": "terraform" } } }),
       );
-      match(await run(0, "pull"), /terraform.*\n {2}services\/db\/pg/);
-      edit({ ".consulignore": "!services/db/" });
+      match(await run(0, "pull"), /terraform.*\n {2}services\/host\/pg/);
+      edit({ ".consulignore": "!services/host/" });
       await run(0, "pull");
-      match(readFile("services/db/pg.json"), /terraform/);
+      match(readFile("services/host/pg.json"), /terraform/);
+    });
+
+    it("can write back an intention that was created through the legacy API", async () => {
+      const intention = { SourceName: "api", DestinationName: "web", Action: "allow", Meta: { a: "b" } };
+      await test.consul.request("POST", "connect/intentions", intention);
+      match(await run(0, "pull"), /web: LegacyMeta/);
+      await start();
+
+      const file = "entries/service-intentions/web.json";
+      match(await start({ [file]: readFile(file).replace("allow", "deny") }), /1 changed/);
     });
 
     it("keeps version 1.10", async () => {

@@ -5,6 +5,7 @@ import { appRules, grantObjects } from "../../consul/applications";
 import { commandText } from "../../consul/machine/commands";
 import type { ConsulClient } from "../../lib/consul-client";
 import { renameOwner } from "../../lib/contents/attach";
+import { removeEmptyNodes } from "../../lib/contents/stores/services";
 import { sync, SyncOptions, SyncResult } from "../../lib/contents/sync";
 import { localClient, localTransport, serversIn } from "../../local/contents";
 import { onLoopback } from "../../local/supervisor";
@@ -83,6 +84,17 @@ describe("the contents sync on three servers", function () {
     edit({ "main/kv": null });
     await up("new", servers);
     deepEqual(await test.consul.keys(), { "config/limit": "5" });
+  });
+
+  it("does not mistake a node's name for the prefix of another node's ID", async () => {
+    await test.consul.put("catalog/register", {
+      ID: "dbdbdb48-2192-161a-0510-9bf59fe950b5",
+      Node: "other",
+      Address: "other.example",
+    });
+    ok(await test.consul.get("catalog/node/dbdbdb"));
+    await removeEmptyNodes(client().send, ["dbdbdb"]);
+    ok(await test.consul.get("catalog/node/other"));
   });
 
   it("writes an application's keys with its token", async () => {

@@ -1,7 +1,7 @@
 import ignore, { Ignore } from "ignore";
 import { snapshotMetricsKey } from "../../../consul/applications";
 import { ledgerRoot } from "../ledger";
-import type { ItemRef } from "../model";
+import { directories, ItemRef } from "../model";
 
 export const ignoreFile = ".consulignore";
 
@@ -23,6 +23,7 @@ const statePatterns = [
   "/kv/traefik/acme/",
   "/kv/caddytls/",
   "/kv/stolon/cluster/",
+  "**/core/keyring",
   "*.tfstate",
   ".lock",
   ".lockinfo",
@@ -48,8 +49,9 @@ export interface IgnoreRules {
 
 /** @param text gitignore syntax @param paths all known paths, in which other programs' prefixes are detected */
 export function createIgnoreRules(text: string, paths: readonly string[]): IgnoreRules {
-  const lines = text.split("\n");
-  const listed = matcher(lines);
+  const lines = text.split("\n").map((line) => line.trimStart());
+  // A pasted path such as kv/hosts[0] must also match itself, although it is a valid glob.
+  const listed = matcher(lines.flatMap((line) => [line, line.replaceAll("[", "\\[")]));
   const included = matcher(lines.filter((line) => line.startsWith("!")).map((line) => line.slice(1)));
   const editors = matcher(editorFiles);
   const state = matcher(statePatterns);
@@ -68,6 +70,18 @@ export function createIgnoreRules(text: string, paths: readonly string[]): Ignor
       return isState ? "another program's state" : undefined;
     },
   };
+}
+
+/** Rejects a pattern that can never match. Its author would remove the file next, and the item would be deleted. */
+export function checkPatterns(text: string): void {
+  const roots: readonly string[] = Object.values(directories);
+
+  for (const [i, line] of text.split("\n").entries()) {
+    const root = /^!?\/?([^#!*?[/]+)\/./.exec(line.trim())?.[1];
+    if (root !== undefined && !roots.includes(root)) {
+      throw new Error(`line ${i + 1} matches nothing: a path must start with ${roots.join("/, ")}/`);
+    }
+  }
 }
 
 function matcher(patterns: readonly string[]): Ignore {

@@ -1,6 +1,6 @@
 import { extname } from "path";
 import { parseAllDocuments } from "yaml";
-import { looksSecret } from "../mask";
+import { looksSecret, textOfItem } from "../mask";
 import type { Item, ItemRef } from "../model";
 import { insertSecrets, referencedSecrets } from "../secrets";
 import { parseJson } from "./parse";
@@ -37,7 +37,11 @@ export function invalidKeyReason({ kind, name }: ItemRef): string | undefined {
 /** Warnings about an item. They never quote its value. */
 export function lintItem(item: Item & { readonly file: string }): string[] {
   const secret = looksSecret(item) ? "may contain a plaintext secret. See Secrets in docs/contents.md" : undefined;
-  return [invalidKeyReason(item), syntaxWarning(item), secret].flatMap((warning) =>
+  const isMisspelled = /\$\{\s*pulumi.?secret/i.test(String(insertSecrets(textOfItem(item), {})));
+  const reference = isMisspelled
+    ? "has a misspelled reference, which is published as text. Write ${pulumi-secret:NAME}"
+    : undefined;
+  return [invalidKeyReason(item), syntaxWarning(item), reference ?? secret].flatMap((warning) =>
     warning === undefined ? [] : [`${item.file}: ${warning}`],
   );
 }

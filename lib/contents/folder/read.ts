@@ -1,23 +1,14 @@
 import { Dirent, existsSync, readdirSync, readFileSync, statSync } from "fs";
 import { join } from "path";
-import { isDeepStrictEqual } from "util";
-import { groupBy } from "../../collections";
 import { formatList } from "../format";
-import { bytesOf, directories, idOf, Item, ItemRef, Json, Kind, kinds, pathOf } from "../model";
-import { nodeFields, nodeOf } from "../registration";
+import { bytesOf, directories, FileItem, idOf, Item, ItemRef, Kind, kinds, pathOf } from "../model";
 import { referencedSecrets } from "../secrets";
-import { createIgnoreRules, ignoreFile, IgnoreRules } from "./ignore";
+import { checkPatterns, createIgnoreRules, ignoreFile, IgnoreRules } from "./ignore";
 import { checkConflictMarkers, checkValueSize, maxValueSize } from "./lint";
 import { decodeFileName, isSystemFile } from "./names";
+import { findCheckCollisions, shareNodeFields } from "./nodes";
 import { readObjects } from "./objects";
 import { decodeText, readValue } from "./text";
-
-export interface FileItem extends Item {
-  /** Relative to the folder, with slashes. */
-  readonly file: string;
-  /** Whether the value refers to a Pulumi secret. */
-  readonly secret: boolean;
-}
 
 export interface Folder {
   readonly items: readonly FileItem[];
@@ -85,6 +76,7 @@ export function readFolder(directory: string): Folder {
     }
   }
 
+  errors.push(...findCheckCollisions([...items.values()]));
   const ids = [...new Set([...keyIds, ...items.keys()])];
   return { items: shareNodeFields([...items.values()], errors), ids, ignore, ignoredIds, errors, warnings };
 }
@@ -92,7 +84,9 @@ export function readFolder(directory: string): Folder {
 function readIgnoreFile(directory: string, errors: string[]): string {
   const path = join(directory, ignoreFile);
   try {
-    return existsSync(path) ? readText(readFileSync(path)) : "";
+    const text = existsSync(path) ? readText(readFileSync(path)) : "";
+    checkPatterns(text);
+    return text;
   } catch (error) {
     errors.push(`${ignoreFile}: ${(error as Error).message}`);
     return "";
@@ -142,29 +136,6 @@ function readBytes(path: string, entry: Dirent): Buffer {
   const { size } = statSync(path);
   if (size > 2 * maxValueSize + 4) checkValueSize(size, "the file");
   return readFileSync(path);
-}
-
-/** Each registration overwrites its node, so all services of a node must be written with the same node fields. */
-function shareNodeFields(items: readonly FileItem[], errors: string[]): FileItem[] {
-  const updatesNode = ({ kind, value }: Item): boolean => kind === "services" && !(value as Json).SkipNodeUpdate;
-  const nodes = groupBy(items.filter(updatesNode), nodeOf);
-
-  return items.map((item) => {
-    if (!updatesNode(item)) return item;
-
-    const value = { ...(item.value as Json) };
-    for (const field of nodeFields) {
-      const source = nodes.get(nodeOf(item))?.find((other) => (other.value as Json)[field]);
-      if (!source) continue;
-
-      const shared = (source.value as Json)[field];
-      value[field] ??= shared;
-      if (!isDeepStrictEqual(value[field], shared)) {
-        errors.push(`${item.file}: ${field}: differs from ${source.file}, which describes the same node`);
-      }
-    }
-    return { ...item, value, secret: referencedSecrets(value).length > 0 };
-  });
 }
 
 /** Top-level files and directories that were probably meant to be read. */

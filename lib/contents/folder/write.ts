@@ -2,9 +2,8 @@ import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, rmSync, writ
 import { dirname, join } from "path";
 import { groupBy } from "../../collections";
 import { isEquivalent } from "../compare";
-import { directories, idOf, indexById, Item, KeyValue } from "../model";
+import { directories, FileItem, idOf, indexById, Item, KeyValue } from "../model";
 import { encodeFileNames, exactFileName } from "./names";
-import type { FileItem } from "./read";
 import { encodeValue } from "./text";
 
 /** Paths are relative to the folder. */

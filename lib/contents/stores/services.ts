@@ -16,12 +16,11 @@ const agentCheck = "serfHealth";
 
 export const serviceStore: Store = {
   read: async (send, names) => {
-    const wanted = new Set(names.map((name) => name.toLowerCase()));
     const nodes = await readNodes(
       send,
       names.map((name) => splitName(name)[0]),
     );
-    return nodes.flatMap(toLiveItems).filter(({ name }) => wanted.has(name.toLowerCase()));
+    return nodes.flatMap(toLiveItems);
   },
   writes: (steps, declared) => {
     const services = declared.filter(({ kind }) => kind === "services");
@@ -60,10 +59,13 @@ async function readNodes(send: Send, names: readonly string[]): Promise<CatalogN
     encoded.flatMap((name) => [`catalog/node/${name}`, `health/node/${name}`]),
   );
 
-  return encoded.flatMap((_, i) => {
+  return encoded.flatMap((name, i) => {
     const catalog = results[2 * i] as { Node: Json; Services: Record<string, Json> | null } | undefined;
     const checks = (results[2 * i + 1] ?? []) as Json[];
-    return catalog ? [{ node: catalog.Node, services: Object.values(catalog.Services ?? {}), checks }] : [];
+
+    // If no node has the name, Consul tries it as the prefix of a node ID, so "db" can return an unrelated node.
+    if (!catalog || String(catalog.Node.Node).toLowerCase() !== decodeURIComponent(name).toLowerCase()) return [];
+    return [{ node: catalog.Node, services: Object.values(catalog.Services ?? {}), checks }];
   });
 }
 

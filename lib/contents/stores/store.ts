@@ -10,7 +10,7 @@ export interface Write {
 
 /** How one kind of item is read from and written to Consul. */
 export interface Store {
-  /** Returns those of the named items that exist. */
+  /** Returns those of the named items that exist. For services, it also returns the others on their nodes. */
   readonly read: (send: Send, names: readonly string[]) => Promise<LiveItem[]>;
   /** The requests for create, update and delete steps, in order. @param declared all items of the stack */
   readonly writes: (steps: readonly Step[], declared: readonly DeclaredItem[]) => Write[];

@@ -205,6 +205,11 @@ describe("the folder of contents", () => {
     }
   });
 
+  it("warns about a misspelled secret reference", () => {
+    put({ "kv/a": "${pulumi_secret:db}" });
+    match(loadStack(folder, "prod", { contents: "." }).warnings.join(), /kv\/a: has a misspelled reference/);
+  });
+
   it("rejects services that disagree about their node", () => {
     put({ "services/db.json": ["a", "b"].map((name) => ({ Node: "db", Address: name, Service: { Service: name } })) });
     match(readFolder(folder).errors.join(), /Address: differs from/);
