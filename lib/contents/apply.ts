@@ -4,7 +4,7 @@ import { fingerprint, isEquivalent } from "./compare";
 import type { DesiredState } from "./desired";
 import { Ledger, LedgerRecord, saveLedger } from "./ledger";
 import { idOf, indexById, Kind, LiveItem } from "./model";
-import { isWrite, Step } from "./plan";
+import { isWrite, Step } from "./step";
 import { confirmedRecord, pendingRecord } from "./records";
 import { nodeOf } from "./registration";
 import { readItems, stores } from "./stores";

@@ -3,7 +3,7 @@ import { structuredPatch } from "diff";
 import { visible } from "../visible";
 import { containsKnownSecret, masked, maskLines, textOfItem } from "./mask";
 import { bytesOf, ItemRef, pathOf, Value } from "./model";
-import type { Step } from "./plan";
+import type { Step } from "./step";
 
 /** A difference to display. An undefined value means that the item does not exist. */
 export interface Change extends ItemRef {

@@ -3,7 +3,7 @@ import type { ConsulClient, Send } from "../consul-client";
 import { DesiredState, folderFor, reasonToRelease } from "./desired";
 import { allShards, isKeyShard, Ledger, LedgerRecord, loadLedger, scanLedger, shardOf, summarize } from "./ledger";
 import { compareItems, DeclaredItem, idOf, indexById, ItemRef, LiveItem } from "./model";
-import type { ItemState } from "./plan";
+import type { ItemState } from "./step";
 import { expectedRecord } from "./records";
 import { nodeOf } from "./registration";
 import { readItems } from "./stores";

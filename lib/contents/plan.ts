@@ -3,40 +3,7 @@ import { changedNodeFields, fingerprint, isEquivalent, liveDigest, valueDigest }
 import { DesiredState, reasonToRelease } from "./desired";
 import type { LedgerRecord } from "./ledger";
 import { DeclaredItem, idOf, ItemRef, Json, LiveItem } from "./model";
-
-export type Action =
-  | "create"
-  | "update"
-  | "delete"
-  /** Consul already has the declared value. Only the ledger may change. */
-  | "adopt"
-  /** Stop managing the item and leave it in Consul. */
-  | "release"
-  /** Keep the item until the stack that now declares it adopts it. */
-  | "transfer"
-  /** The item is no longer declared, but this run does not prune. */
-  | "skip"
-  /** Writing would destroy a value that this stack did not write. */
-  | "conflict";
-
-/** What the folders, the ledger and Consul have for one item. */
-export interface ItemState extends ItemRef {
-  readonly folder: string;
-  readonly declared?: DeclaredItem | undefined;
-  /** This stack's record. */
-  readonly record?: LedgerRecord | undefined;
-  readonly live?: LiveItem | undefined;
-  /** An unmanaged service on the same node, if the stack manages nothing on that node. */
-  readonly occupant?: LiveItem | undefined;
-}
-
-interface Decision {
-  readonly action: Action;
-  /** Why the item is in conflict, or is not deleted. */
-  readonly reason?: string;
-}
-
-export type Step = ItemState & Decision;
+import type { Decision, ItemState, Step } from "./step";
 
 export interface PlanOptions {
   /** Overwrite or delete values that were changed in Consul. */
@@ -45,10 +12,6 @@ export interface PlanOptions {
   readonly prune?: boolean;
   /** Undeclared items that the user named one by one. They are deleted even if they are not managed. */
   readonly named?: readonly ItemRef[];
-}
-
-export function isWrite({ action }: Decision): boolean {
-  return action === "create" || action === "update" || action === "delete";
 }
 
 /** Whether Consul has what the record's owner wrote, including a write whose result it never saw. */

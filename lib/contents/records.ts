@@ -1,8 +1,9 @@
 import { fingerprint, liveDigest, valueDigest } from "./compare";
 import type { LedgerRecord } from "./ledger";
 import { DeclaredItem, LiveItem, pathOf } from "./model";
-import { ItemState, matchesRecord } from "./plan";
+import { matchesRecord } from "./plan";
 import { nodeCheckIds } from "./registration";
+import type { ItemState } from "./step";
 
 /** The part of an item's record that follows from its declaration. */
 export function expectedRecord(owner: string, item: DeclaredItem): LedgerRecord {

@@ -8,8 +8,9 @@ import { checkDeletions, checkKeyNames, PlanRejectedError } from "./guards";
 import { maskKnownSecrets } from "./mask";
 import { compareItems, idOf, pathOf } from "./model";
 import { Observation, observe, ObserveOptions } from "./observe";
-import { isWrite, PlanOptions, planSteps, Step } from "./plan";
+import { PlanOptions, planSteps } from "./plan";
 import { retryTransient } from "./retry";
+import { isWrite, Step } from "./step";
 
 export interface SyncOptions extends ObserveOptions, PlanOptions, Pick<ApplyOptions, "tokens"> {
   /** Receives the first plan before anything is written, and can reject it by throwing. */

@@ -1,6 +1,6 @@
 import { formatChanges, formatList, toChange } from "../../lib/contents/format";
 import { pathOf } from "../../lib/contents/model";
-import { isWrite } from "../../lib/contents/plan";
+import { isWrite } from "../../lib/contents/step";
 import { retryTransient } from "../../lib/contents/retry";
 import { planSync } from "../../lib/contents/sync";
 import { Context, planScope, Report } from "./context";

@@ -1,7 +1,7 @@
 import { folderFor } from "../../lib/contents/desired";
 import { isReserved, reservedPrefixes } from "../../lib/contents/folder/ignore";
 import { idOf, ItemRef } from "../../lib/contents/model";
-import type { Step } from "../../lib/contents/plan";
+import type { Step } from "../../lib/contents/step";
 import { runtimeStateReason } from "../../lib/contents/runtime-state";
 import { listObjects } from "../../lib/contents/stores";
 import { encodeKey } from "../../lib/contents/stores/keys";

@@ -2,7 +2,7 @@ import { deepEqual, equal, ok } from "assert/strict";
 import fc from "fast-check";
 import type { ConsulClient } from "../../lib/consul-client";
 import { PlanRejectedError } from "../../lib/contents/guards";
-import { isWrite } from "../../lib/contents/plan";
+import { isWrite } from "../../lib/contents/step";
 import { planSync, sync } from "../../lib/contents/sync";
 import { localClient, serversIn } from "../../local/contents";
 import { onLoopback } from "../../local/supervisor";

@@ -17,8 +17,8 @@ import { app, loadStack, StackSettings } from "../support/contents-project";
 import { Files, writeFiles } from "../support/files";
 
 /** Text that does not compress. */
-const noise = (seed: string, length: number): string =>
-  createHash("shake256", { outputLength: length }).update(seed).digest("base64url").slice(0, length);
+const noise = (label: string, length: number): string =>
+  createHash("shake256", { outputLength: length }).update(label).digest("base64url").slice(0, length);
 
 const generate = (count: number, entry: (i: number) => [string, string]): Record<string, string> =>
   Object.fromEntries(Array.from({ length: count }, (_, i) => entry(i)));

@@ -188,7 +188,8 @@ describe("documents and comments", () => {
   });
 
   it("name the write-ups as docs/origins.md does, not by numbers", () => {
-    deepEqual(lines(/\bseeds?\b/i, prose()), []);
+    // With a colon after it, the word is an option of a property test.
+    deepEqual(lines(/\bseeds?\b(?!:)/i, prose()), []);
   });
 
   it("name documents and files of the program that are there", () => {

@@ -2,7 +2,7 @@ import { getAll, Request, Send } from "../../consul-client";
 import { entryKinds } from "../fields";
 import { Json, LiveItem, splitName } from "../model";
 import { stripGenerated } from "../normalize";
-import type { Step } from "../plan";
+import type { Step } from "../step";
 import type { Store } from "./store";
 
 export const entryStore: Store = {

@@ -1,6 +1,6 @@
 import { groupBy } from "../../collections";
 import { bytesOf } from "../model";
-import type { Step } from "../plan";
+import type { Step } from "../step";
 import { getKeys, Operation, operationSize, packOperations, transaction, transactionLimits } from "../transactions";
 import type { Store, Write } from "./store";
 

@@ -1,7 +1,7 @@
 import { getAll, Request, Send } from "../../consul-client";
 import { Json, LiveItem, omit } from "../model";
 import { stripGenerated } from "../normalize";
-import type { Step } from "../plan";
+import type { Step } from "../step";
 import type { Store } from "./store";
 
 export const queryStore: Store = {

@@ -1,7 +1,7 @@
 import { getAll, parseResponse, Request, Send } from "../../consul-client";
 import { DeclaredItem, Json, LiveItem, omit, splitName } from "../model";
 import { stripGenerated } from "../normalize";
-import type { Step } from "../plan";
+import type { Step } from "../step";
 import { checksOf, nodeOf } from "../registration";
 import type { Store } from "./store";
 

@@ -1,6 +1,6 @@
 import type { Request, Send } from "../../consul-client";
 import type { DeclaredItem, LiveItem } from "../model";
-import type { Step } from "../plan";
+import type { Step } from "../step";
 
 /** A request, and the steps that it carries out. */
 export interface Write {

@@ -207,7 +207,7 @@ describe("the folder of contents", () => {
 
   it("warns about a misspelled secret reference", () => {
     put({ "kv/a": "${pulumi_secret:db}" });
-    match(loadStack(folder, "prod", { contents: "." }).warnings.join(), /kv\/a: has a misspelled reference/);
+    match(loadStack(folder, "prod", { contents: "." }).warnings.join(), /kv\/a: has a misspelled reference,/);
   });
 
   it("rejects services that disagree about their node", () => {
