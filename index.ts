@@ -1,12 +1,13 @@
 import * as pulumi from "@pulumi/pulumi";
 import { explainCreateFailures } from "./components/create-failures";
 import { ecsApi } from "./components/ecs/ecs-api";
-import { repairUncaughtStackTraces, withRejectionHandlers } from "./components/error-reporting";
+import { exitWhenOrphaned, repairUncaughtStackTraces, withRejectionHandlers } from "./components/error-reporting";
 import { replaceDefaultProviders } from "./components/providers";
 import { loadCloudConfig, loadSettings } from "./settings";
 import { consulStack } from "./stacks/consul";
 import { withReadme } from "./stacks/readme";
 
+exitWhenOrphaned();
 repairUncaughtStackTraces();
 
 pulumi.runtime.registerStackTransformation(explainCreateFailures);

@@ -1,6 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 
-// Workarounds for two Node.js problems that make a failed update hang before it prints its error. Both use public APIs
+// Workarounds for problems that make a failed or killed update hang. They use public APIs
 // only. See docs/facts/pulumi.md, "Loading the program".
 
 /**
@@ -19,6 +19,14 @@ export function withRejectionHandlers<T extends object>(outputs: T): T {
   }
 
   return outputs;
+}
+
+/**
+ * Ends the program if the Pulumi CLI was killed. The SDK reports an unreachable engine on standard error, and then the
+ * broken pipe to the engine, in an endless loop. Call this from an entry point only.
+ */
+export function exitWhenOrphaned(): void {
+  process.stderr.once("error", () => process.exit(1));
 }
 
 /** Repairs the stack trace of every uncaught error before Pulumi formats it. Call this from an entry point only. */
