@@ -66,7 +66,7 @@ function curlOptions({ method, path, body, token }: Request, index: number, boun
     `url = ${JSON.stringify(`/v1/${path}`)}`,
     "globoff",
     `request = ${method}`,
-    token === undefined ? "config = token" : tokenHeader(token),
+    token === undefined ? "client-token" : tokenHeader(token),
     `write-out = "\\n${boundary} %{http_code}\\n"`,
     ...(body === undefined ? [] : [`data-binary = @body-${index}`]),
   ];

@@ -1,6 +1,6 @@
 # count.sh PREFIX...: prints the number of keys under each URL-encoded prefix, one per line.
 for prefix; do
-  printf 'url = "/v1/kv/%s?keys&pretty"\nconfig = token\nwrite-out = "\\n%%{http_code}\\n"\n' "$prefix"
+  printf 'url = "/v1/kv/%s?keys&pretty"\nclient-token\nwrite-out = "\\n%%{http_code}\\n"\n' "$prefix"
 done | send_requests | awk '
   /^ *"/ { count++ }
   /^(200|404)$/ { print count + 0; count = 0; next }

@@ -3,7 +3,7 @@
 #   summary SHARD DIGEST   the digest of the owner's records in a shard
 #   check SHARD STATUS     200 if a batch of the shard's keys is unmodified since it was recorded
 #   error STATUS MESSAGE   the ledger could not be read
-get() { printf 'url = "/v1/kv/%s&consistent"\nconfig = token\nwrite-out = "\\n%%{http_code}\\n"\n' "$1"; }
+get() { printf 'url = "/v1/kv/%s&consistent"\nclient-token\nwrite-out = "\\n%%{http_code}\\n"\n' "$1"; }
 
 get "$1?keys" | send_requests >list
 shards=$(grep -o '/[0-9][0-9]*"' list | tr -d '/"' | tr '\n' ' ')
@@ -20,7 +20,7 @@ awk -F '\t' -v list="$shards" -v owner="$2" -v size="$3" '
     file = "batch-" (++batches)
     print "[" substr(operations, 2) "]" >file
     close(file)
-    print "url = \"/v1/txn?consistent\"\nconfig = token\nrequest = PUT\noutput = /dev/null" >"checks"
+    print "url = \"/v1/txn?consistent\"\nclient-token\nrequest = PUT\noutput = /dev/null" >"checks"
     print "data-binary = @" file "\nwrite-out = \"check " shard " %{http_code}\\n\"" >"checks"
     operations = ""
     count = 0
