@@ -7,7 +7,9 @@ describe("files of tests, which run side by side,", () => {
   it("have no loopback network in common, with each other or with npm start", () => {
     const users = new Map<string, string[]>();
     const tests = ["unit", "program", "local"].flatMap((level) =>
-      readdirSync(join(programDir, "test", level)).map((name) => join("test", level, name)),
+      readdirSync(join(programDir, "test", level), { recursive: true, encoding: "utf8" })
+        .filter((name) => /\.[jt]s$/.test(name))
+        .map((name) => join("test", level, name)),
     );
     for (const file of [...tests, "Pulumi.local.yaml"]) {
       const text = readFileSync(join(programDir, file), "utf8");
