@@ -30,7 +30,7 @@ describe("generated secrets in a user's git repository", () => {
 
   /** Runs the first step of `start`, which writes keys, tokens and node configuration. */
   async function writeCluster(path: string, agents = 1): Promise<void> {
-    const cluster = new Cluster({ dir: join(project, path), config: onLoopback("127.22.0", 3, agents) });
+    const cluster = new Cluster({ dir: join(project, path), config: onLoopback("127.86.0", 3, agents) });
     await cluster.steps()[0]?.run(() => undefined);
     await cluster.stop();
   }

@@ -371,14 +371,16 @@ describe("changes of servers whose machines run", function () {
     ok(!cloud.log.some((call) => /stop|reboot/.test(call)), cloud.log.join());
     for (const machine of machines) {
       equal(await machine.run("readlink /usr/local/bin/consul"), `/usr/local/lib/consul/versions/${newer}/consul\n`);
+      equal(await machine.run("systemctl show -P RestartPreventExitStatus consul.service"), "0\n");
     }
   });
 });
 
 /** The user data that release 0.1.0 had for a server: other scripts, another unit, no mark of what runs. */
 function earlierUserData(text: string, version: string): string {
+  const addedLater = ["/usr/local/lib/consul/mirror", "/etc/systemd/system/consul.service.d/leave.conf"];
   const files = [...text.matchAll(/^put (\S+) (\S+) (\S+) <<'END_OF_FILE'\n([^]*?)^END_OF_FILE$/gm)]
-    .filter(([, path = ""]) => path !== "/usr/local/lib/consul/mirror")
+    .filter(([, path = ""]) => !addedLater.includes(path))
     .map(([whole, path = "", mode = "", group = "", content = ""]) => {
       if (path.endsWith("install.sh")) return whole.replace(content, earlierInstall);
       if (!path.endsWith("consul.service")) return whole;
