@@ -1,4 +1,5 @@
 import { ok } from "assert/strict";
+import { untilDone } from "../../local/processes";
 
 /** Direct access to Consul's HTTP API, which shares no code with the client under test. */
 export class ConsulHttp {
@@ -46,7 +47,13 @@ export class ConsulHttp {
   async snapshot(): Promise<() => Promise<void>> {
     // Raft refuses a snapshot until an entry has been applied after the last membership change.
     await this.request("DELETE", "kv/snapshot-barrier");
-    const snapshot = await this.request("GET", "snapshot");
-    return () => this.put("snapshot", snapshot);
+    const snapshot = await retry(() => this.request("GET", "snapshot"));
+    return () => retry(() => this.put("snapshot", snapshot));
   }
+}
+
+/** A follower streams snapshots to and from the leader over a separate connection, and does not retry if that is reset. */
+function retry<T>(request: () => Promise<T>): Promise<T> {
+  const deadline = Date.now() + 60_000;
+  return untilDone(request, (error) => (Date.now() > deadline ? error : undefined));
 }

@@ -33,7 +33,7 @@ export function useContentsCluster(config: Readonly<Record<string, string>>): Co
     context.reset = async () => {
       rmSync(context.directory, { recursive: true });
       mkdirSync(context.directory);
-      await context.cluster.until("the snapshot is not restored", restore);
+      await restore();
     };
   });
   beforeEach(() => context.reset());
