@@ -1,3 +1,4 @@
+import { setImmediate } from "timers/promises";
 import type { ScriptPath } from "../consul/scripts";
 import { visible } from "./visible";
 
@@ -27,6 +28,27 @@ export interface ConsulClient {
   readonly send: Send;
   /** Runs a script on a Consul node, so that only its output is transferred. See consul/contents/requests.sh. */
   readonly runScript: (script: ScriptPath, args: readonly string[]) => Promise<string>;
+}
+
+/** Merges the calls that are made in one turn of the event loop, so that they share a remote command. */
+export function mergeConcurrentCalls(send: Send): Send {
+  let queue: Request[] = [];
+  let flushing: ReturnType<Send> | undefined;
+
+  async function flush(): ReturnType<Send> {
+    await setImmediate();
+    const requests = queue;
+    queue = [];
+    flushing = undefined;
+    return send(requests);
+  }
+
+  return async (requests) => {
+    const offset = queue.length;
+    queue = queue.concat(requests);
+    flushing ??= flush();
+    return (await flushing).slice(offset, offset + requests.length);
+  };
 }
 
 export class ConsulError extends Error {

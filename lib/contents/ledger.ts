@@ -45,6 +45,8 @@ export interface LedgerRecord extends ItemRef {
   /** The item has moved to a stack that has not been deployed since. That stack may overwrite it. */
   readonly moved?: true | undefined;
   readonly nodeChecks?: readonly string[] | undefined;
+  /** A prepared query's ID, with which it is read without listing all queries. */
+  readonly queryId?: string | undefined;
 }
 
 /** The loaded part of the ledger. */

@@ -64,10 +64,10 @@ export async function observe(
   };
   const items = selected.filter((item) => !isUpToDate(item));
   // An ignored key is never read: it may be another program's secret, or have a name that Consul now rejects.
-  const live = await readItems(
-    client.send,
-    items.filter((item) => item.declared ?? !reasonToRelease(desired, item)),
-  );
+  const lookups = items
+    .filter((item) => item.declared ?? !reasonToRelease(desired, item))
+    .map(({ kind, name, record }) => ({ kind, name, queryId: record?.queryId }));
+  const live = await readItems(client.send, lookups);
   const occupants = findOccupants([...live.values()], [...desired.items, ...records], records);
 
   return {

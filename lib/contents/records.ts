@@ -16,7 +16,8 @@ export function expectedRecord(owner: string, item: DeclaredItem): LedgerRecord 
 export function confirmedRecord(owner: string, item: DeclaredItem, live: LiveItem): LedgerRecord {
   const nodeChecks = nodeCheckIds(item);
   const index = item.kind === "keys" ? live.index : undefined;
-  return { ...expectedRecord(owner, item), stored: liveDigest(live, nodeChecks), index, nodeChecks };
+  const stored = liveDigest(live, nodeChecks);
+  return { ...expectedRecord(owner, item), stored, index, nodeChecks, queryId: live.queryId };
 }
 
 /** The record that is saved before a write. If the run is killed, the next one recognizes the old and the new value. */

@@ -218,6 +218,27 @@ describe("contents, through npm start and npm run contents", () => {
       await hasKeys({ a: "manual", b: "1", c: "2" });
     });
 
+    it("finds a prepared query by its name after a manual rename or recreation", async () => {
+      const query = { Name: "db", Service: { Service: "pg" } };
+      const listQueries = async () => (await test.consul.get<{ ID: string; Name: string }[]>("query")) ?? [];
+      await start({ "queries/db.json": query });
+      const [original] = await listQueries();
+
+      await test.consul.put(`query/${original?.ID ?? ""}`, { ...query, Name: "renamed" });
+      await start();
+      const recreated = (await listQueries()).find(({ Name }) => Name === "db");
+      ok(recreated);
+
+      await test.consul.request("DELETE", `query/${recreated.ID}`);
+      await test.consul.request("POST", "query", query);
+      await run(0, "diff");
+      await start({ queries: null });
+      deepEqual(
+        (await listQueries()).map(({ Name }) => Name),
+        ["renamed"],
+      );
+    });
+
     it("is migrated from format 1 with nothing deleted", async () => {
       const keys = { a: "1", b: "1", "a.bak": "0", "bin/path": "ignored by git", "vault/core/keyring": "k" };
       const entry = { ...httpDefaults, Protocol: "HTTP" };

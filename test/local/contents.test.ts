@@ -5,6 +5,7 @@ import { appRules, grantObjects } from "../../consul/applications";
 import { commandText } from "../../consul/machine/commands";
 import type { ConsulClient } from "../../lib/consul-client";
 import { renameOwner } from "../../lib/contents/attach";
+import { digestOf } from "../../lib/contents/model";
 import { removeEmptyNodes } from "../../lib/contents/stores/services";
 import { sync, SyncOptions, SyncResult } from "../../lib/contents/sync";
 import { localClient, localTransport, serversIn } from "../../local/contents";
@@ -128,7 +129,7 @@ describe("the contents sync on three servers", function () {
     deepEqual(await test.consul.keys(), { a: "manual" });
   });
 
-  it("changes one of 10,000 keys in at most 10 Cloud Assistant commands, beside 20 MB of other keys", async () => {
+  it("changes one of 10,000 keys in at most 10 Cloud Assistant commands, whatever else Consul has", async () => {
     const transport = localTransport(serversIn(test.cluster));
     let commands = 0;
     const run: typeof transport.run = (nodes, command, seconds) => {
@@ -164,6 +165,33 @@ describe("the contents sync on three servers", function () {
     await test.consul.putKeys({ "config/11/key-4711": "manual" });
     await measure("push over drift", 10, () => push(context(), false));
     deepEqual(await test.consul.keys("config/11/key-4711"), { "config/11/key-4711": "edited" });
+
+    const objects = (label: string) => {
+      const Name = `name-${digestOf(label)}`;
+      const Meta = { noise: noise(label, 500) };
+      return {
+        entry: { Kind: "service-defaults", Name, Meta },
+        query: { Name, Service: { Service: "pg", ServiceMeta: Meta } },
+        service: { Node: Name, Address: "db.example", Service: { Service: "pg", Meta } },
+      };
+    };
+    for (let i = 0; i < 300; i++) {
+      const { entry, query, service } = objects(`other ${i}`);
+      await test.consul.put("config", entry);
+      await test.consul.request("POST", "query", query);
+      await test.consul.put("catalog/register", service);
+    }
+    const own = Array.from({ length: 5 }, (_, i) => objects(`own ${i}`));
+    edit({
+      "main/entries/all.json": own.map(({ entry }) => entry),
+      "main/queries/all.json": own.map(({ query }) => query),
+      "main/services/all.json": own.map(({ service }) => service),
+    });
+    await up("servers", servers);
+
+    edit({ "main/kv/config/11/key-4711": "edited again" });
+    const { written } = await measure("one changed key, with objects", 10, () => sync(counting, context().desired));
+    equal(written.length, 1);
   });
 
   it("converges with concurrent runs while the leader is lost", async () => {

@@ -1,13 +1,13 @@
 import { getAll, Request, Send } from "../../consul-client";
 import { entryKinds } from "../fields";
-import { Json, LiveItem, splitName } from "../model";
+import { ItemRef, Json, LiveItem, splitName } from "../model";
 import { stripGenerated } from "../normalize";
 import type { Step } from "../step";
 import type { Store } from "./store";
 
 export const entryStore: Store = {
-  read: async (send, names) => {
-    const entries = await getAll<Json>(send, names.map(entryPath));
+  read: async (send, items) => {
+    const entries = await getAll<Json>(send, items.map(entryPath));
     return entries.filter((entry) => entry !== undefined).map(toLiveItem);
   },
   writes: (steps) => {
@@ -32,7 +32,7 @@ function toLiveItem(value: Json): LiveItem {
   return { ...item, value: stripGenerated(item), index: Number(value.ModifyIndex) };
 }
 
-function entryPath(name: string): string {
+function entryPath({ name }: ItemRef): string {
   return `config/${splitName(name).map(encodeURIComponent).join("/")}`;
 }
 
@@ -50,8 +50,9 @@ function dependencyRank({ name }: Step): number {
   return rank === -1 ? dependencyOrder.length : rank;
 }
 
-function toRequest({ name, declared, live }: Step): Request {
+function toRequest(step: Step): Request {
+  const { declared, live } = step;
   const cas = `cas=${live?.index ?? 0}`;
-  if (!declared) return { method: "DELETE", path: `${entryPath(name)}?${cas}` };
+  if (!declared) return { method: "DELETE", path: `${entryPath(step)}?${cas}` };
   return { method: "PUT", path: `config?${cas}`, body: JSON.stringify(declared.value) };
 }

@@ -1,11 +1,11 @@
 import { groupBy } from "../../collections";
-import type { Send } from "../../consul-client";
-import { indexById, ItemRef, Kind, LiveItem } from "../model";
+import { mergeConcurrentCalls, Send } from "../../consul-client";
+import { indexById, Kind, LiveItem } from "../model";
 import { entryStore, listEntries } from "./entries";
 import { keyStore } from "./keys";
 import { listQueries, queryStore } from "./queries";
 import { listServices, serviceStore } from "./services";
-import type { Store } from "./store";
+import type { Lookup, Store } from "./store";
 
 export const stores: Readonly<Record<Kind, Store>> = {
   keys: keyStore,
@@ -15,19 +15,16 @@ export const stores: Readonly<Record<Kind, Store>> = {
 };
 
 /** Reads items of any kind. Returns those that exist, by ID. */
-export async function readItems(send: Send, items: readonly ItemRef[]): Promise<Map<string, LiveItem>> {
-  const reads = [...groupBy(items, ({ kind }) => kind)].map(([kind, group]) =>
-    stores[kind].read(
-      send,
-      group.map(({ name }) => name),
-    ),
-  );
+export async function readItems(send: Send, items: readonly Lookup[]): Promise<Map<string, LiveItem>> {
+  const merged = mergeConcurrentCalls(send);
+  const reads = [...groupBy(items, ({ kind }) => kind)].map(([kind, group]) => stores[kind].read(merged, group));
   return indexById((await Promise.all(reads)).flat());
 }
 
 /** Lists everything of the given kinds, except keys. */
 export async function listObjects(send: Send, kinds: readonly Kind[]): Promise<LiveItem[]> {
   const list = { entries: listEntries, queries: listQueries, services: listServices };
-  const reads = kinds.flatMap((kind) => (kind === "keys" ? [] : [list[kind](send)]));
+  const merged = mergeConcurrentCalls(send);
+  const reads = kinds.flatMap((kind) => (kind === "keys" ? [] : [list[kind](merged)]));
   return (await Promise.all(reads)).flat();
 }

@@ -5,7 +5,10 @@ import { getKeys, Operation, operationSize, packOperations, transaction, transac
 import type { Store, Write } from "./store";
 
 export const keyStore: Store = {
-  read: getKeys,
+  read: (send, items) => {
+    const names = items.map(({ name }) => name);
+    return getKeys(send, names);
+  },
   // Each folder has its own token, so folders cannot share a transaction.
   writes: (steps) => [...groupBy(steps, ({ folder }) => folder).values()].flatMap(writeKeys),
 };

@@ -1,28 +1,39 @@
 import { getAll, Request, Send } from "../../consul-client";
-import { Json, LiveItem, omit } from "../model";
+import { idOf, Json, LiveItem, omit } from "../model";
 import { stripGenerated } from "../normalize";
 import type { Step } from "../step";
-import type { Store } from "./store";
+import type { Lookup, Store } from "./store";
 
 export const queryStore: Store = {
-  // The API reads a single query only by its generated ID.
-  read: async (send, names) => {
-    const wanted = new Set(names.map((name) => name.toLowerCase()));
-    return (await listQueries(send)).filter(({ name }) => wanted.has(name.toLowerCase()));
-  },
+  read: readQueries,
   writes: (steps) => steps.map((step) => ({ steps: [step], request: toRequest(step) })),
 };
 
-/** A template without a name is the catch-all query. Any other query without a name is listed under its ID. */
-export async function listQueries(send: Send): Promise<LiveItem[]> {
-  const [queries = []] = await getAll<Json[]>(send, ["query"]);
+/** The API reads a single query only by its ID. If a query is new, or was renamed or recreated, all are listed. */
+async function readQueries(send: Send, items: readonly Lookup[]): Promise<LiveItem[]> {
+  const wanted = new Set(items.map(idOf));
+  const isWanted = (query: LiveItem): boolean => wanted.has(idOf(query));
 
-  return queries.map((query) => {
-    const queryId = String(query.ID);
-    const value = stripGenerated({ kind: "queries", name: queryId, value: omit(query, "ID") });
-    const name = query.Name !== "" || isTemplate(value) ? String(query.Name) : queryId;
-    return { kind: "queries", name, value, queryId, session: value.Session as string | undefined };
-  });
+  const paths = items.flatMap(({ queryId }) => (queryId === undefined ? [] : [`query/${queryId}`]));
+  const found = paths.length === items.length ? (await getQueries(send, paths)).filter(isWanted) : [];
+  return found.length === items.length ? found : (await listQueries(send)).filter(isWanted);
+}
+
+export function listQueries(send: Send): Promise<LiveItem[]> {
+  return getQueries(send, ["query"]);
+}
+
+async function getQueries(send: Send, paths: readonly string[]): Promise<LiveItem[]> {
+  const lists = await getAll<Json[]>(send, paths);
+  return lists.flatMap((queries = []) => queries.map(toLiveItem));
+}
+
+/** A template without a name is the catch-all query. Any other query without a name is listed under its ID. */
+function toLiveItem(query: Json): LiveItem {
+  const queryId = String(query.ID);
+  const value = stripGenerated({ kind: "queries", name: queryId, value: omit(query, "ID") });
+  const name = query.Name !== "" || isTemplate(value) ? String(query.Name) : queryId;
+  return { kind: "queries", name, value, queryId, session: value.Session as string | undefined };
 }
 
 export function isTemplate(query: Json): boolean {

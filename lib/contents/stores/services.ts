@@ -15,10 +15,10 @@ interface CatalogNode {
 const agentCheck = "serfHealth";
 
 export const serviceStore: Store = {
-  read: async (send, names) => {
+  read: async (send, items) => {
     const nodes = await readNodes(
       send,
-      names.map((name) => splitName(name)[0]),
+      items.map(({ name }) => splitName(name)[0]),
     );
     return nodes.flatMap(toLiveItems);
   },

@@ -1,5 +1,5 @@
 import type { Request, Send } from "../../consul-client";
-import type { DeclaredItem, LiveItem } from "../model";
+import type { DeclaredItem, ItemRef, LiveItem } from "../model";
 import type { Step } from "../step";
 
 /** A request, and the steps that it carries out. */
@@ -8,10 +8,16 @@ export interface Write {
   readonly request: Request;
 }
 
+/** An item to read. */
+export interface Lookup extends ItemRef {
+  /** The ID that a prepared query had when it was last read. */
+  readonly queryId?: string | undefined;
+}
+
 /** How one kind of item is read from and written to Consul. */
 export interface Store {
-  /** Returns those of the named items that exist. For services, it also returns the others on their nodes. */
-  readonly read: (send: Send, names: readonly string[]) => Promise<LiveItem[]>;
+  /** Returns those of the items that exist. For services, it also returns the others on their nodes. */
+  readonly read: (send: Send, items: readonly Lookup[]) => Promise<LiveItem[]>;
   /** The requests for create, update and delete steps, in order. @param declared all items of the stack */
   readonly writes: (steps: readonly Step[], declared: readonly DeclaredItem[]) => Write[];
 }
