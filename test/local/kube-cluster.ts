@@ -435,6 +435,13 @@ export class DevCluster {
     return this.world.startPod({ name, namespace, spec: agent, objects, node: name.replace("agent", "node") });
   }
 
+  /** Does the kubelet's work: sweep.sh stops an agent whose connections the servers keep closing. */
+  async restartExitedAgents(): Promise<void> {
+    for (const [i, agent] of this.agents.entries()) {
+      if (!agent.isRunning()) this.agents[i] = await this.startAgent(agent.name);
+    }
+  }
+
   /** Begins to write through an agent, and waits until writes succeed. */
   async writer(): Promise<Writer> {
     const writer = new Writer(this.world, this.agents[1]?.address ?? "", this.wanted.output("managementToken"));

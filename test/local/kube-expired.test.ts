@@ -31,7 +31,7 @@ describe("servers in the cluster whose certificates have all expired", function 
   });
 
   it("are well again once their pods have been deleted together, and nothing that was written is lost", async () => {
-    const { servers, agents } = dev;
+    const { servers } = dev;
     const writer = await dev.writer();
     await eventually("a certificate is good yet", async () => {
       const url = `https://${serverSet}-0.${serverSet}.${namespace}.svc:8501/v1/status/leader`;
@@ -67,9 +67,10 @@ describe("servers in the cluster whose certificates have all expired", function 
     await servers.ready(servers.ordinals);
     say(`ready ${((Date.now() - deleted) / 1000).toFixed(0)} s after the pods were deleted`);
     await servers.putAcl();
-    await eventually("writes succeed again", () => assert.ok((writer.acknowledged.at(-1)?.at ?? 0) > deleted));
-    await eventually("the agents find them again", async () => {
-      for (const agent of agents) assert.ok(await agent.isReady());
+    await eventually("the agents find them again, and writes succeed", async () => {
+      await dev.restartExitedAgents();
+      assert.ok((writer.acknowledged.at(-1)?.at ?? 0) > deleted);
+      for (const agent of dev.agents) assert.ok(await agent.isReady());
       const members = await servers.consul(0, "members");
       assert.equal(members.match(/ alive /g)?.length, 5, members);
     });

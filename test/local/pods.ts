@@ -105,6 +105,8 @@ export interface Pod {
   readonly address: string;
   /** Runs a command in the container, with its environment, user and files. `input` is its standard input. */
   exec(command: readonly string[], options?: { seconds?: number; input?: string }): Promise<Finished>;
+  /** False once the container has exited. Unlike a kubelet, nothing here restarts it. */
+  isRunning(): boolean;
   /** Carries the readiness probe out once. */
   isReady(): Promise<boolean>;
   /** As a deletion does it: preStop, SIGTERM, and SIGKILL once the grace period is over. @returns what preStop came to */
@@ -276,6 +278,7 @@ export class World {
       address,
       exec: (command, given) => started.exec(command, given),
       log: () => started.log(),
+      isRunning: () => started.isRunning(),
       isReady: async () => {
         const probe = container.readinessProbe;
         if (!probe) return started.isRunning();
