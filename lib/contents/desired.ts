@@ -1,6 +1,6 @@
 import { existsSync } from "fs";
 import { relative, resolve } from "path";
-import { findGitIgnored, gitIgnoredMessage } from "./folder/git";
+import { findGitIgnored, findNotCheckedOut, gitIgnoredMessage } from "./folder/git";
 import { isReserved } from "./folder/ignore";
 import { checkValueSize, lintItem } from "./folder/lint";
 import { Folder, FolderError, readFolder } from "./folder/read";
@@ -104,12 +104,15 @@ export function loadDesiredState({
   return { stack, owner, folders, items: [...items.values()], elsewhere, allowedDeletions, secrets: [], warnings };
 }
 
-function checkoutErrors({ directory, items }: StackFolder): string[] {
+function checkoutErrors({ directory, items, ignore }: StackFolder): string[] {
   if (!existsSync(directory)) return ["there is no such folder. Git does not keep an empty one: add a .gitkeep file"];
-  return findGitIgnored(
-    directory,
-    items.map(({ file }) => file),
-  ).map((file) => `${file}: ${gitIgnoredMessage}`);
+
+  const files = items.map(({ file }) => file);
+  const missing = findNotCheckedOut(directory).filter(({ path }) => !ignore.isListed(`${path}/`));
+  return [
+    ...findGitIgnored(directory, files).map((file) => `${file}: ${gitIgnoredMessage}`),
+    ...missing.map(({ path, message }) => `${path}: ${message}`),
+  ];
 }
 
 function declaredItems(folder: StackFolder, { secretKeys = {} }: ContentsSettings): DeclaredItem[] {

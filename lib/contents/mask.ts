@@ -17,6 +17,8 @@ const secretValues = [
   /PRIVATE KEY( BLOCK)?-----/,
   /\b(LTAI|STS\.|AKIA|gh[pousr]_|glpat-|hvs\.|xox[bp]-|sk-|sk_live_)[\w-]{12}/,
   /\beyJ[\w-]{10,2000}\.[\w-]{10}/,
+  // "auth" alone is too common in names of services and sections.
+  /(?<![a-z])auth["']?\s*[:=]\s*["']?(?!enabled|disabled)[^\s"'{[$]{6}/i,
   /\bBearer (?!\$\{)\S{8}/,
   // Gossip keys of 32 and 16 bytes.
   /(?<![A-Za-z0-9+/])([A-Za-z0-9+/]{43}=|[A-Za-z0-9+/]{22}==)(?![A-Za-z0-9+/=])/,

@@ -20,6 +20,12 @@ export function checkConflictMarkers(text: string): void {
   if (line !== -1) throw new Error(`line ${line + 1} is a merge conflict marker. Resolve the conflict`);
 }
 
+export function checkLfsPointer(text: string): void {
+  if (/^version https:\/\/git-lfs\.github\.com\/spec\/v1\n/.test(text)) {
+    throw new Error("it is a Git LFS pointer, not the value. Run `git lfs pull`");
+  }
+}
+
 /** See "Key names" in docs/facts/consul.md. */
 const invalidKeys: readonly (readonly [RegExp, string])[] = [
   [/^$/, "is empty"],

@@ -1,3 +1,5 @@
+import { ignoreFile } from "./ignore";
+
 /**
  * How a key is written as the name of a file below `kv/`, so that every file system and git take it. Nearly every key is
  * its own path. For the others:
@@ -84,7 +86,7 @@ function encode(name: string, apart: boolean): string {
   let encoded = name.replace(/[\u0000-\u001f\u007f%<>:"\\|?*]|[. ]$|^\.(?=\.$)/g, codesOf);
   if (apart) encoded = encoded.replace(/(?<!%[0-9A-F]?)\p{Lu}/gu, codesOf);
   if (name.normalize("NFC") !== name) encoded = encoded.replace(/\P{ASCII}/gu, codesOf);
-  if (isSystemFile(encoded)) encoded = encoded.replace(/^[^%]|~$/gu, codesOf);
+  if (isSystemFile(encoded) || encoded === ignoreFile) encoded = encoded.replace(/^[^%]|~$/gu, codesOf);
   return device.test(encoded) ? encoded.replace(/^./, codesOf) : encoded;
 }
 

@@ -11,11 +11,13 @@ export function parseObjects(text: string, extension: string): Json[] {
 }
 
 function parseDocuments(text: string, extension: string): unknown[] {
-  if (extension === ".hcl") return [keepNumberSpelling(text, hclToJson)];
-  if (extension !== ".json") return parseYaml(text);
+  const isHcl = extension === ".hcl";
+  if (!isHcl && extension !== ".json") return parseYaml(text);
 
-  parseJson(text);
-  return [keepNumberSpelling(text, (json) => json)];
+  if (!isHcl) parseJson(text);
+  const document = keepNumberSpelling(text, isHcl ? hclToJson : (json) => json);
+  checkRepeatedFields(text, isHcl);
+  return [document];
 }
 
 /** Node's own message can quote the input, which may be secret. */
@@ -25,7 +27,7 @@ export function parseJson(text: string): unknown {
   } catch (cause) {
     const [, problem, position] = /^([^"]*?)(?: in JSON)? at position (\d+)/.exec((cause as Error).message) ?? [];
     if (problem === undefined) throw new Error("invalid JSON", { cause });
-    throw new Error(`line ${text.slice(0, Number(position)).split("\n").length}: invalid JSON (${problem})`, { cause });
+    throw new Error(`line ${lineAt(text, Number(position))}: invalid JSON (${problem})`, { cause });
   }
 }
 
@@ -48,9 +50,35 @@ function parseYaml(text: string): unknown[] {
   return values.filter((value) => value !== null);
 }
 
-/** In JSON and HCL: a string, comment, heredoc or identifier to skip, or a decimal number. */
+/** In JSON and HCL: a string, comment, heredoc, identifier, brace or decimal number. */
 const token =
-  /"(?:[^"\\]|\\.)*"|(?:#|\/\/).*|\/\*[^]*?\*\/|<<-?(\w+)\n[^]*?^\s*\1$|0x\w+|[\p{L}_][\p{L}\d_.-]*|(-?\d[\d.]*(?:e[+-]?\d+)?)/gimu;
+  /"(?:[^"\\]|\\.)*"|(?:#|\/\/).*|\/\*[^]*?\*\/|<<-?(\w+)\n[^]*?^\s*\1$|0x\w+|[\p{L}_][\p{L}\d_.-]*|[{}]|(-?\d[\d.]*(?:e[+-]?\d+)?)/gimu;
+
+/** Both parsers keep the last value of a repeated field, which merges two objects in one HCL file into a third. */
+function checkRepeatedFields(text: string, isHcl: boolean): void {
+  // HCL appends repeated blocks and lists.
+  const assignment = isHcl ? /\s*[=:]\s*[^\s[{]/y : /\s*:/y;
+  const scopes = [new Set<string>()];
+
+  for (const { 0: word, index } of text.matchAll(token)) {
+    if (word === "{") scopes.push(new Set());
+    if (word === "}") scopes.pop();
+
+    assignment.lastIndex = index + word.length;
+    if (!assignment.test(text)) continue;
+
+    const field = word.replace(/^"|"$/g, "");
+    if (scopes.at(-1)?.has(field)) {
+      const hint = isHcl ? "An HCL file holds one entry" : "Keep one";
+      throw new Error(`line ${lineAt(text, index)}: ${field} is set twice. ${hint}`);
+    }
+    scopes.at(-1)?.add(field);
+  }
+}
+
+function lineAt(text: string, index: number): number {
+  return text.slice(0, index).split("\n").length;
+}
 
 /** Neither parser exposes the source of a number, so those that parsing would alter pass through it as marked strings. */
 function keepNumberSpelling(text: string, toJson: (text: string) => string): unknown {

@@ -127,6 +127,7 @@ function readFile(directory: string, { kind, path, entry }: File): FileContent {
 
 function readBytes(path: string, entry: Dirent): Buffer {
   if (entry.name.includes("\ufffd")) throw new Error("the name is not UTF-8. Rename it");
+  if (entry.name === ignoreFile) throw new Error("it is read only at the top of the folder. Move its patterns there");
   if (entry.isSymbolicLink()) {
     throw new Error("it is a symbolic link, which could lead out of the folder. Copy the file");
   }

@@ -1,7 +1,7 @@
 import { TextDecoder } from "util";
 import { bytesOf, KeyValue, toKeyValue } from "../model";
 import { referencedSecrets } from "../secrets";
-import { checkConflictMarkers } from "./lint";
+import { checkConflictMarkers, checkLfsPointer } from "./lint";
 
 const byteOrderMarks = [
   { mark: [0xef, 0xbb, 0xbf], encoding: "UTF-8" },
@@ -95,6 +95,7 @@ export function readValue(bytes: Buffer, exact: boolean): KeyValue {
   if (text === undefined) return toKeyValue(bytes);
 
   checkConflictMarkers(text);
+  checkLfsPointer(text);
   return /^[^\n]*\n+$/.test(text) ? text.slice(0, -1) : text;
 }
 

@@ -1,4 +1,5 @@
 import { deepEqual, equal, match, ok, throws } from "assert/strict";
+import { execFileSync } from "child_process";
 import fc from "fast-check";
 import { existsSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "fs";
 import { tmpdir } from "os";
@@ -150,7 +151,7 @@ describe("the folder of contents", () => {
 
   it("reads back any keys that it wrote, under names that no file system confuses", () => {
     const namePieces =
-      "a|A|b|config|Config|ü|u\u0308|Ü|%|%41|%value|%bytes|:|\\|..|.| |~|#|.DS_Store|CON|nul.txt|配置|😀|\n|*|.git|x.yml|/|/|/|/|\u0001";
+      "a|A|b|config|Config|ü|u\u0308|Ü|%|%41|%value|%bytes|:|\\|..|.| |~|#|.DS_Store|CON|nul.txt|配置|😀|\n|*|.git|/.consulignore|x.yml|/|/|/|/|\u0001";
     const textPieces = ["a", "\n", "\r\n", "\r", "ü", "\ufeff", "\t", "\0", "😀", "\u001b", " ", "Сʱ", "<<<<<<< "];
     const name = fc.string({ unit: fc.constantFrom(...namePieces.split("|")), maxLength: 4 }).map((rest) => `k${rest}`);
     const value = fc.oneof(
@@ -208,6 +209,84 @@ describe("the folder of contents", () => {
   it("warns about a misspelled secret reference", () => {
     put({ "kv/a": "${pulumi_secret:db}" });
     match(loadStack(folder, "prod", { contents: "." }).warnings.join(), /kv\/a: has a misspelled reference,/);
+  });
+
+  it("rejects a field that is set twice, such as a second entry in an HCL file", () => {
+    const intention = (name: string): string =>
+      `Kind = "service-intentions"\nName = "${name}"\nSources = [{ Name = "a", Action = "allow" }]\n`;
+    put({
+      "entries/two.hcl": intention("db") + intention("cache"),
+      "services/db.json": '{"Node": "a", "Address": "a",\n"Service": {"Service": "a", "Port": 1, "Port": 2}}',
+    });
+    deepEqual(readFolder(folder).errors, [
+      "entries/two.hcl: line 4: Kind is set twice. An HCL file holds one entry",
+      "services/db.json: line 2: Port is set twice. Keep one",
+    ]);
+  });
+
+  it("accepts a field's name again in other blocks, comments and strings", () => {
+    put({
+      "entries/db.hcl": `
+        Kind = "service-intentions" # Kind = "mesh" }
+        Name = "db"
+        /* Name = "cache" */
+        Sources = [{ Name = "a", Action = "allow", Description = "} Name = \\"b\\"" }]
+        Sources = [{ Name = "b", Action = "allow" }]
+        Sources { Name = "c" Action = "deny" }`,
+    });
+    equal(((readValues()["service-intentions/db"] as Json).Sources as Json[]).length, 3);
+  });
+
+  it("rejects a Git LFS pointer and a nested ignore file", () => {
+    put({
+      "kv/app/.consulignore": "last-run\n",
+      "kv/logo": `version https://git-lfs.github.com/spec/v1\r\noid sha256:${"0".repeat(64)}\r\nsize 5\r\n`,
+    });
+    match(readFolder(folder).errors.join(), /app\/\.consulignore: .* only at the top.*kv\/logo: .*LFS pointer/);
+  });
+
+  describe("in a git repository", () => {
+    const git = (directory: string, ...args: string[]): void => {
+      const identity = ["-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgSign=false"];
+      execFileSync("git", [...identity, ...args], { cwd: join(folder, directory), stdio: "pipe" });
+    };
+    const commitAll = (directory: string): void => {
+      git(directory, "init");
+      git(directory, "add", ".");
+      git(directory, "commit", "--message=Add keys");
+    };
+    const listKeys = (checkout: string): string[] =>
+      loadStack(join(folder, checkout), "prod", { contents: "prod" }).items.map(({ name }) => name);
+
+    beforeEach(() => put({ "origin/prod/kv/a/limit": "1", "origin/prod/kv/b/limit": "2" }));
+
+    it("rejects a submodule that is not checked out, unless it is ignored", () => {
+      commitAll("origin/prod/kv/b");
+      commitAll("origin");
+      git(".", "clone", "origin", "clone");
+
+      deepEqual(listKeys("origin"), ["a/limit", "b/limit"]);
+      throws(() => listKeys("clone"), /kv\/b: a git submodule that is not checked out/);
+      put({ "clone/prod/.consulignore": "kv/b/" });
+      deepEqual(listKeys("clone"), ["a/limit"]);
+    });
+
+    it("rejects a folder that is itself such a submodule", () => {
+      commitAll("origin/prod");
+      commitAll("origin");
+      git(".", "clone", "origin", "clone");
+      throws(() => listKeys("clone"), /a git submodule that is not checked out/);
+    });
+
+    it("rejects a sparse checkout, but not a deleted file", () => {
+      commitAll("origin");
+      put({ "origin/prod/kv/b": null });
+      deepEqual(listKeys("origin"), ["a/limit"]);
+
+      git("origin", "checkout", ".");
+      git("origin", "sparse-checkout", "set", "prod/kv/a");
+      throws(() => listKeys("origin"), /kv\/b\/limit: missing from this sparse checkout/);
+    });
   });
 
   it("rejects services that disagree about their node", () => {

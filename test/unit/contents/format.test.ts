@@ -62,6 +62,7 @@ describe("a contents diff", () => {
     "url: jdbc:mysql://db/a?user=a&password=hunter2",
     "root:hunter2@tcp(db)/a",
     "requirepass hunter2",
+    "redis.auth=hunter2",
     "数据库密码：hunter2",
   ];
   for (const value of secretValues) {
@@ -84,6 +85,8 @@ describe("a contents diff", () => {
       "password: ${DB_PASSWORD}",
       "query-passing: true",
       "bypass: 1",
+      "auth:\n  enabled: true",
+      "mail.smtp.auth=true",
     ]) {
       ok(!looksSecret({ kind: "keys", name: "a", value }), value);
     }
