@@ -1,11 +1,11 @@
 import { groupBy } from "../collections";
 import type { ConsulClient, Send } from "../consul-client";
+import { findCollisions } from "./collisions";
 import { DesiredState, folderFor, reasonToRelease } from "./desired";
 import { allShards, isKeyShard, Ledger, LedgerRecord, loadLedger, scanLedger, shardOf, summarize } from "./ledger";
-import { compareItems, DeclaredItem, idOf, indexById, ItemRef, LiveItem } from "./model";
+import { compareItems, DeclaredItem, idOf, indexById, ItemRef } from "./model";
 import type { ItemState } from "./step";
 import { expectedRecord } from "./records";
-import { nodeOf } from "./registration";
 import { readItems } from "./stores";
 import { runReads } from "./transactions";
 
@@ -68,31 +68,17 @@ export async function observe(
     .filter((item) => item.declared ?? !reasonToRelease(desired, item))
     .map(({ kind, name, record }) => ({ kind, name, queryId: record?.queryId }));
   const live = await readItems(client.send, lookups);
-  const occupants = findOccupants([...live.values()], [...desired.items, ...records], records);
+  const collisions = findCollisions(desired.items, records, [...live.values()]);
 
   return {
     ledger,
     items: items.map((item) => ({
       ...item,
       live: live.get(idOf(item)),
-      occupant: item.kind === "services" ? occupants.get(nodeOf(item)) : undefined,
+      collision: collisions.get(idOf(item)),
     })),
     managed: [...records, ...[...expected].flatMap(([shard, verified]) => (shards.has(shard) ? [] : verified))],
   };
-}
-
-/** For each node on which the stack manages nothing yet, one of the services that others registered there. */
-function findOccupants(
-  live: readonly LiveItem[],
-  own: readonly ItemRef[],
-  records: readonly LedgerRecord[],
-): Map<string, LiveItem> {
-  const isService = ({ kind }: ItemRef): boolean => kind === "services";
-  const ownIds = new Set(own.filter(isService).map(idOf));
-  const managedNodes = new Set(records.filter(isService).map(nodeOf));
-
-  const foreign = live.filter(isService).filter((item) => !ownIds.has(idOf(item)) && !managedNodes.has(nodeOf(item)));
-  return new Map(foreign.map((item) => [nodeOf(item), item]));
 }
 
 async function findModifiedKeys(send: Send, records: readonly LedgerRecord[]): Promise<Set<string>> {

@@ -1,5 +1,5 @@
 import { groupBy } from "../collections";
-import { changedNodeFields, fingerprint, isEquivalent, liveDigest, valueDigest } from "./compare";
+import { fingerprint, isEquivalent, liveDigest, valueDigest } from "./compare";
 import { DesiredState, reasonToRelease } from "./desired";
 import type { LedgerRecord } from "./ledger";
 import { DeclaredItem, idOf, ItemRef, Json, LiveItem } from "./model";
@@ -10,7 +10,7 @@ export interface PlanOptions {
   readonly force?: boolean;
   /** Delete managed items that are no longer declared. Defaults to true. */
   readonly prune?: boolean;
-  /** Undeclared items that the user named one by one. They are deleted even if they are not managed. */
+  /** Undeclared items that the user named one by one. A forced run deletes them even if they are not managed. */
   readonly named?: readonly ItemRef[];
 }
 
@@ -47,27 +47,28 @@ export function planSteps(
   });
 }
 
+function conflictUnlessForced({ force }: PlanOptions, action: Decision["action"], reason: string): Decision {
+  return force ? { action, overridden: reason } : { action: "conflict", reason };
+}
+
 function planDeclared(
   declared: DeclaredItem,
-  { record, live, occupant }: ItemState,
+  { record, live, collision }: ItemState,
   others: readonly LedgerRecord[],
-  { force }: PlanOptions,
+  options: PlanOptions,
 ): Decision {
-  if (!live) {
-    const fields = occupant && !force ? changedNodeFields(declared, occupant) : [];
-    if (fields.length === 0) return { action: "create" };
-    return {
-      action: "conflict",
-      reason: `it would change ${fields.join(", ")} of an unmanaged node; set SkipNodeUpdate`,
-    };
-  }
-  if (isInSync(declared, live, record)) return { action: "adopt" };
+  if (live && isInSync(declared, live, record)) return { action: "adopt" };
+
+  const action = live ? "update" : "create";
+  if (collision?.canForce) return conflictUnlessForced(options, action, collision.reason);
+  if (collision) return { action: "conflict", reason: collision.reason };
+  if (!live) return { action };
 
   const writer = others.find((other) => matchesRecord(live, other));
-  if (force || writer?.moved || matchesRecord(live, record)) return { action: "update" };
+  if (writer?.moved || matchesRecord(live, record)) return { action };
 
-  if (writer) return { action: "conflict", reason: `stack ${writer.owner} manages it with a different value` };
-  return { action: "conflict", reason: record ? "changed in Consul" : "already exists with a different value" };
+  if (writer) return conflictUnlessForced(options, action, `stack ${writer.owner} manages it with a different value`);
+  return conflictUnlessForced(options, action, record ? "changed in Consul" : "already exists with a different value");
 }
 
 function planUndeclared(
@@ -89,16 +90,19 @@ function planUndeclared(
   if (reason !== undefined) return { action: "release", reason };
 
   if (!live) return { action: "release" };
-  if (named.some((other) => idOf(other) === idOf(item))) return { action: "delete" };
+  if (force && named.some((other) => idOf(other) === idOf(item))) return { action: "delete" };
 
   const isUnchanged = matchesRecord(live, record);
   if (!isUnchanged && record?.stored === undefined) return { action: "release", reason: "not written by this stack" };
   if (!prune) return { action: "skip", reason: "no longer in the folder; --prune deletes it" };
 
   const hasUnmanagedToken = item.kind === "queries" && (live.value as Json).Token !== undefined && !record?.secret;
-  if (hasUnmanagedToken && !force) {
-    return { action: "conflict", reason: "its Token is not in the folder and would be lost" };
+  if (hasUnmanagedToken) {
+    return {
+      action: "conflict",
+      reason: "its Token is not in the folder and would be lost; push deletes it only by name",
+    };
   }
-  if (isUnchanged || force) return { action: "delete" };
-  return { action: "conflict", reason: "removed from the folder, but changed in Consul" };
+  if (isUnchanged) return { action: "delete" };
+  return conflictUnlessForced(options, "delete", "removed from the folder, but changed in Consul");
 }

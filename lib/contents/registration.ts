@@ -4,6 +4,9 @@ import { Item, ItemRef, Json, omit, splitName, Value } from "./model";
 
 export const nodeFields = ["ID", "Address", "NodeMeta", "TaggedAddresses", "Locality"];
 
+/** The check that every node with a Consul agent has. */
+export const agentCheckId = "serfHealth";
+
 export interface Check extends Json {
   readonly CheckID: string;
   readonly ServiceID?: string;

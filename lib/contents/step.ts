@@ -1,3 +1,4 @@
+import type { Collision } from "./collisions";
 import type { LedgerRecord } from "./ledger";
 import type { DeclaredItem, ItemRef, LiveItem } from "./model";
 
@@ -23,14 +24,15 @@ export interface ItemState extends ItemRef {
   /** This stack's record. */
   readonly record?: LedgerRecord | undefined;
   readonly live?: LiveItem | undefined;
-  /** An unmanaged service on the same node, if the stack manages nothing on that node. */
-  readonly occupant?: LiveItem | undefined;
+  readonly collision?: Collision | undefined;
 }
 
 export interface Decision {
   readonly action: Action;
   /** Why the item is in conflict, or is not deleted. */
   readonly reason?: string;
+  /** The conflict that a forced write overrides. */
+  readonly overridden?: string;
 }
 
 export type Step = ItemState & Decision;

@@ -93,7 +93,7 @@ function checkPlan(desired: DesiredState, { steps, managed }: Plan, { named = []
       formatChanges(conflicts.map(toChange), desired.secrets),
       "Resolve each conflict, then run the sync again:",
       `  keep Consul's value:     npm run contents -- pull ${target} --overwrite`,
-      `  use the folder's value:  npm run contents -- push ${target}`,
+      ...(first.collision?.canForce === false ? [] : [`  use the folder's value:  npm run contents -- push ${target}`]),
       "  stop managing it:        add its path to the folder's .consulignore",
     ].join("\n"),
   );

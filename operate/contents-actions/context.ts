@@ -82,14 +82,16 @@ export function loadFolders(
   );
 }
 
-/** Catches a PATH that lacks `kv/` or includes its folder. `pull` would copy the whole store into a directory of that name. */
+/** Catches a PATH that lacks `kv/` or has something before it. `pull` would copy the whole store into a directory of that name. */
 function checkFolderArgument(argument: string, configured: readonly FolderSource[]): void {
   for (const { directory } of configured) {
     if (resolve(argument).startsWith(directory + sep)) {
       throw new Error(`a PATH is relative to its folder. Did you mean ${relative(directory, argument)}?`);
     }
-    if (!existsSync(argument) && existsSync(join(directory, "kv", argument))) {
-      throw new Error(`${argument} is not a folder. Did you mean kv/${argument}?`);
+
+    const meant = [join(argument), join("kv", argument)].find((path) => existsSync(join(directory, path)));
+    if (!existsSync(argument) && meant !== undefined) {
+      throw new Error(`${argument} is not a folder. Did you mean ${meant}?`);
     }
   }
 }

@@ -21,15 +21,22 @@ export async function push(context: Context, prune: boolean): Promise<Report[]> 
     const steps = written.filter((step) => step.folder === id);
     const deleted = steps.filter(({ declared }) => !declared).map(pathOf);
     const notDeleted = kept.filter((step) => step.folder === id);
+    const overridden = steps.flatMap((step) =>
+      step.overridden === undefined ? [] : [{ path: pathOf(step), reason: step.overridden }],
+    );
     return {
       status: 0,
       lines: [
         ...(steps.length === 0 ? [`${stack}: nothing to write from ${folder}`] : []),
         ...formatSection(`${stack}: written:`, steps.filter(({ declared }) => declared).map(pathOf)),
         ...formatSection(`${stack}: deleted:`, deleted),
+        ...formatSection(
+          "Conflicts that were overridden:",
+          overridden.map(({ path, reason }) => `${path}: ${reason}`),
+        ),
         ...formatKept(notDeleted),
       ],
-      json: { stack, folder, written: steps.map(pathOf), deleted, kept: notDeleted.map(pathOf) },
+      json: { stack, folder, written: steps.map(pathOf), deleted, kept: notDeleted.map(pathOf), overridden },
     };
   });
 }

@@ -213,9 +213,18 @@ describe("contents, through npm start and npm run contents", () => {
       await run(1, "pull", "kv/a");
       equal(readFile("kv/a"), "1");
       await run(0, "pull", "kv/a", "--overwrite");
-      await run(0, "push", "kv/b");
+      match(await run(0, "push", "kv/b"), /overridden:\n {2}kv\/b: changed in Consul/);
       await start();
       await hasKeys({ a: "manual", b: "1", c: "2" });
+    });
+
+    it("is reported as a conflict if a changed key is removed, whichever path selects it", async () => {
+      await start({ "kv/app/a": "1" });
+      await test.consul.putKeys({ "app/a": "manual" });
+      edit({ "kv/app/a": null });
+      for (const path of ["kv/app", "kv/app/a"]) {
+        match(await run(1, "diff", path), /removed from the folder, but changed in Consul/);
+      }
     });
 
     it("finds a prepared query by its name after a manual rename or recreation", async () => {
@@ -279,9 +288,40 @@ describe("contents, through npm start and npm run contents", () => {
 
     it("do not overwrite a node that someone else registered", async () => {
       await test.consul.put("catalog/register", service("theirs", { NodeMeta: { team: "dba" } }));
-      await rejects(start({ "services/a.json": service("a") }), /would change NodeMeta of an unmanaged node/);
-      await start({ "services/a.json": service("a", { SkipNodeUpdate: true }) });
+      await rejects(start({ "services/a.json": service("a") }), /changes NodeMeta of an unmanaged node/);
+      await start({ "services/a.json": service("a", { SkipNodeUpdate: true, Address: undefined }) });
+      await rejects(start({ "services/b.json": service("b") }), /changes NodeMeta of an unmanaged node/);
       match(JSON.stringify(await test.consul.get("catalog/node/host")), /"team":"dba"/);
+
+      match(await run(0, "push", "services/b.json"), /overridden:\n {2}services\/host\/b: it changes NodeMeta/);
+    });
+
+    it("do not overwrite a node that has no services", async () => {
+      await test.consul.put("catalog/register", { Node: "host", Address: "theirs.example" });
+      await rejects(start({ "services/a.json": service("a") }), /changes Address of an unmanaged node/);
+    });
+
+    it("never overwrite the node of an agent", async () => {
+      await test.cluster.until("the agent is not in the catalog", async () => {
+        match(JSON.stringify(await test.consul.get("health/node/agent-1")), /serfHealth/);
+      });
+      edit({ "services/a.json": service("a", { Node: "agent-1" }) });
+      match(await run(2, "push", "services/a.json"), /its node runs a Consul agent/);
+      doesNotMatch(JSON.stringify(await test.consul.get("catalog/node/agent-1")), /db\.example/);
+    });
+
+    it("do not take over a check that someone else registered", async () => {
+      const Checks = [{ Name: "alive", ServiceID: "theirs" }, { Name: "ping" }];
+      await test.consul.put("catalog/register", service("theirs", { Checks }));
+      const before = await test.consul.get("health/node/host");
+      const withCheck = (Name: string): Files => ({
+        "services/a.json": service("a", { Check: { Name, ServiceID: "a", Status: "passing" } }),
+      });
+
+      await rejects(start(withCheck("ping")), /replaces the unmanaged node check ping/);
+      await rejects(start(withCheck("ALIVE")), /check alive belongs to the unmanaged service theirs/);
+      await run(2, "push", "services/a.json");
+      deepEqual(await test.consul.get("health/node/host"), before);
     });
 
     it("must not share a check ID", async () => {
@@ -377,7 +417,7 @@ describe("contents, through npm start and npm run contents", () => {
         match(await run(2, action, "kv/app/limti"), /matches nothing.* Did you mean kv\/app\/limit\?/);
         match(await run(2, action, "entries/wbe.hcl"), /matches nothing/);
       }
-      for (const path of ["app/limit", join(test.directory, "kv/app/limit")]) {
+      for (const path of ["app/limit", "./kv/app/limit", join(test.directory, "kv/app/limit")]) {
         match(await run(2, "pull", path), /Did you mean kv\/app\/limit\?/);
       }
     });
@@ -427,6 +467,8 @@ describe("contents, through npm start and npm run contents", () => {
       await start();
       equal((await test.consul.get<{ Token: string }[]>("query"))?.[0]?.Token, "hunter2");
       await rejects(start({ "queries/db.json": { ...query, Name: "renamed" } }), /its Token is not in the folder/);
+      match(await run(2, "push", "queries", "--prune"), /its Token is not in the folder/);
+      match(await run(0, "push", "queries/db"), /deleted:\n {2}queries\/db/);
     });
 
     it("warns about plaintext secrets and masks them, in context lines too", async () => {

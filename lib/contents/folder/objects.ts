@@ -60,7 +60,7 @@ function readService(object: Json, report: ReportError): Item {
 
   if (node === "") report("Node", "required");
   if (node.includes("/")) report("Node", "must not contain a slash");
-  if (stringField(value, "address") === "") report("Address", "required");
+  if (stringField(value, "address") === "" && !value.SkipNodeUpdate) report("Address", "required");
   if (name === "") report("Service.Service", "required");
   return { kind: "services", name: `${node}/${stringField(service, "id") || name}`, value };
 }

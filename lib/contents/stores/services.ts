@@ -2,7 +2,7 @@ import { getAll, parseResponse, Request, Send } from "../../consul-client";
 import { DeclaredItem, Json, LiveItem, omit, splitName } from "../model";
 import { stripGenerated } from "../normalize";
 import type { Step } from "../step";
-import { checksOf, nodeOf } from "../registration";
+import { agentCheckId, checksOf, nodeOf } from "../registration";
 import type { Store } from "./store";
 
 interface CatalogNode {
@@ -11,16 +11,14 @@ interface CatalogNode {
   readonly checks: readonly Json[];
 }
 
-/** The check that every node with a Consul agent has. */
-const agentCheck = "serfHealth";
-
 export const serviceStore: Store = {
   read: async (send, items) => {
     const nodes = await readNodes(
       send,
       items.map(({ name }) => splitName(name)[0]),
     );
-    return nodes.flatMap(toLiveItems);
+    // A node without services is returned as a service with an empty ID, so that it is not overwritten unnoticed.
+    return nodes.flatMap((node) => toLiveItems(node.services.length > 0 ? node : { ...node, services: [{ ID: "" }] }));
   },
   writes: (steps, declared) => {
     const services = declared.filter(({ kind }) => kind === "services");
@@ -32,7 +30,7 @@ export const serviceStore: Store = {
 
 /** Lists the services of nodes that have no Consul agent. */
 export async function listServices(send: Send): Promise<LiveItem[]> {
-  const filter = encodeURIComponent(`CheckID == "${agentCheck}"`);
+  const filter = encodeURIComponent(`CheckID == "${agentCheckId}"`);
   const [nodes = [], checks = []] = await getAll<{ Node: string }[]>(send, [
     "catalog/nodes",
     `health/state/any?filter=${filter}`,
@@ -46,7 +44,7 @@ export async function listServices(send: Send): Promise<LiveItem[]> {
 /** Deregisters those of the nodes that have no service and no agent. It reads them again, after all other writes. */
 export async function removeEmptyNodes(send: Send, names: readonly string[]): Promise<void> {
   const empty = (await readNodes(send, names)).filter(
-    ({ services, checks }) => services.length === 0 && !checks.some(({ CheckID }) => CheckID === agentCheck),
+    ({ services, checks }) => services.length === 0 && !checks.some(({ CheckID }) => CheckID === agentCheckId),
   );
   const responses = await send(empty.map(({ node }) => deregister({ Node: node.Node })));
   responses.forEach(parseResponse);
