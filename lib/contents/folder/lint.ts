@@ -21,7 +21,7 @@ export function checkConflictMarkers(text: string): void {
 }
 
 export function checkLfsPointer(text: string): void {
-  if (/^version https:\/\/git-lfs\.github\.com\/spec\/v1\n/.test(text)) {
+  if (text.startsWith("version https://git-lfs.github.com/spec/v1\n")) {
     throw new Error("it is a Git LFS pointer, not the value. Run `git lfs pull`");
   }
 }
