@@ -14,6 +14,14 @@ export class ApiError extends Error {
   }
 }
 
+/** A member of the gossip pool as the API gives it; status 1 is alive. */
+export interface Member {
+  readonly Name: string;
+  readonly Addr: string;
+  readonly Status: number;
+  readonly Tags: Readonly<Record<string, string>>;
+}
+
 /** One node's HTTP API, with one token or none. */
 export class Api {
   constructor(

@@ -1,6 +1,7 @@
 import { join } from "path";
 import { ports } from "../consul/config";
-import { checks, Member } from "./check";
+import type { Member } from "./api";
+import { checks } from "./check";
 import { aligned, asCalled, configOf, defineTask, Given, showProgress, untilInterrupted } from "./command";
 import { contentsSteps } from "./contents";
 import { RunDirectory } from "./directory";

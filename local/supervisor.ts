@@ -1,10 +1,11 @@
+import { deepEqual } from "assert/strict";
 import { writeFileSync } from "fs";
 import { resolve } from "path";
 import type { AclObject } from "../consul/acl";
 import { ports } from "../consul/config";
 import type { ConsulNode } from "../consul/node";
 import { assertAclTools, runAclScript } from "./acl-script";
-import { aliveNodes, Api, leaderAmong, registeredNodes } from "./api";
+import { aliveNodes, Api, leaderAmong, Member, registeredNodes } from "./api";
 import { findConsul, wantedConsul } from "./consul-binary";
 import { describeCluster, Description } from "./description";
 import { RunDirectory } from "./directory";
@@ -49,13 +50,14 @@ export function onLoopback(prefix: string, servers = 3, agents = 3): Record<stri
 }
 
 /**
- * Starts a cluster and waits until every node is in the catalog, with its token and certificate.
+ * Starts a cluster and waits until every node is in the catalog, with its token and certificate, and knows all others.
  * @throws one line that says what is wrong; nothing is left running then
  */
 export async function startCluster(options: ClusterOptions, progress: Progress = () => undefined): Promise<Cluster> {
   const cluster = new Cluster(options);
   try {
     for (const step of cluster.steps()) await step.run(progress);
+    await cluster.waitForGossip();
     return cluster;
   } catch (error) {
     await cluster.stop();
@@ -315,6 +317,21 @@ export class Cluster {
     await this.until("not every agent has registered itself", async () => {
       const registered = await registeredNodes(this.api(await this.leaderName()));
       assertNone(this.runningNodes.filter(({ name, role }) => role === "agent" && !registered.has(name)));
+    });
+  }
+
+  /**
+   * Waits until every node sees all nodes as alive. A node that misses a gossip message learns of it only in its next full
+   * state exchange, up to 60 s later (docs/facts/consul.md).
+   */
+  async waitForGossip(): Promise<void> {
+    const names = this.nodes.map(({ name }) => name).sort();
+    await this.until("not every member is alive", async () => {
+      for (const name of names) {
+        const members = await this.api(name).get<Member[]>("agent/members");
+        const alive = members.filter(({ Status }) => Status === 1).map(({ Name }) => Name);
+        deepEqual(alive.sort(), names, `as ${name} sees it`);
+      }
     });
   }
 

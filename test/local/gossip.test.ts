@@ -4,7 +4,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 import * as pulumi from "@pulumi/pulumi";
 import type { ConsulNode } from "../../consul/node";
-import type { Member } from "../../local/check";
+import type { Member } from "../../local/api";
 import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
 import { Rollout } from "../../lab/rollout";
 import { testedConsul } from "../consul";

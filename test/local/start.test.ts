@@ -1,9 +1,11 @@
 import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
-import { ChildProcess, execFileSync, spawn } from "child_process";
+import { ChildProcess, exec, spawn } from "child_process";
 import { once } from "events";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
+import { promisify } from "util";
+import { eventually } from "../../lab/healthy";
 import { programDir } from "../../local/program";
 import { onLoopback } from "../../local/supervisor";
 import { writeFiles } from "../support/files";
@@ -99,9 +101,12 @@ describe("npm start", function () {
     match(await (await fetch(`${ui}/`)).text(), /<title>Consul/);
     const commands = text.out.split("\n").filter((line) => line.includes("CONSUL_HTTP_TOKEN_FILE="));
     equal(commands.length, 2);
-    const outputs = commands.map((command) => execFileSync("sh", ["-c", command], { encoding: "utf8" }));
-    equal(outputs[0]?.match(/ alive /g)?.length, 6, outputs[0]);
-    equal(outputs[1]?.match(/ true /g)?.length, 3, outputs[1]);
+    // The agent that these commands query may have missed a gossip message.
+    await eventually("the commands do not list every node", async () => {
+      const [members, peers] = await Promise.all(commands.map((command) => promisify(exec)(command)));
+      equal(members?.stdout.match(/ alive /g)?.length, 6, members?.stdout);
+      equal(peers?.stdout.match(/ true /g)?.length, 3, peers?.stdout);
+    });
 
     child.kill("SIGINT");
     equal(await ended, 0);
