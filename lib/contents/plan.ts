@@ -80,8 +80,12 @@ function planUndeclared(
   const { record, live } = item;
   const { force, prune = true, named = [] } = options;
 
-  const otherOwner = others.find(({ moved }) => !moved)?.owner;
-  if (otherOwner !== undefined) return { action: "release", reason: `managed by stack ${otherOwner}` };
+  const other = others.find(({ moved }) => !moved);
+  if (other) {
+    // A stack whose first write has not succeeded would never delete the item, so this stack keeps its record until then.
+    const action = other.stored === undefined ? "transfer" : "release";
+    return { action, reason: `managed by stack ${other.owner}` };
+  }
 
   const destination = desired.elsewhere.get(idOf(item));
   if (destination !== undefined) return { action: "transfer", reason: `declared in ${destination}` };

@@ -1,5 +1,5 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
-import { createHash } from "crypto";
+import { createHash, randomUUID } from "crypto";
 import { cloudAssistantLimits } from "../../components/contents/exchange";
 import { appRules, grantObjects } from "../../consul/applications";
 import { commandText } from "../../consul/machine/commands";
@@ -64,6 +64,21 @@ describe("the contents sync on three servers", function () {
 
     edit({ "orders/kv": null });
     await up("agents", agents);
+    deepEqual(await test.consul.keys(), {});
+  });
+
+  it("deletes a key whose move to another stack was interrupted and then abandoned", async () => {
+    edit({ "main/kv/config/limit": "5", "Pulumi.agents.yaml": { config: agents } });
+    await up("servers", servers);
+    edit({ "main/kv": null, "orders/kv/config/limit": "6" });
+    await up("servers", servers);
+    // With an unknown token, the ledger records the intended write, and the write itself fails.
+    await rejects(up("agents", agents, { tokens: { "app orders": randomUUID() } }), /ACL not found/);
+
+    edit({ "orders/kv": null });
+    await up("servers", servers);
+    await up("agents", agents);
+    await up("servers", servers);
     deepEqual(await test.consul.keys(), {});
   });
 
