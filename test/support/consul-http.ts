@@ -1,5 +1,5 @@
 import { ok } from "assert/strict";
-import { untilDone } from "../../local/processes";
+import { eventually } from "../../lab/healthy";
 
 /** Direct access to Consul's HTTP API, which shares no code with the client under test. */
 export class ConsulHttp {
@@ -47,13 +47,9 @@ export class ConsulHttp {
   async snapshot(): Promise<() => Promise<void>> {
     // Raft refuses a snapshot until an entry has been applied after the last membership change.
     await this.request("DELETE", "kv/snapshot-barrier");
-    const snapshot = await retry(() => this.request("GET", "snapshot"));
-    return () => retry(() => this.put("snapshot", snapshot));
-  }
-}
 
-/** A follower streams snapshots to and from the leader over a separate connection, and does not retry if that is reset. */
-function retry<T>(request: () => Promise<T>): Promise<T> {
-  const deadline = Date.now() + 60_000;
-  return untilDone(request, (error) => (Date.now() > deadline ? error : undefined));
+    // A follower streams snapshots to and from the leader over a separate connection, and does not retry if that is reset.
+    const snapshot = await eventually("the snapshot is not saved", () => this.request("GET", "snapshot"), 60);
+    return () => eventually("the snapshot is not restored", () => this.put("snapshot", snapshot), 60);
+  }
 }
