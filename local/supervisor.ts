@@ -326,13 +326,14 @@ export class Cluster {
    */
   async waitForGossip(): Promise<void> {
     const names = this.nodes.map(({ name }) => name).sort();
-    await this.until("not every member is alive", async () => {
+    const assertAllAlive = async (): Promise<void> => {
       for (const name of names) {
         const members = await this.api(name).get<Member[]>("agent/members");
         const alive = members.filter(({ Status }) => Status === 1).map(({ Name }) => Name);
         deepEqual(alive.sort(), names, `as ${name} sees it`);
       }
-    });
+    };
+    await this.until("not every member is alive", assertAllAlive, 90);
   }
 
   /** Stops every node for good and waits until they are gone. May be called at any time, and again. */
