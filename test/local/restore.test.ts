@@ -109,7 +109,20 @@ describe("snapshots and restore, on a real cluster", function () {
     );
   }
 
+  /**
+   * A new cluster has a leader before it has a Connect CA, and a restore in between breaks the CA (docs/facts/consul.md).
+   * A consistent read succeeds only after the leader has finished initializing.
+   */
+  async function waitForConnectCa(server: string): Promise<void> {
+    await cluster.until("the Connect CA is not initialized", async () => {
+      const roots = await cluster.api(server).get<{ ActiveRootID: string }>("connect/ca/roots?consistent");
+      notEqual(roots.ActiveRootID, "");
+    });
+  }
+
   async function restore(file: string, server: string): Promise<number> {
+    await waitForConnectCa(server);
+
     const began = Date.now();
     await promisify(execFile)(cluster.consul, ["snapshot", "restore", file], {
       env: {
