@@ -97,8 +97,12 @@ export class Application {
 
   /** Writes that were acknowledged and are not there. */
   async lost(api: Api): Promise<string[]> {
-    const entries = await api.get<{ Key: string; Value: string }[]>(`kv/${this.name}/${this.address}/?recurse`);
+    // The writer is still running. A write that is acknowledged during the read may be missing from its result.
+    const acknowledged = [...this.written];
+
+    const prefix = `${this.name}/${this.address}/`;
+    const entries = await api.get<{ Key: string; Value: string }[]>(`kv/${prefix}?recurse&consistent`);
     const there = new Map(entries.map(({ Key, Value }) => [Key, Buffer.from(Value, "base64").toString()]));
-    return [...this.written].flatMap(([key, value]) => (there.get(key) === value ? [] : [key]));
+    return acknowledged.flatMap(([key, value]) => (there.get(key) === value ? [] : [key]));
   }
 }
