@@ -7,33 +7,37 @@ const printTokenHeader = `printf 'header = "X-Consul-Token: %s"' "$(cat "$CONSUL
 /** The variable is set in pods, but not on ECS instances. */
 const apiAddress = "${CONSUL_HTTP_ADDR:-http://127.0.0.1:8500}";
 
-/** An instance that was registered with a token which is gone, where no other token may write its service. */
-export interface Abandoned {
+/** A service instance whose token has been deleted, and whose service no other token may write. */
+export interface OrphanedInstance {
   readonly node: string;
-  /** Id of the instance at its agent. */
+  /** The service ID on its agent. */
   readonly id: string;
 }
 
-/** What without-token.sh printed of instances: node and id. */
-export function readAbandoned(output: string): Abandoned[] {
-  return printed("abandoned", output).map((text) => {
-    const [node = "", ...id] = text.split(" ");
-    return { node, id: id.join(" ") };
+/** Parses the instances listed by without-token.sh. */
+export function parseOrphanedInstances(output: string): OrphanedInstance[] {
+  return printed("abandoned", output).map((line) => {
+    const [node = "", ...idWords] = line.split(" ");
+    return { node, id: idWords.join(" ") };
   });
 }
 
 /**
- * What people are told of them. This is no fault of the deployment: an operator may have registered them with the management
- * token, and an instance that lives is found as it should be.
+ * Formats cleanup instructions. Orphaned instances do not make a deployment unhealthy: an operator may have registered
+ * them with the management token, and discovery is correct for as long as they are running.
  */
-export function abandonedText(instances: readonly Abandoned[]): string[] {
-  const command = ({ node, id }: Abandoned) => {
-    const body = JSON.stringify({ Node: node, ServiceID: id }).replaceAll("'", "'\\''");
-    return `${printTokenHeader} | curl -K - -X PUT -d '${body}' "${apiAddress}/v1/catalog/deregister"`;
-  };
+export function formatOrphanedInstances(instances: readonly OrphanedInstance[]): string[] {
   if (instances.length === 0) return [];
+
   return [
-    `Once such an instance has ended, deregister it ${inServerShell}:`,
-    ...instances.map((instance) => `- ${instance.id} on ${instance.node}: ${command(instance)}`),
+    `After one of these instances has stopped, deregister it ${inServerShell}:`,
+    ...instances.map((instance) => `- ${instance.id} on ${instance.node}: ${buildDeregisterCommand(instance)}`),
   ];
 }
+
+function buildDeregisterCommand({ node, id }: OrphanedInstance): string {
+  const body = JSON.stringify({ Node: node, ServiceID: id }).replaceAll("'", "'\\''");
+  return `${printTokenHeader} | curl -K - -X PUT -d '${body}' "${apiAddress}/v1/catalog/deregister"`;
+}
+
+export { formatOrphanedInstances as abandonedText }; // ALIAS

@@ -3,139 +3,177 @@ import { trustPattern } from "../consul/config";
 import { askQuorum, Command, readView } from "../consul/machine/commands";
 import { samplesOf, Server } from "../consul/quorum";
 import { printed } from "../consul/without-token";
-import { Abandoned, readAbandoned } from "./abandoned";
-import type { Servers } from "./servers";
+import { OrphanedInstance, parseOrphanedInstances } from "./abandoned";
+import type { ServerTransport } from "./servers";
 import type { Stack } from "./stack";
 
-/** What one server says of itself; what it could not find out is undefined. */
-export interface Facts {
+/** What a server reports about itself. Values that it could not determine are undefined. */
+export interface ServerFacts {
   readonly version?: string | undefined;
-  /** When the certificate runs out that it presents to others. */
+  /** Expiry of the certificate that the server presents. */
   readonly certificateExpires?: Date | undefined;
-  /** The file system of its data, in KiB. */
+  /** The file system of the data directory, in KiB. */
   readonly disk?: { readonly size: number; readonly free: number } | undefined;
-  /** systemd units of Consul that have failed. */
+  /** Consul's systemd units that have failed. */
   readonly failedUnits: readonly string[];
-  /** When the newest snapshot on its disk was begun. */
+  /** Start time of the newest snapshot on the server's disk. */
   readonly snapshotTaken?: Date | undefined;
-  /** What the cluster says of the last snapshot that arrived everywhere it should. */
+  /** The last snapshot that reached all of its destinations, as recorded in the KV store. */
   readonly snapshot?: { readonly at: Date; readonly everyHours: number; readonly bytes: number } | undefined;
 }
 
-/** What a server says of the agents. Each list has 25 names at most. */
-export interface Agents {
+/** The client agents as seen by a server. Each list has at most 25 entries. Printed by `status --json`. */
+export interface AgentSummary {
   readonly members: number;
   readonly failed: readonly string[];
-  /** Those that run another version, with it. */
+  /** Agents that do not run the desired Consul version. */
   readonly otherVersion: readonly { readonly name: string; readonly version: string }[];
-  /** Those that were started with an earlier gossip key, token or authority. */
+  /** Agents that were started with an outdated gossip key, token or CA. */
   readonly earlierTrust: readonly string[];
-  /** Services that no token may write, but an operator's and that of requests without one. */
+  /** Services that only an operator's token or the anonymous token may write. */
   readonly withoutToken: readonly string[];
-  /** Instances of such services. */
-  readonly abandoned: readonly Abandoned[];
+  /** The instances of those services. */
+  readonly abandoned: readonly OrphanedInstance[];
 }
 
-export interface AskedServer extends Server {
+export interface QueriedServer extends Server {
   readonly machine: Machine;
-  readonly facts: Facts | undefined;
+  readonly facts: ServerFacts | undefined;
 }
 
-/** What the servers answered. */
-export interface Answers {
-  readonly servers: readonly AskedServer[];
-  readonly agents: Agents | { readonly problem: string };
+/** The raw data from which the status of a deployment is evaluated. */
+export interface QueryResults {
+  readonly servers: readonly QueriedServer[];
+  readonly agents: AgentSummary | { readonly problem: string };
 }
 
 /**
- * Asks the servers of a stack, and changes nothing.
- * @throws where nobody can be asked: no credentials, no way, no cluster
+ * Queries the servers of a stack. Read-only.
+ * @throws if the servers cannot be listed, for example because of missing credentials or an unreachable cluster
  */
-export async function ask({ settings, outputs }: Stack, servers: Servers): Promise<Answers> {
-  const machines = await servers.list();
-  const running = machines.filter(({ status }) => status === "Running");
-  const { data, snapshots, units } = servers.places;
-  const command: Command = [...askQuorum(), { script: "../operate/status.sh", args: [data, snapshots, units] }];
-  const outcomes = await servers.run(running, command);
-  const asked = machines.map((machine) => read(machine, outcomes.get(machine.id)));
-  const pattern = trustPattern(outputs.caCertificate, outputs);
-  // Whoever leads knows best; anybody else who sees the leader asks it.
-  const talking = asked.filter(({ facts }) => facts?.version !== undefined).sort((a, b) => rank(a) - rank(b));
-  const agents: Command = [
+export async function queryServers(stack: Stack, transport: ServerTransport): Promise<QueryResults> {
+  const hosts = await transport.list();
+  const runningHosts = hosts.filter(({ status }) => status === "Running");
+
+  const { dataDir, snapshotDir, unitPattern } = transport.layout;
+  const command: Command = [
+    ...askQuorum(),
+    { script: "../operate/status.sh", args: [dataDir, snapshotDir, unitPattern] },
+  ];
+  const results = await transport.run(runningHosts, command);
+  const servers = hosts.map((host) => parseServerResult(host, results.get(host.id)));
+
+  return { servers, agents: await queryAgents(stack, transport, servers) };
+}
+
+/** Gets the agent summary from the first server that responds. */
+async function queryAgents(
+  { settings, outputs }: Stack,
+  transport: ServerTransport,
+  servers: readonly QueriedServer[],
+): Promise<QueryResults["agents"]> {
+  const command: Command = [
     { script: "../operate/agents.sh", args: [settings.version] },
-    { script: "scripts/behind.sh", args: [pattern] },
+    { script: "scripts/behind.sh", args: [trustPattern(outputs.caCertificate, outputs)] },
     { script: "scripts/without-token.sh", args: [] },
   ];
-  let problem = "no server can be asked";
-  for (const { machine } of talking) {
-    const outcome = (await servers.run([machine], agents)).get(machine.id);
-    if (outcome && "output" in outcome) return { servers: asked, agents: readAgents(outcome.output, servers.names) };
-    problem = `${machine.name}: ${outcome?.problem ?? "no answer"}`;
+
+  // Try the leader first, because followers forward their requests to it.
+  const responsiveServers = servers
+    .filter(({ facts }) => facts?.version !== undefined)
+    .sort((a, b) => Number(isLeader(b)) - Number(isLeader(a)));
+
+  let problem = "no server is reachable";
+  for (const { machine: host } of responsiveServers) {
+    const result = (await transport.run([host], command)).get(host.id);
+    if (result && "output" in result) return parseAgentSummary(result.output, transport.names);
+    problem = `${host.name}: ${result?.problem ?? "no response"}`;
   }
-  return { servers: asked, agents: { problem } };
+  return { problem };
 }
 
-function rank({ view }: Server): number {
-  return samplesOf(view).at(-1)?.self?.state === "Leader" ? 0 : 1;
+function isLeader({ view }: Server): boolean {
+  return samplesOf(view).at(-1)?.self?.state === "Leader";
 }
 
-function read(machine: Machine, outcome: Outcome | undefined): AskedServer {
-  const { name } = machine;
-  if (!outcome || !("output" in outcome)) return { name, machine, view: outcome, facts: undefined };
-  const lines = outcome.output.trim().split("\n");
-  const looks = lines.filter((line) => line.startsWith("{")).join("\n");
-  return { name, machine, view: readView(looks), facts: readFacts(lines) };
+function parseServerResult(host: Machine, result: Outcome | undefined): QueriedServer {
+  const { name } = host;
+  if (!result || !("output" in result)) return { name, machine: host, view: result, facts: undefined };
+
+  const lines = result.output.trim().split("\n");
+  const quorumSamples = lines.filter((line) => line.startsWith("{")).join("\n");
+  return { name, machine: host, view: readView(quorumSamples), facts: parseServerFacts(lines) };
 }
 
-/** What status.sh printed. */
-export function readFacts(lines: readonly string[]): Facts {
-  const all = (word: string) =>
-    lines.flatMap((line) => (line.startsWith(`${word} `) ? [line.slice(word.length + 1)] : []));
-  const [size, free] = (all("disk")[0] ?? "").split(" ").map(Number);
-  const metrics = all("metrics")[0] ?? "";
-  const metric = (name: string) => Number(new RegExp(`consul_snapshot_${name} (\\d+)`).exec(metrics)?.[1] ?? NaN);
+/** Parses the output of status.sh, in which each line is a key followed by its value. */
+export function parseServerFacts(lines: readonly string[]): ServerFacts {
+  const getValues = (key: string) =>
+    lines.filter((line) => line.startsWith(`${key} `)).map((line) => line.slice(key.length + 1));
+  const [size, free] = (getValues("disk")[0] ?? "").split(" ").map(Number);
+
   return {
-    version: all("version")[0],
-    certificateExpires: dateOf(all("certificate")[0]),
+    version: getValues("version")[0],
+    certificateExpires: parseDate(getValues("certificate")[0]),
     disk: size === undefined || free === undefined ? undefined : { size, free },
-    failedUnits: all("failed"),
-    snapshotTaken: dateOf(
-      /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z/
-        .exec(all("snapshot")[0] ?? "")
-        ?.slice(1)
-        .join(" ")
-        .replace(/^(\S+) (\S+) (\S+) (\S+) (\S+) (\S+)$/, "$1-$2-$3T$4:$5:$6Z"),
-    ),
-    snapshot: Number.isNaN(metric("last_success_timestamp_seconds"))
-      ? undefined
-      : {
-          at: new Date(metric("last_success_timestamp_seconds") * 1000),
-          everyHours: metric("interval_seconds") / 3600,
-          bytes: metric("size_bytes"),
-        },
+    failedUnits: getValues("failed"),
+    snapshotTaken: parseSnapshotTime(getValues("snapshot")[0] ?? ""),
+    snapshot: parseSnapshotMetrics(getValues("metrics")[0] ?? ""),
   };
 }
 
-function dateOf(text: string | undefined): Date | undefined {
+/** The name of a snapshot file starts with a timestamp such as 20270601T023000Z. */
+function parseSnapshotTime(fileName: string): Date | undefined {
+  const match = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z/.exec(fileName);
+  if (!match) return undefined;
+
+  const date = match.slice(1, 4).join("-");
+  const time = match.slice(4).join(":");
+  return parseDate(`${date}T${time}Z`);
+}
+
+function parseSnapshotMetrics(metrics: string): ServerFacts["snapshot"] {
+  const getMetric = (name: string) => Number(new RegExp(`consul_snapshot_${name} (\\d+)`).exec(metrics)?.[1] ?? NaN);
+  const lastSuccess = getMetric("last_success_timestamp_seconds");
+  if (Number.isNaN(lastSuccess)) return undefined;
+
+  return {
+    at: new Date(lastSuccess * 1000),
+    everyHours: getMetric("interval_seconds") / 3600,
+    bytes: getMetric("size_bytes"),
+  };
+}
+
+function parseDate(text: string | undefined): Date | undefined {
   const date = new Date(text ?? "");
   return Number.isNaN(date.getTime()) ? undefined : date;
 }
 
-/** What agents.sh, behind.sh and without-token.sh printed: behind.sh prints names alone, the others a word and its values. */
-export function readAgents(output: string, servers: readonly string[]): Agents {
+/**
+ * Parses the combined output of agents.sh, behind.sh and without-token.sh. behind.sh prints bare node names, and the
+ * others print a key followed by its values.
+ */
+export function parseAgentSummary(output: string, serverNames: readonly string[]): AgentSummary {
   const rows = output
     .trim()
     .split("\n")
     .map((line) => line.split(" "));
-  const of = (word: string) => rows.filter(([first, ...rest]) => first === word && rest.length > 0);
+  const getRows = (key: string) => rows.filter((row) => row.length > 1 && row[0] === key);
+  const outdatedNodes = rows.filter((row) => row.length === 1).flat();
+
   return {
-    members: Number(of("members")[0]?.[1] ?? 0),
-    failed: of("failed").map(([, name = ""]) => name),
-    otherVersion: of("version").map(([, name = "", version = ""]) => ({ name, version })),
-    earlierTrust: rows.flatMap(([name = "", ...rest]) =>
-      name === "" || rest.length > 0 || servers.includes(name) ? [] : [name],
-    ),
+    members: Number(getRows("members")[0]?.[1] ?? 0),
+    failed: getRows("failed").map(([, name = ""]) => name),
+    otherVersion: getRows("version").map(([, name = "", version = ""]) => ({ name, version })),
+    earlierTrust: outdatedNodes.filter((name) => name !== "" && !serverNames.includes(name)),
     withoutToken: printed("without-token", output),
-    abandoned: readAbandoned(output),
+    abandoned: parseOrphanedInstances(output),
   };
 }
+
+export { queryServers as ask }; // ALIAS
+export { parseServerFacts as readFacts }; // ALIAS
+export { parseAgentSummary as readAgents }; // ALIAS
+export type { ServerFacts as Facts }; // ALIAS
+export type { AgentSummary as Agents }; // ALIAS
+export type { QueriedServer as AskedServer }; // ALIAS
+export type { QueryResults as Answers }; // ALIAS

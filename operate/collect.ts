@@ -1,109 +1,168 @@
 import { readFileSync } from "fs";
 import { gunzipSync } from "zlib";
-import { Machine, Outcome } from "../components/servers/way";
+import { Machine } from "../components/servers/way";
+import type { Command } from "../consul/machine/commands";
 import { RunDirectory } from "../local/directory";
-import { ask } from "./answers";
-import { judge } from "./judge";
+import { queryServers } from "./answers";
+import { evaluateStatus } from "./judge";
 import { kubectl, KubectlOptions } from "../components/kubernetes/kubectl";
-import { print } from "./print";
-import type { Servers } from "./servers";
+import { formatStatus } from "./print";
+import type { ServerTransport } from "./servers";
 import type { Stack } from "./stack";
 
-/** Texts by their name in the archive, and what could not be had. */
-export interface Collected {
+/** The contents of a debug bundle, before redaction. */
+export interface DebugBundle {
+  /** File contents by path in the archive. */
   readonly texts: ReadonlyMap<string, string>;
+  /** What could not be collected, and why. */
   readonly missing: readonly string[];
 }
 
-/** What each server is asked for (debug.sh). */
-const parts = ["consul", "self", "metrics", "disk", "journal", "boot", "units"] as const;
+/** The sections that debug.sh can print. */
+const sections = ["consul", "self", "metrics", "disk", "journal", "boot", "units"] as const;
 
-/** Only where there is systemd. */
-const ofMachines: readonly string[] = ["journal", "boot", "units"];
+const systemdSections: readonly string[] = ["journal", "boot", "units"];
 
-/** Characters of one answer: Cloud Assistant keeps 24 KB of what a command prints. */
-const answerLimit = 20_000;
+/** Cloud Assistant keeps only 24 KB of a command's output. */
+const maxOutputLength = 20_000;
 
-/** Pods whose logs are fetched at most: with hundreds of nodes, the first say what the others would. */
-const podLimit = 40;
+/** In a cluster with hundreds of nodes, the logs of the first pods are representative. */
+const maxPodLogs = 40;
+
+const maxLocalLogLength = 2 << 20;
+
+const commandTimeoutSeconds = 120;
+
+const kubernetesKinds = [
+  "nodes",
+  "pods",
+  "statefulsets",
+  "daemonsets",
+  "jobs",
+  "cronjobs",
+  "services",
+  "persistentvolumeclaims",
+  "configmaps",
+  "events",
+];
+
+class BundleBuilder {
+  readonly files = new Map<string, string>();
+  readonly errors: string[] = [];
+
+  constructor(private readonly onProgress: (line: string) => void) {}
+
+  /** Runs a collection step. A failure is recorded instead of thrown. */
+  async runStep(name: string, step: () => Promise<void> | void): Promise<void> {
+    this.onProgress(name);
+    try {
+      await step();
+    } catch (error) {
+      this.errors.push(`${name}: ${(error as Error).message}`);
+    }
+  }
+}
 
 /**
- * Collects logs and state of a deployment. Whoever does not answer is named, and the others are collected all the same.
- * @param progress is told what is asked for next
+ * Collects the logs and state of a deployment. Sources that fail are listed in `missing` and do not affect the others.
+ * @param onProgress called with the name of each step before it starts
  */
-export async function collect(stack: Stack, servers: Servers, progress: (line: string) => void): Promise<Collected> {
-  const texts = new Map<string, string>();
-  const missing: string[] = [];
-  const attempt = async (what: string, work: () => Promise<void>) => {
-    progress(what);
-    await work().catch((error: unknown) => void missing.push(`${what}: ${(error as Error).message}`));
-  };
-  const machines = await servers.list();
-  texts.set("machines.json", json(machines));
-  await attempt("status", async () => {
-    const status = judge(stack, await ask(stack, servers), new Date());
-    texts.set("status.txt", print(status)).set("status.json", json(status));
+export async function collectDebugBundle(
+  stack: Stack,
+  transport: ServerTransport,
+  onProgress: (line: string) => void,
+): Promise<DebugBundle> {
+  const bundle = new BundleBuilder(onProgress);
+  const hosts = await transport.list();
+  bundle.files.set("machines.json", formatJson(hosts));
+
+  await bundle.runStep("status", async () => {
+    const status = evaluateStatus(stack, await queryServers(stack, transport), new Date());
+    bundle.files.set("status.txt", formatStatus(status));
+    bundle.files.set("status.json", formatJson(status));
   });
-  const running = machines.filter(({ status }) => status === "Running");
-  for (const { name, status } of machines) if (status !== "Running") missing.push(`${name}: it is ${status}`);
-  for (const part of parts) {
-    if (servers.places.units === "" && ofMachines.includes(part)) continue;
-    await attempt(`servers: ${part}`, async () => {
-      for (const [name, outcome] of await askPart(servers, running, part)) {
-        if ("output" in outcome) texts.set(`servers/${name}/${part}.txt`, unpacked(outcome.output));
-        else missing.push(`${name}: ${part}: ${outcome.problem}`);
+
+  await collectFromServers(bundle, transport, hosts);
+  if (stack.directory !== undefined) await collectLocalLogs(bundle, new RunDirectory(stack.directory), hosts);
+
+  const { cluster } = stack.settings;
+  if (cluster) await bundle.runStep("Kubernetes resources", () => collectFromKubernetes(bundle, cluster));
+
+  return { texts: bundle.files, missing: bundle.errors };
+}
+
+async function collectFromServers(
+  bundle: BundleBuilder,
+  transport: ServerTransport,
+  hosts: readonly Machine[],
+): Promise<void> {
+  const runningHosts = hosts.filter(({ status }) => status === "Running");
+  for (const { name, status } of hosts) {
+    if (status !== "Running") bundle.errors.push(`${name}: not running (${status})`);
+  }
+
+  const { unitPattern, secretPaths } = transport.layout;
+  const hasSystemd = unitPattern !== "";
+  for (const section of sections) {
+    if (!hasSystemd && systemdSections.includes(section)) continue;
+
+    await bundle.runStep(`servers: ${section}`, async () => {
+      const command: Command = [
+        { script: "../operate/debug.sh", args: [section, String(maxOutputLength), ...secretPaths] },
+      ];
+      const results = await transport.run(runningHosts, command, commandTimeoutSeconds);
+
+      for (const { id, name } of runningHosts) {
+        const result = results.get(id) ?? { problem: "no response" };
+        if ("output" in result) bundle.files.set(`servers/${name}/${section}.txt`, decompress(result.output));
+        else bundle.errors.push(`${name}: ${section}: ${result.problem}`);
       }
     });
   }
-  if (stack.directory !== undefined) {
-    const directory = new RunDirectory(stack.directory);
-    for (const { name } of machines) {
-      await attempt(`log of ${name}`, () => {
-        texts.set(`servers/${name}/consul.log`, lastOf(readFileSync(directory.logFile(name), "utf8")));
-        return Promise.resolve();
-      });
-    }
-  }
-  const { cluster } = stack.settings;
-  if (cluster) await attempt("the Kubernetes cluster", () => collectPods(cluster, texts, attempt));
-  return { texts, missing };
 }
 
-async function askPart(servers: Servers, machines: readonly Machine[], part: string): Promise<[string, Outcome][]> {
-  const args = [part, String(answerLimit), ...servers.places.secrets];
-  const outcomes = await servers.run(machines, [{ script: "../operate/debug.sh", args }], 120);
-  return machines.map(({ id, name }) => [name, outcomes.get(id) ?? { problem: "no answer" }]);
-}
-
-function unpacked(output: string): string {
-  return gunzipSync(Buffer.from(output.trim(), "base64")).toString();
-}
-
-/** Objects, events and logs of this program's namespace. No Secret is read. */
-async function collectPods(
-  cluster: KubectlOptions,
-  texts: Map<string, string>,
-  attempt: (what: string, work: () => Promise<void>) => Promise<void>,
+async function collectLocalLogs(
+  bundle: BundleBuilder,
+  directory: RunDirectory,
+  hosts: readonly Machine[],
 ): Promise<void> {
-  const kinds = "nodes,pods,statefulsets,daemonsets,jobs,cronjobs,services,persistentvolumeclaims,configmaps,events";
-  for (const kind of kinds.split(",")) {
-    const name = `kubernetes/${kind}.txt`;
-    texts.set(name, await kubectl(cluster, ["get", kind, "-o", "wide"]));
-  }
-  texts.set("kubernetes/pods-described.txt", await kubectl(cluster, ["describe", "pods"], { seconds: 120 }));
-  const pods = (await kubectl(cluster, ["get", "pods", "-o", "name"])).trim().split("\n").filter(Boolean);
-  for (const pod of pods.slice(0, podLimit)) {
-    await attempt(`log of ${pod}`, async () => {
-      const logs = ["logs", pod, "--all-containers", "--tail=5000", "--timestamps"];
-      texts.set(`kubernetes/${pod}.log`, await kubectl(cluster, logs));
+  for (const { name } of hosts) {
+    await bundle.runStep(`logs of ${name}`, () => {
+      bundle.files.set(`servers/${name}/consul.log`, truncateLog(readFileSync(directory.logFile(name), "utf8")));
     });
   }
 }
 
-const json = (value: unknown) => `${JSON.stringify(value, null, 2)}\n`;
+/** Collects objects, events and pod logs from the deployment's namespace. Never reads Secrets. */
+async function collectFromKubernetes(bundle: BundleBuilder, cluster: KubectlOptions): Promise<void> {
+  for (const kind of kubernetesKinds) {
+    bundle.files.set(`kubernetes/${kind}.txt`, await kubectl(cluster, ["get", kind, "-o", "wide"]));
+  }
 
-/** The end of a long text, from the beginning of a line. */
-function lastOf(text: string): string {
-  const most = 2 << 20;
-  return text.length <= most ? text : text.slice(-most).replace(/^.*\n/, "");
+  const descriptions = await kubectl(cluster, ["describe", "pods"], { seconds: commandTimeoutSeconds });
+  bundle.files.set("kubernetes/pods-described.txt", descriptions);
+
+  const pods = (await kubectl(cluster, ["get", "pods", "-o", "name"])).trim().split("\n").filter(Boolean);
+  for (const pod of pods.slice(0, maxPodLogs)) {
+    await bundle.runStep(`logs of ${pod}`, async () => {
+      const logs = await kubectl(cluster, ["logs", pod, "--all-containers", "--tail=5000", "--timestamps"]);
+      bundle.files.set(`kubernetes/${pod}.log`, logs);
+    });
+  }
 }
+
+function decompress(base64Gzip: string): string {
+  return gunzipSync(Buffer.from(base64Gzip.trim(), "base64")).toString();
+}
+
+function formatJson(value: unknown): string {
+  return `${JSON.stringify(value, null, 2)}\n`;
+}
+
+/** Keeps the end of a long log, starting at a line boundary. */
+function truncateLog(log: string): string {
+  return log.length <= maxLocalLogLength ? log : log.slice(-maxLocalLogLength).replace(/^.*\n/, "");
+}
+
+export { collectDebugBundle as collect }; // ALIAS
+export type { DebugBundle as Collected }; // ALIAS

@@ -1,84 +1,100 @@
 import type { Settings } from "../settings";
 import type { Expiry } from "../stacks/expiry";
 
-/** Something that is to be done by now. */
-export interface Due {
+/** A maintenance task that is due. Printed by `due --json`. */
+export interface DueItem {
   readonly what: string;
-  /** Who does it: `up` with nothing changed but the time and a patch version, or a person who changes settings. */
+  /** "up" if an unattended `pulumi up` handles it, "person" if an operator has to change settings or supervise. */
   readonly by: "up" | "person";
-  /** What there is to do. */
+  /** The action to take. */
   readonly remedy: string;
 }
 
-/** What the last `pulumi up` said of what runs out and what runs. */
-export interface Deployed {
+/** The outputs of the last `pulumi up` that determine what is due. */
+export interface MaintenanceOutputs {
   readonly expiry: Expiry;
   readonly consulVersion: string;
 }
 
-type Relevant = Pick<Settings, "version" | "certificates" | "gossip" | "servers" | "serversStack">;
+type DueSettings = Pick<Settings, "version" | "certificates" | "gossip" | "servers" | "serversStack">;
 
-const day = 86_400_000;
+const dayMs = 86_400_000;
 
-/** What is due at a time. Of a stack that has not made its servers only the version: keys are renewed where they are from. */
-export function dueAt(settings: Relevant, deployed: Deployed, now: Date): Due[] {
-  const { certificates, servers, serversStack } = settings;
-  const before = (date: string, days: number) => now.getTime() >= Date.parse(date) - days * day;
-  const found: Due[] = [...versionDue(settings.version, deployed.consulVersion)];
-  if (serversStack !== undefined || servers?.platform === "existing") return found;
-  const { serverCertificate, gossipKey, ca } = deployed.expiry;
-  if (before(serverCertificate, certificates.renewDays)) {
-    found.push({
-      what: `a server certificate runs out on ${serverCertificate}`,
+/** Lists the maintenance that is due at a given time. */
+export function listDueItems(settings: DueSettings, outputs: MaintenanceOutputs, now: Date): DueItem[] {
+  const { certificates, gossip, servers, serversStack } = settings;
+  const items = listDueUpgrades(settings.version, outputs.consulVersion);
+
+  // Certificates and keys are rotated by whoever manages the servers.
+  if (serversStack !== undefined || servers?.platform === "existing") return items;
+
+  const { serverCertificate, gossipKey, ca } = outputs.expiry;
+  const isWithinDays = (date: string, days: number) => now.getTime() >= Date.parse(date) - days * dayMs;
+
+  if (isWithinDays(serverCertificate, certificates.renewDays)) {
+    items.push({
+      what: `a server certificate expires on ${serverCertificate}`,
       by: "up",
-      remedy: "`pulumi up` makes it anew",
+      remedy: "`pulumi up` renews it",
     });
   }
-  // A server's certificate that is made now would outlive the authority that signs it.
-  if (before(ca, certificates.serverDays)) {
-    found.push({ what: `the certificate authority runs out on ${ca}`, by: "person", remedy: nextAuthority(settings) });
+
+  // The CA is due once a newly issued server certificate would outlive it.
+  const caStep = describeNextStep(getNextCaSettings(settings));
+  if (isWithinDays(ca, certificates.serverDays)) {
+    items.push({ what: `the certificate authority expires on ${ca}`, by: "person", remedy: caStep });
   } else if (certificates.caAlsoTrusted.length > 0) {
-    found.push({
-      what: "a new certificate authority is half introduced",
-      by: "person",
-      remedy: nextAuthority(settings),
-    });
+    items.push({ what: "a CA rotation is in progress", by: "person", remedy: caStep });
   }
-  if (settings.gossip.alsoAccepted.length > 0) {
-    found.push({ what: "a new gossip key is half introduced", by: "person", remedy: nextKey(settings) });
-  } else if (before(gossipKey, 0)) {
-    found.push({ what: `the gossip key was due on ${gossipKey}`, by: "person", remedy: nextKey(settings) });
+
+  const gossipStep = describeNextStep(getNextGossipSettings(settings));
+  if (gossip.alsoAccepted.length > 0) {
+    items.push({ what: "a gossip key rotation is in progress", by: "person", remedy: gossipStep });
+  } else if (isWithinDays(gossipKey, 0)) {
+    items.push({ what: `the gossip key was due for rotation on ${gossipKey}`, by: "person", remedy: gossipStep });
   }
-  return found;
+
+  return items;
 }
 
-/** A patch is `up`'s own affair, since whoever merged it approved it; anything else wants somebody who looks on. */
-function versionDue(wanted: string, runs: string): Due[] {
-  if (wanted === runs) return [];
-  const what = `Consul ${wanted} is merged, ${runs} is deployed`;
-  if (isPatch(wanted, runs)) return [{ what, by: "up", remedy: "`pulumi up` installs it" }];
-  return [{ what, by: "person", remedy: "deploy what is merged, and look on" }];
+/** A patch upgrade runs unattended, because merging it counts as approval. Other version changes need supervision. */
+function listDueUpgrades(desiredVersion: string, deployedVersion: string): DueItem[] {
+  if (desiredVersion === deployedVersion) return [];
+
+  const what = `Consul ${desiredVersion} is configured, but ${deployedVersion} is deployed`;
+  if (isPatchUpgrade(desiredVersion, deployedVersion)) return [{ what, by: "up", remedy: "`pulumi up` installs it" }];
+  return [{ what, by: "person", remedy: "deploy it manually and monitor the rollout" }];
 }
 
-/** Whether a version is a later patch of the same minor version. */
-export function isPatch(wanted: string, runs: string): boolean {
-  const [a, b] = [wanted, runs].map((version) => version.split(".").map(Number));
-  return a?.[0] === b?.[0] && a?.[1] === b?.[1] && (a?.[2] ?? 0) > (b?.[2] ?? 0);
+/** Whether the desired version is a later patch release of the deployed minor version. */
+export function isPatchUpgrade(desiredVersion: string, deployedVersion: string): boolean {
+  const [major, minor, patch = 0] = desiredVersion.split(".").map(Number);
+  const [deployedMajor, deployedMinor, deployedPatch = 0] = deployedVersion.split(".").map(Number);
+  return major === deployedMajor && minor === deployedMinor && patch > deployedPatch;
 }
 
-/** The next of the three steps of docs/change.md. */
-function nextAuthority({ certificates: { caGeneration: now, caAlsoTrusted } }: Relevant): string {
-  const [other] = caAlsoTrusted;
-  if (other === undefined) return step(`certificates: { caGeneration: ${now}, caAlsoTrusted: [${now + 1}] }`);
-  if (other > now) return step(`certificates: { caGeneration: ${other}, caAlsoTrusted: [${now}] }`);
-  return step(`certificates: { caGeneration: ${now} }`);
+/** A rotation has three steps: trust the new generation, switch to it, and remove the old one (docs/change.md). */
+function getNextCaSettings({ certificates }: DueSettings): string {
+  const current = certificates.caGeneration;
+  const [other] = certificates.caAlsoTrusted;
+  if (other === undefined) return `certificates: { caGeneration: ${current}, caAlsoTrusted: [${current + 1}] }`;
+  if (other > current) return `certificates: { caGeneration: ${other}, caAlsoTrusted: [${current}] }`;
+  return `certificates: { caGeneration: ${current} }`;
 }
 
-function nextKey({ gossip: { generation: now, alsoAccepted } }: Relevant): string {
-  const [other] = alsoAccepted;
-  if (other === undefined) return step(`gossip: { generation: ${now}, alsoAccepted: [${now + 1}] }`);
-  if (other > now) return step(`gossip: { generation: ${other}, alsoAccepted: [${now}] }`);
-  return step(`gossip: { generation: ${now} }`);
+function getNextGossipSettings({ gossip }: DueSettings): string {
+  const current = gossip.generation;
+  const [other] = gossip.alsoAccepted;
+  if (other === undefined) return `gossip: { generation: ${current}, alsoAccepted: [${current + 1}] }`;
+  if (other > current) return `gossip: { generation: ${other}, alsoAccepted: [${current}] }`;
+  return `gossip: { generation: ${current} }`;
 }
 
-const step = (settings: string) => `the next step is ${settings} (docs/change.md)`;
+function describeNextStep(settings: string): string {
+  return `the next step is to set ${settings} (docs/change.md)`;
+}
+
+export { listDueItems as dueAt }; // ALIAS
+export { isPatchUpgrade as isPatch }; // ALIAS
+export type { DueItem as Due }; // ALIAS
+export type { MaintenanceOutputs as Deployed }; // ALIAS

@@ -4,11 +4,13 @@ import { sameVersion } from "../consul/releases";
 import type { BackupsSettings } from "../settings";
 import { withoutTokenText } from "../consul/without-token";
 import { daysUntil } from "../stacks/expiry";
-import { Agents, Answers, AskedServer } from "./answers";
+import { AgentSummary, QueriedServer, QueryResults } from "./answers";
 import type { Stack } from "./stack";
 
-/** Something that runs out. */
-export interface Runout {
+// `status --json` prints the interfaces below, so their field names are part of the public API.
+
+/** When a certificate or key expires. */
+export interface Expiration {
   readonly what: string;
   /** RFC 3339. */
   readonly expires: string;
@@ -17,272 +19,338 @@ export interface Runout {
 
 export interface ServerStatus {
   readonly name: string;
-  /** Id of the machine, pod or process. */
+  /** ID of the instance, pod or process. */
   readonly id: string;
   readonly state: string;
-  /** leader, voter, non-voter or, where nobody says, unknown. */
+  /** "unknown" if no server reports this one as a Raft peer. */
   readonly role: "leader" | "voter" | "non-voter" | "unknown";
   readonly version: string | undefined;
-  readonly certificate: Runout | undefined;
-  /** Share of the data's file system that is free, from 0 to 1. */
+  readonly certificate: Expiration | undefined;
+  /** The free fraction of the data disk, from 0 to 1. */
   readonly diskFree: number | undefined;
-  /** The gate's word: whether this server may go down now, and why not. */
+  /** Whether the quorum gate considers this server safe to stop now, and if not, why. */
   readonly mayGoDown: { readonly ok: boolean; readonly reasons: readonly string[] };
 }
 
 export interface SnapshotStatus {
-  /** When the last one was taken, checked and had arrived everywhere it should; RFC 3339. */
+  /** Time of the last snapshot that was verified and reached all of its destinations. RFC 3339. */
   readonly last: string | undefined;
   readonly ageHours: number | undefined;
   readonly bytes: number | undefined;
-  /** Where its copy is, `bucket/prefix`; undefined where none is asked for. */
+  /** Where snapshots are uploaded, as `bucket/prefix`. Undefined if no bucket is configured. */
   readonly copy: string | undefined;
-  /** The newest file on a server's own disk, with servers on ECS. */
+  /** Time of the newest snapshot file on a server's own disk. ECS only. */
   readonly newestFile: string | undefined;
 }
 
-/** How a deployment is. */
+/** The health of a deployment. */
 export interface Status {
   readonly stack: string;
-  /** Name of the `ConsulCluster`, where a program of somebody's own has made it. */
+  /** Name of the `ConsulCluster`, if the stack runs a user's own Pulumi program. */
   readonly component?: string;
   readonly datacenter: string;
   readonly ok: boolean;
-  /** What is wrong, each with what can be done about it. */
+  /** Each problem with its fix. */
   readonly problems: readonly string[];
-  /** What is to be done and nothing wrong: while a hand-made cluster is moved here, who needs a token. */
+  /** Pending work that does not affect health: during a migration, the services that still need a token. */
   readonly toDo: readonly string[];
-  /** The version that is wanted. */
+  /** The desired Consul version. */
   readonly version: string;
   readonly leader: string | undefined;
   readonly voters: number;
   readonly servers: readonly ServerStatus[];
-  /** Authorities and gossip key. */
-  readonly keys: readonly Runout[];
-  /** Undefined where no snapshots are asked for. */
+  /** The CAs and the gossip key. */
+  readonly keys: readonly Expiration[];
+  /** Undefined if backups are not configured. */
   readonly snapshots: SnapshotStatus | undefined;
-  readonly agents: Agents | { readonly problem: string };
+  readonly agents: AgentSummary | { readonly problem: string };
 }
 
-const hour = 3_600_000;
+interface CertificateAuthority {
+  readonly name: string;
+  readonly validFrom: Date;
+  readonly validTo: Date;
+}
 
-/** As the alert ConsulSnapshotOld has it: a snapshot may fail once. */
-const snapshotIntervals = 2.5;
+const hourMs = 3_600_000;
 
-/** Less than this of the data's file system is too little for raft and a snapshot (snapshot.sh leaves a tenth). */
-const leastFree = 0.1;
+/** Matches the ConsulSnapshotOld alert, which tolerates one failed snapshot. */
+const maxSnapshotAgeIntervals = 2.5;
 
-/** Judges answers: what is wrong, and the figures. Pure; `now` is when the last answer had come. */
-export function judge(stack: Stack, answers: Answers, now: Date): Status {
+/** Raft and a snapshot need this fraction of the data disk to be free. snapshot.sh reserves the same amount. */
+const minDiskFree = 0.1;
+
+/** The scripts that list agents print at most this many names. */
+const maxListedAgents = 25;
+
+const gossipKeyLabel = "gossip key";
+
+/**
+ * Evaluates the health of a deployment. Pure.
+ * @param now when the last response arrived
+ */
+export function evaluateStatus(stack: Stack, results: QueryResults, now: Date): Status {
   const { settings, outputs } = stack;
   const { gate, migration, certificates, datacenter, version, backups } = settings;
-  // Whoever has no token may still deregister what is there.
-  const agents = migration && "abandoned" in answers.agents ? { ...answers.agents, abandoned: [] } : answers.agents;
-  const guests = migration?.servers ?? [];
-  const seen = samples(answers.servers);
-  const overall = assess(answers.servers, { lost: gate.skip, guests });
-  const servers = answers.servers.map((server) => statusOf(server, seen, now, mayGoDown(server.name)));
-  const cas = authorities(outputs.caCertificate);
+
+  const samples = getLatestSamples(results.servers);
+  const servers = results.servers.map((server) =>
+    buildServerStatus(server, samples.at(-1), checkSafeToStop(server.name, results.servers, settings), now),
+  );
+
+  const cas = parseCaBundle(outputs.caCertificate);
   const keys = [
-    ...cas.map(({ name, until }) => runout(name, until, now)),
-    runout("gossip key", new Date(outputs.expiry.gossipKey), now),
+    ...cas.map(({ name, validTo }) => toExpiration(name, validTo, now)),
+    toExpiration(gossipKeyLabel, new Date(outputs.expiry.gossipKey), now),
   ];
-  const snapshots = backups && snapshotsOf(backups, answers, now);
+  const snapshots = backups && buildSnapshotStatus(backups, results.servers, now);
+
+  let { agents } = results;
+  const toDo: string[] = [];
+  if (migration && !("problem" in agents)) {
+    // During a migration, instances can still be deregistered without a token, so none is orphaned.
+    agents = { ...agents, abandoned: [] };
+    if (agents.withoutToken.length > 0) toDo.push(withoutTokenText(agents.withoutToken));
+  }
+
   const problems = [
-    ...(overall.ok ? [] : overall.reasons.map(withRemedy)),
-    ...servers.flatMap((server) => serverProblems(server, version, certificates.warnDays)),
-    ...answers.servers.flatMap(({ name, facts }) =>
-      (facts?.failedUnits ?? []).map((unit) => `${unit} of ${name} has failed: \`journalctl -u ${unit}\` there`),
-    ),
-    ...answers.servers
-      .filter(({ facts }) => facts?.version !== undefined && !facts.certificateExpires)
-      .map(({ name }) => `${name} presents no certificate on its HTTPS port`),
-    ...countProblems(seen, answers.servers.length),
-    ...keyProblems(keys, certificates.warnDays),
-    ...(backups && snapshots ? snapshotProblems(snapshots, backups, since(cas), now) : []),
-    ...agentProblems(agents, version),
-    ...skipProblems(gate.skip, answers),
+    ...findQuorumProblems(results.servers, settings),
+    ...servers.flatMap((server) => findServerProblems(server, version, certificates.warnDays)),
+    ...results.servers.flatMap(findFailedUnits),
+    ...findMissingCertificates(results.servers),
+    ...findMinQuorumProblems(samples, results.servers.length),
+    ...findKeyProblems(keys, certificates.warnDays),
+    ...(backups && snapshots ? findSnapshotProblems(snapshots, backups, estimateCreationTime(cas), now) : []),
+    ...findAgentProblems(agents, version),
+    ...findStaleSkips(gate.skip, results.servers),
   ];
+
   return {
     stack: stack.name,
     ...(stack.component === undefined ? {} : { component: stack.component }),
     datacenter,
     ok: problems.length === 0,
     problems,
-    toDo:
-      migration && "withoutToken" in agents && agents.withoutToken.length > 0
-        ? [withoutTokenText(agents.withoutToken)]
-        : [],
+    toDo,
     version,
     leader: servers.find(({ role }) => role === "leader")?.name,
-    voters: seen.at(-1)?.raft?.Servers.filter(({ Voter }) => Voter).length ?? 0,
+    voters: samples.at(-1)?.raft?.Servers.filter(({ Voter }) => Voter).length ?? 0,
     servers,
     keys,
     snapshots,
     agents,
   };
-
-  function mayGoDown(candidate: string): ServerStatus["mayGoDown"] {
-    const verdict = assess(answers.servers, {
-      candidate,
-      lost: gate.skip.filter((name) => name !== candidate),
-      guests,
-    });
-    return verdict.ok ? { ok: true, reasons: [] } : { ok: false, reasons: verdict.reasons.map(withRemedy) };
-  }
 }
 
-function withRemedy(reason: Reason): string {
+/** Returns the latest sample of each server that can reach a leader. The leader's own sample comes last. */
+function getLatestSamples(servers: readonly QueriedServer[]): Sample[] {
+  return servers
+    .flatMap(({ view }) => samplesOf(view).slice(-1))
+    .filter(({ raft, health }) => raft !== null && health !== null)
+    .sort((a, b) => Number(a.self?.state === "Leader") - Number(b.self?.state === "Leader"));
+}
+
+function checkSafeToStop(
+  candidate: string,
+  servers: readonly QueriedServer[],
+  { gate, migration }: Stack["settings"],
+): ServerStatus["mayGoDown"] {
+  const lost = gate.skip.filter((name) => name !== candidate);
+  const verdict = assess(servers, { candidate, lost, guests: migration?.servers ?? [] });
+  return verdict.ok ? { ok: true, reasons: [] } : { ok: false, reasons: verdict.reasons.map(formatWithFix) };
+}
+
+function formatWithFix(reason: Reason): string {
   return reason.remedy === undefined ? told(reason) : `${told(reason)}: ${reason.remedy}`;
 }
 
-/** The last look of every server that sees a leader; one that leads itself comes last. */
-function samples(servers: readonly AskedServer[]): Sample[] {
-  const last = servers.flatMap(({ view }) => samplesOf(view).slice(-1));
-  const whole = last.filter(({ raft, health }) => raft !== null && health !== null);
-  return whole.sort((a, b) => Number(a.self?.state === "Leader") - Number(b.self?.state === "Leader"));
-}
-
-function statusOf(
-  { name, machine, facts }: AskedServer,
-  seen: readonly Sample[],
+function buildServerStatus(
+  { name, machine: host, facts }: QueriedServer,
+  sample: Sample | undefined,
+  safeToStop: ServerStatus["mayGoDown"],
   now: Date,
-  mayGoDown: ServerStatus["mayGoDown"],
 ): ServerStatus {
-  const peer = seen.at(-1)?.raft?.Servers.find(({ Node }) => Node === name);
-  const version = facts?.version ?? seen.at(-1)?.health?.Servers.find(({ Name }) => Name === name)?.Version;
   const { certificateExpires, disk } = facts ?? {};
   return {
     name,
-    id: machine.id,
-    state: machine.status,
-    role: peer === undefined ? "unknown" : peer.Leader ? "leader" : peer.Voter ? "voter" : "non-voter",
-    version,
-    certificate: certificateExpires && runout(`certificate of ${name}`, certificateExpires, now),
+    id: host.id,
+    state: host.status,
+    role: getRaftRole(name, sample),
+    version: facts?.version ?? sample?.health?.Servers.find(({ Name }) => Name === name)?.Version,
+    certificate: certificateExpires && toExpiration(`certificate of ${name}`, certificateExpires, now),
     diskFree: disk && disk.free / disk.size,
-    mayGoDown,
+    mayGoDown: safeToStop,
   };
 }
 
-function runout(what: string, expires: Date, now: Date): Runout {
+function getRaftRole(serverName: string, sample: Sample | undefined): ServerStatus["role"] {
+  const peer = sample?.raft?.Servers.find(({ Node }) => Node === serverName);
+  if (peer === undefined) return "unknown";
+  if (peer.Leader) return "leader";
+  return peer.Voter ? "voter" : "non-voter";
+}
+
+function toExpiration(what: string, expires: Date, now: Date): Expiration {
   return { what, expires: expires.toISOString(), daysLeft: daysUntil(expires, now) };
 }
 
-interface Authority {
-  readonly name: string;
-  readonly since: Date;
-  readonly until: Date;
-}
-
-/** One for each certificate in a bundle. */
-function authorities(bundle: string): Authority[] {
+function parseCaBundle(bundle: string): CertificateAuthority[] {
   const pems = bundle.match(/-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g) ?? [];
   return pems.map((pem) => {
     const { subject, validFrom, validTo } = new X509Certificate(pem);
     const generation = /CN=Consul CA (\d+)/.exec(subject)?.[1];
-    const name = `certificate authority${generation === undefined ? "" : ` ${generation}`}`;
-    return { name, since: new Date(validFrom), until: new Date(validTo) };
+    const name = generation === undefined ? "certificate authority" : `certificate authority ${generation}`;
+    return { name, validFrom: new Date(validFrom), validTo: new Date(validTo) };
   });
 }
 
-/** When the deployment began, as far as that is known: no later than its oldest authority. */
-function since(all: readonly Authority[]): Date {
-  return new Date(Math.min(...all.map((authority) => authority.since.getTime())));
+/** A deployment is at least as old as its oldest CA. */
+function estimateCreationTime(cas: readonly CertificateAuthority[]): Date {
+  return new Date(Math.min(...cas.map(({ validFrom }) => validFrom.getTime())));
 }
 
-function serverProblems(server: ServerStatus, wanted: string, warnDays: number): string[] {
-  const { name, version, certificate, diskFree } = server;
-  const found: string[] = [];
-  if (version !== undefined && !sameVersion(version, wanted)) {
-    found.push(`${name} runs Consul ${version}, not ${wanted}: run \`pulumi up\``);
-  }
-  if (certificate && certificate.daysLeft < warnDays) {
-    found.push(`the ${certificate.what} ${left(certificate)}: \`pulumi up\` makes a new one`);
-  }
-  if (diskFree !== undefined && diskFree < leastFree) {
-    found.push(
-      `the data disk of ${name} has ${Math.round(diskFree * 100)} % free: enlarge it, or keep fewer snapshots`,
-    );
-  }
-  return found;
-}
+function buildSnapshotStatus(
+  { bucket, prefix }: BackupsSettings,
+  servers: readonly QueriedServer[],
+  now: Date,
+): SnapshotStatus {
+  const latest = servers
+    .flatMap(({ facts }) => facts?.snapshot ?? [])
+    .sort((a, b) => a.at.getTime() - b.at.getTime())
+    .at(-1);
+  const newestFileTime = servers
+    .flatMap(({ facts }) => facts?.snapshotTaken ?? [])
+    .sort((a, b) => a.getTime() - b.getTime())
+    .at(-1);
 
-function left({ daysLeft, expires }: Runout): string {
-  return daysLeft < 0 ? `ran out on ${expires}` : `has ${daysLeft} days left`;
-}
-
-function countProblems(seen: readonly Sample[], count: number): string[] {
-  const known = seen.map(({ minQuorum }) => minQuorum).find((number) => number > 0);
-  if (known === undefined || known === count) return [];
-  return [`autopilot counts ${known} servers, not ${count}: run \`pulumi up\``];
-}
-
-function keyProblems(keys: readonly Runout[], warnDays: number): string[] {
-  const due = keys.filter(({ daysLeft }) => daysLeft < warnDays);
-  return due.map((key) => {
-    const gossip = key.what === "gossip key";
-    const what = gossip && key.daysLeft < 0 ? `was due on ${key.expires}` : left(key);
-    return `the ${key.what} ${what}: introduce the next one (docs/change.md)`;
-  });
-}
-
-function snapshotsOf({ bucket, prefix }: BackupsSettings, { servers }: Answers, now: Date): SnapshotStatus {
-  const last = servers.flatMap(({ facts }) => facts?.snapshot ?? []).sort((a, b) => a.at.getTime() - b.at.getTime());
-  const files = servers.flatMap(({ facts }) => facts?.snapshotTaken ?? []).sort((a, b) => a.getTime() - b.getTime());
-  const newest = last.at(-1);
   return {
-    last: newest?.at.toISOString(),
-    ageHours: newest && Math.round(((now.getTime() - newest.at.getTime()) / hour) * 10) / 10,
-    bytes: newest?.bytes,
+    last: latest?.at.toISOString(),
+    ageHours: latest && Math.round(((now.getTime() - latest.at.getTime()) / hourMs) * 10) / 10,
+    bytes: latest?.bytes,
     copy: bucket === undefined ? undefined : `${bucket}/${prefix}`,
-    newestFile: files.at(-1)?.toISOString(),
+    newestFile: newestFileTime?.toISOString(),
   };
 }
 
-function snapshotProblems(status: SnapshotStatus, backups: BackupsSettings, began: Date, now: Date): string[] {
-  const { last, ageHours, copy, newestFile } = status;
-  const { everyHours } = backups;
-  const look = "`journalctl -u consul-snapshot` on the servers, or the log of the CronJob consul-snapshot";
-  // A file is there before its copy is: the unit has half an hour for both.
-  const taken = Date.parse(newestFile ?? "");
-  const missing = taken - Date.parse(last ?? "1970-01-01") > hour && now.getTime() - taken > hour / 2;
-  if (copy !== undefined && missing) {
-    return [
-      `the snapshot of ${newestFile ?? ""} is on a server's disk, and its copy in ${copy} did not arrive: ${look}`,
-    ];
+function findQuorumProblems(servers: readonly QueriedServer[], { gate, migration }: Stack["settings"]): string[] {
+  const verdict = assess(servers, { lost: gate.skip, guests: migration?.servers ?? [] });
+  return verdict.ok ? [] : verdict.reasons.map(formatWithFix);
+}
+
+function findServerProblems(server: ServerStatus, desiredVersion: string, warnDays: number): string[] {
+  const { name, version, certificate, diskFree } = server;
+  const problems: string[] = [];
+
+  if (version !== undefined && !sameVersion(version, desiredVersion)) {
+    problems.push(`${name} runs Consul ${version}, expected ${desiredVersion}: run \`pulumi up\``);
   }
-  const hours = ageHours ?? (now.getTime() - began.getTime()) / hour;
-  if (hours <= snapshotIntervals * everyHours) return [];
-  const what = last === undefined ? "no snapshot was ever taken" : `the last snapshot is ${hours} hours old`;
-  return [`${what}, one is to be taken every ${everyHours} hours: ${look}`];
+  if (certificate && certificate.daysLeft < warnDays) {
+    problems.push(`the ${certificate.what} ${describeExpiration(certificate)}: run \`pulumi up\` to renew it`);
+  }
+  if (diskFree !== undefined && diskFree < minDiskFree) {
+    const percent = Math.round(diskFree * 100);
+    problems.push(`${name} is low on disk space (${percent}% free): expand the data disk or keep fewer snapshots`);
+  }
+  return problems;
 }
 
-function agentProblems(agents: Answers["agents"], version: string): string[] {
-  if ("problem" in agents) return [`nobody says how the agents are: ${agents.problem}`];
-  const named = (names: readonly string[]) => names.join(", ") + (names.length >= 25 ? " and maybe more" : "");
+function describeExpiration({ daysLeft, expires }: Expiration): string {
+  if (daysLeft < 0) return `expired on ${expires}`;
+  return `expires in ${daysLeft} ${daysLeft === 1 ? "day" : "days"}`;
+}
+
+function findFailedUnits({ name, facts }: QueriedServer): string[] {
+  const units = facts?.failedUnits ?? [];
+  return units.map((unit) => `systemd unit ${unit} failed on ${name}: check \`journalctl -u ${unit}\` on that server`);
+}
+
+function findMissingCertificates(servers: readonly QueriedServer[]): string[] {
+  return servers
+    .filter(({ facts }) => facts?.version !== undefined && !facts.certificateExpires)
+    .map(({ name }) => `${name} does not present a TLS certificate on its HTTPS port`);
+}
+
+function findMinQuorumProblems(samples: readonly Sample[], serverCount: number): string[] {
+  const minQuorum = samples.find((sample) => sample.minQuorum > 0)?.minQuorum;
+  if (minQuorum === undefined || minQuorum === serverCount) return [];
+  return [`Autopilot's min_quorum is ${minQuorum}, but the stack has ${serverCount} servers: run \`pulumi up\``];
+}
+
+function findKeyProblems(keys: readonly Expiration[], warnDays: number): string[] {
+  return keys
+    .filter(({ daysLeft }) => daysLeft < warnDays)
+    .map((key) => {
+      // Unlike a certificate, a gossip key keeps working after its date.
+      const deadline = key.what === gossipKeyLabel ? describeRotationDeadline(key) : describeExpiration(key);
+      return `the ${key.what} ${deadline}: rotate it (docs/change.md)`;
+    });
+}
+
+function describeRotationDeadline({ daysLeft, expires }: Expiration): string {
+  if (daysLeft < 0) return `was due for rotation on ${expires}`;
+  return `is due for rotation in ${daysLeft} ${daysLeft === 1 ? "day" : "days"}`;
+}
+
+function findSnapshotProblems(
+  { last, ageHours, copy, newestFile }: SnapshotStatus,
+  { everyHours }: BackupsSettings,
+  deploymentCreated: Date,
+  now: Date,
+): string[] {
+  const hint = "check `journalctl -u consul-snapshot` on the servers, or the logs of the consul-snapshot CronJob";
+
+  if (copy !== undefined && newestFile !== undefined) {
+    const fileTime = Date.parse(newestFile);
+    const isNewerThanLastUpload = fileTime - Date.parse(last ?? "1970-01-01") > hourMs;
+    // The file is written before it is uploaded, and the systemd unit has 30 minutes for both.
+    const isUploadOverdue = now.getTime() - fileTime > hourMs / 2;
+    if (isNewerThanLastUpload && isUploadOverdue) {
+      return [`the snapshot taken at ${newestFile} is on a server's disk but was not uploaded to ${copy}: ${hint}`];
+    }
+  }
+
+  const hoursWithoutSnapshot = ageHours ?? (now.getTime() - deploymentCreated.getTime()) / hourMs;
+  if (hoursWithoutSnapshot <= maxSnapshotAgeIntervals * everyHours) return [];
+
+  const problem =
+    last === undefined ? "no snapshot has been taken yet" : `the last snapshot is ${hoursWithoutSnapshot} hours old`;
+  return [`${problem} (expected every ${everyHours} hours): ${hint}`];
+}
+
+function findAgentProblems(agents: QueryResults["agents"], desiredVersion: string): string[] {
+  if ("problem" in agents) return [`cannot get the status of the agents: ${agents.problem}`];
+
   const { failed, otherVersion, earlierTrust } = agents;
-  const versions = otherVersion.map((agent) => `${agent.name} (${agent.version})`);
-  return [
-    ...(failed.length > 0 ? [`agents that do not answer: ${named(failed)}`] : []),
-    ...(versions.length > 0
-      ? [
-          `agents that run another version than ${version}: ${named(versions)}; run \`pulumi up\` for the stack that has them`,
-        ]
-      : []),
-    ...(earlierTrust.length > 0
-      ? [
-          `agents with an earlier gossip key, token or authority: ${named(earlierTrust)}; run \`pulumi up\` for the stack that has them`,
-        ]
-      : []),
-  ];
+  const fix = "run `pulumi up` on the stack that manages them";
+  const problems: string[] = [];
+
+  if (failed.length > 0) problems.push(`agents are unreachable: ${formatAgentList(failed)}`);
+  if (otherVersion.length > 0) {
+    const entries = otherVersion.map(({ name, version }) => `${name} (${version})`);
+    problems.push(`agents are not running Consul ${desiredVersion}: ${formatAgentList(entries)}; ${fix}`);
+  }
+  if (earlierTrust.length > 0) {
+    problems.push(`agents use an outdated gossip key, token or CA: ${formatAgentList(earlierTrust)}; ${fix}`);
+  }
+  return problems;
 }
 
-/** A server that is named as lost and is well hides the next loss. */
-function skipProblems(skip: readonly string[], { servers }: Answers): string[] {
-  const back = servers.filter(({ name, machine, view }) => {
-    const looks = samplesOf(view);
-    const sees = looks.length >= passes.samples && looks.every(({ leader }) => leader !== null && leader !== "");
-    return skip.includes(name) && machine.status === "Running" && sees;
-  });
-  return back.map(({ name }) => `${name} is back: take it out of consul:gate.skip and run \`pulumi up\``);
+function formatAgentList(entries: readonly string[]): string {
+  const list = entries.join(", ");
+  return entries.length >= maxListedAgents ? `${list} and possibly more` : list;
 }
+
+/** A recovered server that is still listed in `gate.skip` would hide its next failure. */
+function findStaleSkips(skip: readonly string[], servers: readonly QueriedServer[]): string[] {
+  return servers
+    .filter((server) => skip.includes(server.name) && hasRecovered(server))
+    .map(({ name }) => `${name} has recovered: remove it from consul:gate.skip and run \`pulumi up\``);
+}
+
+function hasRecovered({ machine: host, view }: QueriedServer): boolean {
+  const samples = samplesOf(view);
+  const alwaysHasLeader = samples.every(({ leader }) => leader !== null && leader !== "");
+  return host.status === "Running" && samples.length >= passes.samples && alwaysHasLeader;
+}
+
+export { evaluateStatus as judge }; // ALIAS

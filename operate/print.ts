@@ -1,50 +1,55 @@
 import { styleText } from "util";
 import { aligned } from "../local/command";
-import { abandonedText } from "./abandoned";
-import type { Runout, ServerStatus, SnapshotStatus, Status } from "./judge";
+import { formatOrphanedInstances } from "./abandoned";
+import type { Expiration, ServerStatus, SnapshotStatus, Status } from "./judge";
 
 type Style = "green" | "red" | "bold";
 
-/**
- * A status as text for people: the verdict first and last, since a long text scrolls.
- * @param colours whether the text has colours
- */
-export function print(status: Status, colours = false): string {
-  const paint = (style: Style, text: string) => (colours ? styleText(style, text, { validateStream: false }) : text);
-  const { problems, toDo, servers, keys, snapshots, stack, component, datacenter } = status;
-  const wrong = problems.length === 1 ? "1 thing is wrong" : `${problems.length} things are wrong`;
-  const name = component === undefined ? stack : `${stack}, ${component}`;
-  const verdict = `${name} (datacenter ${datacenter}): ${status.ok ? "all is well" : `NOT WELL, ${wrong}`}`;
-  const painted = paint(status.ok ? "green" : "red", verdict);
-  const heading = (text: string) => ["", paint("bold", text)];
-  const kept = servers.filter((server) => runs(server) && !server.mayGoDown.ok);
-  const abandoned = "abandoned" in status.agents ? abandonedText(status.agents.abandoned) : [];
+/** Formats a status for a terminal. The summary is repeated at the end, because long output scrolls. */
+export function formatStatus(status: Status, useColor = false): string {
+  const applyStyle = (style: Style, text: string) =>
+    useColor ? styleText(style, text, { validateStream: false }) : text;
+  const formatSection = (title: string, lines: readonly string[]) =>
+    lines.length === 0 ? [] : ["", applyStyle("bold", title), ...lines];
+
+  const summary = applyStyle(status.ok ? "green" : "red", formatSummary(status));
+  const orphanedInstances = "abandoned" in status.agents ? status.agents.abandoned : [];
+
   return [
-    painted,
-    ...heading("Servers"),
-    ...aligned([
-      ["NAME", "MACHINE", "STATE", "ROLE", "VERSION", "CERTIFICATE", "DISK FREE", "MAY GO DOWN"],
-      ...servers.map(serverRow),
-    ]),
-    ...kept.map(({ name, mayGoDown }) => `${name} may not go down: ${mayGoDown.reasons.join("; ")}`),
+    summary,
+    ...formatSection("Servers", formatServers(status.servers)),
     "",
-    ...aligned([
-      ["Leader", status.leader ?? "none"],
-      ["Voters", votersText(status)],
-      ["Agents", agentsText(status.agents)],
-      ["Snapshot", snapshotText(snapshots)],
-      ...keys.map((key) => [sentence(key.what), runoutText(key)]),
-    ]),
-    ...(problems.length === 0 ? [] : [...heading("Wrong"), ...problems.map((problem) => `- ${problem}`)]),
-    ...(toDo.length === 0 ? [] : [...heading("To do"), ...toDo.map((text) => `- ${text}`)]),
-    ...(abandoned.length === 0 ? [] : [...heading("Registered, and no token may deregister it"), ...abandoned]),
+    ...formatOverview(status),
+    ...formatSection("Problems", status.problems.map(toBullet)),
+    ...formatSection("To do", status.toDo.map(toBullet)),
+    ...formatSection(
+      "Orphaned service instances (no token can deregister them)",
+      formatOrphanedInstances(orphanedInstances),
+    ),
     "",
-    painted,
+    summary,
     "",
   ].join("\n");
 }
 
-function serverRow({ name, id, state, role, version, certificate, diskFree, mayGoDown }: ServerStatus): string[] {
+function formatSummary({ stack, component, datacenter, ok, problems }: Status): string {
+  const name = component === undefined ? stack : `${stack}, ${component}`;
+  const problemCount = problems.length === 1 ? "1 problem" : `${problems.length} problems`;
+  const health = ok ? "healthy" : `UNHEALTHY, ${problemCount}`;
+  return `${name} (datacenter ${datacenter}): ${health}`;
+}
+
+function formatServers(servers: readonly ServerStatus[]): string[] {
+  const header = ["NAME", "HOST", "STATE", "ROLE", "VERSION", "CERTIFICATE", "DISK FREE", "SAFE TO STOP"];
+  const warnings = servers
+    .filter((server) => isRunning(server) && !server.mayGoDown.ok)
+    .map(({ name, mayGoDown }) => `${name} is not safe to stop: ${mayGoDown.reasons.join("; ")}`);
+
+  return [...aligned([header, ...servers.map(formatServerRow)]), ...warnings];
+}
+
+function formatServerRow(server: ServerStatus): string[] {
+  const { name, id, state, role, version, certificate, diskFree } = server;
   return [
     name,
     id,
@@ -52,38 +57,66 @@ function serverRow({ name, id, state, role, version, certificate, diskFree, mayG
     role,
     version ?? "?",
     certificate ? `${certificate.daysLeft} days` : "?",
-    diskFree === undefined ? "?" : `${Math.round(diskFree * 100)} %`,
-    state !== running ? "is down" : mayGoDown.ok ? "yes" : "no",
+    diskFree === undefined ? "?" : `${Math.round(diskFree * 100)}%`,
+    formatSafeToStop(server),
   ];
 }
 
-const running = "Running";
-const runs = ({ state }: ServerStatus) => state === running;
-
-function votersText({ voters, servers }: Status): string {
-  const down = servers.filter((server) => !runs(server) && ["leader", "voter"].includes(server.role)).length;
-  return `${voters} of ${servers.length}${down === 0 ? "" : `, ${down} of them down`}`;
+function formatSafeToStop(server: ServerStatus): string {
+  if (!isRunning(server)) return "already down";
+  return server.mayGoDown.ok ? "yes" : "no";
 }
 
-function agentsText(agents: Status["agents"]): string {
-  if ("problem" in agents) return "nobody says";
+function isRunning({ state }: ServerStatus): boolean {
+  return state === "Running";
+}
+
+function formatOverview(status: Status): string[] {
+  return aligned([
+    ["Leader", status.leader ?? "none"],
+    ["Voters", formatVoters(status)],
+    ["Agents", formatAgents(status.agents)],
+    ["Snapshot", formatSnapshot(status.snapshots)],
+    ...status.keys.map((key) => [capitalize(key.what), formatExpiration(key)]),
+  ]);
+}
+
+function formatVoters({ voters, servers }: Status): string {
+  const downVoters = servers.filter((server) => !isRunning(server) && ["leader", "voter"].includes(server.role));
+  const count = `${voters} of ${servers.length}`;
+  return downVoters.length === 0 ? count : `${count} (${downVoters.length} down)`;
+}
+
+function formatAgents(agents: Status["agents"]): string {
+  if ("problem" in agents) return "unknown";
+
   const { members, failed, otherVersion, earlierTrust } = agents;
-  const behind = new Set([...otherVersion.map(({ name }) => name), ...earlierTrust]);
-  return `${members}, ${failed.length} do not answer, ${behind.size} behind`;
+  const outdated = new Set([...otherVersion.map(({ name }) => name), ...earlierTrust]);
+  return `${members} total, ${failed.length} unreachable, ${outdated.size} outdated`;
 }
 
-function snapshotText(snapshots: SnapshotStatus | undefined): string {
-  if (!snapshots) return "not asked for (consul:backups)";
+function formatSnapshot(snapshots: SnapshotStatus | undefined): string {
+  if (!snapshots) return "not configured (consul:backups)";
+
   const { last, ageHours, bytes, copy } = snapshots;
   if (last === undefined) return "none yet";
-  const size = bytes === undefined ? "" : `, ${Math.ceil(bytes / 1024)} KiB`;
-  return `${last}, ${ageHours ?? "?"} hours ago${size}, ${copy === undefined ? "no copy is asked for" : `with its copy in ${copy}`}`;
+
+  const details = [last, `${ageHours ?? "?"} hours ago`];
+  if (bytes !== undefined) details.push(`${Math.ceil(bytes / 1024)} KiB`);
+  details.push(copy === undefined ? "no bucket configured" : `uploaded to ${copy}`);
+  return details.join(", ");
 }
 
-function runoutText({ daysLeft, expires }: Runout): string {
+function formatExpiration({ daysLeft, expires }: Expiration): string {
   return `${daysLeft} days left (${expires.slice(0, 10)})`;
 }
 
-function sentence(text: string): string {
+function toBullet(text: string): string {
+  return `- ${text}`;
+}
+
+function capitalize(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
+
+export { formatStatus as print }; // ALIAS

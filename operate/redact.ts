@@ -1,48 +1,61 @@
-/** Takes secrets out of texts that people send around. */
-
-/** Digits that mean one node or one entry, and open nothing, by the keys under which Consul has them. */
-const publicIds =
+/** Matches the JSON fields in which Consul reports UUIDs that are not credentials, such as node and accessor IDs. */
+const publicIdPattern =
   /"(?:ID|NodeID|AccessorID|CreateID|Address)":\s*"([0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12})"/g;
 
-const uuids = /\b[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b/gi;
+const uuidPattern = /\b[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b/gi;
 
-const patterns: readonly RegExp[] = [
-  // Also on one line, as JSON has it.
+const secretPatterns: readonly RegExp[] = [
+  // PEM private keys, including those on a single line in JSON.
   /-----BEGIN [A-Z ]*PRIVATE KEY-----[^]*?(?:-----END [A-Z ]*PRIVATE KEY-----|$)/g,
-  // Gossip keys of 32 and of 16 bytes.
+  // 32-byte and 16-byte gossip keys.
   /(?<![A-Za-z0-9+/])(?:[A-Za-z0-9+/]{43}=|[A-Za-z0-9+/]{22}==)(?![A-Za-z0-9+/=])/g,
-  // Access keys of the cloud, and tokens of service accounts.
+  // Alibaba Cloud access key IDs.
   /\b(?:LTAI|STS\.)[A-Za-z0-9]{12,}\b/g,
+  // JWTs, such as service account tokens.
   /\beyJ[A-Za-z0-9_-]{10,}\.[A-Za-z0-9_-]{10,}\.[A-Za-z0-9_-]{10,}/g,
+  // The values of fields and headers that hold credentials.
   /(?<=(?:access_?key_?secret|security_?token|x-consul-token|secret_?id|password)["']?\s*[:=]\s*["']?)[^\s"',;]{8,}/gi,
 ];
 
-const hidden = "[secret]";
+const replacement = "[secret]";
+const minSecretLength = 8;
 
 /**
- * Texts without secrets: without those that are known, and without whatever looks like one. A UUID may be a token, so
- * only those stay that one of the texts has as the id of a node or an accessor.
- * @param texts by name
- * @param known secrets of which nothing may be left, in base64 neither
+ * Removes known secrets, and anything that looks like a secret, from files that will be shared. Any UUID could be an
+ * ACL token, so a UUID is kept only if one of the files identifies it as a public ID.
+ * @param files contents by file name
+ * @param knownSecrets removed in plain, JSON-escaped and base64 form
  */
-export function redact(texts: ReadonlyMap<string, string>, known: readonly string[]): ReadonlyMap<string, string> {
-  const secrets = [...new Set(known.flatMap(forms))]
-    .filter((text) => text.length > 7)
+export function redact(
+  files: ReadonlyMap<string, string>,
+  knownSecrets: readonly string[],
+): ReadonlyMap<string, string> {
+  const secrets = [...new Set(knownSecrets.flatMap(listEncodings))]
+    .filter((secret) => secret.length >= minSecretLength)
     .sort((a, b) => b.length - a.length);
-  const ids = new Set([...texts.values()].flatMap((text) => [...text.matchAll(publicIds)].map(([, id = ""]) => id)));
-  for (const secret of secrets) ids.delete(secret);
-  const clean = (text: string) => {
-    let left = secrets.reduce((rest, secret) => rest.replaceAll(secret, hidden), text);
-    for (const pattern of patterns) left = left.replace(pattern, hidden);
-    return left.replace(uuids, (id) => (ids.has(id) ? id : hidden));
-  };
-  return new Map([...texts].map(([name, text]) => [name, clean(text)]));
+
+  const publicIds = new Set([...files.values()].flatMap(findPublicIds));
+  for (const secret of secrets) publicIds.delete(secret);
+
+  return new Map([...files].map(([name, text]) => [name, redactText(text, secrets, publicIds)]));
 }
 
-/** A secret as it may stand in a text: as it is, in JSON, in base64, and each line of a key by itself. */
-function forms(secret: string): string[] {
-  const lines = secret.includes("\n")
-    ? secret.split("\n").filter((line) => line !== "" && !line.startsWith("-----"))
-    : [];
-  return [secret, JSON.stringify(secret).slice(1, -1), Buffer.from(secret).toString("base64"), ...lines];
+function redactText(text: string, secrets: readonly string[], publicIds: ReadonlySet<string>): string {
+  let redacted = text;
+  for (const secret of secrets) redacted = redacted.replaceAll(secret, replacement);
+  for (const pattern of secretPatterns) redacted = redacted.replace(pattern, replacement);
+  return redacted.replace(uuidPattern, (id) => (publicIds.has(id) ? id : replacement));
+}
+
+function findPublicIds(text: string): string[] {
+  return [...text.matchAll(publicIdPattern)].map(([, id = ""]) => id);
+}
+
+/** Lists the forms in which a secret can appear: plain, JSON-escaped, base64, and line by line for a PEM key. */
+function listEncodings(secret: string): string[] {
+  const encodings = [secret, JSON.stringify(secret).slice(1, -1), Buffer.from(secret).toString("base64")];
+  if (!secret.includes("\n")) return encodings;
+
+  const keyLines = secret.split("\n").filter((line) => line !== "" && !line.startsWith("-----"));
+  return [...encodings, ...keyLines];
 }

@@ -11,87 +11,104 @@ import { runAt } from "../local/server-commands";
 import { KubectlOptions } from "../components/kubernetes/kubectl";
 import type { Stack } from "./stack";
 
-/** The way to a stack's servers, and where a server has its things. */
-export interface Servers extends Way {
-  /** Paths on a server; "" for what there is not. `secrets` are the files and directories with secrets. */
-  readonly places: {
-    readonly data: string;
-    readonly snapshots: string;
-    readonly units: string;
-    readonly secrets: readonly string[];
-  };
+/** Where Consul keeps things on a server. A value is "" if it does not apply to the platform. */
+interface ServerLayout {
+  readonly dataDir: string;
+  readonly snapshotDir: string;
+  /** A glob that matches Consul's systemd units. */
+  readonly unitPattern: string;
+  /** Files and directories that contain secrets. */
+  readonly secretPaths: readonly string[];
 }
 
-export interface WayOptions {
-  /** Another way to the machines than the ECS API, for tests. */
+/** Runs commands on the servers of a stack. */
+export interface ServerTransport extends Way {
+  readonly layout: ServerLayout;
+}
+
+export interface TransportOptions {
+  /** Replaces the ECS API in tests. */
   readonly cloud?: Pick<Cloud, "machines" | "run"> | undefined;
-  /** The kubectl context of the cluster that has the servers; found by the settings unless given. */
+  /** The kubectl context of the cluster that runs the servers. Defaults to the one in the settings. */
   readonly context?: string | undefined;
-}
-
-/** The way to a stack's servers. @throws where the stack has none, with the stack that has them */
-export function serversOf(stack: Stack, { cloud, context }: WayOptions = {}): Servers {
-  const { servers, serversStack, cluster } = stack.settings;
-  switch (servers?.platform) {
-    case "ecs":
-      return machineServers(stack, servers, cloud ?? ecsApi(stack.cloud));
-    case "kubernetes":
-      if (!cluster) throw new Error("settings with servers in a cluster and without the cluster");
-      return podServers(servers.count, { ...cluster, context: context ?? cluster.context });
-    case "local":
-      return processServers(stack, servers.nodes);
-    case "existing":
-      throw new Error(
-        `its servers are existing ones, which this program does not look after: ask one of them, \`consul operator raft list-peers\`, ${withOwnToken}`,
-      );
-    default:
-      throw new Error(
-        `its servers are in another stack: ask ${serversStack ?? "that one"}, which sees these agents too`,
-      );
-  }
 }
 
 type Nodes = readonly { readonly name: string; readonly address: string }[];
 
-function machineServers(
+/** @throws if the stack does not manage its own servers */
+export function createServerTransport(stack: Stack, { cloud, context }: TransportOptions = {}): ServerTransport {
+  const { servers, serversStack, cluster } = stack.settings;
+  switch (servers?.platform) {
+    case "ecs":
+      return createEcsTransport(stack, servers, cloud ?? ecsApi(stack.cloud));
+    case "kubernetes":
+      if (!cluster) throw new Error("consul:cluster is required when the servers run on Kubernetes");
+      return createKubernetesTransport(servers.count, { ...cluster, context: context ?? cluster.context });
+    case "local":
+      return createLocalTransport(stack, servers.nodes);
+    case "existing":
+      throw new Error(
+        "this stack uses existing servers and does not manage them: " +
+          `run \`consul operator raft list-peers\` on one of them, ${withOwnToken}`,
+      );
+    default:
+      throw new Error(
+        `the servers are managed by another stack: run this command on ${serversStack ?? "that stack"}, ` +
+          "which also covers this stack's agents",
+      );
+  }
+}
+
+function createEcsTransport(
   { settings }: Stack,
   { nodes, vpcId }: { readonly nodes: Nodes; readonly vpcId: string },
   cloud: Pick<Cloud, "machines" | "run">,
-): Servers {
+): ServerTransport {
   const tag = { key: "consul-datacenter", value: settings.datacenter };
-  const way = machineWay({ cloud, servers: nodes.map(({ name }) => name), vpcId, tag });
+  const transport = machineWay({ cloud, servers: nodes.map(({ name }) => name), vpcId, tag });
   return {
-    ...way,
-    places: {
-      data: dataMount,
-      snapshots: settings.backups ? `${dataMount}/snapshots` : "",
-      units: "consul*",
-      secrets: [etcDir, aclDir],
+    ...transport,
+    layout: {
+      dataDir: dataMount,
+      snapshotDir: settings.backups ? `${dataMount}/snapshots` : "",
+      unitPattern: "consul*",
+      secretPaths: [etcDir, aclDir],
     },
-    run: (machines, command, seconds = 60) => way.run(machines, command, seconds),
+    run: (instances, command, timeoutSeconds = 60) => transport.run(instances, command, timeoutSeconds),
   };
 }
 
-function podServers(count: number, cluster: KubectlOptions): Servers {
+function createKubernetesTransport(serverCount: number, cluster: KubectlOptions): ServerTransport {
   return {
-    ...podWay(count, () => Promise.resolve(cluster)),
-    // The volume of snapshots is the CronJob's alone.
-    places: { data: podLayout.dataDir, snapshots: "", units: "", secrets: [podLayout.secretDir] },
+    ...podWay(serverCount, () => Promise.resolve(cluster)),
+    // Only the CronJob mounts the snapshot volume.
+    layout: { dataDir: podLayout.dataDir, snapshotDir: "", unitPattern: "", secretPaths: [podLayout.secretDir] },
   };
 }
 
-function processServers({ directory = "", name: stack }: Stack, nodes: Nodes): Servers {
+function createLocalTransport({ directory = "", name: stackName }: Stack, nodes: Nodes): ServerTransport {
   const { tokenFile } = new RunDirectory(directory);
   return {
     names: nodes.map(({ name }) => name),
-    // Its disk is the whole machine's.
-    places: { data: "", snapshots: "", units: "", secrets: [] },
+    // A local server has no data disk of its own to report on.
+    layout: { dataDir: "", snapshotDir: "", unitPattern: "", secretPaths: [] },
     list: () => {
-      const running = runningIn(directory)?.nodes;
-      if (!running) return Promise.reject(new Error(`no cluster runs in ${directory}: npm start -- --stack ${stack}`));
-      const status = (name: string) => (running.has(name) ? "Running" : "Ended");
-      return Promise.resolve(nodes.map(({ name }) => ({ id: `process of ${name}`, name, status: status(name) })));
+      const runningNodes = runningIn(directory)?.nodes;
+      if (!runningNodes) {
+        const message = `no local cluster is running in ${directory}: start it with npm start -- --stack ${stackName}`;
+        return Promise.reject(new Error(message));
+      }
+
+      const hosts = nodes.map(({ name }) => ({
+        id: `process of ${name}`,
+        name,
+        status: runningNodes.has(name) ? "Running" : "Ended",
+      }));
+      return Promise.resolve(hosts);
     },
     run: runAt(nodes, tokenFile),
   };
 }
+
+export { createServerTransport as serversOf }; // ALIAS
+export type { TransportOptions as WayOptions }; // ALIAS

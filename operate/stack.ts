@@ -4,16 +4,16 @@ import { existsSync } from "fs";
 import { join } from "path";
 import { promisify } from "util";
 import { runningIn } from "../local/directory";
-import { ProgramRun, runProgram } from "../local/program";
+import { runProgram } from "../local/program";
 import { packaged, projectDir } from "../local/project-dir";
 import { LocalProviders } from "../local/providers";
 import { blockOf, hasStackFile, knownConfig, readProject, stackConfig, withoutContents } from "../local/stack-file";
 import { CloudConfig, loadCloudConfig, loadSettings, parseSettings, PlainSettings } from "../settings";
 import type { Expiry } from "../stacks/expiry";
 import { outputsVersion } from "../stacks/outputs";
-import { Component, componentsOf, outputsOf, parseState } from "./state";
+import { ClusterComponent, findClusterComponents, getStackOutputs, parseState } from "./state";
 
-/** What a stack's settings say, and what its last `pulumi up` said. */
+/** A stack's settings, and the outputs of its last `pulumi up`. */
 export interface Stack {
   readonly name: string;
   /** The name of the Pulumi project. */
@@ -21,13 +21,13 @@ export interface Stack {
   readonly settings: PlainSettings;
   readonly cloud: CloudConfig;
   readonly outputs: StackOutputs;
-  /** The directory of a cluster on this machine. */
+  /** The run directory of a local cluster. Undefined for a deployed stack. */
   readonly directory: string | undefined;
-  /** Name of the `ConsulCluster`, where a program of somebody's own has made it. */
+  /** Name of the `ConsulCluster`, if the stack runs a user's own Pulumi program. */
   readonly component?: string;
 }
 
-/** The outputs that are asked for here. Gossip keys and token are secret. */
+/** The outputs that the commands use. The gossip keys and tokens are secret. */
 export interface StackOutputs {
   readonly caCertificate: string;
   readonly gossipKeys: readonly [string, ...string[]];
@@ -37,129 +37,165 @@ export interface StackOutputs {
 }
 
 export interface StackOptions {
-  /** Directory of a cluster on this machine; `.local/cluster-<stack>` unless given. */
+  /** The run directory of a local cluster. Defaults to `.local/cluster-<stack>`. */
   readonly dir?: string | undefined;
-  /** Settings of a cluster on this machine that differ from the stack's file. */
+  /** Overrides of the stack file's settings, for a local cluster. */
   readonly config?: Readonly<Record<string, string>>;
-  /** Name of a `ConsulCluster`, where a program has several. */
+  /** Selects a `ConsulCluster` if the program has several. */
   readonly component?: string | undefined;
 }
 
-/**
- * Reads a stack's settings and outputs. Pulumi's CLI is asked for them, since it alone can read what is encrypted; a
- * cluster on this machine has them in its directory.
- * @throws one line: no such stack, no CLI, nothing deployed, wrong settings
- */
-export async function readStack(given: string, options: StackOptions = {}): Promise<Stack> {
-  const name = given.split("/").at(-1) ?? "";
-  // A program of somebody's own has its settings in its code, and may have no stack file at all.
-  const config = packaged && !hasStackFile(name) ? {} : stackConfig(name);
-  const servers = blockOf(config, "consul:servers") as { platform?: string } | undefined;
-  if (servers?.platform === "local") return readLocalStack(name, options);
-  const { outputs, ...read } = await readDeployed(given, options.component);
-  return { name, ...read, outputs: outputs as unknown as StackOutputs, directory: undefined };
-}
-
-/** Has the configuration of a stack as that of this process. */
-async function readConfig(given: string): Promise<void> {
-  type Entry = { value?: string };
-  const listed = JSON.parse(await askPulumi("config", "--json", "--show-secrets", "--stack", given)) as object;
-  const own = Object.entries(listed as Record<string, Entry>).flatMap(([key, { value }]) =>
-    // Keys of this project may come without its name.
-    value === undefined ? [] : [[key.includes(":") ? key : `consul:${key}`, value] as const],
-  );
-  pulumi.runtime.setAllConfig({ ...readProject().config, ...Object.fromEntries(own) });
-}
-
-/** What is known of a deployed cluster. The outputs are those of stacks/outputs.ts. Secret. */
-export interface Deployed extends Pick<Stack, "project" | "settings" | "cloud" | "component"> {
+/** A deployed cluster with all outputs defined in stacks/outputs.ts. Contains secrets. */
+export interface Deployment extends Pick<Stack, "project" | "settings" | "cloud" | "component"> {
   readonly outputs: Readonly<Record<string, unknown>>;
 }
 
+/** The exported state of a large program can be hundreds of megabytes. */
+const maxPulumiOutputBytes = 512 << 20;
+
 /**
- * Reads settings and outputs of a cluster that `pulumi up` has made: by this program, or by somebody's own program with
- * `ConsulCluster`, which notes its settings in the state.
- * @param wanted name of the component, where a program has several
- * @throws one line
+ * Reads a stack's settings and outputs. A deployed stack is read through the Pulumi CLI, which alone can decrypt its
+ * secrets. A local cluster is read from its run directory.
+ * @param stackRef a stack name, which may be fully qualified
+ * @throws if the stack does not exist or is not deployed, its settings are invalid, or the Pulumi CLI is missing
  */
-export async function readDeployed(given: string, wanted?: string): Promise<Deployed> {
-  await readConfig(given);
-  const state = parseState(await askPulumi("stack", "export", "--show-secrets", "--stack", given));
-  const components = componentsOf(state);
+export async function readStack(stackRef: string, options: StackOptions = {}): Promise<Stack> {
+  const name = stackRef.split("/").at(-1) ?? "";
+
+  // A user's own program defines its settings in code and may have no stack file.
+  const config = packaged && !hasStackFile(name) ? {} : stackConfig(name);
+  const servers = blockOf(config, "consul:servers") as { platform?: string } | undefined;
+  if (servers?.platform === "local") return readLocalStack(name, options);
+
+  const { outputs, ...deployment } = await readDeployment(stackRef, options.component);
+  return { name, ...deployment, outputs: outputs as unknown as StackOutputs, directory: undefined };
+}
+
+/**
+ * Reads the settings and outputs of a cluster deployed by this program, or by a user's own program. In that case the
+ * settings come from the Pulumi state, where `ConsulCluster` records them.
+ * @param componentName selects a `ConsulCluster` if the program has several
+ */
+export async function readDeployment(stackRef: string, componentName?: string): Promise<Deployment> {
+  await loadPulumiConfig(stackRef);
+  const state = parseState(await runPulumi("stack", "export", "--show-secrets", "--stack", stackRef));
   const project = state[0]?.urn.split("::")[1] ?? "";
-  if (components.length > 0) return { project, ...readComponent(given, chosen(given, components, wanted)) };
-  const outputs = outputsOf(state);
+
+  const components = findClusterComponents(state);
+  if (components.length > 0) {
+    return { project, ...readComponent(stackRef, selectComponent(stackRef, components, componentName)) };
+  }
+
+  const outputs = getStackOutputs(state);
   if (state.length > 1 && outputs.outputsVersion === undefined) {
     throw new Error(
-      `${given} has no Consul cluster: its program makes no ConsulCluster, and has no output "outputsVersion"`,
+      `${stackRef} does not contain a Consul cluster: it has no ConsulCluster resource and no "outputsVersion" output`,
     );
   }
-  if (wanted !== undefined) throw new Error(`${given} has no ConsulCluster: leave out --component`);
-  checkVersion(given, outputs);
+  if (componentName !== undefined) throw new Error(`${stackRef} has no ConsulCluster resource: omit --component`);
+
+  checkOutputsVersion(stackRef, outputs);
   return { project, settings: loadSettings(), cloud: loadCloudConfig(), outputs };
 }
 
-function readComponent(given: string, { name, outputs, cloud }: Component): Omit<Deployed, "project"> {
-  checkVersion(given, outputs);
-  if (outputs.settings === undefined) throw new Error(otherRelease(given));
+/** Sets the Pulumi config of this process to that of the stack. */
+async function loadPulumiConfig(stackRef: string): Promise<void> {
+  const json = await runPulumi("config", "--json", "--show-secrets", "--stack", stackRef);
+  const entries = JSON.parse(json) as Record<string, { value?: string }>;
+
+  const config: Record<string, string> = { ...readProject().config };
+  for (const [key, { value }] of Object.entries(entries)) {
+    if (value === undefined) continue;
+    // Pulumi may omit the namespace from the project's own keys.
+    config[key.includes(":") ? key : `consul:${key}`] = value;
+  }
+  pulumi.runtime.setAllConfig(config);
+}
+
+function selectComponent(
+  stackRef: string,
+  components: readonly ClusterComponent[],
+  componentName: string | undefined,
+): ClusterComponent {
+  const available = components.map(({ name }) => name).join(", ");
+  const [match, ...otherMatches] = components.filter(
+    ({ name }) => componentName === undefined || name === componentName,
+  );
+
+  if (match === undefined) {
+    throw new Error(`${stackRef} has no ConsulCluster named ${componentName} (available: ${available})`);
+  }
+  if (otherMatches.length > 0) {
+    throw new Error(`${stackRef} has multiple clusters (${available}): select one, such as --component ${match.name}`);
+  }
+  return match;
+}
+
+function readComponent(stackRef: string, { name, outputs, cloud }: ClusterComponent): Omit<Deployment, "project"> {
+  checkOutputsVersion(stackRef, outputs);
+  if (outputs.settings === undefined) throw createReleaseMismatchError(stackRef);
+
   const region = pulumi.runtime.allConfig()["alicloud:region"];
   const settings = parseSettings(outputs.settings as Readonly<Record<string, unknown>>, undefined, region);
   return { settings, cloud: loadCloudConfig(cloud), outputs, component: name };
 }
 
-function chosen(given: string, components: readonly Component[], wanted: string | undefined): Component {
-  const names = components.map(({ name }) => name).join(", ");
-  const [first, ...others] = components.filter(({ name }) => wanted === undefined || name === wanted);
-  if (first === undefined) throw new Error(`${given} has no ConsulCluster ${wanted}, only ${names}`);
-  if (others.length > 0) {
-    throw new Error(`${given} has several clusters, ${names}: name one with --component ${first.name}`);
+function checkOutputsVersion(stackRef: string, outputs: Deployment["outputs"]): void {
+  if (outputs.outputsVersion === undefined) {
+    throw new Error(`the stack is not deployed: run \`pulumi up -s ${stackRef}\` first`);
   }
-  return first;
+  if (outputs.outputsVersion !== outputsVersion) throw createReleaseMismatchError(stackRef);
 }
 
-function checkVersion(given: string, outputs: Deployed["outputs"]): void {
-  if (outputs.outputsVersion === undefined) throw new Error(`nothing is deployed: run \`pulumi up -s ${given}\` first`);
-  if (outputs.outputsVersion !== outputsVersion) throw new Error(otherRelease(given));
+function createReleaseMismatchError(stackRef: string): Error {
+  return new Error(
+    `${stackRef} was deployed by a different release of this program: run \`pulumi up -s ${stackRef}\` first`,
+  );
 }
 
-const otherRelease = (given: string) =>
-  `${given} was deployed by another release of this program: run \`pulumi up -s ${given}\` first`;
-
-async function readLocalStack(name: string, { dir, config = {} }: StackOptions): Promise<Stack> {
+async function readLocalStack(name: string, { dir, config: overrides = {} }: StackOptions): Promise<Stack> {
   const directory = dir ?? join(projectDir, ".local", `cluster-${name}`);
-  const state = join(directory, "state.json");
-  if (!existsSync(state)) throw new Error(`no cluster was started in ${directory}: npm start -- --stack ${name}`);
-  const running = runningIn(directory)?.version;
-  const settings = { ...knownConfig(name), ...(running === undefined ? {} : { "consul:version": running }), ...config };
+  const stateFile = join(directory, "state.json");
+  if (!existsSync(stateFile)) {
+    throw new Error(`no local cluster found in ${directory}: start one with npm start -- --stack ${name}`);
+  }
+
+  const runningVersion = runningIn(directory)?.version;
+  const versionConfig = runningVersion === undefined ? {} : { "consul:version": runningVersion };
+  const config = { ...knownConfig(name), ...versionConfig, ...overrides };
+
   // Only the outputs are needed, so a missing or invalid contents folder must not fail the run.
-  // Not saved: a certificate that is due would be made anew here, and the nodes know nothing of it.
-  const run = await runProgram(name, withoutContents(settings), new LocalProviders(state));
-  pulumi.runtime.setAllConfig(settings);
-  const output = (key: keyof StackOutputs) => [key, valueOf(run, key)];
-  const keys = ["gossipKeys", "agentToken", "managementToken", "caCertificate", "expiry"] as const;
-  const outputs = Object.fromEntries(keys.map(output)) as unknown as StackOutputs;
+  // The state is not saved: this run may renew a certificate that the running nodes never receive.
+  const run = await runProgram(name, withoutContents(config), new LocalProviders(stateFile));
+  pulumi.runtime.setAllConfig(config);
+
+  const keys: (keyof StackOutputs)[] = ["gossipKeys", "agentToken", "managementToken", "caCertificate", "expiry"];
+  const outputs = Object.fromEntries(keys.map((key) => [key, run.outputs[key]?.value])) as unknown as StackOutputs;
   return { name, project: readProject().name, settings: loadSettings(), cloud: loadCloudConfig(), outputs, directory };
 }
 
-const valueOf = ({ outputs }: ProgramRun, key: string) => outputs[key]?.value;
-
-/** Runs Pulumi's CLI in the program's directory. @returns what it answers. Secret. @throws its last words */
-export async function askPulumi(...args: string[]): Promise<string> {
-  // The state of a large program may be long.
-  const options = { cwd: projectDir, maxBuffer: 512 << 20, env: { ...process.env, PULUMI_SKIP_UPDATE_CHECK: "true" } };
+/**
+ * Runs the Pulumi CLI in the project directory.
+ * @returns its standard output, which may contain secrets
+ * @throws with the CLI's error message
+ */
+export async function runPulumi(...args: string[]): Promise<string> {
+  const env = { ...process.env, PULUMI_SKIP_UPDATE_CHECK: "true" };
+  const options = { cwd: projectDir, maxBuffer: maxPulumiOutputBytes, env };
   try {
-    return (await promisify(execFile)("pulumi", [...args, "--non-interactive"], options)).stdout;
+    const { stdout } = await promisify(execFile)("pulumi", [...args, "--non-interactive"], options);
+    return stdout;
   } catch (error) {
     const { code, stderr = "", message } = error as NodeJS.ErrnoException & { stderr?: string };
     if (code === "ENOENT") {
-      throw new Error("pulumi is not on PATH: settings and outputs of a deployed stack are read with it", {
-        cause: error,
-      });
+      throw new Error("pulumi is not on PATH: install the Pulumi CLI to read a deployed stack", { cause: error });
     }
-    const said = stderr
-      .trim()
-      .split("\n")
-      .find((line) => line.startsWith("error:"));
-    throw new Error(`pulumi ${args.slice(0, 2).join(" ")}: ${said ?? (stderr.trim() || message)}`, { cause: error });
+
+    const errorOutput = stderr.trim();
+    const errorLine = errorOutput.split("\n").find((line) => line.startsWith("error:"));
+    throw new Error(`pulumi ${args.slice(0, 2).join(" ")}: ${errorLine ?? (errorOutput || message)}`, { cause: error });
   }
 }
+
+export { readDeployment as readDeployed }; // ALIAS
+export { runPulumi as askPulumi }; // ALIAS

@@ -1,67 +1,83 @@
 import { specialSecretSig, specialSigKey } from "@pulumi/pulumi/runtime/rpc";
 import { cloudKeys } from "../settings/cloud";
 
-// What Pulumi's CLI exports of a stack's state, as far as tasks ask for it.
-
+/** The fields of a resource in `pulumi stack export` that the commands use. */
 interface Resource {
   readonly urn: string;
   readonly type: string;
   readonly id?: string;
   readonly parent?: string;
-  /** URN and id of its provider. */
+  /** A provider reference: `<urn>::<id>`. */
   readonly provider?: string;
   readonly inputs?: Readonly<Record<string, unknown>>;
   readonly outputs?: Readonly<Record<string, unknown>>;
 }
 
-/** A stack's state without marks of secrets. Secret. */
+/** The resources of a stack, with secrets in plain text. */
 export type State = readonly Resource[];
 
-/** A cluster that a program of somebody's own has made with `ConsulCluster`. */
-export interface Component {
+/** A `ConsulCluster` in a user's own Pulumi program. */
+export interface ClusterComponent {
   readonly name: string;
   readonly outputs: Readonly<Record<string, unknown>>;
-  /** What its program gave for the alicloud provider; undefined where the stack's configuration says it. */
+  /** The config of its explicit alicloud provider. Undefined if it uses the default provider. */
   readonly cloud: Readonly<Record<string, string>> | undefined;
 }
 
-/** @param text what `pulumi stack export --show-secrets` prints */
-export function parseState(text: string): State {
-  const { deployment } = JSON.parse(text, withoutMark) as { deployment?: { resources?: State } | null };
+/** @param json the output of `pulumi stack export --show-secrets` */
+export function parseState(json: string): State {
+  const { deployment } = JSON.parse(json, unwrapSecret) as { deployment?: { resources?: State } | null };
   return deployment?.resources ?? [];
 }
 
-function withoutMark(_: string, value: unknown): unknown {
+/** A JSON reviver that replaces Pulumi's secret envelopes with their values. */
+function unwrapSecret(_key: string, value: unknown): unknown {
   if (value === null || typeof value !== "object") return value;
-  const { [specialSigKey]: mark, plaintext } = value as { [specialSigKey]?: unknown; plaintext?: unknown };
-  return mark === specialSecretSig && typeof plaintext === "string" ? JSON.parse(plaintext, withoutMark) : value;
+
+  const { [specialSigKey]: signature, plaintext } = value as { [specialSigKey]?: unknown; plaintext?: unknown };
+  const isSecret = signature === specialSecretSig && typeof plaintext === "string";
+  return isSecret ? JSON.parse(plaintext, unwrapSecret) : value;
 }
 
-/** The outputs of the stack itself. */
-export function outputsOf(state: State): Readonly<Record<string, unknown>> {
+export function getStackOutputs(state: State): Readonly<Record<string, unknown>> {
   return state.find(({ type }) => type === "pulumi:pulumi:Stack")?.outputs ?? {};
 }
 
-/** The clusters of a program, by name: the engine notes them in the order in which they were ready. */
-export function componentsOf(state: State): Component[] {
-  const components = state.filter(({ type }) => type === "consul:index:ConsulCluster");
-  const named = components.map(({ urn, outputs = {} }) => {
-    return { name: urn.split("::").at(-1) ?? "", outputs, cloud: providerOf(state, urn) };
-  });
-  return named.sort((a, b) => (a.name < b.name ? -1 : 1));
+/** Returns the clusters sorted by name, because the state lists them in the order in which they became ready. */
+export function findClusterComponents(state: State): ClusterComponent[] {
+  return state
+    .filter(({ type }) => type === "consul:index:ConsulCluster")
+    .map(({ urn, outputs = {} }) => ({
+      name: urn.split("::").at(-1) ?? "",
+      outputs,
+      cloud: getProviderConfig(state, urn),
+    }))
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** The configuration of the alicloud provider that a component's resources have, where a program made that provider. */
-function providerOf(state: State, component: string): Component["cloud"] {
+/** Returns the config of the explicit alicloud provider that a component's resources use, if there is one. */
+function getProviderConfig(state: State, componentUrn: string): ClusterComponent["cloud"] {
   const parents = new Map(state.map(({ urn, parent }) => [urn, parent]));
-  const isWithin = (urn: string | undefined): boolean =>
-    urn !== undefined && (urn === component || isWithin(parents.get(urn)));
-  const used = state.find(({ urn, type }) => type.startsWith("alicloud:") && isWithin(urn))?.provider ?? "";
-  const provider = state.find(({ urn, id }) => used === `${urn}::${id}`);
-  // The engine makes one from the stack's configuration where the program has none.
-  if (provider === undefined || /::default(_[^:]*)?$/.test(provider.urn)) return undefined;
-  const { inputs = {} } = provider;
-  const given = cloudKeys.filter((key) => inputs[key] !== undefined && inputs[key] !== null);
-  const text = (value: unknown) => (typeof value === "string" ? value : JSON.stringify(value));
-  return Object.fromEntries(given.map((key) => [`alicloud:${key}`, text(inputs[key])]));
+  const isInComponent = (urn: string | undefined): boolean =>
+    urn !== undefined && (urn === componentUrn || isInComponent(parents.get(urn)));
+
+  const cloudResource = state.find(({ urn, type }) => type.startsWith("alicloud:") && isInComponent(urn));
+  const provider = state.find(({ urn, id }) => cloudResource?.provider === `${urn}::${id}`);
+  if (provider === undefined || isDefaultProvider(provider)) return undefined;
+
+  const config: Record<string, string> = {};
+  for (const key of cloudKeys) {
+    const value = provider.inputs?.[key];
+    if (value === undefined || value === null) continue;
+    config[`alicloud:${key}`] = typeof value === "string" ? value : JSON.stringify(value);
+  }
+  return config;
 }
+
+/** The engine creates a default provider from the stack config if the program does not supply one. */
+function isDefaultProvider({ urn }: Resource): boolean {
+  return /::default(_[^:]*)?$/.test(urn);
+}
+
+export { getStackOutputs as outputsOf }; // ALIAS
+export { findClusterComponents as componentsOf }; // ALIAS

@@ -1,35 +1,61 @@
 import type { MaintenanceSettings } from "../settings";
 import { minutesOf, weekdays } from "../settings/maintenance";
 
-/** Whether a maintenance window is open. */
-export function isOpen(window: MaintenanceSettings, now: Date): boolean {
-  const { day, minutes } = localTime(window.timeZone, now);
-  const [from, to] = [minutesOf(window.from), minutesOf(window.to)];
-  const opens = (index: number) => window.days.some((name) => weekdays.indexOf(name) === (index + 7) % 7);
-  if (from < to) return opens(day) && minutes >= from && minutes < to;
-  // Beyond midnight it is the window of the day before.
-  return (opens(day) && minutes >= from) || (opens(day - 1) && minutes < to);
+interface LocalTime {
+  /** Day of the week. 0 is Sunday. */
+  readonly day: number;
+  /** Minutes since midnight. */
+  readonly minutes: number;
 }
 
-/** When a window that is closed opens next, to the minute. */
-export function nextOpening(window: MaintenanceSettings, now: Date): Date {
-  const minute = 60_000;
-  let at = Math.ceil(now.getTime() / minute) * minute;
-  // Eight days: a window that opens once a week may just have closed.
-  for (const end = at + 8 * 1440 * minute; at < end && !isOpen(window, new Date(at));) at += minute;
-  return new Date(at);
+const minuteMs = 60_000;
+const dayMs = 24 * 60 * minuteMs;
+
+/** Cached by time zone, because creating a formatter is far slower than using one. */
+const formatters = new Map<string, Intl.DateTimeFormat>();
+
+export function isWindowOpen(window: MaintenanceSettings, now: Date): boolean {
+  const { day, minutes } = getLocalTime(window.timeZone, now);
+  const start = minutesOf(window.from);
+  const end = minutesOf(window.to);
+  const opensOn = (weekday: number) => window.days.some((name) => weekdays.indexOf(name) === weekday);
+
+  if (start < end) return opensOn(day) && minutes >= start && minutes < end;
+
+  // A window that spans midnight belongs to the day on which it opens.
+  const previousDay = (day + 6) % 7;
+  return (opensOn(day) && minutes >= start) || (opensOn(previousDay) && minutes < end);
 }
 
-/** Day of the week, 0 is Sunday, and minutes since midnight, in a time zone. */
-function localTime(timeZone: string, now: Date): { readonly day: number; readonly minutes: number } {
-  const options = { timeZone, weekday: "short", hour: "2-digit", minute: "2-digit", hourCycle: "h23" } as const;
-  // Making one takes far longer than using it.
-  const format = formats.get(timeZone) ?? new Intl.DateTimeFormat("en-US", options);
-  formats.set(timeZone, format);
-  const parts = format.formatToParts(now);
-  const part = (type: Intl.DateTimeFormatPartTypes) => parts.find((one) => one.type === type)?.value ?? "";
-  const day = weekdays.findIndex((name) => name === part("weekday").toLowerCase());
-  return { day, minutes: Number(part("hour")) * 60 + Number(part("minute")) };
+/** Returns the first full minute, starting from `now`, at which the window is open. */
+export function findNextOpening(window: MaintenanceSettings, now: Date): Date {
+  let time = Math.ceil(now.getTime() / minuteMs) * minuteMs;
+  // Search eight days, because a weekly window may have just closed.
+  const searchEnd = time + 8 * dayMs;
+
+  while (time < searchEnd && !isWindowOpen(window, new Date(time))) time += minuteMs;
+  return new Date(time);
 }
 
-const formats = new Map<string, Intl.DateTimeFormat>();
+function getLocalTime(timeZone: string, now: Date): LocalTime {
+  const parts = getFormatter(timeZone).formatToParts(now);
+  const getPart = (type: Intl.DateTimeFormatPartTypes) => parts.find((part) => part.type === type)?.value ?? "";
+
+  return {
+    day: weekdays.findIndex((name) => name === getPart("weekday").toLowerCase()),
+    minutes: Number(getPart("hour")) * 60 + Number(getPart("minute")),
+  };
+}
+
+function getFormatter(timeZone: string): Intl.DateTimeFormat {
+  let formatter = formatters.get(timeZone);
+  if (formatter === undefined) {
+    const options = { timeZone, weekday: "short", hour: "2-digit", minute: "2-digit", hourCycle: "h23" } as const;
+    formatter = new Intl.DateTimeFormat("en-US", options);
+    formatters.set(timeZone, formatter);
+  }
+  return formatter;
+}
+
+export { isWindowOpen as isOpen }; // ALIAS
+export { findNextOpening as nextOpening }; // ALIAS
