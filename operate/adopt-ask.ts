@@ -1,75 +1,90 @@
-import { request as overHttp } from "http";
-import { request as overHttps } from "https";
+import { request as httpRequest } from "http";
+import { request as httpsRequest, RequestOptions } from "https";
 
-/** How a cluster is asked that this program has not made. */
-export interface Way {
-  /** Such as http://10.16.190.28:8500, with no slash at the end. */
+/** How to reach the HTTP API of an existing Consul cluster. */
+export interface ApiEndpoint {
+  /** Base URL without a trailing slash, such as http://10.16.190.28:8500. */
   readonly url: string;
-  /** Secret; "" for none. */
+  /** A secret ACL token, or "" for anonymous requests. */
   readonly token: string;
-  /** PEM of who signed the server's certificate; the system's authorities unless given. */
+  /** The CA certificate in PEM format. Defaults to the system's CAs. */
   readonly ca?: string | undefined;
-  /** The name in the server's certificate, where it is not the one of the URL. */
+  /** The name in the server's certificate, if it differs from the host in the URL. */
   readonly serverName?: string | undefined;
-  /** Milliseconds until a question is given up, its answer included. */
+  /** Timeout in milliseconds for a request, including the response body. */
   readonly timeout: number;
 }
 
-export interface Answer {
+export interface ApiResponse {
   readonly status: number;
   readonly text: string;
-  /** Whether ACLs have taken something out of it; said by Consul from 1.11 on. */
+  /** Whether ACLs filtered the results. Reported by Consul 1.11 and later. */
   readonly filtered: boolean;
 }
 
-/** More than any cluster has to say: a list of 100,000 services is 10 MB. */
-const mostBytes = 64 << 20;
+/** Far above any real response: a list of 100,000 services is 10 MB. */
+const maxResponseBytes = 64 << 20;
 
-/** Asks one question. @throws an Error whose message says in a few words why there is no answer */
-export function ask(way: Way, path: string, { body, token = way.token }: { body?: string; token?: string } = {}) {
-  const { url, ca, serverName, timeout } = way;
-  const send = url.startsWith("https:") ? overHttps : overHttp;
-  const headers = { ...(token === "" ? {} : { "X-Consul-Token": token }), Accept: "application/json" };
-  const tls = { ...(ca === undefined ? {} : { ca }), ...(serverName === undefined ? {} : { servername: serverName }) };
-  return new Promise<Answer>((resolve, reject) => {
-    const options = { method: body === undefined ? "GET" : "POST", headers, agent: false as const, ...tls };
-    const request = send(`${url}/v1/${path}`, options, (response) => {
-      const parts: Buffer[] = [];
-      let bytes = 0;
-      response.on("data", (part: Buffer) => {
-        parts.push(part);
-        bytes += part.length;
-        if (bytes > mostBytes) request.destroy(new Error(`an answer of more than ${mostBytes >> 20} MiB`));
+/**
+ * Sends a GET request, or a POST request if there is a body.
+ * @throws with a short reason if no response arrives
+ */
+export function sendRequest(
+  endpoint: ApiEndpoint,
+  path: string,
+  { body, token = endpoint.token }: { body?: string; token?: string } = {},
+): Promise<ApiResponse> {
+  const { url, ca, serverName, timeout } = endpoint;
+  const createRequest = url.startsWith("https:") ? httpsRequest : httpRequest;
+
+  const headers: Record<string, string> = { Accept: "application/json" };
+  if (token !== "") headers["X-Consul-Token"] = token;
+
+  const options: RequestOptions = { method: body === undefined ? "GET" : "POST", headers, agent: false };
+  if (ca !== undefined) options.ca = ca;
+  if (serverName !== undefined) options.servername = serverName;
+
+  return new Promise((resolve, reject) => {
+    const request = createRequest(`${url}/v1/${path}`, options, (response) => {
+      const chunks: Buffer[] = [];
+      let receivedBytes = 0;
+      response.on("data", (chunk: Buffer) => {
+        chunks.push(chunk);
+        receivedBytes += chunk.length;
+        if (receivedBytes > maxResponseBytes) {
+          request.destroy(new Error(`the response exceeds ${maxResponseBytes >> 20} MiB`));
+        }
       });
       response.once("error", reject).once("end", () =>
         resolve({
           status: response.statusCode ?? 0,
-          text: Buffer.concat(parts).toString("utf8"),
+          text: Buffer.concat(chunks).toString("utf8"),
           filtered: response.headers["x-consul-results-filtered-by-acls"] === "true",
         }),
       );
     });
-    const timer = setTimeout(() => request.destroy(new Error(`no answer within ${timeout / 1000} s`)), timeout);
+
+    const timer = setTimeout(() => request.destroy(new Error(`request timed out after ${timeout / 1000} s`)), timeout);
     request
-      .once("error", (error: NodeJS.ErrnoException) => reject(new Error(reasonOf(error), { cause: error })))
+      .once("error", (cause: NodeJS.ErrnoException) => reject(new Error(describeConnectionError(cause), { cause })))
       .once("close", () => clearTimeout(timer))
       .end(body);
   });
 }
 
-/** Why a connection failed, with the remedy where it is a matter of options. */
-function reasonOf({ code = "", message }: NodeJS.ErrnoException): string {
-  if (code === "ECONNREFUSED") return "nobody listens there";
-  if (code === "ENOTFOUND" || code === "EAI_AGAIN") return "there is no address for this name";
+/** Explains a connection error, with a hint if a different URL or flag would fix it. */
+function describeConnectionError({ code = "", message }: NodeJS.ErrnoException): string {
+  if (code === "ECONNREFUSED") return "connection refused";
+  if (code === "ENOTFOUND" || code === "EAI_AGAIN") return "cannot resolve the host name";
   if (code === "ECONNRESET" || code === "HPE_INVALID_CONSTANT") {
-    return "no answer in HTTP: is it https there, or another port?";
+    return "no valid HTTP response: check the port, or try https://";
   }
-  if (code === "EPROTO") return "no answer in TLS: is it http there?";
+  if (code === "EPROTO") return "TLS handshake failed: if the server uses plain HTTP, try http://";
   if (code === "ERR_TLS_CERT_ALTNAME_INVALID") {
-    return "its certificate has another name: give that with --tls-server-name, such as server.dc1.consul";
+    return "the certificate does not match the host name: pass --tls-server-name, such as server.dc1.consul";
   }
   if (/CERT|ISSUER|SIGNATURE/.test(code)) {
-    return `its certificate is not trusted (${code}): --ca-file names the authority`;
+    return `the certificate is not trusted (${code}): pass the CA certificate with --ca-file`;
   }
   return message || code;
 }

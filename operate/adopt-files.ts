@@ -2,82 +2,122 @@ import { isIPv4 } from "net";
 import { packaged } from "../local/project-dir";
 import { schema } from "../settings";
 import { Cluster } from "./adopt-look";
-import type { WayIn } from "./adopt-plan";
+import type { AdoptionPlan } from "./adopt-plan";
 
-/** Text in quotes, so that no name of a cluster is a number, a date or a mapping to whoever reads the file. */
-const quoted = (text: string) => JSON.stringify(text);
+const secretHint = "set with pulumi config set --secret --path";
 
-/** What somebody has to fill in. The settings refuse the text as long as it stands there, and say what is accepted. */
-const blank = (what: string) => quoted(`<${what}>`);
-
-/** The stack file to begin with, for one way in. Whatever is not known of the cluster is left to fill in. */
-export function stackFile(cluster: Cluster, { way, document, version }: WayIn, ca: string | undefined): string {
+/** Renders the initial stack file for a plan. Values that the inspection could not determine become placeholders. */
+export function renderStackFile(cluster: Cluster, plan: AdoptionPlan, ca: string | undefined): string {
   const { datacenter } = cluster;
-  const known = datacenter !== undefined && schema.shape.datacenter.safeParse(datacenter).success;
-  const addresses = cluster.servers.filter(isIPv4).map(quoted).join(", ");
-  const lines = [
-    ...(packaged ? [] : ["# yaml-language-server: $schema=settings/stack-file.schema.json"]),
-    `# ${document} has the steps. What stands in <> is yours to fill in.`,
-    "config:",
-    ...(way === "takeover" ? [`  alicloud:region: ${blank("region of the new servers")}`] : []),
+  const { document, version } = plan;
+  const replacesServers = plan.way === "takeover";
+  const hasValidDatacenter = datacenter !== undefined && schema.shape.datacenter.safeParse(datacenter).success;
+  const lines: string[] = [];
+
+  if (!packaged) lines.push("# yaml-language-server: $schema=settings/stack-file.schema.json");
+  lines.push(`# See ${document} for the steps. Replace every <placeholder>.`, "config:");
+
+  if (replacesServers) lines.push(`  alicloud:region: ${renderPlaceholder("region of the new servers")}`);
+  lines.push(
     "  consul:environment: prod",
-    `  consul:datacenter: ${known ? quoted(datacenter) : blank("name of the datacenter")}`,
-    `  consul:version: ${version === undefined ? blank("version of the oldest server") : quoted(version)}`,
-    ...(way === "takeover" ? newServers(cluster, addresses) : existingServers(cluster, addresses, ca)),
-  ];
+    `  consul:datacenter: ${hasValidDatacenter ? quote(datacenter) : renderPlaceholder("name of the datacenter")}`,
+    `  consul:version: ${version === undefined ? renderPlaceholder("version of the oldest server") : quote(version)}`,
+  );
+  lines.push(...(replacesServers ? renderMigrationSettings(cluster) : renderExistingServerSettings(cluster, ca)));
+
   return `${lines.join("\n")}\n`;
 }
 
-/** What the old servers do with a request that no rule is for; where nobody could say, the settings ask for the answer. */
-function oldAcls({ acls, config }: Cluster): string {
-  if (acls === false) return "none";
-  const known = config?.defaultPolicy;
-  return known === "allow" || known === "deny" ? known : blank("none without ACLs, else their default_policy");
-}
-
-function newServers(cluster: Cluster, addresses: string): string[] {
-  const { config, members, servers } = cluster;
-  const taken = new Set(members.map(({ name }) => name.toLowerCase()));
-  const names = Array.from({ length: 99 }, (_, i) => `consul-${i + 1}`).filter((name) => !taken.has(name));
-  const node = (name: string) =>
-    `      - { name: ${name}, zone: ${blank("zone")}, vswitchId: ${blank("vSwitch in that zone")}, address: ${blank("a free address in it")} }`;
-  return [
+function renderMigrationSettings(cluster: Cluster): string[] {
+  const lines = [
     "  consul:migration:",
-    `    servers: [${addresses}]`,
-    `    acl: ${oldAcls(cluster)}`,
-    ...(config?.encrypted === false
-      ? []
-      : [
-          "  consul:gossip:",
-          `    existingKey: ${blank("the key in `encrypt`, by pulumi config set --secret --path")}`,
-        ]),
+    `    servers: ${renderServerAddresses(cluster)}`,
+    `    acl: ${renderLegacyAclPolicy(cluster)}`,
+  ];
+
+  if (cluster.config?.encrypted !== false) {
+    lines.push("  consul:gossip:", `    existingKey: ${renderGossipKeyPlaceholder()}`);
+  }
+
+  lines.push(
     "  consul:servers:",
     "    platform: ecs",
-    `    vpcId: ${blank("VPC of the new servers")}`,
-    `    imageId: ${blank("a fixed image")}`,
+    `    vpcId: ${renderPlaceholder("VPC of the new servers")}`,
+    `    imageId: ${renderPlaceholder("a pinned image ID")}`,
     "    allowedCidrs:",
-    `      nodes: [${blank("networks of the old servers and of all agents")}]`,
+    `      nodes: [${renderPlaceholder("CIDR blocks of the legacy servers and all agents")}]`,
     "    nodes:",
-    ...names.slice(0, servers.length > 3 ? 5 : 3).map(node),
-  ];
+    ...chooseServerNames(cluster).map(renderNode),
+  );
+  return lines;
 }
 
-function existingServers({ acls, config, members }: Cluster, addresses: string, ca: string | undefined): string[] {
-  const tls = ca !== undefined || members.some((member) => member.tls);
-  const bySecret = "by pulumi config set --secret --path";
-  return [
+/** The default ACL policy of the legacy servers, or "none" if they have ACLs disabled. */
+function renderLegacyAclPolicy({ acls, config }: Cluster): string {
+  if (acls === false) return "none";
+
+  const policy = config?.defaultPolicy;
+  if (policy === "allow" || policy === "deny") return policy;
+  return renderPlaceholder("default_policy of the legacy servers, or none if ACLs are disabled");
+}
+
+/** Chooses three or five names that no existing member uses. */
+function chooseServerNames({ members, servers }: Cluster): string[] {
+  const usedNames = new Set(members.map(({ name }) => name.toLowerCase()));
+  const candidates = Array.from({ length: 99 }, (_, index) => `consul-${index + 1}`);
+  const count = servers.length > 3 ? 5 : 3;
+  return candidates.filter((name) => !usedNames.has(name)).slice(0, count);
+}
+
+function renderNode(name: string): string {
+  const zone = renderPlaceholder("zone");
+  const vswitchId = renderPlaceholder("vSwitch in that zone");
+  const address = renderPlaceholder("free IP address in that vSwitch");
+  return `      - { name: ${name}, zone: ${zone}, vswitchId: ${vswitchId}, address: ${address} }`;
+}
+
+function renderExistingServerSettings(cluster: Cluster, ca: string | undefined): string[] {
+  const { acls, config, members } = cluster;
+  const lines = [
     "  consul:cluster:",
-    `    context: ${blank("context of your kubeconfig; or ackClusterId")}`,
+    `    context: ${renderPlaceholder("kubeconfig context, or use ackClusterId instead")}`,
     "  consul:servers:",
     "    platform: existing",
-    `    addresses: [${addresses}]`,
-    ...(config?.encrypted === false ? [] : [`    gossipKey: ${blank(`the key in \`encrypt\`, ${bySecret}`)}`]),
-    ...(tls
-      ? [`    caCertificate: ${ca === undefined ? blank("PEM of the authority, as in `ca_file`") : quoted(ca)}`]
-      : []),
-    ...(tls && config?.autoEncrypt === false ? ["    autoEncrypt: false"] : []),
-    ...(acls === false ? [] : [`    managementToken: ${blank(`a token with acl:write, ${bySecret}`)}`]),
-    ...(config?.defaultPolicy === "allow" && acls ? ["    aclDefaultPolicy: allow"] : []),
-    "  consul:agents: {}",
+    `    addresses: ${renderServerAddresses(cluster)}`,
   ];
+
+  if (config?.encrypted !== false) lines.push(`    gossipKey: ${renderGossipKeyPlaceholder()}`);
+
+  const usesTls = ca !== undefined || members.some((member) => member.tls);
+  if (usesTls) {
+    const caCertificate = ca === undefined ? renderPlaceholder("PEM CA certificate from `ca_file`") : quote(ca);
+    lines.push(`    caCertificate: ${caCertificate}`);
+    if (config?.autoEncrypt === false) lines.push("    autoEncrypt: false");
+  }
+
+  if (acls !== false) lines.push(`    managementToken: ${renderPlaceholder(`a token with acl:write, ${secretHint}`)}`);
+  if (acls === true && config?.defaultPolicy === "allow") lines.push("    aclDefaultPolicy: allow");
+
+  lines.push("  consul:agents: {}");
+  return lines;
 }
+
+function renderServerAddresses({ servers }: Cluster): string {
+  return `[${servers.filter(isIPv4).map(quote).join(", ")}]`;
+}
+
+function renderGossipKeyPlaceholder(): string {
+  return renderPlaceholder(`the gossip key from \`encrypt\`, ${secretHint}`);
+}
+
+/** Settings validation rejects a placeholder that is left in the file, and explains which values are accepted. */
+function renderPlaceholder(description: string): string {
+  return quote(`<${description}>`);
+}
+
+/** Quotes a value so that YAML does not parse it as a number, date or mapping. */
+function quote(text: string): string {
+  return JSON.stringify(text);
+}
+
+export { renderStackFile as stackFile }; // ALIAS

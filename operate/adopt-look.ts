@@ -1,23 +1,25 @@
 import { z } from "zod";
 import { isNewer } from "../consul/releases";
-import { Answer, ask, Way } from "./adopt-ask";
+import { ApiEndpoint, ApiResponse, sendRequest } from "./adopt-ask";
 
-/** What there is to see of a cluster that somebody else has made. Names are theirs: any text. */
+// `adopt --json` prints the interfaces below, so their field names are part of the public API. All names come from the
+// inspected cluster and can contain any characters.
 
 export interface Member {
   readonly name: string;
   readonly address: string;
   readonly server: boolean;
   readonly alive: boolean;
-  /** Without the edition, such as 1.14.11. */
+  /** The version without an edition suffix, such as 1.14.11. */
   readonly version: string;
   readonly enterprise: boolean;
-  /** Whether a server says that it has TLS; of agents nobody says it. */
+  /** Whether a server advertises TLS. Always false for client agents, which do not advertise it. */
   readonly tls: boolean;
 }
 
-/** How the server that was asked is configured. */
+/** The configuration of the queried server. */
 export interface ServerConfig {
+  /** Whether gossip encryption is enabled. */
   readonly encrypted: boolean;
   readonly verifyIncoming: boolean;
   readonly autoEncrypt: boolean;
@@ -25,137 +27,204 @@ export interface ServerConfig {
   readonly defaultPolicy: string;
 }
 
+/** Something that could not be inspected, and why. */
+interface InspectionGap {
+  readonly what: string;
+  readonly why: string;
+}
+
+/** An existing Consul cluster, as seen through its HTTP API. */
 export interface Cluster {
   readonly address: string;
   readonly leader: string;
   readonly datacenter: string | undefined;
   readonly datacenters: readonly string[];
   readonly members: readonly Member[];
+  /** Whether ACLs are enabled. Undefined if unknown. */
   readonly acls: boolean | undefined;
   readonly config: ServerConfig | undefined;
-  /** Addresses of the servers that are in raft: Consul says them to everybody. */
+  /** Addresses of the Raft peers, which Consul reports without a token. */
   readonly servers: readonly string[];
-  /** Versions of raft's protocol that servers speak. */
+  /** The Raft protocol versions in use. */
   readonly raftProtocols: readonly string[];
   readonly services: readonly string[];
-  /** Services that whoever has no token may register; undefined where that cannot be seen. */
+  /** Services that can be registered without a token. Undefined if unknown. */
   readonly open: readonly string[] | undefined;
   readonly policies: readonly string[];
-  /** What could not be seen, and why. */
-  readonly unseen: readonly { readonly what: string; readonly why: string }[];
+  readonly unseen: readonly InspectionGap[];
 }
 
-const texts = z.record(z.string(), z.string());
-const membersAnswer = z.array(
-  z.object({ Name: z.string(), Addr: z.string(), Status: z.number(), Tags: texts.catch({}) }),
+const stringMap = z.record(z.string(), z.string());
+const stringList = z.array(z.string());
+const membersSchema = z.array(
+  z.object({ Name: z.string(), Addr: z.string(), Status: z.number(), Tags: stringMap.catch({}) }),
 );
-const verify = z.object({ VerifyIncoming: z.boolean(), VerifyServerHostname: z.boolean() });
-const selfAnswer = z.object({
+const rpcTlsSchema = z.object({ VerifyIncoming: z.boolean(), VerifyServerHostname: z.boolean() });
+const agentSelfSchema = z.object({
   Config: z.object({ Datacenter: z.string(), Server: z.boolean() }),
   DebugConfig: z
     .object({
       AutoEncryptAllowTLS: z.boolean().catch(false),
       ACLResolverSettings: z.object({ ACLDefaultPolicy: z.string() }).optional().catch(undefined),
       ACLDefaultPolicy: z.string().optional().catch(undefined),
-      // From 1.12 on; before that the keys stand in DebugConfig itself.
-      TLS: z.object({ InternalRPC: verify }).optional().catch(undefined),
+      // Consul 1.12 and later. Earlier versions have the Verify* fields directly in DebugConfig.
+      TLS: z.object({ InternalRPC: rpcTlsSchema }).optional().catch(undefined),
       VerifyIncoming: z.boolean().catch(false),
       VerifyIncomingRPC: z.boolean().catch(false),
       VerifyServerHostname: z.boolean().catch(false),
     })
     .optional(),
-  Stats: z.object({ serf_lan: texts }).optional().catch(undefined),
+  Stats: z.object({ serf_lan: stringMap }).optional().catch(undefined),
 });
-const raftAnswer = z.object({ Servers: z.array(z.object({ ProtocolVersion: z.string().catch("") })) });
-const named = z.array(z.object({ Name: z.string() }));
-const allowed = z.array(z.object({ Segment: z.string(), Allow: z.boolean() }));
+const servicesSchema = z.record(z.string(), z.unknown());
+const raftConfigSchema = z.object({ Servers: z.array(z.object({ ProtocolVersion: z.string().catch("") })) });
+const policiesSchema = z.array(z.object({ Name: z.string() }));
+const authorizationsSchema = z.array(z.object({ Segment: z.string(), Allow: z.boolean() }));
 
-/** So many names Consul judges at once. */
-const mostJudged = 64;
+/** Consul's limit on the number of checks in one authorization request. */
+const maxAuthorizationBatch = 64;
 
-/** Looks at a cluster, and changes nothing. @throws an Error in one line where nobody answers as Consul does */
-export async function look(way: Way): Promise<Cluster> {
-  const unseen: { what: string; why: string }[] = [];
-  /** An answer of a known form; else what it was about is noted as not seen. */
-  const seen = async <T>(
+const serfStatusAlive = 1;
+
+const tokenHint = "the token is missing or lacks permissions (--token-file)";
+
+/** Reads API endpoints, and records a gap instead of throwing if one is unavailable. */
+class ApiReader {
+  readonly gaps: InspectionGap[] = [];
+
+  constructor(private readonly endpoint: ApiEndpoint) {}
+
+  /** @param looksFiltered detects results that ACLs filtered without Consul reporting it */
+  async read<T>(
     what: string,
     path: string,
-    form: z.ZodType<T>,
-    partly: (data: T) => boolean = () => false,
-  ) => {
-    const answer = await ask(way, path).catch((error: unknown) => (error as Error).message);
-    const why = typeof answer === "string" ? answer : refusal(answer);
-    if (why !== undefined) return void unseen.push({ what, why });
-    const { data } = form.safeParse(parsed((answer as Answer).text));
-    if (data === undefined) return void unseen.push({ what, why: "the answer has another form than Consul's" });
-    if ((answer as Answer).filtered || partly(data)) unseen.push({ what, why: `${withheld}; some may be missing` });
-    return data;
-  };
+    schema: z.ZodType<T>,
+    looksFiltered: (data: T) => boolean = () => false,
+  ): Promise<T | undefined> {
+    try {
+      const response = await sendRequest(this.endpoint, path);
+      if (response.status !== 200) throw new Error(describeHttpError(response));
 
-  const leader = await leaderOf(way);
-  // Lists are cut short without a word of it before 1.11, and names of services always: the servers' own is in every one.
-  const [self, members = [], datacenters = [], services = {}, raft, peers = [], acls] = await Promise.all([
-    seen("how the servers are configured", "agent/self", selfAnswer),
-    seen("nodes and their versions", "agent/members", membersAnswer, (all) => all.length === 0),
-    seen("other datacenters", "catalog/datacenters", z.array(z.string())),
-    seen("services", "catalog/services", z.record(z.string(), z.unknown()), (all) => !("consul" in all)),
-    seen("raft's protocol", "operator/raft/configuration", raftAnswer),
-    seen("the servers' addresses", "status/peers", z.array(z.string())),
-    aclsOf(way),
+      const { data } = schema.safeParse(tryParseJson(response.text));
+      if (data === undefined) throw new Error("unexpected response format");
+
+      if (response.filtered || looksFiltered(data)) {
+        this.gaps.push({ what, why: `results may be incomplete: ${tokenHint}` });
+      }
+      return data;
+    } catch (error) {
+      this.gaps.push({ what, why: (error as Error).message });
+      return undefined;
+    }
+  }
+}
+
+/**
+ * Inspects an existing cluster. Read-only.
+ * @throws if the endpoint is unreachable or is not Consul's HTTP API
+ */
+export async function inspectCluster(endpoint: ApiEndpoint): Promise<Cluster> {
+  const leader = await fetchLeader(endpoint);
+  const api = new ApiReader(endpoint);
+
+  // Consul does not report ACL filtering before 1.11, and never for service names. An unfiltered result always includes
+  // the servers and their "consul" service.
+  const [self, members = [], datacenters = [], catalog = {}, raft, peers = [], acls] = await Promise.all([
+    api.read("server configuration", "agent/self", agentSelfSchema),
+    api.read("members and their versions", "agent/members", membersSchema, (list) => list.length === 0),
+    api.read("other datacenters", "catalog/datacenters", stringList),
+    api.read("services", "catalog/services", servicesSchema, (byName) => !("consul" in byName)),
+    api.read("Raft protocol version", "operator/raft/configuration", raftConfigSchema),
+    api.read("server addresses", "status/peers", stringList),
+    detectAcls(endpoint),
   ]);
-  const all = members.map(memberOf);
-  const servers = members.filter(({ Tags }) => Tags.role === "consul");
-  const names = Object.keys(services)
+
+  const services = Object.keys(catalog)
     .filter((name) => name !== "consul")
     .sort();
-  const open = acls === false ? names : await openServices(way, names);
-  if (open === undefined) {
-    unseen.push({ what: "which services need no token", why: "this Consul does not judge rights" });
+  const anonymousServices = acls === false ? services : await findAnonymouslyWritableServices(endpoint, services);
+  if (anonymousServices === undefined) {
+    api.gaps.push({ what: "services that need no token", why: "Consul's ACL authorization endpoint is unavailable" });
   }
   if (self && !self.Config.Server) {
-    unseen.push({ what: "how the servers are configured", why: "an agent was asked: give a server's address" });
+    api.gaps.push({
+      what: "server configuration",
+      why: "the address belongs to a client agent: use a server's address",
+    });
   }
-  const policies = acls === true ? await seen("names of policies", "acl/policies", named) : [];
+
+  const policies = acls === true ? await api.read("ACL policies", "acl/policies", policiesSchema) : [];
+  const firstServer = members.find(({ Tags }) => Tags.role === "consul");
+  const onlyDatacenter = datacenters.length === 1 ? datacenters[0] : undefined;
+
   return {
-    ...{ address: way.url, leader, datacenters, members: all, acls, services: names, open, unseen },
-    datacenter:
-      self?.Config.Datacenter ?? servers[0]?.Tags.dc ?? (datacenters.length === 1 ? datacenters[0] : undefined),
-    config: self?.Config.Server ? configOf(self) : undefined,
+    address: endpoint.url,
+    leader,
+    datacenters,
+    members: members.map(toMember),
+    acls,
+    services,
+    open: anonymousServices,
+    unseen: api.gaps,
+    datacenter: self?.Config.Datacenter ?? firstServer?.Tags.dc ?? onlyDatacenter,
+    config: self?.Config.Server ? toServerConfig(self) : undefined,
     servers: peers.map((peer) => peer.replace(/:\d+$/, "")).sort(),
     raftProtocols: [...new Set(raft?.Servers.map(({ ProtocolVersion }) => ProtocolVersion))],
     policies: (policies ?? []).map(({ Name }) => Name),
   };
 }
 
-/** The first question: whether somebody answers as Consul does. Consul asks nobody for a token here. */
-async function leaderOf(way: Way): Promise<string> {
-  const answer = await ask(way, "status/leader").catch((error: unknown) => {
-    throw new Error(`${way.url}: ${(error as Error).message}`, { cause: error });
+/** This request needs no token, so it also verifies that the endpoint is Consul. */
+async function fetchLeader(endpoint: ApiEndpoint): Promise<string> {
+  const response = await sendRequest(endpoint, "status/leader").catch((error: unknown) => {
+    throw new Error(`${endpoint.url}: ${(error as Error).message}`, { cause: error });
   });
-  const leader = parsed(answer.text);
-  if (answer.status !== 200 || typeof leader !== "string") {
-    throw new Error(`${way.url}: no answer of Consul's (${answer.status}): is this the address of its HTTP API?`);
+
+  const leader = tryParseJson(response.text);
+  if (response.status !== 200 || typeof leader !== "string") {
+    throw new Error(
+      `${endpoint.url}: unexpected response (HTTP ${response.status}): check that this is Consul's HTTP API address`,
+    );
   }
   return leader;
 }
 
-/** Whether there are ACLs, which Consul says to everybody; undefined where it says neither. */
-async function aclsOf(way: Way): Promise<boolean | undefined> {
-  const answer = await ask(way, "acl/token/self").catch(() => undefined);
-  if (answer?.status === 401 && /ACL support disabled/i.test(answer.text)) return false;
-  return answer?.status === 200 || answer?.status === 403 ? true : undefined;
+/** Whether ACLs are enabled, which Consul reveals without a token. Undefined if the response is inconclusive. */
+async function detectAcls(endpoint: ApiEndpoint): Promise<boolean | undefined> {
+  const response = await sendRequest(endpoint, "acl/token/self").catch(() => undefined);
+  if (response?.status === 401 && /ACL support disabled/i.test(response.text)) return false;
+  if (response?.status === 200 || response?.status === 403) return true;
+  return undefined;
 }
 
-const withheld = "the token may not see all of it, or none was given (--token-file)";
+/** Checks which services the anonymous token may register, without registering any. Undefined if the check fails. */
+async function findAnonymouslyWritableServices(
+  endpoint: ApiEndpoint,
+  services: readonly string[],
+): Promise<string[] | undefined> {
+  const writable: string[] = [];
+  for (let start = 0; start < services.length; start += maxAuthorizationBatch) {
+    const checks = services
+      .slice(start, start + maxAuthorizationBatch)
+      .map((name) => ({ Resource: "service", Segment: name, Access: "write" }));
+    const anonymousRequest = { body: JSON.stringify(checks), token: "" };
 
-/** Why an answer is none. */
-function refusal({ status, text }: Answer): string | undefined {
-  if (status === 200) return undefined;
-  if (status === 403) return "403: the token may not see it, or none was given (--token-file)";
+    const response = await sendRequest(endpoint, "internal/acl/authorize", anonymousRequest).catch(() => undefined);
+    if (response?.status !== 200) return undefined;
+
+    const { data } = authorizationsSchema.safeParse(tryParseJson(response.text));
+    if (data === undefined) return undefined;
+    writable.push(...data.filter(({ Allow }) => Allow).map(({ Segment }) => Segment));
+  }
+  return writable;
+}
+
+function describeHttpError({ status, text }: ApiResponse): string {
+  if (status === 403) return `403 permission denied: ${tokenHint}`;
   return `${status} ${text.trim().slice(0, 200)}`.trim();
 }
 
-function parsed(text: string): unknown {
+function tryParseJson(text: string): unknown {
   try {
     return JSON.parse(text) as unknown;
   } catch {
@@ -163,54 +232,42 @@ function parsed(text: string): unknown {
   }
 }
 
-function memberOf({ Name, Addr, Status, Tags }: z.output<typeof membersAnswer>[number]): Member {
+function toMember({ Name, Addr, Status, Tags }: z.output<typeof membersSchema>[number]): Member {
   const [build = ""] = (Tags.build ?? "").split(":");
-  const version = /^\d+\.\d+\.\d+/.exec(build)?.[0] ?? "";
-  const server = Tags.role === "consul";
+  const isServer = Tags.role === "consul";
   return {
-    ...{ name: Name, address: Addr, server, version },
-    alive: Status === 1,
+    name: Name,
+    address: Addr,
+    server: isServer,
+    version: /^\d+\.\d+\.\d+/.exec(build)?.[0] ?? "",
+    alive: Status === serfStatusAlive,
     enterprise: build.includes("+ent"),
-    tls: server && Tags.use_tls !== undefined,
+    tls: isServer && Tags.use_tls !== undefined,
   };
 }
 
-function configOf({ DebugConfig: config, Stats }: z.output<typeof selfAnswer>): ServerConfig | undefined {
+function toServerConfig({ DebugConfig: config, Stats }: z.output<typeof agentSelfSchema>): ServerConfig | undefined {
   if (!config || !Stats) return undefined;
+
   const { TLS, VerifyIncoming, VerifyIncomingRPC, VerifyServerHostname } = config;
-  const rpc = TLS?.InternalRPC ?? { VerifyIncoming: VerifyIncoming || VerifyIncomingRPC, VerifyServerHostname };
+  const rpcTls = TLS?.InternalRPC ?? { VerifyIncoming: VerifyIncoming || VerifyIncomingRPC, VerifyServerHostname };
   return {
     encrypted: Stats.serf_lan.encrypted === "true",
-    verifyIncoming: rpc.VerifyIncoming,
-    verifyServerHostname: rpc.VerifyServerHostname,
+    verifyIncoming: rpcTls.VerifyIncoming,
+    verifyServerHostname: rpcTls.VerifyServerHostname,
     autoEncrypt: config.AutoEncryptAllowTLS,
     defaultPolicy: config.ACLResolverSettings?.ACLDefaultPolicy ?? config.ACLDefaultPolicy ?? "",
   };
 }
 
-/** Of these services those that may be registered without a token, as Consul itself judges it. Nothing is registered. */
-async function openServices(way: Way, names: readonly string[]): Promise<string[] | undefined> {
-  const open: string[] = [];
-  for (let i = 0; i < names.length; i += mostJudged) {
-    const wanted = names
-      .slice(i, i + mostJudged)
-      .map((name) => ({ Resource: "service", Segment: name, Access: "write" }));
-    const question = { body: JSON.stringify(wanted), token: "" };
-    const answer = await ask(way, "internal/acl/authorize", question).catch(() => undefined);
-    const { data } = allowed.safeParse(answer?.status === 200 ? parsed(answer.text) : undefined);
-    if (data === undefined) return undefined;
-    open.push(...data.filter(({ Allow }) => Allow).map(({ Segment }) => Segment));
+/** Returns the oldest Consul version among the live servers, or undefined if no version is known. */
+export function findOldestServerVersion({ members }: Pick<Cluster, "members">): string | undefined {
+  let oldest: string | undefined;
+  for (const { server, alive, version } of members) {
+    if (!server || !alive || version === "") continue;
+    if (oldest === undefined || isNewer(oldest, version)) oldest = version;
   }
-  return open;
+  return oldest;
 }
 
-/** The version of the oldest server that is alive; undefined where none is known. */
-export function oldestServer({ members }: Pick<Cluster, "members">): string | undefined {
-  const versions = members.filter(({ server, alive, version }) => server && alive && version !== "");
-  return versions
-    .map(({ version }) => version)
-    .reduce<string | undefined>(
-      (oldest, version) => (oldest === undefined || isNewer(oldest, version) ? version : oldest),
-      undefined,
-    );
-}
+export { inspectCluster as look }; // ALIAS

@@ -1,176 +1,218 @@
 import { isIPv4 } from "net";
 import { withOwnToken } from "../consul/hints";
 import { isNewer, lineName, lineOf, oldestDeployed, pinnedVersion, refusedRelease } from "../consul/releases";
-import { UpgradeStep, upgradePath } from "./upgrade-path";
+import { isMinorVersion, KnownIssue, planUpgrade } from "./upgrade-path";
 import { schema } from "../settings";
-import { Cluster, oldestServer } from "./adopt-look";
+import { Cluster, findOldestServerVersion } from "./adopt-look";
 
-/** One thing to do, and what is asked of applications meanwhile. */
+// `adopt --json` prints the interfaces below, so their field names are part of the public API.
+
 export interface Step {
+  /** The action to take. */
   readonly what: string;
+  /** Its impact on applications. */
   readonly applications: string;
 }
 
-/** A way into this program: our servers take over, or theirs stay. */
-export interface WayIn {
+/** A plan for adopting an existing cluster. */
+export interface AdoptionPlan {
+  /** "takeover" replaces the existing servers. "stay" keeps them and deploys only agents. */
   readonly way: "takeover" | "stay";
   readonly about: string;
   readonly document: string;
-  /** Version of Consul to begin with; undefined where no server's version was seen. */
+  /** The Consul version to start with. Undefined if the servers' version is unknown. */
   readonly version: string | undefined;
-  /** Why this way is closed as long as something stays as it is. */
+  /** Blockers that must be resolved first. */
   readonly obstacles: readonly string[];
   readonly steps: readonly Step[];
 }
 
-/** The last fix of the oldest line that this program deploys. */
-const firstVersion = "1.14.11";
-/** Servers of this program join servers of at most two lines before their own. */
-const oldestToJoin = "1.12";
+/** The latest patch release of the oldest minor version that this program deploys. */
+const fallbackVersion = "1.14.11";
+/** New servers can join servers that are at most two minor versions older. */
+const oldestJoinableVersion = "1.12";
 
-const nothing = "nothing";
-const elections = "writes fail for some seconds while a new leader is elected";
+const noImpact = "none";
+const electionImpact = "writes fail for a few seconds during leader election";
+const agentReplacementImpact = "lookups through a node's local agent fail for a few seconds while it is replaced";
 
-/** Both ways, with their steps, for the cluster as it was seen. */
-export function waysIn(cluster: Cluster, stack: string): WayIn[] {
-  return [takeover(cluster, stack), stay(cluster, `${stack}-agents`)];
+/** Returns both plans for a cluster: replacing its servers, and keeping them. */
+export function planAdoption(cluster: Cluster, stack: string): AdoptionPlan[] {
+  return [planServerMigration(cluster, stack), planAgentsOnly(cluster, `${stack}-agents`)];
 }
 
-function takeover(cluster: Cluster, stack: string): WayIn {
-  const { config, members, datacenters } = cluster;
-  const oldest = oldestServer(cluster);
-  const version = versionFor(oldest);
-  const up = `\`pulumi up -s ${stack}\``;
-  const federated = datacenters.length > 1;
-  const obstacles = [
-    ...commonObstacles(cluster),
-    ...(members.some(({ enterprise }) => enterprise)
-      ? ["the servers are Consul Enterprise, whose data the community edition does not read"]
-      : []),
-    ...(federated
-      ? [
-          `there are ${datacenters.length} datacenters, and this program's servers do not federate: questions to another datacenter would fail`,
-        ]
-      : []),
-  ];
+function planServerMigration(cluster: Cluster, stack: string): AdoptionPlan {
+  const oldestVersion = findOldestServerVersion(cluster);
+  const version = chooseInitialVersion(oldestVersion);
+  const pulumiUp = `\`pulumi up -s ${stack}\``;
+
   const steps: Step[] = [
     {
       what: `Run \`consul snapshot save before.snap\` on a server, for rollback. Run all consul commands ${withOwnToken}`,
-      applications: nothing,
+      applications: noImpact,
     },
-    ...upgrades(oldest, oldestToJoin),
-    { what: `Fill in Pulumi.${stack}.yaml and run ${up}: the new servers join yours`, applications: nothing },
+    ...planManualUpgrades(oldestVersion, oldestJoinableVersion),
     {
-      what: "Have a new server lead, then disable automatic restarts and run `consul leave` on one old server after another; empty consul:migration.servers",
-      applications: `who names an old server's address asks the agent of its own node from now on; ${elections}`,
+      what: `Fill in Pulumi.${stack}.yaml and run ${pulumiUp}. The new servers join your cluster`,
+      applications: noImpact,
     },
     {
-      what: `Add consul:agents and run ${up}; agents are replaced node by node`,
-      applications: "lookups at the node's own agent fail for the seconds in which that agent is replaced",
+      what:
+        "Transfer leadership to a new server. Then disable automatic restarts and run `consul leave` on the legacy " +
+        "servers, one at a time, and empty consul:migration.servers",
+      applications: `clients that use a legacy server's address must switch to their local agent; ${electionImpact}`,
+    },
+    {
+      what: `Add consul:agents and run ${pulumiUp}. Agents are replaced one node at a time`,
+      applications: agentReplacementImpact,
     },
   ];
-  if (config?.verifyIncoming !== true) {
-    steps.push({ what: `Have TLS used: ${up} with consul:migration.tls`, applications: elections });
+
+  if (cluster.config?.verifyIncoming !== true) {
+    steps.push({ what: `Enable TLS: set consul:migration.tls and run ${pulumiUp}`, applications: electionImpact });
   }
   steps.push(
-    { what: "Give each application a token by consul:apps", applications: tokensAsked(cluster) },
+    { what: "Create a token for each application with consul:apps", applications: describeTokenImpact(cluster) },
     {
-      what: `Take consul:migration away and run ${up}: TLS and tokens are demanded`,
-      applications: "whoever has no token finds services, and registers and reads keys no more",
+      what: `Remove consul:migration and run ${pulumiUp} to enforce TLS and ACLs`,
+      applications: "clients without a token can still discover services, but cannot register them or read keys",
     },
-    { what: "Have a gossip key that nobody has seen: generation 2 (docs/change.md)", applications: nothing },
-    ...upgradePath(version ?? pinnedVersion, pinnedVersion).map(({ to, losses }) => ({
-      what: `Set consul:version to ${to}${isLine(to) ? ".x, its last fix," : ""} and run ${up}${lossText(losses)}`,
-      applications: elections,
-    })),
+    { what: "Rotate the gossip key to generation 2 (docs/change.md)", applications: noImpact },
   );
-  const about = "Our servers take over: keys, sessions and registrations stay, and your machines go";
-  return { way: "takeover", about, document: "docs/migration.md", version, obstacles, steps };
+
+  for (const { to, knownIssues } of planUpgrade(version ?? pinnedVersion, pinnedVersion)) {
+    steps.push({
+      what: `Set consul:version to ${describeVersion(to)} and run ${pulumiUp}${formatKnownIssues(knownIssues)}`,
+      applications: electionImpact,
+    });
+  }
+
+  return {
+    way: "takeover",
+    about: "Migrate to new servers, preserving keys, sessions and service registrations",
+    document: "docs/migration.md",
+    version,
+    obstacles: [...findCommonBlockers(cluster), ...findMigrationBlockers(cluster)],
+    steps,
+  };
 }
 
-function stay(cluster: Cluster, stack: string): WayIn {
+function planAgentsOnly(cluster: Cluster, stack: string): AdoptionPlan {
   const { config, acls, services } = cluster;
-  const oldest = oldestServer(cluster);
-  const secrets = [
-    ...(config?.encrypted === false ? [] : ["gossipKey"]),
-    ...(acls === false ? [] : ["managementToken"]),
-  ].map((key) => `\`pulumi config set -s ${stack} --secret --path consul:servers.${key}\``);
+  const oldestVersion = findOldestServerVersion(cluster);
+
+  const secretKeys: string[] = [];
+  if (config?.encrypted !== false) secretKeys.push("gossipKey");
+  if (acls !== false) secretKeys.push("managementToken");
+  const commands = secretKeys.map((key) => `\`pulumi config set -s ${stack} --secret --path consul:servers.${key}\``);
+  const secretsHint = commands.length > 0 ? `. Set secrets with ${commands.join(" and ")}` : "";
+
   const steps: Step[] = [
-    ...upgrades(oldest, lineName(lineOf(oldestDeployed))),
+    ...planManualUpgrades(oldestVersion, lineName(lineOf(oldestDeployed))),
     {
-      what: "Let the nodes reach the servers at 8300 and 8301, and the servers the nodes at 8301",
-      applications: nothing,
+      what: "Allow traffic from the nodes to the servers on ports 8300 and 8301, and back to the nodes on port 8301",
+      applications: noImpact,
     },
+    { what: `Fill in Pulumi.${stack}.yaml${secretsHint}`, applications: noImpact },
     {
-      what: `Fill in Pulumi.${stack}.yaml${secrets.length > 0 ? `, with ${secrets.join(" and ")}` : ""}`,
-      applications: nothing,
-    },
-    {
-      what: `Run \`pulumi up -s ${stack}\`, and while it waits delete the old agent of one node after another`,
-      applications: "lookups at the node's own agent fail for the seconds in which that agent is replaced",
+      what: `Run \`pulumi up -s ${stack}\`. While it waits, delete the old agents one node at a time`,
+      applications: agentReplacementImpact,
     },
   ];
   if (acls === false && services.length > 0) {
     steps.push({
-      what: "Nothing more: without ACLs everybody may register and change everything, as before",
-      applications: nothing,
+      what: "No tokens are needed: ACLs stay disabled, so any client can still register and change anything",
+      applications: noImpact,
     });
   }
-  const about = "Your servers stay as they are: agents, DNS and monitoring of this program come";
-  const version = versionFor(oldest);
-  const obstacles = commonObstacles(cluster);
-  return { way: "stay", about, document: "docs/existing-servers.md", version, obstacles, steps };
+
+  return {
+    way: "stay",
+    about: "Keep your existing servers, and deploy only agents, DNS and monitoring",
+    document: "docs/existing-servers.md",
+    version: chooseInitialVersion(oldestVersion),
+    obstacles: findCommonBlockers(cluster),
+    steps,
+  };
 }
 
-/** Steps by hand, until the servers are of a version or line. */
-function upgrades(oldest: string | undefined, to: string): Step[] {
-  if (oldest === undefined) return [];
-  return upgradePath(oldest, to).map(({ from, to: next, losses }) => ({
-    what: `Bring your servers from ${from} to ${isLine(next) ? `the last fix of ${next}` : next}, one after another, then your agents${lossText(losses)}`,
-    applications: elections,
+/** The upgrades that the operator has to perform on the existing cluster to reach `targetVersion`. */
+function planManualUpgrades(currentVersion: string | undefined, targetVersion: string): Step[] {
+  if (currentVersion === undefined) return [];
+
+  return planUpgrade(currentVersion, targetVersion).map(({ from, to, knownIssues }) => ({
+    what:
+      `Upgrade your servers from ${from} to ${describeVersion(to)} one at a time, then your agents` +
+      formatKnownIssues(knownIssues),
+    applications: electionImpact,
   }));
 }
 
-const isLine = (version: string) => version.split(".").length === 2;
-
-function lossText(losses: UpgradeStep["losses"]): string {
-  return losses.map(({ what, remedy, source }) => `. Known: ${what} (${source}); ${remedy}`).join("");
+function describeVersion(version: string): string {
+  return isMinorVersion(version) ? `the latest ${version}.x` : version;
 }
 
-function tokensAsked({ open, services }: Cluster): string {
-  if (services.length === 0) return "whoever registers does so with a token from now on";
-  if (open?.length === 0) return "nothing: what registers has a token already";
-  const names = open ?? services;
-  return `${names.length} ${names.length === 1 ? "service registers" : "services register"} with a token from now on`;
+function formatKnownIssues(issues: readonly KnownIssue[]): string {
+  return issues
+    .map(({ problem, workaround, source }) => `. Known issue: ${problem} (${source}); ${workaround}`)
+    .join("");
 }
 
-/** The version that servers and agents of this program begin with beside servers of this one. */
-function versionFor(oldest: string | undefined): string | undefined {
-  if (oldest === undefined) return undefined;
-  if (isNewer(oldestDeployed, oldest)) return firstVersion;
-  return refusedRelease(oldest) === undefined ? oldest : pinnedVersion;
+function describeTokenImpact({ open, services }: Cluster): string {
+  if (services.length === 0) return "services must register with a token from now on";
+  if (open?.length === 0) return "none, because all services already register with a token";
+
+  const count = (open ?? services).length;
+  return `${count} ${count === 1 ? "service" : "services"} must register with a token from now on`;
 }
 
-/** What stands in both ways. */
-function commonObstacles({ leader, datacenter, members, servers: addresses, raftProtocols }: Cluster): string[] {
+/** Chooses the version that new servers and agents run alongside the existing servers. */
+function chooseInitialVersion(existingVersion: string | undefined): string | undefined {
+  if (existingVersion === undefined) return undefined;
+  if (isNewer(oldestDeployed, existingVersion)) return fallbackVersion;
+  return refusedRelease(existingVersion) === undefined ? existingVersion : pinnedVersion;
+}
+
+/** Finds the blockers that apply to both plans. */
+function findCommonBlockers({ leader, datacenter, members, servers: addresses, raftProtocols }: Cluster): string[] {
   const servers = members.filter(({ server }) => server);
-  const down = servers.filter(({ alive }) => !alive);
-  const versions = [...new Set(servers.filter(({ alive }) => alive).map(({ version }) => version))];
-  const odd = schema.shape.datacenter.safeParse(datacenter);
-  return [
-    ...(leader === "" ? ["no server leads: bring the cluster in order first"] : []),
-    ...(down.length > 0
-      ? [`${down.length} of ${servers.length} servers do not answer the others: repair or remove them first`]
-      : []),
-    ...(versions.length > 1
-      ? [`the servers run different versions, ${versions.join(" and ")}: finish that upgrade first`]
-      : []),
-    ...(datacenter !== undefined && !odd.success
-      ? ["the datacenter's name is none that consul:datacenter takes: lower-case letters, digits and dashes"]
-      : []),
-    ...(addresses.some((address) => !isIPv4(address))
-      ? ["servers have IPv6 addresses, which this program does not take"]
-      : []),
-    ...(raftProtocols.includes("2") ? ["servers speak raft protocol 2: set `raft_protocol = 3` first"] : []),
-  ];
+  const liveServers = servers.filter(({ alive }) => alive);
+  const downCount = servers.length - liveServers.length;
+  const versions = [...new Set(liveServers.map(({ version }) => version))];
+  const blockers: string[] = [];
+
+  if (leader === "") blockers.push("no cluster leader: restore quorum first");
+  if (downCount > 0) {
+    blockers.push(`${downCount} of ${servers.length} servers are not alive: repair or remove them first`);
+  }
+  if (versions.length > 1) {
+    blockers.push(`the servers run different versions (${versions.join(" and ")}): finish the upgrade first`);
+  }
+  if (datacenter !== undefined && !schema.shape.datacenter.safeParse(datacenter).success) {
+    blockers.push(
+      "the datacenter name is not supported: consul:datacenter allows lowercase letters, digits and dashes",
+    );
+  }
+  if (addresses.some((address) => !isIPv4(address))) {
+    blockers.push("the servers have IPv6 addresses, which are not supported");
+  }
+  if (raftProtocols.includes("2")) blockers.push("the servers use Raft protocol 2: set `raft_protocol = 3` first");
+  return blockers;
 }
+
+/** Finds the blockers that apply only if the servers are replaced. */
+function findMigrationBlockers({ members, datacenters }: Cluster): string[] {
+  const blockers: string[] = [];
+  if (members.some(({ enterprise }) => enterprise)) {
+    blockers.push("the servers run Consul Enterprise, whose data the Community Edition cannot read");
+  }
+  if (datacenters.length > 1) {
+    blockers.push(
+      `there are ${datacenters.length} datacenters, but the new servers do not support WAN federation: ` +
+        "cross-datacenter queries would fail",
+    );
+  }
+  return blockers;
+}
+
+export { planAdoption as waysIn }; // ALIAS

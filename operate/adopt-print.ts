@@ -1,104 +1,135 @@
 import { visible as visibleText } from "../lib/visible";
 import { aligned } from "../local/command";
 import type { Cluster, Member } from "./adopt-look";
-import type { WayIn } from "./adopt-plan";
+import type { AdoptionPlan } from "./adopt-plan";
 
-/** A way in with its stack file. */
-export interface WayWithFile extends WayIn {
+/** An adoption plan with its stack file. Printed by `adopt --json`. */
+export interface PlanWithStackFile extends AdoptionPlan {
   readonly file: string;
   readonly content: string;
-  /** Whether the file was written; a file that was there stays. */
+  /** False if the file already existed, in which case it is left unchanged. */
   readonly written: boolean;
 }
 
-/** A name of somebody's cluster, in one line. */
-export const visible = (name: string) => visibleText(name, "");
+const maxListedNames = 20;
 
-/** JSON for people and programs, of which a terminal carries nothing out either. */
-export const visibleJson = (value: unknown) => `${visibleText(JSON.stringify(value, null, 2))}\n`;
+const unknown = "unknown";
 
-const mostNames = 20;
-
-/** Names in a line, the first of them where there are many. */
-function list(names: readonly string[]): string {
-  const shown = names.slice(0, mostNames).map(visible).join(", ");
-  return names.length > mostNames ? `${shown} and ${names.length - mostNames} more (--json has all)` : shown;
+/** Escapes control characters, including line breaks, in text that comes from the inspected cluster. */
+export function escapeLine(text: string): string {
+  return visibleText(text, "");
 }
 
-/** What was seen of a cluster and the ways from there, for people. */
-export function print(cluster: Cluster, ways: readonly WayWithFile[]): string {
-  const { address, datacenter, datacenters, members, services, unseen } = cluster;
-  const others = datacenters.filter((name) => name !== datacenter);
-  return [
-    `Consul at ${address}, datacenter ${datacenter === undefined ? "not seen" : visible(datacenter)}. Nothing was changed there.`,
-    "",
-    ...aligned([
-      ["Servers", `${cluster.servers.length}: ${list(cluster.servers)}`],
-      ["Versions", versions(members) || "not seen"],
-      ["Gossip key", encrypted(cluster)],
-      ["TLS", tlsText(cluster)],
-      ["ACLs", aclText(cluster)],
-      ["Services", String(services.length)],
-      ["Without a token", openText(cluster)],
-      ...(others.length > 0 ? [["Other datacenters", list(others)]] : []),
-    ]),
-    ...(unseen.length === 0 ? [] : ["", "Not seen"]),
-    ...unseen.map(({ what, why }) => `- ${what}: ${visible(why)}`),
-    ...ways.flatMap(wayText),
-    "",
-  ].join("\n");
+/** Formats a value as JSON, escaping characters that a terminal would interpret. */
+export function formatEscapedJson(value: unknown): string {
+  return `${visibleText(JSON.stringify(value, null, 2))}\n`;
 }
 
-function versions(members: readonly Member[]): string {
-  const count = new Map<string, number>();
-  for (const { version, server, enterprise } of members) {
-    const kind = `${version || "unknown"}${enterprise ? " Enterprise" : ""} on NUMBER ${server ? "server" : "agent"}`;
-    count.set(kind, (count.get(kind) ?? 0) + 1);
+/** Formats the inspection results and the adoption plans for a terminal. */
+export function formatAdoptionReport(cluster: Cluster, plans: readonly PlanWithStackFile[]): string {
+  const { address, datacenter = unknown, unseen } = cluster;
+  const lines = [
+    `Consul at ${address}, datacenter ${escapeLine(datacenter)}. No changes were made to the cluster.`,
+    "",
+    ...formatOverview(cluster),
+  ];
+
+  if (unseen.length > 0) {
+    lines.push("", "Could not be inspected", ...unseen.map(({ what, why }) => `- ${what}: ${escapeLine(why)}`));
   }
-  return [...count]
-    .map(([kind, number]) => `${kind.replace("NUMBER", String(number))}${number === 1 ? "" : "s"}`)
+
+  lines.push(...plans.flatMap(formatPlan), "");
+  return lines.join("\n");
+}
+
+function formatOverview(cluster: Cluster): string[] {
+  const { servers, members, services, datacenter, datacenters } = cluster;
+  const rows = [
+    ["Servers", `${servers.length}: ${formatNames(servers)}`],
+    ["Versions", formatVersions(members)],
+    ["Gossip encryption", formatGossipEncryption(cluster)],
+    ["TLS", formatTls(cluster)],
+    ["ACLs", formatAcls(cluster)],
+    ["Services", String(services.length)],
+    ["Anonymous writes", formatAnonymousWrites(cluster)],
+  ];
+
+  const otherDatacenters = datacenters.filter((name) => name !== datacenter);
+  if (otherDatacenters.length > 0) rows.push(["Other datacenters", formatNames(otherDatacenters)]);
+  return aligned(rows);
+}
+
+function formatNames(names: readonly string[]): string {
+  const listed = names.slice(0, maxListedNames).map(escapeLine).join(", ");
+  const omittedCount = names.length - maxListedNames;
+  return omittedCount > 0 ? `${listed} and ${omittedCount} more (use --json to see all)` : listed;
+}
+
+/** For example: "1.14.11 on 3 servers; 1.14.7 on 1 agent". */
+function formatVersions(members: readonly Member[]): string {
+  if (members.length === 0) return unknown;
+
+  const groups = new Map<string, { release: string; role: string; count: number }>();
+  for (const { version, server, enterprise } of members) {
+    const release = `${version || unknown}${enterprise ? " Enterprise" : ""}`;
+    const role = server ? "server" : "agent";
+    const key = `${release} ${role}`;
+    groups.set(key, { release, role, count: (groups.get(key)?.count ?? 0) + 1 });
+  }
+
+  return [...groups.values()]
+    .map(({ release, role, count }) => `${release} on ${count} ${role}${count === 1 ? "" : "s"}`)
     .sort()
     .join("; ");
 }
 
-const encrypted = ({ config }: Cluster) =>
-  config === undefined
-    ? "not seen"
-    : config.encrypted
-      ? "yes, gossip is encrypted"
-      : "none: gossip is plain, and whoever reaches 8301 may join";
+function formatGossipEncryption({ config }: Cluster): string {
+  if (config === undefined) return unknown;
+  return config.encrypted ? "enabled" : "disabled: any host that can reach port 8301 can join";
+}
 
-function tlsText({ members, config }: Cluster): string {
+function formatTls({ members, config }: Cluster): string {
   const servers = members.filter(({ server }) => server);
-  const without = servers.filter(({ tls }) => !tls).map(({ name }) => name);
-  if (servers.length === 0) return "not seen";
-  if (without.length === servers.length) return "none, on no node";
-  if (without.length > 0) return `not on the servers ${list(without)}`;
-  if (config === undefined) return "on every server; whether they demand it of agents was not seen";
-  return config.verifyIncoming
-    ? "on every node: the servers demand it"
-    : "on every server; they do not demand it, and agents may be without";
+  if (servers.length === 0) return unknown;
+
+  const serversWithoutTls = servers.filter(({ tls }) => !tls).map(({ name }) => name);
+  if (serversWithoutTls.length === servers.length) return "disabled on all nodes";
+  if (serversWithoutTls.length > 0) return `disabled on servers ${formatNames(serversWithoutTls)}`;
+
+  if (config === undefined) return "enabled on all servers; unknown whether it is enforced for agents";
+  if (config.verifyIncoming) return "enabled on all nodes and enforced by the servers";
+  return "enabled on all servers but not enforced, so agents might not use it";
 }
 
-function aclText({ acls, config }: Cluster): string {
-  if (acls === undefined) return "not seen";
-  if (!acls) return "off: everybody may do everything";
-  return `on${config?.defaultPolicy ? `, and what no rule names is ${config.defaultPolicy === "allow" ? "allowed" : "refused"}` : ""}`;
+function formatAcls({ acls, config }: Cluster): string {
+  if (acls === undefined) return unknown;
+  if (!acls) return "disabled: all requests are allowed";
+  if (!config?.defaultPolicy) return "enabled";
+  return `enabled, default policy ${config.defaultPolicy === "allow" ? "allow" : "deny"}`;
 }
 
-function openText({ open, services }: Cluster): string {
-  if (open === undefined) return "not seen";
-  if (services.length === 0) return "no service was seen";
-  if (open.length === 0) return "none: no service can be registered without one";
-  return `${open.length} of ${services.length} may register without one: ${list(open)}`;
+function formatAnonymousWrites({ open, services }: Cluster): string {
+  if (open === undefined) return unknown;
+  if (services.length === 0) return "no services found";
+  if (open.length === 0) return "none: every service needs a token to register";
+  return `${open.length} of ${services.length} services can register without a token: ${formatNames(open)}`;
 }
 
-function wayText({ about, document, file, written, obstacles, steps }: WayWithFile): string[] {
+function formatPlan({ about, document, file, written, obstacles, steps }: PlanWithStackFile): string[] {
+  const fileStatus = written ? "created" : "already exists and was not overwritten; use --stack to choose another name";
   return [
     "",
     `${about} (${document})`,
-    `  ${file}: ${written ? "written, to begin with" : "is there already and stays as it is; --stack gives another name"}`,
-    ...obstacles.map((obstacle) => `  In the way: ${visible(obstacle)}`),
-    ...steps.flatMap(({ what, applications }, i) => [`  ${i + 1}. ${what}.`, `     Applications: ${applications}.`]),
+    `  ${file}: ${fileStatus}`,
+    ...obstacles.map((obstacle) => `  Blocker: ${escapeLine(obstacle)}`),
+    ...steps.flatMap(({ what, applications }, index) => [
+      `  ${index + 1}. ${what}.`,
+      `     Application impact: ${applications}.`,
+    ]),
   ];
 }
+
+export { escapeLine as visible }; // ALIAS
+export { formatEscapedJson as visibleJson }; // ALIAS
+export { formatAdoptionReport as print }; // ALIAS
+export type { PlanWithStackFile as WayWithFile }; // ALIAS

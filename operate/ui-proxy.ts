@@ -2,109 +2,129 @@ import { Agent, createServer, IncomingMessage, request, Server, ServerResponse }
 import type { AddressInfo } from "net";
 import { Duplex } from "stream";
 import { pipeline } from "stream/promises";
-import type { UiWay } from "./ui-ways";
+import type { UiRoute } from "./ui-ways";
 
-/** The servers as a browser takes them: HTTP on this machine alone, without a certificate that a browser would refuse. */
+/** A plain HTTP proxy to the servers that listens on loopback, so that the browser need not trust the stack's CA. */
 export interface UiProxy {
   readonly url: string;
-  /** The way that answered last. */
-  way(): UiWay;
-  /** What the servers answer to a request. */
-  ask(path: string): Promise<{ readonly status: number; readonly text: string }>;
+  /** Returns the route of the last successful connection. */
+  way(): UiRoute;
+  /** Sends a GET request to the servers. */
+  ask(path: string): Promise<ProxyResponse>;
   close(): void;
 }
 
-/** Passes connections to the server that answered last, and to the next one where that fails. */
-class Servers extends Agent {
-  current: UiWay;
+interface ProxyResponse {
+  readonly status: number;
+  readonly text: string;
+}
 
-  constructor(private readonly ways: readonly [UiWay, ...UiWay[]]) {
+/** An HTTP agent that connects through the last working route and fails over to the others. */
+class FailoverAgent extends Agent {
+  currentRoute: UiRoute;
+
+  constructor(private readonly routes: readonly [UiRoute, ...UiRoute[]]) {
     super({ keepAlive: true });
-    [this.current] = ways;
+    [this.currentRoute] = routes;
   }
 
-  override createConnection(_: unknown, done?: (error: Error | null, socket: Duplex) => void): undefined {
+  override createConnection(_options: unknown, callback?: (error: Error | null, socket: Duplex) => void): undefined {
     this.connect().then(
-      (socket) => done?.(null, socket),
-      (error: unknown) => done?.(error as Error, undefined as never),
+      (socket) => callback?.(null, socket),
+      (error: unknown) => callback?.(error as Error, undefined as never),
     );
   }
 
   private async connect(): Promise<Duplex> {
-    const problems: string[] = [];
-    for (const way of [this.current, ...this.ways.filter((other) => other !== this.current)]) {
+    const fallbacks = this.routes.filter((route) => route !== this.currentRoute);
+    const errors: string[] = [];
+
+    for (const route of [this.currentRoute, ...fallbacks]) {
       try {
-        const socket = await way.connect();
-        this.current = way;
+        const socket = await route.connect();
+        this.currentRoute = route;
         return socket;
       } catch (error) {
-        problems.push(`${way.about}: ${(error as Error).message}`);
+        errors.push(`${route.about}: ${(error as Error).message}`);
       }
     }
-    throw new Error(`no server answers\n${problems.join("\n")}`);
+    throw new Error(`cannot connect to any server\n${errors.join("\n")}`);
   }
 }
 
-/** @param port on 127.0.0.1; 0 for any @throws where the port is taken */
-export async function startProxy(ways: readonly [UiWay, ...UiWay[]], port: number): Promise<UiProxy> {
-  const servers = new Servers(ways);
-  const server = createServer((incoming, response) => void pass(incoming, response, servers, own));
-  await listening(server, port);
-  const { port: taken } = server.address() as AddressInfo;
-  const own = ["127.0.0.1", "localhost"].map((name) => `${name}:${taken}`);
+/**
+ * Starts the proxy on 127.0.0.1.
+ * @param port 0 selects any free port
+ * @throws if the port is in use
+ */
+export async function startProxy(routes: readonly [UiRoute, ...UiRoute[]], port: number): Promise<UiProxy> {
+  const agent = new FailoverAgent(routes);
+  const server = createServer((incoming, response) => void forwardRequest(incoming, response, agent, allowedHosts));
+  await listen(server, port);
+
+  const { port: boundPort } = server.address() as AddressInfo;
+  const allowedHosts = [`127.0.0.1:${boundPort}`, `localhost:${boundPort}`];
+
   return {
-    url: `http://127.0.0.1:${taken}/ui/`,
-    way: () => servers.current,
-    ask: (path) =>
-      new Promise((resolve, reject) => {
-        const asked = request({ agent: servers, path }, (answer) => {
-          let text = "";
-          answer.on("data", (data: Buffer) => (text += data.toString()));
-          answer.on("end", () => resolve({ status: answer.statusCode ?? 0, text }));
-        });
-        asked.on("error", reject).end();
-      }),
+    url: `http://127.0.0.1:${boundPort}/ui/`,
+    way: () => agent.currentRoute,
+    ask: (path) => sendGet(agent, path),
     close: () => {
       server.close();
       server.closeAllConnections();
-      servers.destroy();
-      for (const way of ways) way.close?.();
+      agent.destroy();
+      for (const route of routes) route.close?.();
     },
   };
 }
 
-function listening(server: Server, port: number): Promise<void> {
+function listen(server: Server, port: number): Promise<void> {
   return new Promise((resolve, reject) => {
-    server.once("error", ({ code, message }: NodeJS.ErrnoException) =>
-      reject(new Error(code === "EADDRINUSE" ? `port ${port} is taken: choose another one with --port` : message)),
-    );
+    server.once("error", ({ code, message }: NodeJS.ErrnoException) => {
+      const reason = code === "EADDRINUSE" ? `port ${port} is already in use: choose another with --port` : message;
+      reject(new Error(reason));
+    });
     server.listen(port, "127.0.0.1", resolve);
   });
 }
 
-/** Passes a request on. @param own what a browser calls this proxy: a foreign page may call it otherwise */
-async function pass(
+function sendGet(agent: Agent, path: string): Promise<ProxyResponse> {
+  return new Promise((resolve, reject) => {
+    const upstreamRequest = request({ agent, path }, (response) => {
+      let text = "";
+      response.on("data", (chunk: Buffer) => (text += chunk.toString()));
+      response.on("end", () => resolve({ status: response.statusCode ?? 0, text }));
+    });
+    upstreamRequest.on("error", reject).end();
+  });
+}
+
+async function forwardRequest(
   incoming: IncomingMessage,
   response: ServerResponse,
-  agent: Servers,
-  own: readonly string[],
+  agent: Agent,
+  allowedHosts: readonly string[],
 ): Promise<void> {
+  // Keep other websites from reaching Consul through DNS rebinding or cross-origin requests.
   const { host = "", origin, ...headers } = incoming.headers;
-  if (!own.includes(host) || (origin !== undefined && !own.some((name) => origin === `http://${name}`))) {
-    response.writeHead(403).end("only the UI itself may ask here\n");
+  const isAllowedOrigin = origin === undefined || allowedHosts.some((allowed) => origin === `http://${allowed}`);
+  if (!allowedHosts.includes(host) || !isAllowedOrigin) {
+    response.writeHead(403).end("forbidden: this proxy only accepts requests from the Consul UI that it serves\n");
     return;
   }
+
   const { method, url: path } = incoming;
-  const asked = request({ agent, method, path, headers: { ...headers, host: "localhost" } });
-  response.once("close", () => asked.destroy());
+  const upstreamRequest = request({ agent, method, path, headers: { ...headers, host: "localhost" } });
+  response.once("close", () => upstreamRequest.destroy());
+
   try {
-    const answered = new Promise<IncomingMessage>((resolve, reject) => {
-      asked.once("response", resolve).on("error", reject);
+    const pendingResponse = new Promise<IncomingMessage>((resolve, reject) => {
+      upstreamRequest.once("response", resolve).on("error", reject);
     });
-    await Promise.all([pipeline(incoming, asked), answered]);
-    const answer = await answered;
-    response.writeHead(answer.statusCode ?? 502, answer.headers);
-    await pipeline(answer, response);
+    const [, upstreamResponse] = await Promise.all([pipeline(incoming, upstreamRequest), pendingResponse]);
+
+    response.writeHead(upstreamResponse.statusCode ?? 502, upstreamResponse.headers);
+    await pipeline(upstreamResponse, response);
   } catch (error) {
     if (response.headersSent) response.destroy();
     else response.writeHead(502, { "content-type": "text/plain" }).end(`${(error as Error).message}\n`);

@@ -2,11 +2,11 @@ import { Duplex } from "stream";
 import { setTimeout as sleep } from "timers/promises";
 import { getProxyForUrl } from "proxy-from-env";
 
-// A connection to a port that a machine reaches, by Cloud Assistant's sessions: the protocol of the cloud's own
-// ali-instance-cli (docs/facts/cloud.md#cloud-assistant). That tool listens on every interface of this machine, and its
+// Port forwarding through a Cloud Assistant session, using the protocol of Alibaba Cloud's ali-instance-cli
+// (docs/facts/cloud.md#cloud-assistant). That tool is not used because it listens on all local interfaces and its
 // sessions end after ten minutes.
 
-/** What is used of the library `ws`, which brings no types. */
+/** The subset of the `ws` package that is used here. The package ships without types. */
 interface Socket {
   readonly readyState: number;
   readonly isPaused: boolean;
@@ -18,24 +18,35 @@ interface Socket {
   resume(): void;
   close(): void;
 }
-type Sockets = new (url: string, options: { agent?: object }) => Socket;
+type SocketConstructor = new (url: string, options: { agent?: object }) => Socket;
 
-const open = 1;
+interface Frame {
+  readonly kind: number;
+  readonly payload: Buffer;
+}
 
-/** Kinds of message: input and its end go to the machine, output and status come from there. */
-const kinds = { input: 0, output: 1, size: 2, close: 3, status: 5 } as const;
-/** Bytes in front of the payload: kind, version, two ids of one byte, time, sequence number, length. */
-const headerLength = 30;
-/** The most that one message may carry. */
-const payloadLimit = 2048;
-/** The machine drops what comes before it has reached the port, and says nothing once it has. */
-const untilConnected = 3000;
-/** The machine ends a session after 180 s without input. */
-const untilIdle = 60_000;
+const readyStateOpen = 1;
 
-/** One message, as Cloud Assistant's agent reads it. */
-export function packed(kind: number, sequence: number, payload: Buffer): Buffer {
-  const header = Buffer.alloc(headerLength, " ");
+/** The client sends input, size and close frames. The instance sends output and status frames. */
+const frameKinds = { input: 0, output: 1, size: 2, close: 3, status: 5 } as const;
+
+/** The first byte of a status frame is its code. These codes end the session. */
+const terminalStatusCodes: readonly (number | undefined)[] = [2, 5];
+/** This code is followed by a new rate limit in bits per second. */
+const rateLimitStatusCode = 7;
+
+/** The header holds the kind, protocol version, two one-byte IDs, timestamp, sequence number and payload length. */
+const headerBytes = 30;
+const maxPayloadBytes = 2048;
+
+/** The instance drops input until it has connected to the target port, and does not signal when it has. */
+const defaultConnectDelayMs = 3000;
+/** The instance ends a session after 180 s without input. */
+const keepAliveIntervalMs = 60_000;
+
+/** Encodes a frame for the Cloud Assistant agent. */
+export function encodeFrame(kind: number, sequence: number, payload: Buffer): Buffer {
+  const header = Buffer.alloc(headerBytes, " ");
   header.writeUInt32BE(kind, 0);
   header.write("1.01", 4);
   header.writeBigUInt64BE(BigInt(Date.now()), 10);
@@ -44,82 +55,100 @@ export function packed(kind: number, sequence: number, payload: Buffer): Buffer 
   return Buffer.concat([header, payload]);
 }
 
-/** @returns undefined for what is no message */
-export function unpacked(message: Buffer): { readonly kind: number; readonly payload: Buffer } | undefined {
-  if (message.length < headerLength) return undefined;
-  return { kind: message.readUInt32BE(0), payload: message.subarray(headerLength) };
+/** Returns undefined if the message is too short to be a frame. */
+export function decodeFrame(message: Buffer): Frame | undefined {
+  if (message.length < headerBytes) return undefined;
+  return { kind: message.readUInt32BE(0), payload: message.subarray(headerBytes) };
 }
 
-/** A session as a stream of bytes. */
+/** A Cloud Assistant session as a byte stream. */
 class Session extends Duplex {
   private sequence = 0;
-  /** Milliseconds between two messages: the cloud ends a session that sends faster than 200 kbit/s. */
-  private interval = 80;
-  private readonly idle = setInterval(() => this.send(kinds.size, Buffer.alloc(4)), untilIdle);
+  /** Cloud Assistant ends a session that sends faster than its rate limit, which is 200 kbit/s by default. */
+  private sendIntervalMs = 80;
+  private readonly keepAliveTimer = setInterval(() => this.send(frameKinds.size, Buffer.alloc(4)), keepAliveIntervalMs);
 
   constructor(private readonly socket: Socket) {
     super();
-    socket.on("message", (data) => this.receive(data));
+    socket.on("message", (message) => this.receive(message));
     socket.on("error", (error) => this.destroy(error));
     socket.on("close", () => this.push(null));
   }
 
   private send(kind: number, payload: Buffer): void {
-    if (this.socket.readyState === open) this.socket.send(packed(kind, this.sequence++, payload));
+    if (this.socket.readyState === readyStateOpen) this.socket.send(encodeFrame(kind, this.sequence++, payload));
   }
 
-  private receive(data: Buffer): void {
-    const { kind, payload } = unpacked(data) ?? {};
-    if (payload === undefined) return;
-    if (kind === kinds.output && !this.push(payload)) this.socket.pause();
-    if (kind !== kinds.status) return;
+  private receive(message: Buffer): void {
+    const frame = decodeFrame(message);
+    if (frame?.kind === frameKinds.output) {
+      const hasCapacity = this.push(frame.payload);
+      if (!hasCapacity) this.socket.pause();
+    } else if (frame?.kind === frameKinds.status) {
+      this.handleStatus(frame.payload);
+    }
+  }
+
+  private handleStatus(payload: Buffer): void {
     const [code] = payload;
-    const said = payload.subarray(1);
-    if (code === 2 || code === 5) this.destroy(new Error(`Cloud Assistant ended the session: ${said.toString()}`));
-    const speed = code === 7 && said.length > 0 && said.length <= 6 ? said.readUIntBE(0, said.length) : 0;
-    if (speed > 0) this.interval = (1000 * 8 * payloadLimit) / speed;
+    const detail = payload.subarray(1);
+
+    if (terminalStatusCodes.includes(code)) {
+      this.destroy(new Error(`Cloud Assistant ended the session: ${detail.toString()}`));
+      return;
+    }
+
+    // readUIntBE supports 1 to 6 bytes.
+    const isReadableInteger = detail.length > 0 && detail.length <= 6;
+    if (code === rateLimitStatusCode && isReadableInteger) {
+      const bitsPerSecond = detail.readUIntBE(0, detail.length);
+      if (bitsPerSecond > 0) this.sendIntervalMs = (1000 * 8 * maxPayloadBytes) / bitsPerSecond;
+    }
+  }
+
+  private async sendThrottled(data: Buffer): Promise<void> {
+    for (let offset = 0; offset < data.length; offset += maxPayloadBytes) {
+      this.send(frameKinds.input, data.subarray(offset, offset + maxPayloadBytes));
+      await sleep(this.sendIntervalMs);
+    }
   }
 
   override _read(): void {
     if (this.socket.isPaused) this.socket.resume();
   }
 
-  override _write(chunk: Buffer, _: BufferEncoding, done: (error?: Error) => void): void {
-    const sendAll = async () => {
-      for (let at = 0; at < chunk.length; at += payloadLimit) {
-        this.send(kinds.input, chunk.subarray(at, at + payloadLimit));
-        await sleep(this.interval);
-      }
-    };
-    sendAll().then(() => done(), done);
+  override _write(chunk: Buffer, _encoding: BufferEncoding, callback: (error?: Error) => void): void {
+    this.sendThrottled(chunk).then(() => callback(), callback);
   }
 
-  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
-    clearInterval(this.idle);
-    this.send(kinds.close, Buffer.from("1"));
+  override _destroy(error: Error | null, callback: (error: Error | null) => void): void {
+    clearInterval(this.keepAliveTimer);
+    this.send(frameKinds.close, Buffer.from("1"));
     this.socket.close();
-    done(error);
+    callback(error);
   }
 }
 
 /**
- * Opens a session.
- * @param url what the cloud gave for it, with a secret
- * @param settled milliseconds until the machine has reached the port
+ * Opens a Cloud Assistant session.
+ * @param url the WebSocket URL from StartTerminalSession, which contains a secret
+ * @param connectDelayMs how long to wait for the instance to connect to the target port
  */
-export async function openSession(url: string, settled = untilConnected): Promise<Duplex> {
-  const proxy = getProxyForUrl(url.replace(/^ws/, "http"));
+export async function openSession(url: string, connectDelayMs = defaultConnectDelayMs): Promise<Duplex> {
+  const proxyUrl = getProxyForUrl(url.replace(/^ws/, "http"));
   const { HttpsProxyAgent } = require("https-proxy-agent") as typeof import("https-proxy-agent");
-  const WebSocket = require("ws") as Sockets;
-  const socket = new WebSocket(url, proxy === "" ? {} : { agent: new HttpsProxyAgent(proxy) });
+  const WebSocket = require("ws") as SocketConstructor;
+
+  const socket = new WebSocket(url, proxyUrl === "" ? {} : { agent: new HttpsProxyAgent(proxyUrl) });
   await new Promise<void>((resolve, reject) => {
     socket.on("open", resolve);
-    // The library may name the address.
-    socket.on("error", ({ message }) => reject(new Error(message.replaceAll(url, "the session's address"))));
+    // Errors from `ws` can include the secret URL.
+    socket.on("error", ({ message }) => reject(new Error(message.replaceAll(url, "[session URL]"))));
   });
+
   const session = new Session(socket);
   await Promise.race([
-    sleep(settled),
+    sleep(connectDelayMs),
     new Promise((_, reject) => {
       session.once("error", reject);
       session.once("close", () => reject(new Error("Cloud Assistant closed the session")));
@@ -127,3 +156,6 @@ export async function openSession(url: string, settled = untilConnected): Promis
   ]);
   return session;
 }
+
+export { encodeFrame as packed }; // ALIAS
+export { decodeFrame as unpacked }; // ALIAS

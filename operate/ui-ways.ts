@@ -1,7 +1,7 @@
 import { spawn } from "child_process";
-import { connect as dial } from "net";
+import { connect as netConnect } from "net";
 import { Duplex } from "stream";
-import { connect as secured } from "tls";
+import { connect as tlsConnect } from "tls";
 import { credentials } from "../components/ecs/credentials";
 import { hostOf } from "../components/ecs/ecs-call";
 import { Failure, rpc } from "../components/ecs/rpc";
@@ -9,135 +9,173 @@ import { kubectlCall, KubectlOptions } from "../components/kubernetes/kubectl";
 import { ports } from "../consul/config";
 import { serverPods } from "../consul/pod/pod";
 import type { CloudConfig } from "../settings";
-import { serversOf, WayOptions } from "./servers";
+import { createServerTransport, TransportOptions } from "./servers";
 import type { Stack } from "./stack";
 import { openSession } from "./ui-session";
 
-/** A way to the HTTP API of one server. */
-export interface UiWay {
-  /** The server and what is in between, for people. */
+/** A route to the HTTP API of one server: direct, through kubectl or through Cloud Assistant. */
+export interface UiRoute {
+  /** Names the server and how it is reached, for display. */
   readonly about: string;
-  /** A new connection, over which HTTP is spoken. */
+  /** Opens a new connection that is ready for HTTP requests. */
   connect(): Promise<Duplex>;
-  /** Ends what the way has started. */
+  /** Stops any process that the route has started. */
   close?(): void;
 }
 
-/** Starts a session of Cloud Assistant to a port. @returns its address, with a secret in it */
-export type StartSession = (instance: string, address: string, port: number) => Promise<string>;
+/** Starts a Cloud Assistant port forwarding session. Returns its WebSocket URL, which contains a secret. */
+export type StartSession = (instanceId: string, address: string, port: number) => Promise<string>;
 
-export interface UiWayOptions extends WayOptions {
-  /** In place of the ECS API, for tests. */
+export interface UiRouteOptions extends TransportOptions {
+  /** Replaces the ECS API in tests. */
   readonly startSession?: StartSession | undefined;
-  /** Whether no server counts as reached from here, for tests. */
+  /** Skips direct connections to ECS instances, for tests. */
   readonly far?: boolean;
 }
 
-/** Milliseconds in which a server answers that can be reached. */
-const patience = 3000;
+const connectTimeoutMs = 3000;
+const tlsHandshakeTimeoutMs = 10_000;
+const maxStderrLength = 2000;
 
-/** All ways to a stack's servers, the shortest first. @throws where the stack has no servers */
-export async function uiWays(stack: Stack, options: UiWayOptions, progress: (line: string) => void): Promise<UiWay[]> {
-  const { servers, cluster } = stack.settings;
+/**
+ * Returns the routes to a stack's servers, in order of preference.
+ * @throws if the servers belong to another stack
+ */
+export async function findUiRoutes(
+  stack: Stack,
+  options: UiRouteOptions,
+  onProgress: (line: string) => void,
+): Promise<UiRoute[]> {
+  const { servers, cluster, datacenter } = stack.settings;
   const { caCertificate: ca } = stack.outputs;
+
   if (servers?.platform === "existing") {
-    const { datacenter } = stack.settings;
-    return servers.addresses.map((address) =>
-      ca === "" ? straightTo(address, ports.http) : straightTo(address, ports.https, `server.${datacenter}.consul`, ca),
-    );
+    if (ca === "") return servers.addresses.map((address) => createDirectRoute(address, ports.http));
+    const tls = { serverName: `server.${datacenter}.consul`, ca };
+    return servers.addresses.map((address) => createDirectRoute(address, ports.https, tls));
   }
-  // Names the other stack, where the servers are in one.
-  const known = serversOf(stack, options);
+
+  // Created for every platform, because it throws a helpful error if the servers belong to another stack.
+  const transport = createServerTransport(stack, options);
+
   if (servers?.platform === "kubernetes" && cluster) {
-    const reached = { ...cluster, context: options.context ?? cluster.context };
-    return serverPods(servers.count, cluster.namespace).map(({ name }) => new PodWay(name, reached));
+    const kubectlOptions = { ...cluster, context: options.context ?? cluster.context };
+    return serverPods(servers.count, cluster.namespace).map(({ name }) => new PortForwardRoute(name, kubectlOptions));
   }
+
   const nodes = servers && "nodes" in servers ? servers.nodes : [];
-  const straight = nodes.map(({ name, address }) => {
-    const way = straightTo(address, ports.https, address, ca);
-    return { ...way, about: `${name}, ${way.about}` };
+  const directRoutes = nodes.map(({ name, address }): UiRoute => {
+    const route = createDirectRoute(address, ports.https, { serverName: address, ca });
+    return { ...route, about: `${name}, ${route.about}` };
   });
-  if (servers?.platform !== "ecs") return straight;
-  const near =
-    options.far !== true &&
-    (await Promise.any(straight.map(async (way) => ((await way.connect()).destroy(), way))).catch(() => undefined));
-  if (near) return [near, ...straight.filter((way) => way !== near)];
-  progress("no server is reached from here: by Cloud Assistant");
-  const start = options.startSession ?? sessionStarter(stack.cloud);
-  return (await known.list())
-    .filter(({ status }) => status === "Running")
-    .map(({ id, name }) => {
-      const address = nodes.find((node) => node.name === name)?.address ?? "";
-      return {
-        about: `${name}, through Cloud Assistant`,
-        connect: async () => verified(await openSession(await start(id, address, ports.https)), address, ca),
-      };
-    });
+  if (servers?.platform !== "ecs") return directRoutes;
+
+  const reachableRoute = options.far === true ? undefined : await findReachableRoute(directRoutes);
+  if (reachableRoute) return [reachableRoute, ...directRoutes.filter((route) => route !== reachableRoute)];
+
+  onProgress("no server is directly reachable, connecting through Cloud Assistant");
+  const startSession = options.startSession ?? createSessionStarter(stack.cloud);
+  const runningInstances = (await transport.list()).filter(({ status }) => status === "Running");
+
+  return runningInstances.map(({ id, name }): UiRoute => {
+    const address = nodes.find((node) => node.name === name)?.address ?? "";
+    return {
+      about: `${name}, through Cloud Assistant`,
+      connect: async () => {
+        const session = await openSession(await startSession(id, address, ports.https));
+        return startTls(session, { serverName: address, ca });
+      },
+    };
+  });
 }
 
-/** A connection from here. @param name in the server's certificate; none where the server speaks plain HTTP */
-function straightTo(address: string, port: number, name?: string, ca = ""): UiWay {
+/** Probes all routes concurrently and returns the first that connects. */
+function findReachableRoute(routes: readonly UiRoute[]): Promise<UiRoute | undefined> {
+  const probes = routes.map(async (route) => {
+    const socket = await route.connect();
+    socket.destroy();
+    return route;
+  });
+  return Promise.any(probes).catch(() => undefined);
+}
+
+interface TlsVerification {
+  /** The name or address that the server's certificate must contain. */
+  readonly serverName: string;
+  readonly ca: string;
+}
+
+/** @param tls omit for plain HTTP */
+function createDirectRoute(address: string, port: number, tls?: TlsVerification): UiRoute {
   return {
     about: `${address}:${port}`,
     connect: async () => {
-      const socket = await dialed(address, port);
-      return name === undefined ? socket : verified(socket, name, ca);
+      const socket = await connectTcp(address, port);
+      return tls === undefined ? socket : startTls(socket, tls);
     },
   };
 }
 
-/** A TCP connection. @throws after three seconds without one */
-function dialed(host: string, port: number): Promise<Duplex> {
+function connectTcp(host: string, port: number): Promise<Duplex> {
   return new Promise((resolve, reject) => {
-    const socket = dial({ host, port });
-    const late = setTimeout(() => socket.destroy(new Error(`no connection to ${host}:${port}`)), patience);
-    socket.once("close", () => clearTimeout(late));
+    const socket = netConnect({ host, port });
+    const timer = setTimeout(() => {
+      socket.destroy(new Error(`connection to ${host}:${port} timed out`));
+    }, connectTimeoutMs);
+
+    socket.once("close", () => clearTimeout(timer));
     socket.once("error", reject);
     socket.once("connect", () => {
-      clearTimeout(late);
+      clearTimeout(timer);
       socket.off("error", reject);
       resolve(socket);
     });
   });
 }
 
-/** TLS over a connection, with a server whose certificate names the address and is of the stack's own authority. */
-function verified(socket: Duplex, host: string, ca: string): Promise<Duplex> {
+/** Starts TLS on an open connection and verifies the server's certificate. */
+function startTls(socket: Duplex, { serverName, ca }: TlsVerification): Promise<Duplex> {
   return new Promise((resolve, reject) => {
-    const late = setTimeout(() => own.destroy(new Error(`${host} does not speak TLS`)), 10_000);
-    const own = secured({ socket, host, ca });
-    own.once("close", () => clearTimeout(late));
-    own.once("error", reject);
-    own.once("secureConnect", () => {
-      clearTimeout(late);
-      own.off("error", reject);
-      resolve(own);
+    const tlsSocket = tlsConnect({ socket, host: serverName, ca });
+    const timer = setTimeout(() => {
+      tlsSocket.destroy(new Error(`TLS handshake with ${serverName} timed out`));
+    }, tlsHandshakeTimeoutMs);
+
+    tlsSocket.once("close", () => clearTimeout(timer));
+    tlsSocket.once("error", reject);
+    tlsSocket.once("secureConnect", () => {
+      clearTimeout(timer);
+      tlsSocket.off("error", reject);
+      resolve(tlsSocket);
     });
   });
 }
 
-function sessionStarter(cloud: CloudConfig): StartSession {
-  const send = rpc(cloud.endpoint ?? hostOf(cloud.region), "2014-05-26", credentials(cloud));
-  return async (instance, TargetServer, PortNumber) => {
-    const fields = { RegionId: cloud.region, InstanceId: [instance], TargetServer, PortNumber };
+function createSessionStarter(cloud: CloudConfig): StartSession {
+  const callEcs = rpc(cloud.endpoint ?? hostOf(cloud.region), "2014-05-26", credentials(cloud));
+
+  return async (instanceId, address, port) => {
+    const parameters = { RegionId: cloud.region, InstanceId: [instanceId], TargetServer: address, PortNumber: port };
     try {
-      return ((await send("StartTerminalSession", fields)) as { WebSocketUrl: string }).WebSocketUrl;
+      const response = (await callEcs("StartTerminalSession", parameters)) as { WebSocketUrl: string };
+      return response.WebSocketUrl;
     } catch (cause) {
       const { code = "", message } = cause as Failure;
+      const messageWithoutQuery = message.replace(/\?\S*/g, "");
       throw new Error(
-        `StartTerminalSession: ${code} ${message.replace(/\?\S*/g, "")}. The credentials need ecs:StartTerminalSession, ` +
-          "and Session Manager has to be on in the ECS console",
+        `StartTerminalSession: ${code} ${messageWithoutQuery}. Check that the credentials have the ` +
+          "ecs:StartTerminalSession permission and that Session Manager is enabled in the ECS console",
         { cause },
       );
     }
   };
 }
 
-/** `kubectl port-forward` to a server's pod, started when it is needed and again once it has ended. */
-class PodWay implements UiWay {
+/** Reaches a server pod through `kubectl port-forward`, which is started on demand and again after it exits. */
+class PortForwardRoute implements UiRoute {
   readonly about: string;
-  private port: Promise<number> | undefined;
-  private stop: () => void = () => undefined;
+  private localPort: Promise<number> | undefined;
+  private stopKubectl: () => void = () => undefined;
 
   constructor(
     private readonly pod: string,
@@ -147,9 +185,9 @@ class PodWay implements UiWay {
   }
 
   async connect(): Promise<Duplex> {
-    this.port ??= this.forward();
+    this.localPort ??= this.startPortForward();
     try {
-      return await dialed("127.0.0.1", await this.port);
+      return await connectTcp("127.0.0.1", await this.localPort);
     } catch (error) {
       this.close();
       throw error;
@@ -157,31 +195,38 @@ class PodWay implements UiWay {
   }
 
   close(): void {
-    this.stop();
-    this.port = undefined;
+    this.stopKubectl();
+    this.localPort = undefined;
   }
 
-  /** @returns the port on this machine */
-  private async forward(): Promise<number> {
+  /** Returns the local port that kubectl chose. */
+  private async startPortForward(): Promise<number> {
     const { args, env, remove } = await kubectlCall(this.cluster);
     const command = [...args, "port-forward", "--address=127.0.0.1", `pod/${this.pod}`, `:${ports.http}`];
     const child = spawn("kubectl", command, { env, stdio: ["ignore", "pipe", "pipe"] });
-    this.stop = () => void child.kill();
-    process.once("exit", this.stop);
+    this.stopKubectl = () => void child.kill();
+    process.once("exit", this.stopKubectl);
+
     return new Promise((resolve, reject) => {
-      let said = "";
-      child.stderr.on("data", (data: Buffer) => (said = `${said}${data.toString()}`.slice(-2000)));
-      child.stdout.on("data", (data: Buffer) => {
-        const port = /127\.0\.0\.1:(\d+) ->/.exec(data.toString())?.[1];
+      let stderr = "";
+      child.stderr.on("data", (chunk: Buffer) => {
+        stderr = `${stderr}${chunk.toString()}`.slice(-maxStderrLength);
+      });
+      child.stdout.on("data", (chunk: Buffer) => {
+        const port = /127\.0\.0\.1:(\d+) ->/.exec(chunk.toString())?.[1];
         if (port !== undefined) resolve(Number(port));
       });
+
       child.once("error", (cause) => reject(new Error("kubectl is not on PATH", { cause })));
       child.once("close", () => {
         remove();
-        process.off("exit", this.stop);
-        this.port = undefined;
-        reject(new Error(`kubectl port-forward: ${said.trim().split("\n").at(-1) ?? "it ended"}`));
+        process.off("exit", this.stopKubectl);
+        this.localPort = undefined;
+        reject(new Error(`kubectl port-forward: ${stderr.trim().split("\n").at(-1) ?? "exited unexpectedly"}`));
       });
     });
   }
 }
+
+export { findUiRoutes as uiWays }; // ALIAS
+export type { UiRouteOptions as UiWayOptions }; // ALIAS

@@ -1,82 +1,97 @@
 import { withOwnToken } from "../consul/hints";
 import { furthestLine, isNewer, lineName, lineOf } from "../consul/releases";
 
-/** Something that an upgrade is known to lose or to stumble over. docs/facts/consul.md has the sources. */
-export interface Loss {
-  readonly what: string;
-  readonly remedy: string;
+/** A known cause of data loss or failure during an upgrade. See docs/facts/consul.md for the sources. */
+export interface KnownIssue {
+  readonly problem: string;
+  readonly workaround: string;
   /** Where it was reported or documented. */
   readonly source: string;
 }
 
 export interface UpgradeStep {
   readonly from: string;
-  /** A version, or a line such as 1.12, whose latest fix is meant. */
+  /** A full version, or a minor version such as 1.12, which means its latest patch release. */
   readonly to: string;
-  readonly losses: readonly Loss[];
+  readonly knownIssues: readonly KnownIssue[];
 }
 
-/** Versions for which HashiCorp has instructions of their own: every older server goes there in one step. */
-const stations = ["1.2.4", "1.6.10", "1.8.19", "1.10.12"];
+/** Versions that have their own upgrade guide from HashiCorp. An older server goes to the next of them in one step. */
+const requiredVersions = ["1.2.4", "1.6.10", "1.8.19", "1.10.12"];
 
-const known: readonly (Loss & { readonly since: string })[] = [
+const issuesByVersion: readonly (KnownIssue & { readonly since: string })[] = [
   {
     since: "1.6.0",
-    what: "keys that were written by 1.5.3 or earlier may have their first value again",
-    remedy: `\`consul kv export\` before, compare after, and \`consul kv import\` what went back, ${withOwnToken}`,
+    problem: "keys written by 1.5.3 or earlier may revert to their first value",
+    workaround:
+      "run `consul kv export` before the upgrade, compare afterwards, " +
+      `and restore reverted keys with \`consul kv import\`, ${withOwnToken}`,
     source: "hashicorp/consul#9329",
   },
   {
     since: "1.9.0",
-    what: "servers with raft protocol 2 do not start",
-    remedy: "set `raft_protocol = 3` on every server before",
+    problem: "servers that use Raft protocol 2 fail to start",
+    workaround: "set `raft_protocol = 3` on every server first",
     source: "HashiCorp's upgrade notes, 1.9.0",
   },
   {
     since: "1.11.0",
-    what: "tokens from before 1.4 are no longer taken",
-    remedy: 'migrate them before, by HashiCorp\'s page "Migrate ACL tokens"',
+    problem: "legacy ACL tokens (from before 1.4) are no longer accepted",
+    workaround: 'migrate them first, following HashiCorp\'s guide "Migrate ACL tokens"',
     source: "HashiCorp's changelog, 1.11.0",
   },
   {
     since: "1.13.0",
-    what: "1.13.0 does not start with the data of a service mesh",
-    remedy: "take 1.13.1 or later",
+    problem: "1.13.0 fails to start with existing service mesh data",
+    workaround: "use 1.13.1 or later",
     source: "hashicorp/consul#14107",
   },
   {
     since: "1.16.0",
-    what: "servers do not start with the data of tokens that have no accessor id",
-    remedy: `delete such tokens before: \`consul acl token list\`, ${withOwnToken}`,
+    problem: "servers fail to start if a token has no accessor ID",
+    workaround: `delete such tokens first, after finding them with \`consul acl token list\`, ${withOwnToken}`,
     source: "hashicorp/consul#21368",
   },
 ];
 
-/** The versions that servers have to pass, in order; none where the first version is the last one or later. */
-export function upgradePath(from: string, to: string): UpgradeStep[] {
+/** Returns the upgrades that lead from one version to another, in order. Empty if none is needed. */
+export function planUpgrade(from: string, to: string): UpgradeStep[] {
   const steps: UpgradeStep[] = [];
-  for (let at = from; isNewer(to, at) && !sameLine(at, to);) {
-    const next = nextAfter(at, to);
-    steps.push({ from: at, to: next, losses: lossesBetween(at, next) });
-    at = next;
+  let current = from;
+  while (isNewer(to, current) && !haveSameMinorVersion(current, to)) {
+    const next = findNextVersion(current, to);
+    steps.push({ from: current, to: next, knownIssues: findKnownIssues(current, next) });
+    current = next;
   }
   return steps;
 }
 
-const sameLine = (a: string, b: string) => a.split(".").slice(0, 2).join(".") === b.split(".").slice(0, 2).join(".");
-
-function nextAfter(version: string, to: string): string {
-  const station = stations.find((one) => isNewer(one, version));
-  if (station !== undefined) return isNewer(station, to) ? to : station;
-  const line = furthestLine(version);
-  return line >= lineOf(to) ? to : lineName(line);
+/** Whether a version has no patch number, such as 1.12. */
+export function isMinorVersion(version: string): boolean {
+  return version.split(".").length === 2;
 }
 
-/** A line such as 1.12 counts as its latest fix. */
-function lossesBetween(from: string, to: string): Loss[] {
-  const last = to.split(".").length === 2 ? `${to}.999` : to;
-  const passed = known.filter(({ since }) => isNewer(since, from) && !isNewer(since, last));
-  // A later line starts with the data of the lines before it.
-  const bad = passed.filter(({ since }) => since !== "1.13.0" || sameLine(to, since));
-  return bad.map(({ what, remedy, source }) => ({ what, remedy, source }));
+function haveSameMinorVersion(a: string, b: string): boolean {
+  const dropPatch = (version: string) => version.split(".").slice(0, 2).join(".");
+  return dropPatch(a) === dropPatch(b);
 }
+
+function findNextVersion(current: string, target: string): string {
+  const required = requiredVersions.find((version) => isNewer(version, current));
+  if (required !== undefined) return isNewer(required, target) ? target : required;
+
+  const furthestMinor = furthestLine(current);
+  return furthestMinor >= lineOf(target) ? target : lineName(furthestMinor);
+}
+
+function findKnownIssues(from: string, to: string): KnownIssue[] {
+  const target = isMinorVersion(to) ? `${to}.999` : to;
+  const crossedIssues = issuesByVersion.filter(({ since }) => isNewer(since, from) && !isNewer(since, target));
+
+  // The 1.13.0 bug does not affect an upgrade that skips 1.13.
+  return crossedIssues
+    .filter(({ since }) => since !== "1.13.0" || haveSameMinorVersion(to, since))
+    .map(({ problem, workaround, source }) => ({ problem, workaround, source }));
+}
+
+export { planUpgrade as upgradePath }; // ALIAS
