@@ -48,7 +48,9 @@ function planServerMigration(cluster: Cluster, stack: string): AdoptionPlan {
 
   const steps: Step[] = [
     {
-      what: `Run \`consul snapshot save before.snap\` on a server, for rollback. Run all consul commands ${withOwnToken}`,
+      what:
+        "Run `consul snapshot save before.snap` on a server, for rollback. " +
+        `Run all consul commands ${withOwnToken}`,
       applications: noImpact,
     },
     ...planManualUpgrades(oldestVersion, oldestJoinableVersion),
@@ -80,9 +82,9 @@ function planServerMigration(cluster: Cluster, stack: string): AdoptionPlan {
     { what: "Rotate the gossip key to generation 2 (docs/change.md)", applications: noImpact },
   );
 
-  for (const { to, knownIssues } of planUpgrade(version ?? pinnedVersion, pinnedVersion)) {
+  for (const { to, losses } of planUpgrade(version ?? pinnedVersion, pinnedVersion)) {
     steps.push({
-      what: `Set consul:version to ${describeVersion(to)} and run ${pulumiUp}${formatKnownIssues(knownIssues)}`,
+      what: `Set consul:version to ${describeVersion(to)} and run ${pulumiUp}${formatKnownIssues(losses)}`,
       applications: electionImpact,
     });
   }
@@ -140,10 +142,10 @@ function planAgentsOnly(cluster: Cluster, stack: string): AdoptionPlan {
 function planManualUpgrades(currentVersion: string | undefined, targetVersion: string): Step[] {
   if (currentVersion === undefined) return [];
 
-  return planUpgrade(currentVersion, targetVersion).map(({ from, to, knownIssues }) => ({
+  return planUpgrade(currentVersion, targetVersion).map(({ from, to, losses }) => ({
     what:
       `Upgrade your servers from ${from} to ${describeVersion(to)} one at a time, then your agents` +
-      formatKnownIssues(knownIssues),
+      formatKnownIssues(losses),
     applications: electionImpact,
   }));
 }

@@ -13,7 +13,7 @@ export interface UpgradeStep {
   readonly from: string;
   /** A full version, or a minor version such as 1.12, which means its latest patch release. */
   readonly to: string;
-  readonly knownIssues: readonly KnownIssue[];
+  readonly losses: readonly KnownIssue[];
 }
 
 /** Versions that have their own upgrade guide from HashiCorp. An older server goes to the next of them in one step. */
@@ -60,7 +60,7 @@ export function planUpgrade(from: string, to: string): UpgradeStep[] {
   let current = from;
   while (isNewer(to, current) && !haveSameMinorVersion(current, to)) {
     const next = findNextVersion(current, to);
-    steps.push({ from: current, to: next, knownIssues: findKnownIssues(current, next) });
+    steps.push({ from: current, to: next, losses: findKnownIssues(current, next) });
     current = next;
   }
   return steps;
