@@ -161,7 +161,8 @@ async function readLocalStack(name: string, { dir, config: overrides = {} }: Sta
   }
 
   const runningVersion = runningIn(directory)?.version;
-  const versionConfig = runningVersion === undefined ? {} : { "consul:version": runningVersion };
+  const versionConfig: Record<string, string> =
+    runningVersion === undefined ? {} : { "consul:version": runningVersion };
   const config = { ...knownConfig(name), ...versionConfig, ...overrides };
 
   // Only the outputs are needed, so a missing or invalid contents folder must not fail the run.
