@@ -1,112 +1,160 @@
 import { stableJson } from "./node";
 import { agentsReadFeatureGates } from "./releases";
-import { digest, uuid } from "./secrets";
+import { digest, formatUuid } from "./secrets";
 
+/** An ACL policy, token, auth method or binding rule, as a JSON file that scripts/acl.sh applies. */
 export interface AclObject {
-  /** Such as policy.<name>.json. */
+  /** File name, such as `policy.<name>.json`. */
   readonly file: string;
   readonly content: string;
 }
 
-/** Who may revoke a policy or a token (ACL_OWNER of scripts/acl.sh). The mark stands at the end of the description. */
-export const owners = {
-  /** Policies of servers and agents, and what requests without a token may do. Nobody revokes these. */
+/**
+ * Owner labels, which are appended to an ACL object's description. The label determines which run of scripts/acl.sh
+ * (its ACL_OWNER variable) may revoke the object.
+ */
+export const aclOwners = {
+  /** Server and agent policies, and the anonymous token. Never revoked. */
   cluster: "consul-alicloud:cluster",
-  /** Tokens of servers: revoked when a server is gone for good. */
+  /** Server tokens. Revoked when the server is permanently removed. */
   servers: "consul-alicloud:servers",
-  /** Tokens of agents: revoked when no agent has one any more. */
+  /** Agent tokens. Revoked when no agent uses them any more. */
   agents: "consul-alicloud:agents",
 } as const;
 
-export function marked(description: string, owner: string): string {
+export function appendOwner(description: string, owner: string): string {
   return `${description} [${owner}]`;
 }
 
-/** Consul's own token for requests that carry none. */
+/** Accessor ID of Consul's built-in anonymous token. */
 export const anonymousAccessor = "00000000-0000-0000-0000-000000000002";
 
 export interface ServerAcl {
   readonly datacenter: string;
   readonly version: string;
   readonly servers: readonly { readonly node: string; readonly secret: string }[];
-  /** Secret id of the one token that all agents share; two while it is being rotated. */
+  /** Secret ID of the token that all agents share. There are two during a rotation. */
   readonly agents: readonly string[];
-  /** Whether a hand-made cluster is moved here, whose applications may have no token yet. */
+  /** True while migrating from a legacy cluster, whose applications may not have tokens yet. */
   readonly migrating?: boolean;
 }
 
-/** The public id of a token, from its secret one way: nothing has to be stored to find the token. */
-export function accessorId(secret: string): string {
-  const hex = digest(`consul token accessor ${secret}`);
-  return uuid(`${hex.slice(0, 12)}8${hex.slice(13, 16)}8${hex.slice(17, 32)}`);
+/** Derives a token's accessor ID from a hash of its secret ID, so the token can be found without storing the ID. */
+export function deriveAccessorId(secretId: string): string {
+  const hex = digest(`consul token accessor ${secretId}`);
+  return formatUuid(`${hex.slice(0, 12)}8${hex.slice(13, 16)}8${hex.slice(17, 32)}`);
 }
 
-/** A method is an auth method, a rule a binding rule. */
-export function aclObject(kind: "policy" | "token" | "method" | "rule", name: string, content: object): AclObject {
+/** @param kind "method" is an auth method, "rule" is a binding rule */
+export function buildAclObject(kind: "policy" | "token" | "method" | "rule", name: string, content: object): AclObject {
   return { file: `${kind}.${name}.json`, content: stableJson(content) };
 }
 
-export function policy(Name: string, description: string, owner: string, rules: readonly string[]): AclObject {
-  const Rules = rules.join("\n") + "\n";
-  return aclObject("policy", Name, { Name, Description: marked(description, owner), Rules });
+export function buildPolicy(name: string, description: string, owner: string, rules: readonly string[]): AclObject {
+  return buildAclObject("policy", name, {
+    Name: name,
+    Description: appendOwner(description, owner),
+    Rules: rules.join("\n") + "\n",
+  });
 }
 
-export function token(secret: string, description: string, owner: string, grants: Record<string, unknown>): AclObject {
-  const AccessorID = accessorId(secret);
-  const Description = marked(description, owner);
-  return aclObject("token", AccessorID, { AccessorID, SecretID: secret, Description, Local: false, ...grants });
+/** @param permissions token fields that grant access, such as `Policies` or `NodeIdentities` */
+export function buildToken(
+  secretId: string,
+  description: string,
+  owner: string,
+  permissions: Record<string, unknown>,
+): AclObject {
+  const accessorId = deriveAccessorId(secretId);
+  return buildAclObject("token", accessorId, {
+    AccessorID: accessorId,
+    SecretID: secretId,
+    Description: appendOwner(description, owner),
+    Local: false,
+    ...permissions,
+  });
 }
 
-/** Characters that Consul's catalog equates with these letters, besides the capitals: dotted I, Kelvin sign, long s. */
-const alike: Readonly<Record<string, string>> = { i: "\u0130", k: "\u212a", s: "\u017f" };
+/** Non-ASCII characters that Consul's catalog case-folds to these letters: dotted I, Kelvin sign and long s. */
+const unicodeCaseVariants: Readonly<Record<string, string>> = { i: "\u0130", k: "\u212a", s: "\u017f" };
 
 /**
- * Rules by which nobody takes over a server's entry with the agents' token, which writes every other node. For the catalog
- * `CONSUL-1` is the same entry, and for rules another name (docs/facts/consul.md). Each other way to write a name has a
- * first letter that differs, so a prefix up to and with each such letter stands for all: `C`, `cO`, `coN` and so on.
+ * Returns prefixes that match every other capitalization of `name`. Any such spelling has a first letter that differs,
+ * so the prefixes up to and including each such letter cover them all: `C`, `cO`, `coN` and so on.
  */
-function readOnlyNodes(names: readonly string[]): string[] {
-  const spelled = names.flatMap((name) =>
-    Array.from(name).flatMap((letter, i) =>
-      [letter.toUpperCase(), alike[letter] ?? letter]
-        .filter((other) => other !== letter)
-        .map((other) => `node_prefix "${name.slice(0, i)}${other}" { policy = "read" }`),
-    ),
-  );
-  return [...names.map((name) => `node "${name}" { policy = "read" }`), ...new Set(spelled)];
+function listCaseVariantPrefixes(name: string): string[] {
+  return Array.from(name).flatMap((letter, index) => {
+    const variants = [letter.toUpperCase(), unicodeCaseVariants[letter] ?? letter];
+    return variants.filter((variant) => variant !== letter).map((variant) => name.slice(0, index) + variant);
+  });
 }
 
-const anonymousToken = aclObject("token", anonymousAccessor, {
+/**
+ * Keeps the agent token, which can write every other node, from overwriting a server's catalog entry. The catalog
+ * ignores case in node names but ACL rules do not (docs/facts/consul.md), so `CONSUL-1` has to be covered too.
+ */
+function buildReadOnlyNodeRules(names: readonly string[]): string[] {
+  const prefixes = [...new Set(names.flatMap(listCaseVariantPrefixes))];
+  return [
+    ...names.map((name) => `node "${name}" { policy = "read" }`),
+    ...prefixes.map((prefix) => `node_prefix "${prefix}" { policy = "read" }`),
+  ];
+}
+
+const anonymousToken = buildAclObject("token", anonymousAccessor, {
   AccessorID: anonymousAccessor,
-  Description: marked("Requests without a token: discovery only", owners.cluster),
+  Description: appendOwner("Requests without a token: discovery only", aclOwners.cluster),
   Policies: [{ Name: "discovery" }],
 });
 
-export function agentRules(version: string, servers: ServerAcl["servers"] = []): string[] {
-  return [
+const discoveryRules = ['node_prefix "" { policy = "read" }', 'service_prefix "" { policy = "read" }'];
+
+export function buildAgentRules(version: string, servers: ServerAcl["servers"] = []): string[] {
+  const rules = [
     'node_prefix "" { policy = "write" }',
-    ...readOnlyNodes(servers.map(({ node }) => node)),
+    ...buildReadOnlyNodeRules(servers.map(({ node }) => node)),
     'service_prefix "" { policy = "read" }',
     'service "consul-members" { policy = "write" }',
-    ...(agentsReadFeatureGates(version) ? ['operator = "read"'] : []),
   ];
+  if (agentsReadFeatureGates(version)) rules.push('operator = "read"');
+
+  return rules;
 }
 
-export function serverAclObjects(acl: ServerAcl): AclObject[] {
-  const rules = agentRules(acl.version, acl.servers);
-  return [
-    policy("agents", "Agents register their own node and read services", owners.cluster, rules),
-    policy("discovery", "Read nodes and services: what DNS and unauthenticated lookups may see", owners.cluster, [
-      'node_prefix "" { policy = "read" }',
-      'service_prefix "" { policy = "read" }',
-    ]),
-    // Else an application that has no token yet could not even take its dead instances away (docs/migration.md).
-    ...(acl.migrating === true ? [] : [anonymousToken]),
-    ...acl.servers.map((server) =>
-      token(server.secret, `Server ${server.node}`, owners.servers, {
-        NodeIdentities: [{ NodeName: server.node, Datacenter: acl.datacenter }],
-      }),
-    ),
-    ...acl.agents.map((secret) => token(secret, "Agents", owners.agents, { Policies: [{ Name: "agents" }] })),
-  ];
+/** Returns the policies and tokens that the cluster itself needs. The servers apply them. */
+export function buildServerAclObjects(acl: ServerAcl): AclObject[] {
+  const agentPolicy = buildPolicy(
+    "agents",
+    "Agents register their own node and read services",
+    aclOwners.cluster,
+    buildAgentRules(acl.version, acl.servers),
+  );
+  const discoveryPolicy = buildPolicy(
+    "discovery",
+    "Read nodes and services: what DNS and unauthenticated lookups may see",
+    aclOwners.cluster,
+    discoveryRules,
+  );
+
+  // During a migration the anonymous token keeps its permissions. Otherwise an application without a token could not
+  // even deregister its dead instances (docs/migration.md).
+  const anonymousTokens = acl.migrating === true ? [] : [anonymousToken];
+
+  const serverTokens = acl.servers.map(({ node, secret }) =>
+    buildToken(secret, `Server ${node}`, aclOwners.servers, {
+      NodeIdentities: [{ NodeName: node, Datacenter: acl.datacenter }],
+    }),
+  );
+  const agentTokens = acl.agents.map((secret) =>
+    buildToken(secret, "Agents", aclOwners.agents, { Policies: [{ Name: "agents" }] }),
+  );
+
+  return [agentPolicy, discoveryPolicy, ...anonymousTokens, ...serverTokens, ...agentTokens];
 }
+
+export { aclOwners as owners }; // ALIAS
+export { appendOwner as marked }; // ALIAS
+export { deriveAccessorId as accessorId }; // ALIAS
+export { buildPolicy as policy }; // ALIAS
+export { buildAgentRules as agentRules }; // ALIAS
+export { buildServerAclObjects as serverAclObjects }; // ALIAS

@@ -1,47 +1,51 @@
-import { AclObject, policy, token } from "./acl";
+import { AclObject, buildPolicy, buildToken } from "./acl";
 import { digest } from "./secrets";
 
-export interface AppRights {
-  /** Names, or prefixes that end with `*`. */
+export interface AppPermissions {
+  /** Services that the application may register: exact names, or prefixes that end in `*`. */
   readonly services: readonly string[];
-  /** Prefixes of keys. What may be written may be read. */
+  /** KV key prefixes. Write access includes read access. */
   readonly kv: { readonly read: readonly string[]; readonly write: readonly string[] };
+  /** Additional ACL rules in HCL. */
   readonly policy?: string | undefined;
 }
 
+/** An ACL policy and the tokens that are linked to it. */
 export interface Grant {
   readonly name: string;
   readonly rules: readonly string[];
-  /** Secret. One, or two while an application moves from the old token to the new one, which comes first. */
+  /** The tokens' secret IDs. There are two during a rotation, the new one first. */
   readonly secrets: readonly string[];
 }
 
-/** Where the snapshot script leaves what it did, in the text form of Prometheus: scraped as `?raw`, by any server. */
+/** KV key to which the snapshot script writes Prometheus metrics. It can be scraped with `?raw` from any server. */
 export const snapshotMetricsKey = "consul-snapshot/metrics";
 
-export function appRules({ services, kv, policy }: AppRights): string[] {
-  const key = (prefix: string, access: string) => `key_prefix "${prefix}" { policy = "${access}" }`;
-  return [
-    ...services.map((name) =>
-      name.endsWith("*")
-        ? `service_prefix "${name.slice(0, -1)}" { policy = "write" }`
-        : `service "${name}" { policy = "write" }`,
-    ),
-    'service_prefix "" { policy = "read" }',
-    'node_prefix "" { policy = "read" }',
-    // The longest prefix decides: a narrower one that may only be read would take the right to write away.
-    ...kv.read
-      .filter((prefix) => !kv.write.some((written) => prefix.startsWith(written)))
-      .map((prefix) => key(prefix, "read")),
-    ...kv.write.map((prefix) => key(prefix, "write")),
-    ...(policy === undefined ? [] : [policy.trim()]),
-  ];
+function formatServiceWriteRule(name: string): string {
+  if (name.endsWith("*")) return `service_prefix "${name.slice(0, -1)}" { policy = "write" }`;
+  return `service "${name}" { policy = "write" }`;
 }
 
-/** For Prometheus: metrics of agents and servers, and the one key that says when the last snapshot was taken. */
+export function buildAppRules({ services, kv, policy }: AppPermissions): string[] {
+  // The longest matching prefix wins, so a read rule inside a writable prefix would remove write access there.
+  const readOnlyPrefixes = kv.read.filter((prefix) => !kv.write.some((writable) => prefix.startsWith(writable)));
+
+  const rules = [
+    ...services.map(formatServiceWriteRule),
+    'service_prefix "" { policy = "read" }',
+    'node_prefix "" { policy = "read" }',
+    ...readOnlyPrefixes.map((prefix) => `key_prefix "${prefix}" { policy = "read" }`),
+    ...kv.write.map((prefix) => `key_prefix "${prefix}" { policy = "write" }`),
+  ];
+  if (policy !== undefined) rules.push(policy.trim());
+
+  return rules;
+}
+
+/** Lets Prometheus read the metrics of agents and servers, and the snapshot metrics. */
 export const metricsRules = ['agent_prefix "" { policy = "read" }', `key "${snapshotMetricsKey}" { policy = "read" }`];
 
-/** For `consul snapshot save`, which asks for acl:write. Who has that can make any token: treat it as root. */
+/** `consul snapshot save` requires acl:write. That permission can create any token, so treat it as root access. */
 export const snapshotRules = ['acl = "write"', `key "${snapshotMetricsKey}" { policy = "write" }`];
 
 export interface StackName {
@@ -49,23 +53,32 @@ export interface StackName {
   readonly stack: string;
 }
 
-/** Tells a stack from all others that use the same servers. Of the whole name: names may differ in a dot alone. */
-export function stackId({ project, stack }: StackName): string {
+/**
+ * Returns an ID that is unique among the stacks that share the servers. It hashes the full name rather than sanitizing
+ * it, because two names may differ only by a dot.
+ */
+export function deriveStackId({ project, stack }: StackName): string {
   return digest(`${project}/${stack}`).slice(0, 16);
 }
 
-export function grantOwner(stackName: StackName): string {
-  return `consul-alicloud:apps:${stackId(stackName)}`;
+/** Returns the owner label (see `aclOwners`) of the ACL objects that a stack creates for applications. */
+export function getGrantOwner(stackName: StackName): string {
+  return `consul-alicloud:apps:${deriveStackId(stackName)}`;
 }
 
-export function grantObjects(stackName: StackName, grants: readonly Grant[]): AclObject[] {
-  const owner = grantOwner(stackName);
+export function buildGrantObjects(stackName: StackName, grants: readonly Grant[]): AclObject[] {
+  const owner = getGrantOwner(stackName);
+
   return grants.flatMap(({ name, rules, secrets }) => {
-    const Name = `app_${stackId(stackName)}_${name}`;
-    const whose = `${name}, stack ${stackName.stack}, project ${stackName.project}`;
+    const policyName = `app_${deriveStackId(stackName)}_${name}`;
+    const description = `${name}, stack ${stackName.stack}, project ${stackName.project}`;
     return [
-      policy(Name, whose, owner, rules),
-      ...secrets.map((secret) => token(secret, whose, owner, { Policies: [{ Name }] })),
+      buildPolicy(policyName, description, owner, rules),
+      ...secrets.map((secret) => buildToken(secret, description, owner, { Policies: [{ Name: policyName }] })),
     ];
   });
 }
+
+export { buildAppRules as appRules }; // ALIAS
+export { getGrantOwner as grantOwner }; // ALIAS
+export { buildGrantObjects as grantObjects }; // ALIAS

@@ -1,20 +1,20 @@
-import { GossipKeys, keyringPaths, keyringText } from "./gossip";
-import { knows, withKnownKeys } from "./known-keys";
+import { formatKeyring, getKeyringPaths, GossipKeys } from "./gossip";
+import { omitUnsupportedKeys, supportsConfigKey } from "./known-keys";
 import { ConsulFile, ConsulNode, NodeLayout, publicFile, secretFile, stableJson } from "./node";
-import { digest, mark, uuid } from "./secrets";
-import { merged, Tree } from "./tree";
+import { digest, formatUuid, shortDigest } from "./secrets";
+import { ConfigTree, mergeConfig } from "./tree";
 
-/** Consul's ports as this program uses them; -1 in the configuration closes what is not listed here. */
+/** The Consul ports in use. All others are disabled with -1 in the configuration. */
 export const ports = { rpc: 8300, gossip: 8301, http: 8500, https: 8501, grpc: 8503, dns: 8600 } as const;
 
 interface DatacenterConfig {
   readonly version: string;
   readonly datacenter: string;
   readonly logLevel: string;
-  /** Addresses or names, always of all servers. */
+  /** IP addresses or DNS names of all servers. */
   readonly retryJoin: readonly string[];
   readonly telemetryRetention: string;
-  readonly extraConfig: Tree;
+  readonly extraConfig: ConfigTree;
 }
 
 export interface ServerConfig extends DatacenterConfig {
@@ -22,11 +22,15 @@ export interface ServerConfig extends DatacenterConfig {
   readonly serverCount: number;
   readonly ui: boolean;
   readonly grpc: boolean;
-  /** Servers of a hand-made cluster to join first; see docs/migration.md. */
+  /** Legacy servers to join first during a migration (docs/migration.md). */
   readonly joinFirst?: readonly string[];
-  /** "use": servers use TLS for RPC and do not demand it. "offer": they take TLS and do not use it. Else they demand it. */
+  /**
+   * Relaxes TLS for RPC, which is required if this is unset.
+   * - "use": outgoing connections use TLS, but incoming ones may be plaintext.
+   * - "offer": incoming connections may use TLS, and outgoing ones are plaintext.
+   */
   readonly tls?: "use" | "offer" | undefined;
-  /** Where plain HTTP and DNS listen; a server's own loopback unless the platform has a better place. */
+  /** Bind address for plaintext HTTP and DNS. This is the loopback address unless the platform needs another. */
   readonly localAddress: string;
 }
 
@@ -35,7 +39,7 @@ export interface AgentConfig extends DatacenterConfig {
   readonly reconnectTimeout: string;
   readonly registerMember?: boolean;
   readonly recursors?: readonly string[];
-  /** Loopback addresses beside the node's own address. */
+  /** Loopback addresses to listen on in addition to the node's address. */
   readonly listen?: readonly string[];
 }
 
@@ -50,20 +54,23 @@ export interface ServerSecrets extends AgentSecrets {
   readonly managementToken: string;
 }
 
-/** A node's name and address, as values or as what its platform expands (`$(HOST_IP)`). */
-export interface Identity {
+/** A node's name and address, either as literals or as variables that the platform expands, such as `$(HOST_IP)`. */
+export interface NodeIdentity {
   readonly name: string;
   readonly address: string;
-  /** Consul's node id; made up by Consul, and kept with its data, unless given. */
+  /** Consul node ID. If unset, Consul generates one and stores it in the data directory. */
   readonly id?: string;
 }
 
-/** An agent that lost its data is the same node again. A server without its raft data must not be: no id for it. */
-export function agentNodeId(name: string): string {
-  return uuid(digest(name).slice(0, 32));
+/**
+ * Derives a stable node ID, so that an agent that loses its data rejoins as the same node. Servers must not use this:
+ * a server without its Raft data has to join as a new node.
+ */
+export function deriveAgentNodeId(name: string): string {
+  return formatUuid(digest(name).slice(0, 32));
 }
 
-/** With 10 s, DNS gave no answer once the servers had had no leader for that long (test/local/dns.test.ts). */
+/** Keeps DNS available without a leader. At 10s, lookups failed 10 seconds into an outage (test/local/dns.test.ts). */
 const maxStale = "24h";
 
 /**
@@ -72,17 +79,25 @@ const maxStale = "24h";
  */
 const preparedQueryMaxAge = "2s";
 
-/** Seconds for which an answer about a service may be kept. */
+/** TTL of DNS records for services, in seconds. */
 export const serviceTtl = 5;
 
-function common(config: DatacenterConfig, layout: NodeLayout) {
+// Token persistence is disabled because a token set through the API would override the config and survive a rotation.
+const baseAclConfig = {
+  enabled: true,
+  default_policy: "deny",
+  down_policy: "extend-cache",
+  enable_token_persistence: false,
+};
+
+function buildCommonConfig(config: DatacenterConfig, layout: NodeLayout) {
   return {
     datacenter: config.datacenter,
     primary_datacenter: config.datacenter,
     data_dir: layout.dataDir,
     log_level: config.logLevel,
     retry_join: config.retryJoin,
-    // Consul's default of 30 s is what makes a cold start of three machines take half a minute.
+    // With Consul's default of 30s, a cold start of three servers takes half a minute.
     retry_interval: "1s",
     rejoin_after_leave: true,
     disable_remote_exec: true,
@@ -99,75 +114,96 @@ function common(config: DatacenterConfig, layout: NodeLayout) {
       node_ttl: "10s",
       service_ttl: { "*": `${serviceTtl}s` },
       only_passing: true,
-      // Without this nobody asks again over TCP, and CoreDNS takes some instances for all (test/local/dns-many.test.ts).
+      // Without the truncated flag, clients do not retry over TCP and CoreDNS treats a partial list of instances as
+      // complete (test/local/dns-many.test.ts).
       enable_truncate: true,
-      // Whoever asks for SRV records did not ask for a node's metadata. A question for TXT records still gets it.
+      // Keeps node metadata out of SRV responses. TXT queries still return it.
       enable_additional_node_meta_txt: false,
     },
   };
 }
 
-// Token persistence stays off: a token set by hand would outlive the configuration and survive a rotation.
-const acl = { enabled: true, default_policy: "deny", down_policy: "extend-cache", enable_token_persistence: false };
-
-function command(identity: Identity, layout: NodeLayout, listen: readonly string[] = []): string[] {
-  const dirs = [...new Set([layout.configDir, layout.secretDir])];
-  return [
+function buildCommand(identity: NodeIdentity, layout: NodeLayout, extraClientAddresses: readonly string[] = []) {
+  const configDirs = [...new Set([layout.configDir, layout.secretDir])];
+  const command = [
     layout.consul,
     "agent",
-    ...dirs.map((dir) => `-config-dir=${dir}`),
+    ...configDirs.map((dir) => `-config-dir=${dir}`),
     `-node=${identity.name}`,
     `-bind=${identity.address}`,
     `-advertise=${identity.address}`,
-    `-client=${[identity.address, ...listen].join(" ")}`,
-    ...(identity.id === undefined ? [] : [`-node-id=${identity.id}`]),
+    `-client=${[identity.address, ...extraClientAddresses].join(" ")}`,
+  ];
+  if (identity.id !== undefined) command.push(`-node-id=${identity.id}`);
+
+  return command;
+}
+
+/** `encrypt` holds only the primary gossip key, so a keyring file lists all the keys that the node accepts. */
+function buildSecretFiles(secretConfig: object, gossipKeys: GossipKeys, layout: NodeLayout): ConsulFile[] {
+  return [
+    secretFile(`${layout.secretDir}/secrets.json`, "0640", stableJson(secretConfig)),
+    secretFile(getKeyringPaths(layout).given, "0640", formatKeyring(gossipKeys)),
   ];
 }
 
-export function serverNode(
+/** Returns the files and the command line of a Consul server. */
+export function buildServerNode(
   config: ServerConfig,
   ca: string,
   secrets: ServerSecrets,
-  identity: Identity,
+  identity: NodeIdentity,
   layout: NodeLayout,
 ): ConsulNode {
   const { gossipKeys, cert, key, managementToken, agentToken } = secrets;
-  const tokens = { initial_management: managementToken, agent: agentToken };
-  const content = stableJson(withKnownKeys(config.version, merged(serverContent(config, layout), config.extraConfig)));
+
+  const mergedConfig = mergeConfig(buildServerConfig(config, layout), config.extraConfig);
+  const publicConfig = omitUnsupportedKeys(config.version, mergedConfig);
+  const secretConfig = {
+    encrypt: gossipKeys[0],
+    acl: { tokens: { initial_management: managementToken, agent: agentToken } },
+  };
+
   const files = [
-    publicFile(`${layout.configDir}/consul.json`, "0640", content),
+    publicFile(`${layout.configDir}/consul.json`, "0640", stableJson(publicConfig)),
     publicFile(`${layout.configDir}/ca.pem`, "0640", ca),
-    ...keyFiles({ encrypt: gossipKeys[0], acl: { tokens } }, gossipKeys, layout),
+    ...buildSecretFiles(secretConfig, gossipKeys, layout),
     secretFile(`${layout.secretDir}/server.pem`, "0640", cert),
     secretFile(`${layout.secretDir}/server-key.pem`, "0640", key),
   ];
-  return { name: identity.name, role: "server", address: identity.address, files, command: command(identity, layout) };
+  const command = buildCommand(identity, layout);
+
+  return { name: identity.name, role: "server", address: identity.address, files, command };
 }
 
-/** A server's configuration but for what is secret: the same on each server. */
-function serverContent(config: ServerConfig, layout: NodeLayout) {
+/** Returns the non-secret server configuration, which is the same on every server. */
+function buildServerConfig(config: ServerConfig, layout: NodeLayout) {
   const { http, https, dns } = ports;
+  const legacyServers = config.joinFirst ?? [];
+
   return {
-    ...common({ ...config, retryJoin: [...(config.joinFirst ?? []), ...config.retryJoin] }, layout),
+    ...buildCommonConfig(config, layout),
+    retry_join: [...legacyServers, ...config.retryJoin],
     server: true,
-    // Servers that join another cluster wait until its leader takes them in. With this they would elect a leader themselves.
-    ...(config.joinFirst?.length ? {} : { bootstrap_expect: config.serverCount }),
+    // Servers that join a legacy cluster wait for its leader to add them. With bootstrap_expect they would elect a
+    // leader of their own.
+    ...(legacyServers.length > 0 ? {} : { bootstrap_expect: config.serverCount }),
     addresses: { http: config.localAddress, dns: config.localAddress },
     ports: { http, https, dns, grpc: -1, grpc_tls: config.grpc ? ports.grpc : -1, serf_wan: -1 },
-    // A server that stops keeps its place in raft; a restart must not look like a departure.
+    // A stopped server remains a Raft peer, so that a restart does not change the cluster's membership.
     leave_on_terminate: false,
     skip_leave_on_interrupt: true,
     // The default of seven days keeps a dev cluster from starting after a holiday (consul#20110).
     server_rejoin_age_max: "8760h",
-    acl,
+    acl: baseAclConfig,
     auto_encrypt: { allow_tls: true },
     connect: { enabled: true },
     performance: { raft_multiplier: config.raftMultiplier },
-    // min_quorum = servers: with less, a server that crashed and came back is a non-voter for 15 s (docs/facts/consul.md).
     autopilot: {
       cleanup_dead_servers: true,
       last_contact_threshold: "200ms",
       max_trailing_logs: 250,
+      // With a lower value, a server that restarts after a crash is a non-voter for 15 seconds (docs/facts/consul.md).
       min_quorum: config.serverCount,
       server_stabilization_time: "10s",
     },
@@ -181,7 +217,7 @@ function serverContent(config: ServerConfig, layout: NodeLayout) {
         tls_min_version: "TLSv1_2",
       },
       internal_rpc: { verify_server_hostname: config.tls !== "offer" },
-      // People and probes come with a token, not with a client certificate.
+      // Operators and probes authenticate with an ACL token rather than a client certificate.
       https: { verify_incoming: false },
       ...(config.grpc ? { grpc: { verify_incoming: false } } : {}),
     },
@@ -189,86 +225,108 @@ function serverContent(config: ServerConfig, layout: NodeLayout) {
   };
 }
 
-export function agentNode(
+/** Returns the files and the command line of a Consul client agent. The files are identical on every agent. */
+export function buildAgentNode(
   config: AgentConfig,
   ca: string,
   secrets: AgentSecrets,
-  identity: Identity,
+  identity: NodeIdentity,
   layout: NodeLayout,
 ): ConsulNode {
-  const { name, address } = identity;
   const { gossipKeys, agentToken } = secrets;
-  const all = withKnownKeys(config.version, merged(agentContent(config, layout), config.extraConfig));
-  // Consul before 1.15 has no token for all that its files register.
-  const oneToken = knows(config.version, "acl.tokens.config_file_service_registration");
-  const [content, registered] = oneToken ? [all, {}] : registeredApart(all, agentToken);
-  const secretContent = {
-    ...registered,
+
+  const mergedConfig = mergeConfig(buildAgentConfig(config, layout), config.extraConfig);
+  let publicConfig = omitUnsupportedKeys(config.version, mergedConfig);
+  const tokens: Record<string, string> = { agent: agentToken };
+  let registrations: ConfigTree = {};
+
+  if (supportsConfigKey(config.version, "acl.tokens.config_file_service_registration")) {
+    tokens.config_file_service_registration = agentToken;
+  } else {
+    // Before Consul 1.15, each service and check definition needs its own token, so they move to the secret file.
+    const { services, check, checks, ...otherKeys } = publicConfig;
+    publicConfig = otherKeys;
+    registrations = {
+      services: addToken(services, agentToken),
+      check: addToken(check, agentToken),
+      checks: addToken(checks, agentToken),
+    };
+  }
+
+  const secretConfig = {
+    ...registrations,
     encrypt: gossipKeys[0],
-    node_meta: { trust: trustDigests(ca, secrets) },
-    acl: { tokens: { agent: agentToken, ...(oneToken ? { config_file_service_registration: agentToken } : {}) } },
+    node_meta: { trust: formatTrustFingerprint(ca, secrets) },
+    acl: { tokens },
   };
-  // The same bytes on each agent.
   const files = [
-    publicFile(`${layout.configDir}/consul.json`, "0644", stableJson(content)),
+    publicFile(`${layout.configDir}/consul.json`, "0644", stableJson(publicConfig)),
     publicFile(`${layout.configDir}/ca.pem`, "0644", ca),
-    ...keyFiles(secretContent, gossipKeys, layout),
+    ...buildSecretFiles(secretConfig, gossipKeys, layout),
   ];
-  return { name, role: "agent", address, files, command: command(identity, layout, config.listen) };
+  const command = buildCommand(identity, layout, config.listen);
+
+  return { name: identity.name, role: "agent", address: identity.address, files, command };
 }
 
-/** A configuration without its services and checks, and these with a token each. */
-function registeredApart(config: Tree, token: string) {
-  const { services, check, checks, ...others } = config;
-  const withToken = (definition: unknown): unknown =>
-    Array.isArray(definition) ? definition.map(withToken) : definition && { token, ...definition };
-  return [others, { services: withToken(services), check: withToken(check), checks: withToken(checks) }] as const;
+/** Adds a token to a service or check definition, or to each in a list. A definition's own token takes precedence. */
+function addToken(definition: unknown, token: string): unknown {
+  if (Array.isArray(definition)) return definition.map((entry) => addToken(entry, token));
+  return definition && { token, ...definition };
 }
 
-function agentContent(config: AgentConfig, layout: NodeLayout) {
-  const shared = common(config, layout);
+function buildAgentConfig(config: AgentConfig, layout: NodeLayout) {
+  const common = buildCommonConfig(config, layout);
+  const memberService = { id: "consul-members", name: "consul-members", port: ports.http, tags: ["agent"] };
+
   return {
-    ...shared,
+    ...common,
     server: false,
-    // Asked anew each time, one lookup in twenty failed when the leader was killed. Followed by streams, names had no answer
-    // for up to 7 s after one server in ten was stopped: a stream that is cut off at its start begins from nothing.
-    dns_config: { ...shared.dns_config, use_cache: true, cache_max_age: preparedQueryMaxAge },
+    // Without the agent cache, one lookup in twenty failed when the leader was killed.
+    dns_config: { ...common.dns_config, use_cache: true, cache_max_age: preparedQueryMaxAge },
     discovery_max_stale: maxStale,
+    // With streaming, one server stop in ten left names unresolvable for up to 7 seconds: a stream that is interrupted
+    // as it starts restarts from an empty result.
     use_streaming_backend: false,
-    // Once a lookup with `?cached` has ended, its answer is never renewed, for DNS neither (consul#23368, since 1.22.5).
+    // Since 1.22.5, a cache entry is never refreshed after a `?cached` HTTP request ends, which also makes DNS results
+    // stale (consul#23368).
     http_config: { use_cache: false },
     ports: { http: ports.http, https: -1, dns: ports.dns, grpc: -1, grpc_tls: -1 },
     leave_on_terminate: config.leaveOnStop,
     advertise_reconnect_timeout: config.reconnectTimeout,
-    // A server that hangs must not hold up an agent, which goes by what it knows of a token meanwhile (docs/security.md).
-    acl: { ...acl, down_policy: "async-cache" },
+    // The agent uses cached tokens while it refreshes them, so a hung server does not block it (docs/security.md).
+    acl: { ...baseAclConfig, down_policy: "async-cache" },
     auto_encrypt: { tls: true },
     tls: {
       defaults: { ca_file: `${layout.configDir}/ca.pem`, verify_outgoing: true, tls_min_version: "TLSv1_2" },
       internal_rpc: { verify_server_hostname: true },
     },
     ...(config.recursors?.length ? { recursors: config.recursors } : {}),
-    ...(config.registerMember === false
-      ? {}
-      : { services: [{ id: "consul-members", name: "consul-members", port: ports.http, tags: ["agent"] }] }),
+    ...(config.registerMember === false ? {} : { services: [memberService] }),
   };
 }
 
-/** The mark "trust" of an agent: eight digits each of the gossip keys, token and authorities that it was started with. */
-export function trustDigests(ca: string, secrets: AgentSecrets): string {
-  return [secrets.gossipKeys.map(mark).join("+"), mark(secrets.agentToken), mark(ca)].join(".");
+/**
+ * Returns an agent's `node_meta.trust` value, `<gossip keys>.<token>.<CA bundle>`, with a short digest for each. It
+ * shows which credentials the agent was started with.
+ */
+export function formatTrustFingerprint(ca: string, secrets: AgentSecrets): string {
+  const gossipKeyDigests = secrets.gossipKeys.map(shortDigest).join("+");
+  return [gossipKeyDigests, shortDigest(secrets.agentToken), shortDigest(ca)].join(".");
 }
 
-/** Matches the trust mark of nodes that have just these, as scripts/behind.sh takes it: a pattern for grep -E. */
-export function trustPattern(ca: string, secrets?: AgentSecrets): string {
-  if (secrets === undefined) return `[^.]*[.][^.]*[.]${mark(ca)}`;
-  return trustDigests(ca, secrets).replace(/[.+]/g, "[$&]");
+/**
+ * Returns a `grep -E` pattern for scripts/behind.sh that matches `node_meta.trust` on agents with exactly these
+ * credentials. Without `secrets`, only the CA bundle has to match.
+ */
+export function buildTrustPattern(ca: string, secrets?: AgentSecrets): string {
+  if (secrets === undefined) return `[^.]*[.][^.]*[.]${shortDigest(ca)}`;
+  return formatTrustFingerprint(ca, secrets).replace(/[.+]/g, "[$&]");
 }
 
-/** "encrypt" alone would do for a node without a keyring; the keyring says what else the node understands. */
-function keyFiles(content: object, gossipKeys: GossipKeys, layout: NodeLayout): ConsulFile[] {
-  return [
-    secretFile(`${layout.secretDir}/secrets.json`, "0640", stableJson(content)),
-    secretFile(keyringPaths(layout).given, "0640", keyringText(gossipKeys)),
-  ];
-}
+export type { NodeIdentity as Identity }; // ALIAS
+export { deriveAgentNodeId as agentNodeId }; // ALIAS
+export { buildServerNode as serverNode }; // ALIAS
+export { buildAgentNode as agentNode }; // ALIAS
+export { formatTrustFingerprint as trustDigests }; // ALIAS
+export { buildTrustPattern as trustPattern }; // ALIAS

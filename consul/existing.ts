@@ -1,3 +1,5 @@
+import { ConfigTree } from "./tree";
+
 interface ExistingServers {
   readonly caCertificate?: unknown;
   readonly gossipKey?: unknown;
@@ -8,18 +10,21 @@ interface ExistingServers {
   readonly aclDefaultPolicy: string;
 }
 
-/** What an agent of existing servers is configured with in place of what agents of our servers have. */
-export function agentDifferences(servers: ExistingServers): Readonly<Record<string, unknown>> {
-  const tls = servers.caCertificate !== undefined;
-  const acl = servers.agentToken !== undefined || servers.managementToken !== undefined;
+/** Returns overrides of the default agent configuration for joining servers that this stack does not manage. */
+export function buildAgentOverrides(servers: ExistingServers): ConfigTree {
+  const tlsEnabled = servers.caCertificate !== undefined;
+  const aclEnabled = servers.agentToken !== undefined || servers.managementToken !== undefined;
+
   return {
-    acl: { enabled: acl, default_policy: servers.aclDefaultPolicy },
-    auto_encrypt: { tls: tls && servers.autoEncrypt },
+    acl: { enabled: aclEnabled, default_policy: servers.aclDefaultPolicy },
+    auto_encrypt: { tls: tlsEnabled && servers.autoEncrypt },
     tls: {
-      defaults: { verify_outgoing: tls, ...(tls ? {} : { ca_file: "" }) },
-      internal_rpc: { verify_server_hostname: tls && servers.verifyServerHostname },
+      defaults: tlsEnabled ? { verify_outgoing: true } : { verify_outgoing: false, ca_file: "" },
+      internal_rpc: { verify_server_hostname: tlsEnabled && servers.verifyServerHostname },
     },
-    // Consul refuses to start with a keyring that has no key.
+    // Consul does not start with an empty keyring file.
     ...(servers.gossipKey === undefined ? { disable_keyring_file: true } : {}),
   };
 }
+
+export { buildAgentOverrides as agentDifferences }; // ALIAS

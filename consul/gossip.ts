@@ -1,72 +1,121 @@
 import { NodeLayout } from "./node";
-import { digest, mark } from "./secrets";
+import { digest, shortDigest } from "./secrets";
 
-/** Keys of gossip, base64: the one that encrypts first, then those with which others may encrypt. */
+/** Base64 gossip encryption keys: the primary key, followed by the keys that are only accepted. */
 export type GossipKeys = readonly string[];
 
 export interface GossipGenerations {
   readonly generation: number;
   readonly alsoAccepted: readonly number[];
-  /** Secret: the key of generation 1, where this program has not made it. */
+  /** A user-supplied key to use as generation 1 instead of a generated one. Secret. */
   readonly existingKey?: string | undefined;
 }
 
-/** At each start the keyring that a node is given takes the place of Consul's own, which would win otherwise. */
-export function keyringPaths({ secretDir, dataDir }: NodeLayout): { readonly given: string; readonly own: string } {
+export interface KeyringPaths {
+  /** The keyring that this stack provisions. */
+  readonly given: string;
+  /** The keyring in Consul's data directory. It takes precedence over the config, so every start overwrites it. */
+  readonly own: string;
+}
+
+export function getKeyringPaths({ secretDir, dataDir }: NodeLayout): KeyringPaths {
   return { given: `${secretDir}/gossip.keyring`, own: `${dataDir}/serf/local.keyring` };
 }
 
-export function keyringText(keys: GossipKeys): string {
+export function formatKeyring(keys: GossipKeys): string {
   return `${JSON.stringify(keys)}\n`;
 }
 
-export function digests(keys: GossipKeys): string {
+export function formatKeyDigests(keys: GossipKeys): string {
   return keys.map(digest).join(",");
 }
 
-/** For Consul's own user: Consul writes to that directory. */
-export function installKeyring(layout: NodeLayout): string {
-  const { given, own } = keyringPaths(layout);
-  return `install -D -m 0600 ${given} ${own}`;
+/** Returns a command that installs the keyring. Run it as the Consul user, since Consul writes to that directory. */
+export function buildKeyringInstallCommand(layout: NodeLayout): string {
+  const paths = getKeyringPaths(layout);
+  return `install -D -m 0600 ${paths.given} ${paths.own}`;
 }
 
-/** For behind.sh: nodes that start with one of these keys and know the first one, so that all understand each other. */
-export function gossipPattern(keys: GossipKeys): string {
-  const [first = "", ...others] = keys.map(mark);
-  const begins = [`${first}[^.]*`, ...others.map((other) => `${other}[^.]*${first}[^.]*`)];
-  return `(${begins.join("|")})[.][^"]*`;
+/**
+ * Returns a pattern for scripts/behind.sh that matches `node_meta.trust` on nodes that can gossip with these keys:
+ * the node's primary key is one of `keys`, and the node accepts the first of `keys`.
+ */
+export function buildGossipPattern(keys: GossipKeys): string {
+  const [primary = "", ...secondaries] = keys.map(shortDigest);
+  const keyrings = [`${primary}[^.]*`, ...secondaries.map((secondary) => `${secondary}[^.]*${primary}[^.]*`)];
+  return `(${keyrings.join("|")})[.][^"]*`;
 }
 
-/** Generations as a tag has them, the one that encrypts first: `1`, `1+2`, `2+1`; an existing key by its digest. */
-export function gossipTag({ generation, alsoAccepted, existingKey }: GossipGenerations): string {
-  const label = (number: number) =>
-    number === 1 && existingKey !== undefined ? `existing-${mark(existingKey)}` : String(number);
-  return [generation, ...alsoAccepted].map(label).join("+");
+/**
+ * Formats the key generations as a tag value, primary key first: `1`, `1+2` or `2+1`. A user-supplied key is labelled
+ * `existing-<digest>` instead of `1`.
+ */
+export function formatGossipTag({ generation, alsoAccepted, existingKey }: GossipGenerations): string {
+  const labels = [generation, ...alsoAccepted].map((keyGeneration) => {
+    if (keyGeneration === 1 && existingKey !== undefined) return `existing-${shortDigest(existingKey)}`;
+    return String(keyGeneration);
+  });
+  return labels.join("+");
 }
 
-const isFirst = (label: string) => label === "1" || label.startsWith("existing");
-const numberOf = (label: string) => (isFirst(label) ? "1" : label);
-
-/** Whether a step only makes keys known: nobody encrypts with another one, and none goes. */
-export function onlyAddsKeys(from: string, to: string): boolean {
-  const [known, wanted] = [from.split("+"), to.split("+")];
-  return known[0] === wanted[0] && known.every((label) => wanted.includes(label));
+function isFirstGeneration(label: string): boolean {
+  return label === "1" || label.startsWith("existing");
 }
 
-export function refusedKeys(from: string, to: string): string | undefined {
-  const [known, wanted] = [from.split("+"), to.split("+")];
-  const [oldFirst, newFirst] = [known.find(isFirst), wanted.find(isFirst)];
-  const [oldKey = "", newKey = ""] = [known[0], wanted[0]];
-  if (oldFirst !== undefined && newFirst !== undefined && oldFirst !== newFirst) {
-    const remedy =
-      oldFirst === "1" ? "take consul:gossip.existingKey away" : "set consul:gossip.existingKey to the key that it was";
-    return `another key would be gossip key 1, and no node knows it: ${remedy}, and have a new key by a new generation, docs/change.md`;
+function toGeneration(label: string): string {
+  return isFirstGeneration(label) ? "1" : label;
+}
+
+/** Whether a change of the gossip tag keeps the primary key and removes no key. */
+export function onlyAddsKeys(currentTag: string, desiredTag: string): boolean {
+  const current = currentTag.split("+");
+  const desired = desiredTag.split("+");
+  return current[0] === desired[0] && current.every((label) => desired.includes(label));
+}
+
+/** Returns an error message if a change of the gossip tag would leave nodes unable to decrypt each other's traffic. */
+export function validateGossipKeyChange(currentTag: string, desiredTag: string): string | undefined {
+  const current = currentTag.split("+");
+  const desired = desiredTag.split("+");
+
+  const currentFirst = current.find(isFirstGeneration);
+  const desiredFirst = desired.find(isFirstGeneration);
+  const replacesFirstKey = currentFirst !== undefined && desiredFirst !== undefined && currentFirst !== desiredFirst;
+  if (replacesFirstKey) {
+    const fix =
+      currentFirst === "1"
+        ? "remove consul:gossip.existingKey"
+        : "restore the previous value of consul:gossip.existingKey";
+    return (
+      `gossip key 1 would be replaced by a key that is not installed on any node: ${fix}. ` +
+      "To rotate the key, add a new generation (docs/change.md)"
+    );
   }
-  if (!known.includes(newKey)) {
-    return `no node knows gossip key ${numberOf(newKey)} yet: set consul:gossip to generation ${numberOf(oldKey)} with alsoAccepted [${numberOf(newKey)}] first, \`pulumi up\`, then go on`;
+
+  const [currentPrimary = ""] = current;
+  const [desiredPrimary = ""] = desired;
+  const currentGeneration = toGeneration(currentPrimary);
+  const desiredGeneration = toGeneration(desiredPrimary);
+
+  if (!current.includes(desiredPrimary)) {
+    return (
+      `gossip key ${desiredGeneration} is not installed on any node yet: ` +
+      `first set consul:gossip to generation ${currentGeneration} with alsoAccepted [${desiredGeneration}] ` +
+      "and run `pulumi up`, then switch to the new generation"
+    );
   }
-  if (!wanted.includes(oldKey)) {
-    return `the nodes still start with gossip key ${numberOf(oldKey)}: keep it in consul:gossip.alsoAccepted for this step, \`pulumi up\`, then drop it`;
+  if (!desired.includes(currentPrimary)) {
+    return (
+      `gossip key ${currentGeneration} is still the nodes' primary key: ` +
+      "keep it in consul:gossip.alsoAccepted and run `pulumi up`, then remove it"
+    );
   }
   return undefined;
 }
+
+export { getKeyringPaths as keyringPaths }; // ALIAS
+export { formatKeyring as keyringText }; // ALIAS
+export { formatKeyDigests as digests }; // ALIAS
+export { buildGossipPattern as gossipPattern }; // ALIAS
+export { formatGossipTag as gossipTag }; // ALIAS
+export { validateGossipKeyChange as refusedKeys }; // ALIAS

@@ -1,18 +1,23 @@
-import { withoutKeys } from "./tree";
 import { isNewer } from "./releases";
+import { ConfigTree, omitKeys } from "./tree";
 
-/** Keys that this program sets, and the first Consul that has each: an older one refuses to start (docs/facts/consul.md). */
-const since = {
+/** The Consul version that introduced each key. Older versions fail to start if it is set (docs/facts/consul.md). */
+const introducedIn = {
   "acl.tokens.config_file_service_registration": "1.15.0",
   "ports.grpc_tls": "1.14.0",
   server_rejoin_age_max: "1.15.3",
 } as const;
 
-export function knows(version: string, key: keyof typeof since): boolean {
-  return !isNewer(since[key], version);
+type VersionedKey = keyof typeof introducedIn;
+
+export function supportsConfigKey(version: string, key: VersionedKey): boolean {
+  return !isNewer(introducedIn[key], version);
 }
 
-export function withKnownKeys(version: string, config: Readonly<Record<string, unknown>>) {
-  const unknown = Object.keys(since).filter((key) => !knows(version, key as keyof typeof since));
-  return withoutKeys(config, unknown);
+export function omitUnsupportedKeys(version: string, config: ConfigTree): ConfigTree {
+  const versionedKeys = Object.keys(introducedIn) as VersionedKey[];
+  const unsupportedKeys = versionedKeys.filter((key) => !supportsConfigKey(version, key));
+  return omitKeys(config, unsupportedKeys);
 }
+
+export { supportsConfigKey as knows }; // ALIAS

@@ -1,70 +1,124 @@
-import { AppRights, appRules, grantOwner, StackName, stackId } from "./applications";
-import { AclObject, aclObject, marked, policy } from "./acl";
+import { AclObject, appendOwner, buildAclObject, buildPolicy } from "./acl";
+import { AppPermissions, buildAppRules, deriveStackId, getGrantOwner, StackName } from "./applications";
 
-export interface Login extends Pick<AppRights, "kv" | "policy"> {
+/** The permissions that service accounts get when they log in through the Kubernetes auth method. */
+export interface Login extends Pick<AppPermissions, "kv" | "policy"> {
   readonly namespace: string;
-  /** Empty for all that the namespace has and will have. */
+  /** If empty, matches all current and future service accounts in the namespace. */
   readonly serviceAccounts: readonly string[];
-  /** As for an application; without a value the one service that is called like the service account. */
+  /** See `AppPermissions.services`. Defaults to the service with the same name as the service account. */
   readonly services?: readonly string[] | undefined;
 }
 
-/** How the servers ask a cluster's API server whose a service account's token is. */
+/** How the Consul servers call the Kubernetes TokenReview API to validate service account tokens. */
 export interface TokenReviewer {
-  /** URL, as the Consul servers reach it. */
+  /** URL of the API server. It must be reachable from the Consul servers. */
   readonly apiServer: string;
   readonly caCertificate: string;
-  /** Secret. Token of a service account that may review tokens. */
+  /** Token of a service account that is allowed to create TokenReviews. Secret. */
   readonly token: string;
 }
 
-/** Services that an application must not register: it would pose as the servers, or as an agent. */
+/** Service names that applications must not register, because they could impersonate a server or an agent. */
 export const reservedServices = ["consul", "consul-members"];
 
-/** The auth method of a stack: each has its own, since each has its own API server. */
-export function loginMethod(stackName: StackName): string {
-  return `kubernetes-${stackId(stackName)}`;
+/**
+ * Maximum combined length of a namespace and a service account name. Consul limits the policy name,
+ * `login_<16 digits>_<namespace>_<account>`, to 128 characters.
+ */
+export const maxLoginNameLength = 104;
+
+/** Each stack has its own auth method, because each has its own Kubernetes API server. */
+export function getAuthMethodName(stackName: StackName): string {
+  return `kubernetes-${deriveStackId(stackName)}`;
 }
 
-/** Of namespace and service account together: Consul takes 128 characters for login_<16 digits>_<namespace>_<account>. */
-export const longestNames = 104;
-
-/** A service account that is not listed has a policy of its namespace, and by a second rule the service of its own name. */
-export function loginObjects(stackName: StackName, logins: readonly Login[], reviewer: TokenReviewer): AclObject[] {
+/** Returns the policies, binding rules and auth method for Kubernetes logins. */
+export function buildLoginObjects(
+  stackName: StackName,
+  logins: readonly Login[],
+  reviewer: TokenReviewer,
+): AclObject[] {
   if (logins.length === 0) return [];
-  const owner = grantOwner(stackName);
-  const method = loginMethod(stackName);
-  const whose = (name: string) => marked(`${name}, stack ${stackName.stack}, project ${stackName.project}`, owner);
-  const rule = (name: string, selector: readonly string[], BindType: string, BindName: string) => {
-    const Selector = selector.join(" and ");
-    return aclObject("rule", name, { AuthMethod: method, Description: whose(name), Selector, BindType, BindName });
-  };
-  const grant = (name: string, selector: readonly string[], access: AppRights): AclObject[] => {
-    const Name = `login_${stackId(stackName)}_${name}`;
-    const description = `logins of ${name.replace("_", "/")}, stack ${stackName.stack}, project ${stackName.project}`;
-    return [policy(Name, description, owner, appRules(access)), rule(name, selector, "policy", Name)];
-  };
-  const objects = logins.flatMap(({ namespace, serviceAccounts, services, kv, policy }): AclObject[] => {
-    const inNamespace = `serviceaccount.namespace=="${namespace}"`;
-    if (serviceAccounts.length > 0) {
-      return serviceAccounts.flatMap((account) => {
-        const selector = [inNamespace, `serviceaccount.name=="${account}"`];
-        // Kubernetes' names have no underscore, so no two grants have the same.
-        return grant(`${namespace}_${account}`, selector, { services: services ?? [account], kv, policy });
-      });
-    }
-    const all = grant(namespace, [inNamespace], { services: services ?? [], kv, policy });
-    if (services !== undefined) return all;
-    // Consul writes the name of the service in small letters, however the account's annotation has it.
-    const own = [inNamespace, `serviceaccount.name not matches "(?i)^(${reservedServices.join("|")})$"`];
-    return [...all, rule(`${namespace}__own`, own, "service", "${serviceaccount.name}")];
-  });
-  const authMethod = aclObject("method", method, {
-    Name: method,
+
+  const methodName = getAuthMethodName(stackName);
+  const authMethod = buildAclObject("method", methodName, {
+    Name: methodName,
     Type: "kubernetes",
-    Description: whose("logins"),
+    Description: appendOwner(formatDescription("logins", stackName), getGrantOwner(stackName)),
     TokenLocality: "local",
     Config: { Host: reviewer.apiServer, CACert: reviewer.caCertificate, ServiceAccountJWT: reviewer.token },
   });
-  return [...objects, authMethod];
+
+  return [...logins.flatMap((login) => buildLoginBindings(stackName, login)), authMethod];
 }
+
+function buildLoginBindings(stackName: StackName, login: Login): AclObject[] {
+  const { namespace, serviceAccounts, services, kv, policy } = login;
+  const inNamespace = `serviceaccount.namespace=="${namespace}"`;
+
+  if (serviceAccounts.length > 0) {
+    return serviceAccounts.flatMap((account) => {
+      // Kubernetes names cannot contain an underscore, so this name is unique.
+      const name = `${namespace}_${account}`;
+      const selector = `${inNamespace} and serviceaccount.name=="${account}"`;
+      return buildPolicyBinding(stackName, name, selector, { services: services ?? [account], kv, policy });
+    });
+  }
+
+  const namespaceBinding = buildPolicyBinding(stackName, namespace, inNamespace, {
+    services: services ?? [],
+    kv,
+    policy,
+  });
+  if (services !== undefined) return namespaceBinding;
+
+  // A second rule gives each service account the service identity of its own name. The match ignores case because an
+  // annotation on the account can supply the name in any case, and Consul lowercases it.
+  const isNotReserved = `serviceaccount.name not matches "(?i)^(${reservedServices.join("|")})$"`;
+  const serviceIdentityRule = buildBindingRule(stackName, `${namespace}__own`, {
+    Selector: `${inNamespace} and ${isNotReserved}`,
+    BindType: "service",
+    BindName: "${serviceaccount.name}",
+  });
+
+  return [...namespaceBinding, serviceIdentityRule];
+}
+
+/** Returns a policy and the binding rule that grants it to the service accounts that match `selector`. */
+function buildPolicyBinding(
+  stackName: StackName,
+  name: string,
+  selector: string,
+  permissions: AppPermissions,
+): AclObject[] {
+  const policyName = `login_${deriveStackId(stackName)}_${name}`;
+  const description = formatDescription(`logins of ${name.replace("_", "/")}`, stackName);
+
+  return [
+    buildPolicy(policyName, description, getGrantOwner(stackName), buildAppRules(permissions)),
+    buildBindingRule(stackName, name, { Selector: selector, BindType: "policy", BindName: policyName }),
+  ];
+}
+
+interface Binding {
+  readonly Selector: string;
+  readonly BindType: "policy" | "service";
+  readonly BindName: string;
+}
+
+function buildBindingRule(stackName: StackName, name: string, binding: Binding): AclObject {
+  return buildAclObject("rule", name, {
+    AuthMethod: getAuthMethodName(stackName),
+    Description: appendOwner(formatDescription(name, stackName), getGrantOwner(stackName)),
+    ...binding,
+  });
+}
+
+function formatDescription(subject: string, { stack, project }: StackName): string {
+  return `${subject}, stack ${stack}, project ${project}`;
+}
+
+export { maxLoginNameLength as longestNames }; // ALIAS
+export { getAuthMethodName as loginMethod }; // ALIAS
+export { buildLoginObjects as loginObjects }; // ALIAS

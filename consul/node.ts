@@ -13,31 +13,33 @@ export function secretFile(path: string, mode: string, content: string): ConsulF
   return { path, mode, content, secret: true };
 }
 
-/** `command` is the whole argument list and holds no secret. */
+/** Everything that a platform needs to run one Consul server or agent. */
 export interface ConsulNode {
   readonly name: string;
   readonly role: "server" | "agent";
   readonly address: string;
   readonly files: readonly ConsulFile[];
+  /** The full argument list. Contains no secrets. */
   readonly command: readonly string[];
 }
 
-/** Where a platform keeps things: absolute paths, or paths below the directory that the process is started in. */
+/** A platform's file locations. Paths are absolute, or relative to the process's working directory. */
 export interface NodeLayout {
   /** The consul binary: a path, or a name on PATH. */
   readonly consul: string;
-  /** Directory of what may be read by anyone: consul.json, ca.pem. */
+  /** Directory for non-secret files: consul.json, ca.pem. */
   readonly configDir: string;
-  /** Directory of what may not: secrets.json, gossip.keyring, server.pem, server-key.pem. May equal configDir. */
+  /** Directory for secrets: secrets.json, gossip.keyring, server.pem, server-key.pem. May equal configDir. */
   readonly secretDir: string;
   readonly dataDir: string;
 }
 
-/** JSON with sorted keys and a trailing newline: equal values are equal bytes, so a diff always means a change. */
+/** Serializes with sorted keys and a trailing newline, so that equal values always produce identical bytes. */
 export function stableJson(value: unknown): string {
-  const sorted = (_key: string, part: unknown) => {
-    if (part === null || typeof part !== "object" || Array.isArray(part)) return part;
-    return Object.fromEntries(Object.entries(part).sort(([a], [b]) => (a < b ? -1 : 1)));
-  };
-  return JSON.stringify(value, sorted, 2) + "\n";
+  return JSON.stringify(value, sortKeys, 2) + "\n";
+}
+
+function sortKeys(_key: string, value: unknown): unknown {
+  if (value === null || typeof value !== "object" || Array.isArray(value)) return value;
+  return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)));
 }

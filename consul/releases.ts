@@ -1,68 +1,113 @@
-/** Which versions of Consul there are, and what is known of them. docs/facts/consul.md has the sources. */
+// Known Consul releases and the features that they support. Sources are listed in docs/facts/consul.md.
 
-/** Major, minor and patch of a version such as 2.0.1 or 2.0.1+ent. */
-function versionParts(version: string): [number, number, number] {
-  return version.split(/[.+-]/).slice(0, 3).map(Number) as [number, number, number];
+/** The default Consul version. */
+export const pinnedVersion = "1.22.7";
+
+export const oldestSupportedVersion = "1.14.0";
+
+/** Where HashiCorp publishes Consul. */
+export const officialSources = { downloadMirror: "https://releases.hashicorp.com/consul", imageRegistry: "hashicorp" };
+
+/** The last community release of each 1.x series, if known. Later patches are Enterprise-only. */
+const lastCommunityReleases: Readonly<Record<string, string>> = {
+  "1.20": "1.20.6",
+  "1.21": "1.21.5",
+  "1.22": "1.22.7",
+};
+
+/** Releases that HashiCorp withdrew, and their replacements. */
+const withdrawnReleases: Readonly<Record<string, string>> = { "1.22.4": "1.22.5" };
+
+/** 1.22 is the last 1.x series. It is followed by 2.0. */
+const lastV1Minor = 22;
+
+/** Parses a version such as 2.0.1 or 2.0.1+ent. */
+function parseVersion(version: string): { major: number; minor: number; patch: number } {
+  const [major = NaN, minor = NaN, patch = NaN] = version.split(/[.+-]/).map(Number);
+  return { major, minor, patch };
 }
 
 export function isNewer(version: string, than: string): boolean {
-  const [[a, b, c], [major, minor, patch]] = [versionParts(version), versionParts(than)];
-  return a > major || (a === major && (b > minor || (b === minor && c > patch)));
+  const left = parseVersion(version);
+  const right = parseVersion(than);
+
+  if (left.major !== right.major) return left.major > right.major;
+  if (left.minor !== right.minor) return left.minor > right.minor;
+  return left.patch > right.patch;
 }
 
-export function sameVersion(runs: string, version: string): boolean {
-  return runs === version || runs.startsWith(`${version}+`);
+/** Ignores build metadata, such as `+ent`, in the running version. */
+export function isSameVersion(running: string, expected: string): boolean {
+  return running === expected || running.startsWith(`${expected}+`);
 }
 
-export const pinnedVersion = "1.22.7";
-
-export const makers = { downloadMirror: "https://releases.hashicorp.com/consul", imageRegistry: "hashicorp" };
-
-export const oldestDeployed = "1.14.0";
-
-/** The last community release of a line of 1.x, where known. HashiCorp's later ones are Enterprise's alone. */
-const lastOfLine: Readonly<Record<string, string>> = { "1.20": "1.20.6", "1.21": "1.21.5", "1.22": "1.22.7" };
-
-/** Releases that HashiCorp took back, and what there is in their place. */
-const withdrawn: Readonly<Record<string, string>> = { "1.22.4": "1.22.5" };
-
-/** The last minor version of 1.x: 2.0 follows it. */
-const lastMinorOfOne = 22;
-
-/** A minor version's place in the order in which they were released: 1.22, 2.0 and 2.1 are neighbours. */
-export function lineOf(version: string): number {
-  const [major, minor] = versionParts(version);
-  return major === 1 ? minor : lastMinorOfOne + 1 + minor;
+/** Numbers the release series (major.minor) in order, so that 1.22, 2.0 and 2.1 are consecutive. */
+export function getSeriesIndex(version: string): number {
+  const { major, minor } = parseVersion(version);
+  return major === 1 ? minor : lastV1Minor + 1 + minor;
 }
 
-/** Where servers may go in one step: Consul keeps compatibility over two minor versions (its "upgrading" pages). */
-export const furthestLine = (version: string) => lineOf(version) + 2;
-
-export function lineName(line: number): string {
-  return line <= lastMinorOfOne ? `1.${line}` : `2.${line - lastMinorOfOne - 1}`;
+/** Returns the newest series that servers can upgrade to directly. Consul's upgrade guide allows a jump of two. */
+export function getMaxUpgradeSeries(version: string): number {
+  return getSeriesIndex(version) + 2;
 }
 
-/** Why there is no such community release, as far as that is known. Every 2.x is taken: new ones come monthly. */
-export function refusedRelease(version: string): string | undefined {
-  const [major, minor] = versionParts(version);
-  if (version in withdrawn) return `HashiCorp took ${version} back: set ${withdrawn[version] ?? ""} or later`;
+/** Formats a series index as major.minor. */
+export function formatSeries(index: number): string {
+  return index <= lastV1Minor ? `1.${index}` : `2.${index - lastV1Minor - 1}`;
+}
+
+/**
+ * Returns an error message if `version` is known not to be an available community release. Every 2.x version is
+ * accepted, because new ones are released monthly.
+ */
+export function validateRelease(version: string): string | undefined {
+  const replacement = withdrawnReleases[version];
+  if (replacement !== undefined) return `Consul ${version} was withdrawn by HashiCorp: use ${replacement} or later`;
+
+  const { major, minor } = parseVersion(version);
   if (major !== 1) return undefined;
-  if (minor > lastMinorOfOne) return `there is no Consul 1.${minor}: 2.0 came after 1.${lastMinorOfOne}`;
-  const last = lastOfLine[`1.${minor}`];
-  if (last === undefined || !isNewer(version, last)) return undefined;
-  return `${last} is the last community release of Consul 1.${minor}: set that, or a later line`;
+  if (minor > lastV1Minor) return `Consul 1.${minor} does not exist: 1.${lastV1Minor} was followed by 2.0`;
+
+  const lastRelease = lastCommunityReleases[`1.${minor}`];
+  if (lastRelease === undefined || !isNewer(version, lastRelease)) return undefined;
+  return `${lastRelease} is the last community release of Consul 1.${minor}: use it or a later release series`;
 }
 
-/** For a warning: a version with a known weakness is not refused. */
-export function knownWeakness(version: string): string | undefined {
-  if (!isNewer("1.22.5", version)) return undefined;
-  return `consul:version ${version} has CVE-2026-2808 (files of a server can be read through the Kubernetes auth method): set 1.22.5 or later`;
+/** Returns a warning if `version` has a known vulnerability. Such a version is still accepted. */
+export function getVulnerabilityWarning(version: string): string | undefined {
+  if (isAtLeast(version, "1.22.5")) return undefined;
+  return (
+    `consul:version ${version} is affected by CVE-2026-2808 ` +
+    "(files on a server can be read through the Kubernetes auth method): upgrade to 1.22.5 or later"
+  );
 }
 
-const since = (first: string) => (version: string) => !isNewer(first, version);
-/** Whether a leader can be told to hand the leadership over. */
-export const handsOver = since("1.15.0");
-/** Whether a login can be given a policy. */
-export const bindsPolicies = since("1.18.0");
-/** Whether agents read feature gates, for which their token needs operator:read. */
-export const agentsReadFeatureGates = since("2.1.0");
+export function supportsLeadershipTransfer(version: string): boolean {
+  return isAtLeast(version, "1.15.0");
+}
+
+/** Whether binding rules support `BindType: "policy"`. */
+export function supportsPolicyBinding(version: string): boolean {
+  return isAtLeast(version, "1.18.0");
+}
+
+/** Whether agents read feature gates, which requires operator:read on their token. */
+export function agentsReadFeatureGates(version: string): boolean {
+  return isAtLeast(version, "2.1.0");
+}
+
+function isAtLeast(version: string, minimum: string): boolean {
+  return !isNewer(minimum, version);
+}
+
+export { isSameVersion as sameVersion }; // ALIAS
+export { officialSources as makers }; // ALIAS
+export { oldestSupportedVersion as oldestDeployed }; // ALIAS
+export { getSeriesIndex as lineOf }; // ALIAS
+export { getMaxUpgradeSeries as furthestLine }; // ALIAS
+export { formatSeries as lineName }; // ALIAS
+export { validateRelease as refusedRelease }; // ALIAS
+export { getVulnerabilityWarning as knownWeakness }; // ALIAS
+export { supportsLeadershipTransfer as handsOver }; // ALIAS
+export { supportsPolicyBinding as bindsPolicies }; // ALIAS

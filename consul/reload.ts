@@ -1,18 +1,39 @@
-import { Tree, withoutKeys } from "./tree";
+import { ConfigTree, omitKeys } from "./tree";
 
-/** Keys that Consul 1.22 takes over by a reload (reloadConfigInternal of agent.go, ReloadConfig of server.go, http.go). */
-export const reloadedKeys = `
-  log_level dns_config node_meta check checks watches cache discard_check_output enable_debug xds reporting config_entries
-  limits.http_max_conns_per_client limits.request_limits limits.rpc_client_timeout limits.rpc_max_burst limits.rpc_rate
-  limits.rpc_max_conns_per_client raft_snapshot_interval raft_snapshot_threshold raft_trailing_logs
-  telemetry.prefix_filter ui_config.metrics_proxy
-`
-  .trim()
-  .split(/\s+/);
-/** Keys that tell a server how to find or form a cluster. One that is in a cluster has no use for them. */
-const withoutRestart = [...reloadedKeys, "bootstrap_expect", "autopilot", "retry_join"];
+/** Keys that Consul 1.22 applies on reload. See its agent.go (reloadConfigInternal), server.go and http.go. */
+export const reloadableKeys = [
+  "log_level",
+  "dns_config",
+  "node_meta",
+  "check",
+  "checks",
+  "watches",
+  "cache",
+  "discard_check_output",
+  "enable_debug",
+  "xds",
+  "reporting",
+  "config_entries",
+  "limits.http_max_conns_per_client",
+  "limits.request_limits",
+  "limits.rpc_client_timeout",
+  "limits.rpc_max_burst",
+  "limits.rpc_rate",
+  "limits.rpc_max_conns_per_client",
+  "raft_snapshot_interval",
+  "raft_snapshot_threshold",
+  "raft_trailing_logs",
+  "telemetry.prefix_filter",
+  "ui_config.metrics_proxy",
+];
 
-/** The part of a configuration for which Consul has to be restarted where that part changes. */
-export function restartConfig(config: Tree): Tree {
-  return withoutKeys(config, withoutRestart);
+/** Keys that only matter while a server joins or bootstraps a cluster. */
+const bootstrapKeys = ["bootstrap_expect", "autopilot", "retry_join"];
+
+/** Returns the part of the configuration in which a change requires a restart of Consul. */
+export function selectRestartConfig(config: ConfigTree): ConfigTree {
+  return omitKeys(config, [...reloadableKeys, ...bootstrapKeys]);
 }
+
+export { reloadableKeys as reloadedKeys }; // ALIAS
+export { selectRestartConfig as restartConfig }; // ALIAS

@@ -1,29 +1,33 @@
-/** Configuration of Consul as JSON has it. */
-export type Tree = Readonly<Record<string, unknown>>;
+/** Consul configuration as a JSON object. */
+export type ConfigTree = Readonly<Record<string, unknown>>;
 
-/** Maps are merged key by key, to any depth. Anything else, lists too, takes the place of what was there. */
-export function merged(base: Tree, extra: Tree): Tree {
-  const all: Record<string, unknown> = { ...base };
-  for (const [key, value] of Object.entries(extra)) {
-    const old = all[key];
-    all[key] = isTree(old) && isTree(value) ? merged(old, value) : value;
-  }
-  return all;
-}
-
-/** A configuration without some keys, and without maps that have nothing else. */
-export function withoutKeys(config: Tree, keys: readonly string[]): Tree {
-  return keys.reduce((tree, key) => without(tree, key.split(".")), config);
-}
-
-function without(tree: Tree, [key = "", ...below]: readonly string[]): Tree {
-  const { [key]: inner, ...others } = tree;
-  if (below.length === 0) return others;
-  if (!isTree(inner)) return tree;
-  const rest = without(inner, below);
-  return Object.keys(rest).length === 0 ? others : { ...others, [key]: rest };
-}
-
-export function isTree(value: unknown): value is Tree {
+export function isConfigTree(value: unknown): value is ConfigTree {
   return value !== null && typeof value === "object" && !Array.isArray(value);
 }
+
+/** Merges maps recursively. Any other value in `overrides`, including a list, replaces the base value. */
+export function mergeConfig(base: ConfigTree, overrides: ConfigTree): ConfigTree {
+  const result: Record<string, unknown> = { ...base };
+  for (const [key, value] of Object.entries(overrides)) {
+    const baseValue = result[key];
+    result[key] = isConfigTree(baseValue) && isConfigTree(value) ? mergeConfig(baseValue, value) : value;
+  }
+  return result;
+}
+
+/** Removes dotted keys, such as `ports.grpc_tls`, and any maps that are left empty. */
+export function omitKeys(config: ConfigTree, keys: readonly string[]): ConfigTree {
+  return keys.reduce((result, key) => omitPath(result, key.split(".")), config);
+}
+
+function omitPath(config: ConfigTree, [key = "", ...subpath]: readonly string[]): ConfigTree {
+  const { [key]: child, ...siblings } = config;
+  if (subpath.length === 0) return siblings;
+  if (!isConfigTree(child)) return config;
+
+  const prunedChild = omitPath(child, subpath);
+  return Object.keys(prunedChild).length === 0 ? siblings : { ...siblings, [key]: prunedChild };
+}
+
+export type { ConfigTree as Tree }; // ALIAS
+export { mergeConfig as merged }; // ALIAS

@@ -1,69 +1,94 @@
 import { isIPv4 } from "net";
-import { AgentConfig, agentNode, AgentSecrets } from "../config";
+import { AgentConfig, buildAgentNode, AgentSecrets } from "../config";
 import { ConsulFile, publicFile } from "../node";
 import { runner, swept } from "../sweep";
-import { dataMount, etcDir, machineLayout, scriptDir, scriptFile, unitFile } from "./layout";
-import { consulProcess } from "./units";
-import { hookBody, mirrorFile, ServerMachine, withinLimit } from "./user-data";
+import { checkUserDataSize, renderBoothookBody } from "./boothook";
+import {
+  buildMirrorFile,
+  ConsulDownload,
+  dataMount,
+  etcDir,
+  getInstanceLayout,
+  scriptDir,
+  scriptFile,
+  unitFile,
+} from "./layout";
+import { renderServiceSection } from "./units";
 
-export interface AgentMachine extends Pick<ServerMachine, "version" | "downloadMirror" | "downloadSha256"> {
+export interface AgentInstanceConfig extends ConsulDownload {
   readonly config: Omit<AgentConfig, "version" | "listen">;
   readonly ca: string;
   readonly secrets: AgentSecrets;
-  /** Whether the machine's own programs find names below .consul, by systemd-resolved 246 or later. */
+  /** Whether programs on the instance can resolve .consul names. Requires systemd-resolved 246 or later. */
   readonly dns: boolean;
 }
 
-/** systemd-resolved sends names below .consul to the agent, and all others where it sent them before. */
-const resolvedPath = "/etc/systemd/resolved.conf.d/consul.conf";
+/** A systemd-resolved drop-in that forwards .consul queries to the agent. Other domains are unaffected. */
+const resolvedConfigFile = publicFile(
+  "/etc/systemd/resolved.conf.d/consul.conf",
+  "0644",
+  "[Resolve]\nDNS=127.0.0.1:8600\nDomains=~consul\nDNSSEC=no\n",
+);
 
 /**
- * A boothook with nothing in it that is one machine's own; root may run it by hand, too. @returns secret
- * @throws Error where servers have names instead of addresses, or the text is over the cloud's limit, with its size
+ * Renders a cloud-init boothook that installs a Consul agent. It is the same for every instance, and can also be run
+ * manually as root. The result is secret.
+ * @throws if the servers have DNS names instead of IP addresses, or the result exceeds the ECS size limit
  */
-export function renderAgentUserData(machine: AgentMachine): string {
-  const names = machine.config.retryJoin.filter((server) => !isIPv4(server));
-  if (names.length > 0) {
+export function renderAgentUserData(agent: AgentInstanceConfig): string {
+  const dnsNames = agent.config.retryJoin.filter((server) => !isIPv4(server));
+  if (dnsNames.length > 0) {
     throw new Error(
-      `consul:machines: machines need servers with addresses, on ECS; these are names in the cluster: ${names.join(", ")}`,
+      "consul:machines: agents on VMs require servers with IP addresses, such as servers on ECS, " +
+        `but these are in-cluster DNS names: ${dnsNames.join(", ")}`,
     );
   }
-  const { consul, dataDir } = machineLayout(machine.version);
-  const text = [
+
+  const { consul, dataDir } = getInstanceLayout(agent.version);
+  const setup = [
+    `etc=${etcDir} dns=${resolvedConfigFile.path} consul=${consul}`,
+    `install -d -m 0755 ${dataMount}`,
+    `install -d -m 0700 -o consul -g consul ${dataDir}`,
+  ];
+  const userData = [
     "#cloud-boothook",
     "#!/bin/sh",
     "# Consul agent. Runs at every boot, and by hand as root; changes made to its files by hand are lost.",
-    ...hookBody(
-      filesOf(machine),
-      ["machine/staged.sh", "machine/agent.sh"],
-      [
-        `etc=${etcDir} dns=${resolvedPath} consul=${consul}`,
-        `install -d -m 0755 ${dataMount}`,
-        `install -d -m 0700 -o consul -g consul ${dataDir}`,
-      ],
-    ),
+    ...renderBoothookBody(buildAgentFiles(agent), ["machine/staged.sh", "machine/agent.sh"], setup),
   ].join("\n");
-  return withinLimit(text, "agents");
+
+  checkUserDataSize(userData, "agents");
+  return userData;
 }
 
-function filesOf(machine: AgentMachine): ConsulFile[] {
-  const { config, ca, secrets, version, dns } = machine;
-  const layout = machineLayout(version);
+function buildAgentFiles(agent: AgentInstanceConfig): ConsulFile[] {
+  const { config, ca, secrets, version, dns } = agent;
+  const layout = getInstanceLayout(version);
+
+  // identity.sh writes these variables to the unit's environment file.
   const identity = { name: "${NODE_NAME}", address: "${HOST_IP}" };
-  const node = swept(agentNode({ ...config, version, listen: ["127.0.0.1"] }, ca, secrets, identity, layout), layout);
-  return [
+  const baseNode = buildAgentNode({ ...config, version, listen: ["127.0.0.1"] }, ca, secrets, identity, layout);
+  const node = swept(baseNode, layout);
+
+  const files = [
     ...node.files,
     scriptFile("machine/install.sh"),
     scriptFile("machine/identity.sh"),
-    mirrorFile(machine),
-    unitFile("consul.service", unit(machine, [...runner(node), ...node.command])),
-    ...(dns ? [publicFile(resolvedPath, "0644", "[Resolve]\nDNS=127.0.0.1:8600\nDomains=~consul\nDNSSEC=no\n")] : []),
+    buildMirrorFile(agent),
+    unitFile("consul.service", renderAgentUnit(agent, [...runner(node), ...node.command])),
   ];
+  if (dns) files.push(resolvedConfigFile);
+
+  return files;
 }
 
-function unit({ config, version }: AgentMachine, command: readonly string[]): string {
-  const words = command.map((word) => (word.includes(" ") ? `"${word}"` : word)).join(" ");
-  const identity = `${scriptDir}/identity.sh ${config.retryJoin[0] ?? ""} ${machineLayout(version).dataDir}`;
+function renderAgentUnit({ config, version }: AgentInstanceConfig, command: readonly string[]): string {
+  const commandLine = command.map((arg) => (arg.includes(" ") ? `"${arg}"` : arg)).join(" ");
+  const writeIdentity = `${scriptDir}/identity.sh ${config.retryJoin[0] ?? ""} ${getInstanceLayout(version).dataDir}`;
+  const serviceSection = renderServiceSection(version, commandLine, `ExecStartPre=+${writeIdentity}`, [
+    "EnvironmentFile=-/run/consul.identity",
+  ]);
+
   return `[Unit]
 Description=Consul agent
 Documentation=https://developer.hashicorp.com/consul/docs
@@ -71,5 +96,5 @@ Wants=network-online.target
 After=network-online.target
 StartLimitIntervalSec=0
 
-${consulProcess(version, words, `ExecStartPre=+${identity}`, ["EnvironmentFile=-/run/consul.identity"])}`;
+${serviceSection}`;
 }

@@ -1,28 +1,43 @@
-import { fingerprint, piecesOf } from "../secrets";
+import { fingerprint, splitFingerprints } from "../secrets";
 
-/** A server, and what of it cannot change without a new machine, or a new disk. */
-export interface Place {
+/** A server's properties that cannot change without replacing its instance or its disk. */
+export interface ServerPlacement {
   readonly name: string;
   readonly zone: string;
   readonly systemDiskCategory: string;
-  /** Key that encrypts the data disk, where it is not the account's own. */
+  /** KMS key that encrypts the data disk. Undefined for the account's default key. */
   readonly dataDiskKey: string | undefined;
 }
 
-/** Four characters each for a server's name and place: the value of a tag has 128 at most. */
-const entryOf = ({ name, zone, systemDiskCategory, dataDiskKey = "" }: Place) =>
-  [fingerprint(name, 4), fingerprint(`${zone} ${systemDiskCategory} ${dataDiskKey}`, 4)] as const;
+/** Kept short because a tag value is limited to 128 characters and holds two fingerprints for each server. */
+const fingerprintLength = 4;
 
-export function placesTag(places: readonly Place[]): string {
-  return places.flatMap(entryOf).join("");
+function fingerprintName({ name }: ServerPlacement): string {
+  return fingerprint(name, fingerprintLength);
 }
 
-/** The servers that are somewhere else than a tag of earlier says. */
-export function movedServers(before: string, places: readonly Place[]): string[] {
-  const known = new Map(piecesOf(before, 8).map((entry) => [entry.slice(0, 4), entry.slice(4)]));
-  const moved = places.filter((place) => {
-    const [name, where] = entryOf(place);
-    return (known.get(name) ?? where) !== where;
+function fingerprintPlacement({ zone, systemDiskCategory, dataDiskKey = "" }: ServerPlacement): string {
+  return fingerprint(`${zone} ${systemDiskCategory} ${dataDiskKey}`, fingerprintLength);
+}
+
+export function formatPlacementTag(servers: readonly ServerPlacement[]): string {
+  return servers.map((server) => fingerprintName(server) + fingerprintPlacement(server)).join("");
+}
+
+/** Returns the names of the servers whose placement differs from the one in `previousTag`. Ignores new servers. */
+export function findMovedServers(previousTag: string, servers: readonly ServerPlacement[]): string[] {
+  const entries = splitFingerprints(previousTag, 2 * fingerprintLength);
+  const previousPlacements = new Map(
+    entries.map((entry) => [entry.slice(0, fingerprintLength), entry.slice(fingerprintLength)]),
+  );
+
+  const movedServers = servers.filter((server) => {
+    const previous = previousPlacements.get(fingerprintName(server));
+    return previous !== undefined && previous !== fingerprintPlacement(server);
   });
-  return moved.map(({ name }) => name);
+  return movedServers.map(({ name }) => name);
 }
+
+export type { ServerPlacement as Place }; // ALIAS
+export { formatPlacementTag as placesTag }; // ALIAS
+export { findMovedServers as movedServers }; // ALIAS

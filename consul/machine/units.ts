@@ -1,19 +1,21 @@
-import { owners } from "../acl";
-import { installKeyring } from "../gossip";
+import { aclOwners } from "../acl";
+import { buildKeyringInstallCommand } from "../gossip";
 import { ConsulFile, ConsulNode } from "../node";
-import { aclDir, dataMount, leftMarker, machineLayout, scriptDir, unitFile } from "./layout";
+import { aclDir, dataMount, leftMarker, getInstanceLayout, scriptDir, unitFile } from "./layout";
 
-interface Named {
+// Comments inside the unit texts are part of the user data. Editing those in consul.service restarts every server.
+
+interface ServerUnitArgs {
   readonly node: ConsulNode;
   readonly version: string;
   readonly diskId: string;
 }
 
-export function serverUnits(machine: Named): ConsulFile[] {
+export function buildServerUnits(server: ServerUnitArgs): ConsulFile[] {
   return [
-    unitFile("consul.service", consulUnit(machine)),
+    unitFile("consul.service", renderConsulUnit(server)),
     unitFile("consul.service.d/leave.conf", leaveDropIn),
-    unitFile("consul-disk.service", diskUnit(machine)),
+    unitFile("consul-disk.service", renderDiskUnit(server)),
     unitFile("consul-grow.service", growUnit),
     unitFile("consul-grow.timer", growTimer),
     unitFile("consul-acl.service", aclUnit),
@@ -21,10 +23,16 @@ export function serverUnits(machine: Named): ConsulFile[] {
 }
 
 /**
- * The `[Service]` part of the unit, for servers and for agents on machines. The lines of `before` and `after` stand around
- * the line that puts the keyring in place.
+ * Renders the `[Service]` and `[Install]` sections of consul.service, for both servers and agents.
+ * @param beforeKeyring directives to insert before the one that installs the gossip keyring
+ * @param afterKeyring directives to insert after it
  */
-export function consulProcess(version: string, command: string, before: string, after: readonly string[] = []): string {
+export function renderServiceSection(
+  version: string,
+  command: string,
+  beforeKeyring: string,
+  afterKeyring: readonly string[] = [],
+): string {
   return [
     `[Service]
 Type=exec
@@ -32,10 +40,10 @@ User=consul
 Group=consul
 # "+": as root and outside the sandbox below.
 ExecStartPre=+${scriptDir}/install.sh ${version}`,
-    before,
+    beforeKeyring,
     "# What a keyring remembers must not win.",
-    `ExecStartPre=/usr/bin/${installKeyring(machineLayout(version))}`,
-    ...after,
+    `ExecStartPre=/usr/bin/${buildKeyringInstallCommand(getInstanceLayout(version))}`,
+    ...afterKeyring,
     `ExecStart=${command}
 ExecReload=/bin/kill -HUP $MAINPID
 KillSignal=SIGTERM
@@ -77,10 +85,10 @@ WantedBy=multi-user.target
   ].join("\n");
 }
 
-const noteStart = `# What converge.sh compares with: what this process was started with.
+const recordRunningConfig = `# What converge.sh compares with: what this process was started with.
 ExecStartPre=+/bin/cp ${scriptDir}/wanted /run/consul.runs`;
 
-function consulUnit({ node, version }: Named): string {
+function renderConsulUnit({ node, version }: ServerUnitArgs): string {
   return `[Unit]
 Description=Consul server ${node.name}
 Documentation=https://developer.hashicorp.com/consul/docs
@@ -91,7 +99,7 @@ After=network-online.target consul-disk.service opt-consul.mount
 # A mirror that is down must not end in "start request repeated too quickly".
 StartLimitIntervalSec=0
 
-${consulProcess(version, node.command.join(" "), noteStart)}`;
+${renderServiceSection(version, node.command.join(" "), recordRunningConfig)}`;
 }
 
 /**
@@ -108,8 +116,11 @@ RestartPreventExitStatus=0
 ExecStopPost=+/bin/sh -c 'if [ "$$EXIT_STATUS" = 0 ]; then touch ${leftMarker} && sync -f ${leftMarker}; fi'
 `;
 
-/** A unit of its own: a sandboxed unit mounts for itself alone and sees no disk, even by "ExecStartPre=+". */
-function diskUnit({ diskId }: Named): string {
+/**
+ * Mounts the data disk. This needs a separate unit: a sandboxed unit has a private mount namespace and cannot see
+ * block devices, even with `ExecStartPre=+`.
+ */
+function renderDiskUnit({ diskId }: ServerUnitArgs): string {
   return `[Unit]
 Description=Data disk of Consul
 
@@ -121,7 +132,7 @@ TimeoutStartSec=infinity
 `;
 }
 
-/** Growing takes no restart of anything, so it has a unit of its own. Only what it did is logged, not that it ran. */
+/** Grows the file system after a disk resize, without a restart. Logs only when it changes something. */
 const growUnit = `[Unit]
 Description=File system of Consul's data disk
 ConditionPathIsMountPoint=${dataMount}
@@ -153,7 +164,7 @@ ConditionPathExists=!${leftMarker}
 Type=oneshot
 RemainAfterExit=yes
 Environment=CONSUL_HTTP_ADDR=http://127.0.0.1:8500 CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token
-Environment=ACL_OWNER=${owners.servers}
+Environment=ACL_OWNER=${aclOwners.servers}
 # A loop, since systemd before 244 (Alibaba Cloud Linux 3 has 239) refuses Restart= for oneshot.
 ExecStart=/bin/sh -c 'until ${scriptDir}/acl.sh ${aclDir}; do sleep 10; done'
 TimeoutStartSec=infinity

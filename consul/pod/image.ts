@@ -1,14 +1,23 @@
 interface ImageSettings {
   readonly imageRegistry: string;
-  /** "" for none. */
+  /** Empty if the image is not pinned to a digest. */
   readonly imageDigest: string;
   readonly imagePullSecrets: readonly string[];
   readonly version: string;
 }
 
-/** The image with Consul, curl and a shell that every pod runs. @param own the image of one block of the settings */
-export function consulImage<Own = string>(settings: ImageSettings, own?: Own) {
+/**
+ * Returns the image that every pod runs. It must contain Consul, curl and a shell.
+ * @param override the `image` setting of one block, such as `agents`
+ */
+export function resolveConsulImage<Override = string>(
+  settings: ImageSettings,
+  override?: Override,
+): { name: string | NonNullable<Override>; pullSecrets: readonly string[] } {
   const { imageRegistry, imageDigest, imagePullSecrets, version } = settings;
-  const digest = imageDigest === "" ? "" : `@${imageDigest}`;
-  return { name: own ?? `${imageRegistry}/consul:${version}${digest}`, pullSecrets: imagePullSecrets };
+  const digestSuffix = imageDigest === "" ? "" : `@${imageDigest}`;
+
+  return { name: override ?? `${imageRegistry}/consul:${version}${digestSuffix}`, pullSecrets: imagePullSecrets };
 }
+
+export { resolveConsulImage as consulImage }; // ALIAS

@@ -1,8 +1,8 @@
-import { installKeyring } from "../gossip";
+import { buildKeyringInstallCommand } from "../gossip";
 import { ConsulNode, NodeLayout } from "../node";
 import { runner } from "../sweep";
 
-/** Where things are in a pod, and who runs there: uid and gid of `consul` in the official image. */
+/** File locations in a pod, and the uid and gid of the `consul` user in the official image. */
 export const podLayout: NodeLayout & { readonly user: number; readonly group: number } = {
   consul: "consul",
   configDir: "/consul/config",
@@ -12,34 +12,51 @@ export const podLayout: NodeLayout & { readonly user: number; readonly group: nu
   group: 1000,
 };
 
-/** The command of a node's container. With each start of the container the keyring is the one that the node is given. */
-export function podCommand(node: Pick<ConsulNode, "command" | "files">): string[] {
-  return ["/bin/sh", "-c", `${installKeyring(podLayout)} && exec "$0" "$@"`, ...runner(node), ...node.command];
+/** Returns the container command. It reinstalls the provisioned gossip keyring on every container start. */
+export function buildPodCommand(node: Pick<ConsulNode, "command" | "files">): string[] {
+  return [
+    "/bin/sh",
+    "-c",
+    `${buildKeyringInstallCommand(podLayout)} && exec "$0" "$@"`,
+    ...runner(node),
+    ...node.command,
+  ];
 }
 
-/** Succeeds while a node sees a leader: without one the answer is 200 and an empty string (docs/facts/consul.md). */
-export function leaderProbe(url: string): string[] {
+/**
+ * Returns a probe command that succeeds while the node has a leader. It checks the body, because without a leader
+ * Consul responds with 200 and an empty string (docs/facts/consul.md).
+ */
+export function buildLeaderProbe(url: string): string[] {
   return ["/bin/sh", "-c", `curl -sf --max-time 4 ${url}/v1/status/leader | grep -q :`];
 }
 
 /** Name of the servers' StatefulSet and of their headless Service. */
-export const serverSet = "consul-server";
-export const apiService = "consul-api";
+export const serverStatefulSetName = "consul-server";
+export const apiServiceName = "consul-api";
 
 export interface ServerPod {
   readonly name: string;
-  /** Without the cluster's domain, which is not `cluster.local` everywhere: the resolvers of pods add it. */
+  /** DNS name without the cluster domain, which is not always `cluster.local`. The pod's search path adds it. */
   readonly host: string;
 }
 
-export function serverPods(count: number, namespace: string): ServerPod[] {
-  return Array.from({ length: count }, (_, i) => {
-    const name = `${serverSet}-${i}`;
-    return { name, host: `${name}.${serverSet}.${namespace}.svc` };
+export function listServerPods(count: number, namespace: string): ServerPod[] {
+  return Array.from({ length: count }, (_, ordinal) => {
+    const name = `${serverStatefulSetName}-${ordinal}`;
+    return { name, host: `${name}.${serverStatefulSetName}.${namespace}.svc` };
   });
 }
 
-export function serverPodNames(pod: ServerPod, namespace: string): string[] {
-  const names = [pod.host, `${apiService}.${namespace}.svc`];
+/** Returns the DNS names under which a server pod is reachable. */
+export function listServerDnsNames(pod: ServerPod, namespace: string): string[] {
+  const names = [pod.host, `${apiServiceName}.${namespace}.svc`];
   return [...names, ...names.map((name) => `${name}.cluster.local`)];
 }
+
+export { buildPodCommand as podCommand }; // ALIAS
+export { buildLeaderProbe as leaderProbe }; // ALIAS
+export { serverStatefulSetName as serverSet }; // ALIAS
+export { apiServiceName as apiService }; // ALIAS
+export { listServerPods as serverPods }; // ALIAS
+export { listServerDnsNames as serverPodNames }; // ALIAS

@@ -1,36 +1,49 @@
 import { dataMount, scriptDir, scriptFile, unitFile } from "../machine/layout";
 import { ConsulFile } from "../node";
 
-export interface Snapshots {
-  /** Divides 24. */
+export interface SnapshotConfig {
+  /** Must be a divisor of 24. */
   readonly everyHours: number;
   readonly keep: number;
   readonly bucket?: string | undefined;
-  /** Ends with a slash. */
+  /** Object key prefix in the bucket. Ends with a slash. */
   readonly prefix: string;
 }
 
-/** Minute of the hour at which snapshots are taken: not the full hour, when everything else happens. */
+/** Snapshots are taken at this minute to avoid the top of the hour, when most scheduled jobs run. */
 const minute = 17;
 
-export function cronSchedule({ everyHours }: Pick<Snapshots, "everyHours">): string {
+export function formatCronSchedule({ everyHours }: Pick<SnapshotConfig, "everyHours">): string {
   return everyHours === 24 ? `${minute} 0 * * *` : `${minute} */${everyHours} * * *`;
 }
 
-export function snapshotArguments(directory: string, { keep, everyHours, bucket, prefix }: Snapshots): string[] {
-  return [directory, String(keep), String(everyHours), ...(bucket === undefined ? [] : [bucket, prefix])];
+/** Returns the arguments for snapshot.sh. */
+export function buildSnapshotArgs(directory: string, { keep, everyHours, bucket, prefix }: SnapshotConfig): string[] {
+  const args = [directory, String(keep), String(everyHours)];
+  if (bucket !== undefined) args.push(bucket, prefix);
+
+  return args;
 }
 
-/** Every server has the timer, and the one that leads acts on it: there is no lock that could be left behind. */
-export function snapshotFiles(snapshots: Snapshots, server: { address: string }): ConsulFile[] {
-  const { everyHours, bucket } = snapshots;
-  const command = [`${scriptDir}/snapshot.sh`, ...snapshotArguments(`${dataMount}/snapshots`, snapshots)];
+/**
+ * Returns the snapshot scripts and systemd units for an ECS server. The timer runs on every server but only the leader
+ * takes a snapshot, so there is no lock that could go stale.
+ */
+export function buildSnapshotFiles(snapshots: SnapshotConfig, server: { address: string }): ConsulFile[] {
+  const scripts = [scriptFile("snapshots/snapshot.sh")];
+  if (snapshots.bucket !== undefined) scripts.push(scriptFile("snapshots/oss-put.sh"));
+
   return [
-    scriptFile("snapshots/snapshot.sh"),
-    ...(bucket === undefined ? [] : [scriptFile("snapshots/oss-put.sh")]),
-    unitFile(
-      "consul-snapshot.service",
-      `[Unit]
+    ...scripts,
+    unitFile("consul-snapshot.service", renderSnapshotService(snapshots, server)),
+    unitFile("consul-snapshot.timer", renderSnapshotTimer(snapshots)),
+  ];
+}
+
+function renderSnapshotService(snapshots: SnapshotConfig, server: { address: string }): string {
+  const command = [`${scriptDir}/snapshot.sh`, ...buildSnapshotArgs(`${dataMount}/snapshots`, snapshots)];
+
+  return `[Unit]
 Description=Snapshot of Consul, where this server leads
 After=consul.service
 
@@ -48,20 +61,24 @@ ReadWritePaths=-${dataMount}
 ProtectHome=yes
 PrivateTmp=yes
 PrivateDevices=yes
-`,
-    ),
-    unitFile(
-      "consul-snapshot.timer",
-      `[Unit]
+`;
+}
+
+function renderSnapshotTimer({ everyHours }: SnapshotConfig): string {
+  const hours = everyHours === 24 ? "00" : `00/${everyHours}`;
+
+  return `[Unit]
 Description=Snapshots of Consul
 
 [Timer]
-OnCalendar=*-*-* ${everyHours === 24 ? "00" : `00/${everyHours}`}:${minute}:00 UTC
+OnCalendar=*-*-* ${hours}:${minute}:00 UTC
 AccuracySec=1s
 
 [Install]
 WantedBy=timers.target
-`,
-    ),
-  ];
+`;
 }
+
+export { formatCronSchedule as cronSchedule }; // ALIAS
+export { buildSnapshotArgs as snapshotArguments }; // ALIAS
+export { buildSnapshotFiles as snapshotFiles }; // ALIAS
