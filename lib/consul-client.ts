@@ -1,6 +1,6 @@
 import { setImmediate } from "timers/promises";
 import type { ScriptPath } from "../consul/scripts";
-import { visible } from "./visible";
+import { escapeControlCharacters } from "./visible";
 
 /** One request to Consul's HTTP API. */
 export interface Request {
@@ -54,7 +54,7 @@ export function mergeConcurrentCalls(send: Send): Send {
 export class ConsulError extends Error {
   constructor(readonly response: Response) {
     const { request, status, text } = response;
-    const result = status === 0 ? "no response" : `${status} ${visible(text.trim().slice(0, 300))}`;
+    const result = status === 0 ? "no response" : `${status} ${escapeControlCharacters(text.trim().slice(0, 300))}`;
     super(`Consul, ${request.method} ${request.path.split("?")[0] ?? ""}: ${result}`);
   }
 }
@@ -86,7 +86,7 @@ export function parseResponse(response: Response): unknown {
   return response.text.trim() === "" ? undefined : JSON.parse(response.text);
 }
 
-/** Reads each path consistently. The result is undefined for what does not exist, or this Consul version does not know. */
+/** Reads each path in consistent mode. A result is undefined if it is not found or its config entry kind is unknown. */
 export async function getAll<T>(send: Send, paths: readonly string[]): Promise<(T | undefined)[]> {
   const responses = await send(
     paths.map((path) => ({ method: "GET", path: `${path}${path.includes("?") ? "&" : "?"}consistent` })),

@@ -1,8 +1,17 @@
 /**
- * Somebody's text for a terminal: what would move the cursor, turn text around or hide it is shown as its code.
- * @param kept characters that stay: those of lines, unless given
+ * Makes untrusted text safe to print on a terminal. Characters that could move the cursor, reverse the text direction
+ * or hide text are replaced by `\uXXXX` escapes.
+ * @param allowed control characters to leave unescaped
  */
-export function visible(text: string, kept = "\n\t"): string {
-  const code = (unit: string) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
-  return text.replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (one) => (kept.includes(one) ? one : one.split("").map(code).join("")));
+export function escapeControlCharacters(text: string, allowed = "\n\t"): string {
+  return text.replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (character) => {
+    if (allowed.includes(character)) return character;
+    return character.split("").map(escapeCodeUnit).join("");
+  });
 }
+
+function escapeCodeUnit(codeUnit: string): string {
+  return `\\u${codeUnit.charCodeAt(0).toString(16).padStart(4, "0")}`;
+}
+
+export { escapeControlCharacters as visible }; // ALIAS

@@ -5,25 +5,30 @@ import { valueOf } from "../components/value-of";
 import { CloudConfig, loadCloudConfig } from "../settings";
 import { cloudKeys } from "../settings/cloud";
 
-// Apart from the component: types that programs compile against must not need those of settings/, which need zod's.
+// This is separate from cluster.ts so that the package's public types do not depend on settings/, and therefore on zod.
 
-/** The cloud's API, with the same configuration as the component's provider. */
-export function cloudOf(component: pulumi.Resource): Cloud {
-  const cloud = cloudConfigOf(component).then(ecsApi);
+/** Returns an ECS client with the same configuration as the component's alicloud provider. */
+export function createCloudClient(component: pulumi.Resource): Cloud {
+  const client = resolveCloudConfig(component).then(ecsApi);
   return {
-    machines: async (...call) => (await cloud).machines(...call),
-    run: async (...call) => (await cloud).run(...call),
-    storeUserData: async (...call) => (await cloud).storeUserData(...call),
-    power: async (...call) => (await cloud).power(...call),
+    machines: async (...args) => (await client).machines(...args),
+    run: async (...args) => (await client).run(...args),
+    storeUserData: async (...args) => (await client).storeUserData(...args),
+    power: async (...args) => (await client).power(...args),
   };
 }
 
-/** The configuration of the alicloud provider that a component has; the stack's own where nothing is known of another one. */
-export async function cloudConfigOf(component: pulumi.Resource): Promise<CloudConfig> {
+/** Returns the configuration of the component's alicloud provider, or the stack's if the provider's is unavailable. */
+export async function resolveCloudConfig(component: pulumi.Resource): Promise<CloudConfig> {
   const provider = component.getProvider("alicloud:ecs/instance:Instance");
-  // A program in another language gives a plugin no more of its provider than the name.
+
+  // A program in another language passes the plugin only a reference to its provider, without the configuration.
   if (provider === undefined || !("region" in provider)) return loadCloudConfig();
-  const own = provider as unknown as Readonly<Record<string, pulumi.Input<string | undefined>>>;
-  const config = pulumi.output(Object.fromEntries(cloudKeys.map((key) => [`alicloud:${key}`, own[key]])));
+
+  const providerInputs = provider as unknown as Readonly<Record<string, pulumi.Input<string | undefined>>>;
+  const config = pulumi.output(Object.fromEntries(cloudKeys.map((key) => [`alicloud:${key}`, providerInputs[key]])));
   return loadCloudConfig(await valueOf(config));
 }
+
+export { createCloudClient as cloudOf }; // ALIAS
+export { resolveCloudConfig as cloudConfigOf }; // ALIAS

@@ -7,35 +7,44 @@ import { parseSettings, warningsOf } from "../settings";
 import { consulStack } from "../stacks/consul";
 import type { ConsulOutputs } from "../stacks/outputs";
 import type { ConsulClusterArgs } from "./args";
-import { cloudOf } from "./cloud";
+import { createCloudClient } from "./cloud";
 import { parseWithOutputs } from "./with-outputs";
 
-/** The component has the outputs of a Consul stack as its properties. */
-// eslint-disable-next-line @typescript-eslint/no-unsafe-declaration-merging, @typescript-eslint/no-empty-object-type -- the constructor sets each
+/** The component exposes the outputs of a Consul stack as properties. */
+// eslint-disable-next-line @typescript-eslint/no-unsafe-declaration-merging, @typescript-eslint/no-empty-object-type -- the constructor assigns every property
 export interface ConsulCluster extends ConsulOutputs {}
 
 /**
- * A highly available Consul cluster: servers, agents, keys, certificates and tokens, as the arguments say. Arguments are
- * the settings of a stack file, without `consul:` in front; ids may be outputs of other resources.
+ * A highly available Consul cluster: servers, agents, keys, certificates and tokens. The arguments are the stack file
+ * settings without the `consul:` prefix. IDs can be outputs of other resources.
  *
- * The names of its resources begin with its own name. Two clusters of one program need two names and two datacenters.
- * One that is called `consul` takes over what a stack of this program's own has, without a change.
+ * Child resource names are prefixed with the component's name. Two clusters in one program need different names and
+ * different datacenters. A component named `consul` adopts the resources of a stack that was deployed with the
+ * standalone program, without changing them.
  */
-// eslint-disable-next-line @typescript-eslint/no-unsafe-declaration-merging -- as for the interface above
+// eslint-disable-next-line @typescript-eslint/no-unsafe-declaration-merging -- see the interface above
 export class ConsulCluster extends pulumi.ComponentResource {
-  /** @param ways other ways to the servers than the cloud's API and kubectl, for tests */
-  constructor(name: string, args: ConsulClusterArgs, opts: pulumi.ComponentResourceOptions = {}, ways: object = {}) {
+  /** @param transports for tests: replacements for the ECS API client and for kubectl */
+  constructor(
+    name: string,
+    args: ConsulClusterArgs,
+    opts: pulumi.ComponentResourceOptions = {},
+    transports: object = {},
+  ) {
     const transformations = [...(opts.transformations ?? []), explainCreateFailures];
     super("consul:index:ConsulCluster", name, {}, { ...opts, transformations });
+
     const region = pulumi.runtime.allConfig()["alicloud:region"];
-    const settings = parseWithOutputs({ ...args }, (given) => parseSettings(given, undefined, region));
+    const settings = parseWithOutputs({ ...args }, (plainArgs) => parseSettings(plainArgs, undefined, region));
     for (const warning of warningsOf(settings, region)) void pulumi.log.warn(warning, this);
-    const { cloud, pods } = ways as { readonly cloud?: Cloud; readonly pods?: typeof podWay };
-    // A stack of the program's own has the same resources at its top.
+
+    const { cloud, pods } = transports as { readonly cloud?: Cloud; readonly pods?: typeof podWay };
+    // The alias matches the standalone program, which creates the same resources at the root of the stack.
     const scope = { name, opts: { parent: this, aliases: [{ parent: pulumi.rootStackResource }] } };
-    const outputs = withRejectionHandlers(consulStack(settings, cloud ?? cloudOf(this), pods, scope));
+    const outputs = withRejectionHandlers(consulStack(settings, cloud ?? createCloudClient(this), pods, scope));
+
     Object.assign(this, outputs);
-    // Tasks such as `status` read the settings from the state: no stack file has them.
+    // Commands such as `status` read the settings from the state, because they are not in a stack file.
     this.registerOutputs({ ...outputs, settings: pulumi.secret(args) });
   }
 }

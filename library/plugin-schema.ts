@@ -2,58 +2,69 @@ import { jsonSchema } from "../settings";
 import type { Json } from "../settings/json-schema";
 import { ConsulOutputs, secretOutputs } from "../stacks/outputs";
 
-// The schema by which Pulumi makes the class ConsulCluster in any language. Unions come out badly in some languages, so a
-// block that differs from platform to platform is one type with the keys of all; the settings' own checks say which go together.
+// The Pulumi package schema, from which Pulumi generates the ConsulCluster class for each language. Some languages
+// handle unions poorly, so a block that differs by platform becomes a single type with the properties of all variants.
+// Settings validation then enforces which properties can be combined.
 
-type Type = Readonly<Record<string, unknown>>;
+type TypeSpec = Readonly<Record<string, unknown>>;
 
-const any: Type = { $ref: "pulumi.json#/Any" };
-const text: Type = { type: "string" };
-const texts: Type = { type: "array", items: text };
+/** The named object types of the package, by type token. Filled in as the settings schema is converted. */
+type TypeRegistry = Record<string, TypeSpec>;
 
-const outputs: Readonly<Record<keyof ConsulOutputs, Type>> = {
+const anyType: TypeSpec = { $ref: "pulumi.json#/Any" };
+const stringType: TypeSpec = { type: "string" };
+const stringArrayType: TypeSpec = { type: "array", items: stringType };
+
+const outputTypes: Readonly<Record<keyof ConsulOutputs, TypeSpec>> = {
   outputsVersion: { type: "integer" },
-  environment: text,
-  datacenter: text,
-  consulVersion: text,
-  consulImage: text,
-  retryJoin: texts,
-  serverNames: texts,
-  serverUrls: texts,
-  caCertificate: text,
-  gossipKey: text,
-  gossipKeys: texts,
-  agentToken: text,
-  managementToken: text,
-  appEnvironment: { type: "array", items: any },
-  apps: { type: "object", additionalProperties: any },
-  appTokens: { type: "object", additionalProperties: { type: "string" } },
-  machineUserData: text,
-  dnsSnippet: text,
-  expiry: { type: "object", additionalProperties: text },
+  environment: stringType,
+  datacenter: stringType,
+  consulVersion: stringType,
+  consulImage: stringType,
+  retryJoin: stringArrayType,
+  serverNames: stringArrayType,
+  serverUrls: stringArrayType,
+  caCertificate: stringType,
+  gossipKey: stringType,
+  gossipKeys: stringArrayType,
+  agentToken: stringType,
+  managementToken: stringType,
+  appEnvironment: { type: "array", items: anyType },
+  apps: { type: "object", additionalProperties: anyType },
+  appTokens: { type: "object", additionalProperties: stringType },
+  machineUserData: stringType,
+  dnsSnippet: stringType,
+  expiry: { type: "object", additionalProperties: stringType },
   daysLeft: { type: "object", additionalProperties: { type: "integer" } },
 };
-export const outputNames = Object.keys(outputs) as (keyof ConsulOutputs)[];
 
-/** Names of the package, and of the component in it. */
+export const outputNames = Object.keys(outputTypes) as (keyof ConsulOutputs)[];
+
 export const packageName = "consul-alicloud";
 export const componentType = `${packageName}:index:ConsulCluster`;
 
-/** The schema of the package, as Pulumi's engine takes it. */
-export function pluginSchema(version: string): string {
-  const types: Record<string, Type> = {};
-  const secret = (name: keyof ConsulOutputs) => (secretOutputs.includes(name) ? { secret: true } : {});
-  const made = outputNames.map((name) => [name, { ...outputs[name], ...secret(name) }]);
+/** Returns the package schema as JSON, for the Pulumi engine. */
+export function buildPluginSchema(version: string): string {
+  const types: TypeRegistry = {};
+  const inputs = mergeObjectVariants([jsonSchema()], "", types);
+
+  const outputs: Record<string, TypeSpec> = {};
+  for (const name of outputNames) {
+    outputs[name] = secretOutputs.includes(name) ? { ...outputTypes[name], secret: true } : outputTypes[name];
+  }
+
   const component = {
     isComponent: true,
     description: "A highly available Consul cluster: servers, agents, keys, certificates and tokens.",
-    ...block([jsonSchema()], "", types, "inputProperties", "requiredInputs"),
-    properties: Object.fromEntries(made) as Type,
+    inputProperties: inputs.properties,
+    requiredInputs: inputs.required,
+    properties: outputs,
     required: outputNames,
   };
+
   return JSON.stringify({
     name: packageName,
-    // Pulumi's own default; without it, Pulumi takes the second part of the repository's URL, and each fork has other imports.
+    // If unset, Pulumi derives the namespace from the repository URL, and every fork would have different imports.
     namespace: "pulumi",
     version,
     description: "HashiCorp Consul, highly available, on Alibaba Cloud",
@@ -64,51 +75,45 @@ export function pluginSchema(version: string): string {
   });
 }
 
-/** The keys of a block, or of all blocks that may stand in one place. */
-function block(
-  all: readonly Json[],
-  path: string,
-  types: Record<string, Type>,
-  keys = "properties",
-  need = "required",
-) {
-  const names = [...new Set(all.flatMap(({ properties = {} }) => Object.keys(properties)))];
-  const properties = names.map((name) => {
-    const variants = all.flatMap(({ properties = {} }): Json[] =>
-      name in properties ? [properties[name] as Json] : [],
-    );
-    const [{ description } = {}] = variants;
-    return [
-      name,
-      { ...typeOf(variants, `${path}${name.charAt(0).toUpperCase()}${name.slice(1)}`, types), description },
-    ];
-  });
-  const required = names.filter((name) => all.every((one) => one.required?.includes(name)));
-  return { [keys]: Object.fromEntries(properties) as Type, [need]: required };
+/** Merges the variants of an object schema. A property is required only if every variant requires it. */
+function mergeObjectVariants(variants: readonly Json[], typeName: string, types: TypeRegistry) {
+  const names = [...new Set(variants.flatMap(({ properties = {} }) => Object.keys(properties)))];
+
+  const properties: Record<string, TypeSpec> = {};
+  for (const name of names) {
+    const schemas = variants
+      .map((variant) => variant.properties?.[name])
+      .filter((schema) => schema !== undefined) as Json[];
+    const propertyTypeName = typeName + name.charAt(0).toUpperCase() + name.slice(1);
+    properties[name] = { ...toTypeSpec(schemas, propertyTypeName, types), description: schemas[0]?.description };
+  }
+
+  const required = names.filter((name) => variants.every((variant) => variant.required?.includes(name)));
+  return { properties, required };
 }
 
-/** The type of what stands in one place, however many kinds of it there are. */
-function typeOf(given: readonly Json[], path: string, types: Record<string, Type>): Type {
-  const all = given.flatMap((one): readonly Json[] => one.oneOf ?? [one]);
-  const kinds = new Set(all.map(({ type, enum: choices }) => (choices ? "string" : type)));
-  const [first = {}] = all;
-  if (kinds.size > 1 || typeof first.type !== "string") return any;
+/** Converts the alternative JSON Schemas of one property to a single Pulumi type. Adds object types to `types`. */
+function toTypeSpec(schemas: readonly Json[], typeName: string, types: TypeRegistry): TypeSpec {
+  const variants = schemas.flatMap((schema): readonly Json[] => schema.oneOf ?? [schema]);
+  const jsonTypes = new Set(variants.map((variant) => (variant.enum ? "string" : variant.type)));
+  const [first = {}] = variants;
+  if (jsonTypes.size > 1 || typeof first.type !== "string") return anyType;
+
   if (first.type === "array") {
-    return {
-      type: "array",
-      items: typeOf(
-        all.map(({ items }) => items as Json),
-        path,
-        types,
-      ),
-    };
+    const itemSchemas = variants.map(({ items }) => items as Json);
+    return { type: "array", items: toTypeSpec(itemSchemas, typeName, types) };
   }
   if (first.type !== "object") return { type: first.type };
-  if (!all.some(({ properties }) => properties)) {
-    const { type } = (first.additionalProperties ?? {}) as Json;
-    return { type: "object", additionalProperties: type === "string" ? text : any };
+
+  const isMap = variants.every(({ properties }) => !properties);
+  if (isMap) {
+    const valueSchema = (first.additionalProperties ?? {}) as Json;
+    return { type: "object", additionalProperties: valueSchema.type === "string" ? stringType : anyType };
   }
-  const token = `${packageName}:index:${path}`;
-  types[token] = { type: "object", ...block(all, path, types) };
+
+  const token = `${packageName}:index:${typeName}`;
+  types[token] = { type: "object", ...mergeObjectVariants(variants, typeName, types) };
   return { $ref: `#/types/${token}` };
 }
+
+export { buildPluginSchema as pluginSchema }; // ALIAS

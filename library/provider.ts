@@ -2,12 +2,12 @@ import * as pulumi from "@pulumi/pulumi";
 import { ConstructResult, main, Provider } from "@pulumi/pulumi/provider";
 import { version } from "../package.json";
 import { ConsulCluster } from "./cluster";
-import { componentType, outputNames, pluginSchema } from "./plugin-schema";
+import { componentType, outputNames, buildPluginSchema } from "./plugin-schema";
 
-/** Makes clusters for programs in any language: Pulumi's engine asks this plugin for what such a program wants. */
+/** The component provider that lets Pulumi programs in any language create a ConsulCluster. */
 class ConsulProvider implements Provider {
   readonly version = version;
-  readonly schema = pluginSchema(version);
+  readonly schema = buildPluginSchema(version);
 
   construct(
     name: string,
@@ -15,7 +15,10 @@ class ConsulProvider implements Provider {
     inputs: pulumi.Inputs,
     options: pulumi.ComponentResourceOptions,
   ): Promise<ConstructResult> {
-    if (type !== componentType) throw new Error(`there is no ${type} in this package, only ${componentType}`);
+    if (type !== componentType) {
+      throw new Error(`unknown resource type ${type}: this package only provides ${componentType}`);
+    }
+
     const cluster = new ConsulCluster(name, inputs as never, options);
     const state = Object.fromEntries(outputNames.map((output) => [output, cluster[output]]));
     return Promise.resolve({ urn: cluster.urn, state });

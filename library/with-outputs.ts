@@ -3,10 +3,10 @@ import { FromResources, Mistake, SettingsError } from "../settings";
 import { keyName, Path } from "../settings/mistakes";
 
 /**
- * Settings that may be outputs of resources of the same program, by their last key, each with a text of the form that the
- * setting has: it stands in the output's place until the value is known.
+ * The settings that accept a Pulumi output, by the last key of their path. Each has a well-formed placeholder that is
+ * validated in place of the output until its value is known. The `#` characters are replaced by a unique number.
  */
-const examples: Readonly<Record<FromResources | "secretKeys" | "contentsSecrets", string>> = {
+const placeholderTemplates: Readonly<Record<FromResources | "secretKeys" | "contentsSecrets", string>> = {
   vpcId: "vpc-#",
   vswitchId: "vsw-#",
   imageId: "image-#",
@@ -19,61 +19,88 @@ const examples: Readonly<Record<FromResources | "secretKeys" | "contentsSecrets"
   caCertificate: "-----BEGIN CERTIFICATE-----\n#\n-----END CERTIFICATE-----\n",
   agentToken: "agent-token-#",
   managementToken: "management-token-#",
-  // The value of each.
+  // These two are maps, and any of their values can be an output.
   secretKeys: "value of an output #",
   contentsSecrets: "value of an output #",
 };
-export const fromResources = Object.keys(examples);
 
-/** Settings as a program gives them: with outputs among the values. */
-type Given = Readonly<Record<string, unknown>>;
+export const settingsAcceptingOutputs = Object.keys(placeholderTemplates);
+
+/** Unvalidated settings, as a program passes them to the component. */
+type Args = Readonly<Record<string, unknown>>;
 
 /**
- * Checks settings of which some may be outputs. What an output gives is checked as soon as it is known, together with
- * everything that is plain.
- * @param parse checks settings without outputs
- * @throws SettingsError as `parse` does, and where something else is an output
+ * Parses settings in which some values are Pulumi outputs. Plain values are validated immediately. Each output is
+ * validated together with the plain values once it resolves.
+ * @param parse validates settings that contain no outputs
+ * @throws SettingsError if `parse` does, or if an output is passed to a setting that does not accept one
  */
-export function parseWithOutputs<S>(given: Given, parse: (given: Given) => S): S {
-  const places = new Map<pulumi.Output<string>, string>();
-  const refused: Mistake[] = [];
-  const held = replaced(given, (value, path) => {
-    if (!pulumi.Output.isInstance(value)) return value;
-    const example = (examples as Readonly<Record<string, string>>)[
-      String(path[path[0] === "secretKeys" || path[0] === "contentsSecrets" ? 0 : path.length - 1])
-    ];
-    if (example === undefined) {
-      const accepted = `a plain value: only ${fromResources.join(", ")} may be outputs`;
-      refused.push({ key: keyName(path), value: "an output", accepted });
-      return value;
+export function parseWithOutputs<Settings>(args: Args, parse: (args: Args) => Settings): Settings {
+  const { plainArgs, placeholders } = replaceOutputsWithPlaceholders(args);
+  const settings = parse(plainArgs);
+  if (placeholders.size === 0) return settings;
+
+  function validateResolvedValue(placeholder: string, resolved: string): string {
+    try {
+      parse(mapLeaves(plainArgs, (value) => (value === placeholder ? resolved : value)) as Args);
+    } catch (error) {
+      throw error instanceof SettingsError ? new SettingsError(error.mistakes, "no server was created") : error;
     }
-    const output = value as pulumi.Output<string>;
-    const text =
-      places.get(output) ?? example.replace(/#+/, (digits) => String(places.size + 1).padStart(digits.length, "0"));
-    places.set(output, text);
-    return text;
-  }) as Given;
-  if (refused.length > 0) throw new SettingsError(refused);
-  const settings = parse(held);
-  if (places.size === 0) return settings;
-  const checked = new Map<unknown, pulumi.Output<string>>();
-  for (const [output, text] of places) {
-    const check = (known: string) => {
-      try {
-        parse(replaced(held, (value) => (value === text ? known : value)) as Given);
-      } catch (error) {
-        throw error instanceof SettingsError ? new SettingsError(error.mistakes, "no server was created") : error;
-      }
-      return known;
-    };
-    checked.set(text, output.apply(check));
+    return resolved;
   }
-  return replaced(settings, (value) => checked.get(value) ?? value) as S;
+
+  const validatedOutputs = new Map<unknown, pulumi.Output<string>>();
+  for (const [output, placeholder] of placeholders) {
+    const validated = output.apply((resolved) => validateResolvedValue(placeholder, resolved));
+    validatedOutputs.set(placeholder, validated);
+  }
+
+  return mapLeaves(settings, (value) => validatedOutputs.get(value) ?? value) as Settings;
 }
 
-/** A copy in which each value that is no list and no map is what `by` makes of it. */
-function replaced(value: unknown, by: (value: unknown, path: Path) => unknown, path: Path = []): unknown {
-  if (Array.isArray(value)) return value.map((entry, i) => replaced(entry, by, [...path, i]));
-  if (value === null || typeof value !== "object" || pulumi.Output.isInstance(value)) return by(value, path);
-  return Object.fromEntries(Object.entries(value).map(([key, entry]) => [key, replaced(entry, by, [...path, key])]));
+/** An output that is used for several settings gets the same placeholder in all of them. */
+function replaceOutputsWithPlaceholders(args: Args) {
+  const placeholders = new Map<pulumi.Output<string>, string>();
+  const errors: Mistake[] = [];
+
+  const plainArgs = mapLeaves(args, (value, path) => {
+    if (!pulumi.Output.isInstance(value)) return value;
+
+    const template = findPlaceholderTemplate(path);
+    if (template === undefined) {
+      errors.push({
+        key: keyName(path),
+        value: "an output",
+        accepted: `must be a plain value: only ${settingsAcceptingOutputs.join(", ")} accept outputs`,
+      });
+      return value;
+    }
+
+    const output = value as pulumi.Output<string>;
+    const placeholder = placeholders.get(output) ?? fillTemplate(template, placeholders.size + 1);
+    placeholders.set(output, placeholder);
+    return placeholder;
+  }) as Args;
+
+  if (errors.length > 0) throw new SettingsError(errors);
+  return { plainArgs, placeholders };
+}
+
+function findPlaceholderTemplate(path: Path): string | undefined {
+  const isInSecretMap = path[0] === "secretKeys" || path[0] === "contentsSecrets";
+  const key = String(isInSecretMap ? path[0] : path.at(-1));
+  return (placeholderTemplates as Readonly<Record<string, string>>)[key];
+}
+
+function fillTemplate(template: string, id: number): string {
+  return template.replace(/#+/, (hashes) => String(id).padStart(hashes.length, "0"));
+}
+
+/** Deep-copies arrays and objects, and applies `transform` to every other value. Outputs count as leaves. */
+function mapLeaves(value: unknown, transform: (leaf: unknown, path: Path) => unknown, path: Path = []): unknown {
+  if (Array.isArray(value)) return value.map((item, index) => mapLeaves(item, transform, [...path, index]));
+  if (value === null || typeof value !== "object" || pulumi.Output.isInstance(value)) return transform(value, path);
+
+  const entries = Object.entries(value).map(([key, child]) => [key, mapLeaves(child, transform, [...path, key])]);
+  return Object.fromEntries(entries);
 }

@@ -1,133 +1,188 @@
+// Generates the committed files that are derived from the settings schema: the reference tables in the docs, the JSON
+// Schema for editors, and the component's argument types.
 import { readFileSync } from "fs";
 import { join } from "path";
+import { settingsAcceptingOutputs } from "../library/with-outputs";
 import { jsonSchema } from "../settings";
 import { Json, listSettings, Setting } from "../settings/json-schema";
-import { fromResources } from "../library/with-outputs";
 import { programDir } from "./program";
-import { stackFileSchema } from "./stack-file-schema";
+import { buildStackFileSchema } from "./stack-file-schema";
 
-// What is made from the settings' own schema, and committed: the tables of docs/settings.md, and the schema for editors.
-
-/** The files, below the program's directory. */
+// These paths are relative to the project root.
 export const schemaFile = "settings/stack-file.schema.json";
 export const tablesFile = "docs/settings.md";
 export const typesFile = "library/args.ts";
 
-/** The JSON Schema of stack files, as it is committed. */
-export function schemaText(): Promise<string> {
-  return formatted(JSON.stringify(stackFileSchema(jsonSchema())), schemaFile);
+/** Returns the content of `schemaFile`. */
+export function generateStackFileSchema(): Promise<string> {
+  return formatWithPrettier(JSON.stringify(buildStackFileSchema(jsonSchema())), schemaFile);
 }
 
-/** Names of the settings that may be outputs, as TypeScript has them. */
-const outputs = new RegExp(`^(${fromResources.join("|")})$`);
-
-/** A part of the settings' schema as the types of a program's arguments want it: no names for kinds of values. */
-function forTypes(part: unknown, name = ""): unknown {
-  if (Array.isArray(part)) return part.filter((one) => !isLocal(one as Json)).map((one) => forTypes(one));
-  if (part === null || typeof part !== "object") return part;
-  const { default: fallback } = part as Json;
-  const kept = Object.entries(part).filter(([key]) => !/^(title|default|minItems|maxItems|not)$/.test(key));
-  const inside = kept.map(([key, value]: [string, unknown]) =>
-    key === "properties"
-      ? [key, Object.fromEntries(Object.entries(value as object).map(([own, of]) => [own, forTypes(of, own)]))]
-      : [key, forTypes(value, key === "additionalProperties" ? name : "")],
-  );
-  const own = Object.fromEntries(inside) as Json;
-  if (["string", "number", "boolean"].includes(typeof fallback) && fallback !== "") {
-    own.description = `${own.description ?? ""}; ${JSON.stringify(fallback)} unless given`;
-  }
-  return outputs.test(name) && own.type === "string" ? { ...own, tsType: "pulumi.Input<string>" } : own;
-}
-
-/** Servers and agents as processes of this machine, which are there for `npm start` alone. */
-const isLocal = (part: Json) => (part.properties?.platform as Json | undefined)?.const === "local";
-
-/** The types of the settings, for programs that make a cluster. */
-export async function typesText(): Promise<string> {
+/** Returns the content of `typesFile`, which declares `ConsulClusterArgs`. */
+export async function generateArgTypes(): Promise<string> {
   const { compile } = await import("json-schema-to-typescript");
-  const text = await compile(forTypes(jsonSchema()) as object, "ConsulClusterArgs", {
-    bannerComment:
-      '/* eslint-disable -- generated */\n// Made by `npm run expected` from settings/.\nimport type * as pulumi from "@pulumi/pulumi";',
+  const bannerComment = [
+    "/* eslint-disable -- generated */",
+    "// Generated from settings/ by `npm run expected`. Do not edit.",
+    'import type * as pulumi from "@pulumi/pulumi";',
+  ].join("\n");
+
+  const source = await compile(toArgsSchema(jsonSchema()) as object, "ConsulClusterArgs", {
+    bannerComment,
     additionalProperties: false,
     format: false,
   });
-  return formatted(text, typesFile);
+  return formatWithPrettier(source, typesFile);
 }
 
-/** docs/settings.md with its tables made anew. */
-export function tablesText(): Promise<string> {
-  const document = readFileSync(join(programDir, tablesFile), "utf8");
-  return formatted(withTables(document, listSettings(jsonSchema())), tablesFile);
-}
+/** Schema keywords that are left out of the argument types. A `title`, for example, would become a named type. */
+const omittedKeywords = ["title", "default", "minItems", "maxItems", "not"];
 
 /**
- * A document with the table of settings between each pair of marks, `<!-- settings: servers ecs -->` and
- * `<!-- /settings -->`. A mark names blocks, with a platform where a block has several; `scalars` stands for the settings
- * that are no blocks.
- * @throws Error where a setting is in no table or in two, or a mark names what is not there
+ * Adapts part of the settings schema for json-schema-to-typescript.
+ * @param settingName the name of the property that `schema` describes, if any
  */
-export function withTables(document: string, settings: readonly Setting[]): string {
-  const left = new Set(settings);
-  const made = document.replace(
-    /(<!-- settings: ([^>]+) -->\n)[\s\S]*?(<!-- \/settings -->)/g,
-    (_, begin: string, blocks: string, end: string) => {
-      const rows = blocks.split(", ").flatMap((block) => {
-        const found = settings.filter((setting) => left.has(setting) && blockOf(setting) === block);
-        if (found.length === 0) throw new Error(`docs/settings.md: no settings are left for ${block}`);
-        for (const setting of found) left.delete(setting);
-        return found.map(row);
-      });
-      return [begin, "| key | default | value | meaning |", "| --- | --- | --- | --- |", ...rows, "", end].join("\n");
-    },
-  );
-  if (left.size === 0) return made;
-  throw new Error(`docs/settings.md: no table has ${[...left].map(({ key }) => key).join(", ")}`);
+function toArgsSchema(schema: unknown, settingName = ""): unknown {
+  if (Array.isArray(schema)) {
+    return schema.filter((variant) => !isLocalPlatform(variant as Json)).map((variant) => toArgsSchema(variant));
+  }
+  if (schema === null || typeof schema !== "object") return schema;
+
+  const keywords: Record<string, unknown> = {};
+  for (const [keyword, value] of Object.entries(schema)) {
+    if (omittedKeywords.includes(keyword)) continue;
+
+    if (keyword === "properties") {
+      const properties = Object.entries(value as object).map(([name, child]) => [name, toArgsSchema(child, name)]);
+      keywords[keyword] = Object.fromEntries(properties);
+    } else {
+      keywords[keyword] = toArgsSchema(value, keyword === "additionalProperties" ? settingName : "");
+    }
+  }
+
+  const { default: defaultValue, description, type } = schema as Json;
+  const hasScalarDefault = ["string", "number", "boolean"].includes(typeof defaultValue) && defaultValue !== "";
+  if (hasScalarDefault) keywords.description = appendDefault(description, defaultValue);
+  if (type === "string" && settingsAcceptingOutputs.includes(settingName)) keywords.tsType = "pulumi.Input<string>";
+
+  return keywords;
 }
 
-function blockOf({ key, platform }: Setting): string {
+/** The `local` platform exists only for `npm start`, so it is not part of the component's API. */
+function isLocalPlatform(schema: Json): boolean {
+  return (schema.properties?.platform as Json | undefined)?.const === "local";
+}
+
+function appendDefault(description: string | undefined, defaultValue: unknown): string {
+  const sentence = `Default: ${JSON.stringify(defaultValue)}.`;
+  return description ? `${description.replace(/\.$/, "")}. ${sentence}` : sentence;
+}
+
+/** Returns the content of `tablesFile` with its tables regenerated. */
+export function generateSettingsDoc(): Promise<string> {
+  const document = readFileSync(join(programDir, tablesFile), "utf8");
+  return formatWithPrettier(replaceSettingsTables(document, listSettings(jsonSchema())), tablesFile);
+}
+
+const tableSectionPattern = /(<!-- settings: ([^>]+) -->\n)[\s\S]*?(<!-- \/settings -->)/g;
+const tableHeader = ["| key | default | value | meaning |", "| --- | --- | --- | --- |"];
+
+/**
+ * Regenerates the table between each pair of markers, such as `<!-- settings: servers ecs -->` and
+ * `<!-- /settings -->`. The opening marker lists blocks, each followed by a platform if the block has several.
+ * `scalars` selects the top-level settings that are not blocks.
+ * @throws if a setting is in no table or in two, or a marker names an unknown block
+ */
+export function replaceSettingsTables(document: string, settings: readonly Setting[]): string {
+  const remaining = new Set(settings);
+
+  function takeSettings(block: string): Setting[] {
+    const blockSettings = [...remaining].filter((setting) => getBlockName(setting) === block);
+    if (blockSettings.length === 0) {
+      throw new Error(`${tablesFile}: the settings block ${block} is unknown or already has a table`);
+    }
+
+    for (const setting of blockSettings) remaining.delete(setting);
+    return blockSettings;
+  }
+
+  const updated = document.replace(tableSectionPattern, (_, startMarker: string, blocks: string, endMarker: string) => {
+    const rows = blocks.split(", ").flatMap(takeSettings).map(formatRow);
+    return [startMarker, ...tableHeader, ...rows, "", endMarker].join("\n");
+  });
+
+  if (remaining.size > 0) {
+    const keys = [...remaining].map(({ key }) => key).join(", ");
+    throw new Error(`${tablesFile}: no table lists ${keys}; add the block to a <!-- settings: ... --> marker`);
+  }
+  return updated;
+}
+
+function getBlockName({ key, platform }: Setting): string {
   if (/^\w+$/.test(key)) return "scalars";
+
   const block = /^\w+/.exec(key)?.[0] ?? "";
   return platform === undefined ? block : `${block} ${platform}`;
 }
 
-function row({ key, required, schema }: Setting): string {
-  const { default: fallback = "" } = schema;
-  const shown = typeof fallback === "string" ? fallback : JSON.stringify(fallback);
-  const cells = [
-    `\`${key}\``,
-    required ? "required" : shown === "" ? "none" : `\`${shown}\``,
-    kindOf(schema),
-    linked(schema.description ?? ""),
-  ];
-  return `| ${cells.map((cell) => cell.replaceAll("|", "\\|").replaceAll("<", "\\<")).join(" | ")} |`;
+function formatRow(setting: Setting): string {
+  const { key, schema } = setting;
+  const cells = [`\`${key}\``, formatDefault(setting), describeType(schema), toMarkdown(schema.description ?? "")];
+  const escapedCells = cells.map((cell) => cell.replaceAll("|", "\\|").replaceAll("<", "\\<"));
+
+  return `| ${escapedCells.join(" | ")} |`;
 }
 
-/** The words of a description as Markdown: documents are links, and outside of code an underscore is itself. */
-function linked(meaning: string): string {
-  return meaning
-    .split(/(`[^`]*`)/)
-    .map((part, i) => {
-      if (i % 2 === 1) return part;
-      return part.replaceAll("_", "\\_").replace(/\bdocs\/([\w-]+\.md)(#[\w-]+)?/g, "[$1]($1$2)");
-    })
-    .join("");
+function formatDefault({ required, schema }: Setting): string {
+  if (required) return "required";
+  if (schema.default === undefined || schema.default === "") return "none";
+
+  return `\`${typeof schema.default === "string" ? schema.default : JSON.stringify(schema.default)}\``;
 }
 
-/** What may stand there, in a few words. */
-function kindOf({ title, type, enum: values, const: only, items, minItems }: Json): string {
-  if (title !== undefined) return title;
-  const choices = values ?? (only !== undefined ? [only] : type === "boolean" ? [true, false] : undefined);
-  if (choices) return choices.map((choice) => `\`${String(choice)}\``).join(", ");
-  if (type === "array") {
-    return `list: ${kindOf(items as Json)}${minItems === undefined ? "" : `, at least ${minItems}`}`;
+/** Outside code spans, escapes underscores and turns `docs/` paths into links. */
+function toMarkdown(description: string): string {
+  const parts = description.split(/(`[^`]*`)/).map((part, index) => {
+    const isCodeSpan = index % 2 === 1;
+    if (isCodeSpan) return part;
+    return part.replaceAll("_", "\\_").replace(/\bdocs\/([\w-]+\.md)(#[\w-]+)?/g, "[$1]($1$2)");
+  });
+  return parts.join("");
+}
+
+function describeType(schema: Json): string {
+  if (schema.title !== undefined) return schema.title;
+  if (schema.enum) return formatChoices(schema.enum);
+  if (schema.const !== undefined) return formatChoices([schema.const]);
+
+  switch (schema.type) {
+    case "boolean":
+      return formatChoices([true, false]);
+    case "array": {
+      const minimum = schema.minItems === undefined ? "" : `, at least ${schema.minItems}`;
+      return `list: ${describeType(schema.items as Json)}${minimum}`;
+    }
+    case "object":
+      return "map";
+    case "string":
+      return "string";
+    default:
+      return "`true`, `false` or a block";
   }
-  if (type === "object") return "map";
-  return type === "string" ? "text" : "`true`, `false` or a block";
 }
 
-/** As the repository's formatter has it. Loaded late: a preview needs no formatter. */
-async function formatted(text: string, file: string): Promise<string> {
+function formatChoices(choices: readonly unknown[]): string {
+  return choices.map((choice) => `\`${String(choice)}\``).join(", ");
+}
+
+/** Prettier is imported lazily because a preview does not need it. */
+async function formatWithPrettier(text: string, file: string): Promise<string> {
   const { format, resolveConfig } = await import("prettier");
   const filepath = join(programDir, file);
   return format(text, { ...(await resolveConfig(filepath)), filepath });
 }
+
+export { generateStackFileSchema as schemaText }; // ALIAS
+export { generateArgTypes as typesText }; // ALIAS
+export { generateSettingsDoc as tablesText }; // ALIAS
+export { replaceSettingsTables as withTables }; // ALIAS

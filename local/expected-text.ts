@@ -1,67 +1,74 @@
-import { readableUserData } from "../consul/machine/user-data";
+// Reads and formats the golden files in test/expected/, which record the resources that each environment registers.
 import { existsSync, readFileSync } from "fs";
 import { join } from "path";
+import { decompressUserData } from "../consul/machine/boothook";
 import { stableJson } from "../consul/node";
 import { programDir, ProgramRun, Registered } from "./program";
 import { withDifference } from "./text-difference";
 
-/** Environments that are nearly the same as another one: only the difference is committed. */
-export const like: Readonly<Record<string, string>> = {
+/** Environments whose golden file is a diff against a nearly identical base environment. */
+export const baseEnvironments: Readonly<Record<string, string>> = {
   staging: "prod",
   "staging-servers": "prod-servers",
   "staging-agents": "prod-agents",
 };
 
-/** The file with the committed resources of one environment, or with their difference to those of another. */
-export function expectedFile(environment: string): string {
-  return `test/expected/${environment}.${environment in like ? "diff" : "json"}`;
+export function getGoldenFilePath(environment: string): string {
+  const extension = environment in baseEnvironments ? "diff" : "json";
+  return `test/expected/${environment}.${extension}`;
 }
 
-/** The committed resources of one environment, as `expectedText` gives them; undefined where there are none. */
-export function committedText(environment: string): string | undefined {
-  const file = join(programDir, expectedFile(environment));
+/** Returns an environment's committed resources in the format of `formatGoldenFile`, or undefined if it has none. */
+export function readGoldenFile(environment: string): string | undefined {
+  const file = join(programDir, getGoldenFilePath(environment));
   if (!existsSync(file)) return undefined;
-  const text = readFileSync(file, "utf8");
-  const other = like[environment];
-  return other === undefined ? text : withDifference(renamed(committedText(other) ?? "", other, environment), text);
+
+  const content = readFileSync(file, "utf8");
+  const baseEnvironment = baseEnvironments[environment];
+  if (baseEnvironment === undefined) return content;
+
+  const baseContent = renameStackInUrns(readGoldenFile(baseEnvironment) ?? "", baseEnvironment, environment);
+  return withDifference(baseContent, content);
 }
 
-/** The text of one environment with the URNs of another. */
-export function renamed(text: string, from: string, to: string): string {
+export function renameStackInUrns(text: string, from: string, to: string): string {
   return text.replaceAll(`urn:pulumi:${from}::`, `urn:pulumi:${to}::`);
 }
 
 /**
- * A run of the program as text, to be compared with the committed text: every resource with its inputs and options,
- * the outputs, and user data readable. Secret values are in it: those of made-up providers.
+ * Serializes a program run: the outputs, and every resource with its inputs, options and decoded user data. Secrets
+ * are included, but they come from mock providers.
  */
-export function expectedText(run: ProgramRun): string {
-  // Days from today are another number tomorrow.
+export function formatGoldenFile(run: ProgramRun): string {
+  // daysLeft changes every day.
   const outputs = { ...run.outputs, daysLeft: undefined };
-  return stableJson({
-    outputs,
-    resources: run.resources.map((resource) => ({
-      ...shortened(resource),
-      inputs: typeof resource.inputs.userData === "string" ? readable(resource.inputs) : resource.inputs,
-    })),
-  });
+  return stableJson({ outputs, resources: run.resources.map(summarizeResource) });
 }
 
-/** Options that are off say nothing. */
-function shortened({ options, secretInputs, custom, ...resource }: Registered) {
-  const set = Object.entries(options).filter(([, value]) => {
-    if (value === "" || value === false) return false;
-    return typeof value !== "object" || Object.keys(value).length > 0;
-  });
+function summarizeResource({ options, secretInputs, custom, ...resource }: Registered): object {
   return {
     ...resource,
-    ...(custom ? {} : { component: true }),
-    ...(secretInputs.length > 0 ? { secretInputs } : {}),
-    options: Object.fromEntries(set),
+    component: custom ? undefined : true,
+    secretInputs: secretInputs.length > 0 ? secretInputs : undefined,
+    options: Object.fromEntries(Object.entries(options).filter(([, value]) => isOptionSet(value))),
+    inputs: decodeUserDataInput(resource.inputs),
   };
 }
 
-function readable(inputs: Record<string, unknown>): Record<string, unknown> {
-  const text = readableUserData(Buffer.from(String(inputs.userData), "base64").toString());
-  return { ...inputs, userData: text.split("\n") };
+function isOptionSet(value: Registered["options"][keyof Registered["options"]]): boolean {
+  if (value === "" || value === false) return false;
+  return typeof value !== "object" || Object.keys(value).length > 0;
 }
+
+function decodeUserDataInput(inputs: Record<string, unknown>): Record<string, unknown> {
+  if (typeof inputs.userData !== "string") return inputs;
+
+  const script = decompressUserData(Buffer.from(inputs.userData, "base64").toString());
+  return { ...inputs, userData: script.split("\n") };
+}
+
+export { baseEnvironments as like }; // ALIAS
+export { getGoldenFilePath as expectedFile }; // ALIAS
+export { readGoldenFile as committedText }; // ALIAS
+export { renameStackInUrns as renamed }; // ALIAS
+export { formatGoldenFile as expectedText }; // ALIAS

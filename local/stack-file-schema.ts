@@ -1,50 +1,64 @@
 import { Json } from "../settings/json-schema";
 
+/** What `pulumi config set --secret` writes in place of a value. */
+const encryptedValueSchema = {
+  type: "object",
+  properties: { secure: { type: "string" } },
+  required: ["secure"],
+  additionalProperties: false,
+};
+
 /**
- * JSON Schema of a stack file, Pulumi.<stack>.yaml, for editors.
- * @param settings every setting, their keys without `consul:` in front
+ * Builds the JSON Schema that editors use to validate a stack file, Pulumi.<stack>.yaml.
+ * @param settingsSchema the schema of all settings, without the `consul:` prefix on their keys
  */
-export function stackFileSchema({ properties = {}, required = [] }: Json): Json {
-  const prefixed = Object.entries(properties).map(([name, setting]) => [`consul:${name}`, asGiven(setting as Json)]);
+export function buildStackFileSchema(settingsSchema: Json): Json {
+  const { properties = {}, required = [] } = settingsSchema;
+
+  const prefixedProperties: Record<string, Json> = {};
+  for (const [name, setting] of Object.entries(properties)) {
+    prefixedProperties[`consul:${name}`] = allowNumericString(allowEncryptedSecrets(setting) as Json);
+  }
+  const unknownSettingPattern = `^consul:(?!(${Object.keys(properties).join("|")})$)`;
+
   const config: Json = {
-    description: "consul: is this program; what has another prefix is for Pulumi's providers",
+    description: "Keys that start with consul: configure this program. Other prefixes configure Pulumi providers.",
     type: "object",
-    properties: Object.fromEntries(prefixed) as Record<string, Json>,
-    patternProperties: { [`^consul:(?!(${Object.keys(properties).join("|")})$)`]: false },
+    properties: prefixedProperties,
+    patternProperties: { [unknownSettingPattern]: false },
     required: required.map((name) => `consul:${name}`),
   };
+
   return {
     $schema: "http://json-schema.org/draft-07/schema#",
-    title: "Stack file of this program, made by `npm run expected` from settings/",
+    title: "Pulumi stack file for Consul, generated from settings/ by `npm run expected`",
     type: "object",
     properties: {
       config,
       secretsprovider: { type: "string" },
       encryptedkey: { type: "string" },
       encryptionsalt: { type: "string" },
-      environment: { description: "environments of Pulumi ESC", type: ["array", "object"] as never },
+      environment: { description: "Pulumi ESC environments to import", type: ["array", "object"] as never },
     },
     required: ["config"],
     additionalProperties: false,
   };
 }
 
-/** A setting outside a block as `pulumi config set` writes it: numbers as text. */
-function asGiven(setting: Json): Json {
-  const given = encryptable(setting);
-  return given.type === "integer" ? { ...given, type: ["integer", "string"] as never, pattern: "^\\d+$" } : given;
+/** `pulumi config set` writes a top-level number as a string. */
+function allowNumericString(setting: Json): Json {
+  if (setting.type !== "integer") return setting;
+  return { ...setting, type: ["integer", "string"] as never, pattern: "^\\d+$" };
 }
 
-/** With what `pulumi config set --secret` writes in the place of a value that is a secret. */
-function encryptable(part: Json): Json {
-  const inside = <T>(value: T): T => {
-    if (Array.isArray(value)) return value.map(inside) as T;
-    if (value === null || typeof value !== "object") return value;
-    const copy = Object.fromEntries(Object.entries(value).map(([key, of]) => [key, inside(of as unknown)]));
-    if (copy.writeOnly !== true) return copy as T;
-    const { description, ...plain } = copy;
-    const encrypted = { type: "object", properties: { secure: { type: "string" } }, required: ["secure"] };
-    return { description, anyOf: [plain, { ...encrypted, additionalProperties: false }] } as T;
-  };
-  return inside(part);
+/** Lets every secret (`writeOnly`) value in a schema be either plaintext or encrypted. */
+function allowEncryptedSecrets(schema: unknown): unknown {
+  if (Array.isArray(schema)) return schema.map(allowEncryptedSecrets);
+  if (schema === null || typeof schema !== "object") return schema;
+
+  const copy = Object.fromEntries(Object.entries(schema).map(([key, child]) => [key, allowEncryptedSecrets(child)]));
+  if (copy.writeOnly !== true) return copy;
+
+  const { description, ...plaintextSchema } = copy;
+  return { description, anyOf: [plaintextSchema, encryptedValueSchema] };
 }

@@ -1,7 +1,8 @@
-// What Pulumi runs as a plugin: this repository's own sources, so that a tag of the repository is all that a release needs.
-// Plain JavaScript: it is there before any TypeScript can be read.
+// Entry point of the Pulumi plugin. It runs the repository's sources directly, so a release only needs a Git tag.
+// This file is JavaScript because it runs before the TypeScript loader is registered.
 "use strict";
-// Pulumi's host has ts-node read TypeScript, which would check types for half a minute.
+
+// Pulumi's language host registers ts-node, which would spend half a minute on type checking.
 delete require.extensions[".ts"];
 require("../local/typescript");
 require("../library/provider");

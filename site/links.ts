@@ -1,17 +1,19 @@
+// Maps the repository's Markdown files, and the links in them, to pages of the documentation site. In the repository,
+// links point to files so that they work on GitHub and in editors. This module does not need the site's dependencies.
 import { posix } from "path";
 
-// Where a document stands on the site, and what becomes of its links. The Markdown is the repository's own, and its links
-// lead to files, as GitHub and editors follow them. Nothing here needs the packages of the site.
-
-/** The languages of the site: the folder of their pages on it, the README that is the front page, and the documents. */
+/** For each language: its site folder, the README that is its home page, and its docs folder in the repository. */
 export const languages = {
   en: { folder: "", readme: "README.md", documents: "docs/" },
   zh: { folder: "zh/", readme: "README.zh-CN.md", documents: "docs/zh/" },
 } as const;
 
-/** What a reader of a file sees: a document of the site by its path there, such as zh/dns.md; undefined for other files. */
-export function pageOf(file: string): string | undefined {
-  // Chinese first: its documents are in a folder of the English ones.
+/** The folder with the images in the docs. It is copied to the site. */
+export const picturesDir = "docs/pictures/";
+
+/** Returns the site path of a repository file, such as zh/dns.md, or undefined if the file is not a page. */
+export function toPagePath(file: string): string | undefined {
+  // Chinese is checked first because docs/zh/ is inside docs/.
   for (const { folder, readme, documents } of [languages.zh, languages.en]) {
     if (file === readme) return `${folder}index.md`;
     if (file.startsWith(documents) && file.endsWith(".md")) return folder + file.slice(documents.length);
@@ -19,57 +21,67 @@ export function pageOf(file: string): string | undefined {
   return undefined;
 }
 
-/** The document that a page of the site shows: what `pageOf` gives, the other way. */
-export function fileOf(page: string): string {
+/** Returns the repository file of a page. The inverse of `toPagePath`. */
+export function toSourcePath(page: string): string {
   const { folder, readme, documents } = page.startsWith("zh/") ? languages.zh : languages.en;
   return page === `${folder}index.md` ? readme : documents + page.slice(folder.length);
 }
 
-/** Where the pictures of the documents are, which the site has too. */
-export const pictures = "docs/pictures/";
-
 /**
- * Where a link of a document leads on the site, and where its pictures are.
- * @param file the document that has the link, below the repository
- * @param sources what comes before the path of a file that is no document; without it such a file is out of reach
- * @returns undefined for a file that is out of reach
+ * Rewrites the target of a Markdown link or image for the site.
+ * @param file the file that contains the link, relative to the repository root
+ * @param repositoryUrl the base URL for links to files that are not on the site
+ * @returns undefined if the target is not on the site and there is no `repositoryUrl`
  */
-export function linkOf(file: string, link: string, sources: string | undefined): string | undefined {
-  if (/^([a-z]+:|#)/.test(link)) return link;
+export function resolveLink(file: string, link: string, repositoryUrl: string | undefined): string | undefined {
+  const isExternalOrAnchor = /^([a-z]+:|#)/.test(link);
+  if (isExternalOrAnchor) return link;
+
   const [path = "", fragment] = link.split("#");
   const target = posix.join(posix.dirname(file), path).replace(/\/$/, "");
-  if (/\.(svg|png)$/.test(target) && target.startsWith(pictures)) return `/pictures/${target.slice(pictures.length)}`;
-  const page = pageOf(target);
-  const place = fragment === undefined ? "" : `#${fragment}`;
-  if (page !== undefined) return `/${page.replace(/(^|\/)index\.md$/, "$1").replace(/\.md$/, ".html")}${place}`;
-  return sources === undefined ? undefined : `${sources.replace(/\/?$/, "/")}${target}${place}`;
+  const hash = fragment === undefined ? "" : `#${fragment}`;
+
+  const isPicture = /\.(svg|png)$/.test(target) && target.startsWith(picturesDir);
+  if (isPicture) return `/pictures/${target.slice(picturesDir.length)}`;
+
+  const page = toPagePath(target);
+  if (page !== undefined) return `/${page.replace(/(^|\/)index\.md$/, "$1").replace(/\.md$/, ".html")}${hash}`;
+
+  if (repositoryUrl === undefined) return undefined;
+  return `${repositoryUrl.replace(/\/?$/, "/")}${target}${hash}`;
 }
 
-/** A heading as a fragment, as GitHub makes it: links of the documents are by it. */
-export function anchorOf(heading: string): string {
+/** Converts a heading to an anchor with GitHub's algorithm, which the links in the docs rely on. */
+export function slugifyHeading(heading: string): string {
   return heading
     .toLowerCase()
     .replace(/[^\p{L}\p{N} _-]/gu, "")
     .replaceAll(" ", "-");
 }
 
-/** A part of the sidebar. */
-export interface Part {
+export interface SidebarGroup {
   readonly text: string;
   readonly items: readonly { readonly text: string; readonly link: string }[];
 }
 
-/** The sidebar: what a README lists under its last heading, a part for each line that begins with a dash. */
-export function sidebarOf(readme: string, text: string): Part[] {
-  const list = text.split(/^## /m).at(-1) ?? "";
-  return list
-    .split(/^- /m)
-    .slice(1)
-    .map((part) => ({
-      text: /^[^:：]+/.exec(part)?.[0] ?? "",
-      items: [...part.matchAll(/\[([^\]]+)\]\(([^)]+)\)/g)].map(([, name = "", link = ""]) => ({
-        text: name.charAt(0).toUpperCase() + name.slice(1),
-        link: linkOf(readme, link, undefined) ?? "",
-      })),
+/** Builds the sidebar from the list in the last section of a README. Each list item becomes a group of links. */
+export function buildSidebar(readmePath: string, markdown: string): SidebarGroup[] {
+  const lastSection = markdown.split(/^## /m).at(-1) ?? "";
+  const listItems = lastSection.split(/^- /m).slice(1);
+
+  return listItems.map((listItem) => {
+    const title = /^[^:：]+/.exec(listItem)?.[0] ?? "";
+    const items = [...listItem.matchAll(/\[([^\]]+)\]\(([^)]+)\)/g)].map(([, label = "", link = ""]) => ({
+      text: label.charAt(0).toUpperCase() + label.slice(1),
+      link: resolveLink(readmePath, link, undefined) ?? "",
     }));
+    return { text: title, items };
+  });
 }
+
+export { picturesDir as pictures }; // ALIAS
+export { toPagePath as pageOf }; // ALIAS
+export { toSourcePath as fileOf }; // ALIAS
+export { resolveLink as linkOf }; // ALIAS
+export { slugifyHeading as anchorOf }; // ALIAS
+export { buildSidebar as sidebarOf }; // ALIAS

@@ -1,27 +1,30 @@
-// What the site says beside the documents, in each language.
+// The documentation site's UI strings in each language.
 
-/** Every word of the theme in a language. */
-interface Words {
+interface UiStrings {
   readonly label: string;
   readonly lang: string;
   readonly title: string;
   readonly description: string;
-  readonly start: string;
+  /** Sidebar label of the home page. */
+  readonly home: string;
   readonly theme: Readonly<Record<string, unknown>>;
   readonly search: Readonly<Record<string, unknown>>;
 }
 
-/** The words of each language; a translated page that is older than the English page, at `link`, begins with `older`, and one that is not there yet has `missing`. */
-export const words: Readonly<{
-  en: Words;
-  zh: Words & { older: (link: string) => string; missing: (link: string) => string };
-}> = {
+interface TranslatedUiStrings extends UiStrings {
+  /** Notice at the top of a translation that is older than the English page at `link`. */
+  readonly older: (link: string) => string;
+  /** Body of a page that has not been translated yet. */
+  readonly missing: (link: string) => string;
+}
+
+export const uiStrings: { readonly en: UiStrings; readonly zh: TranslatedUiStrings } = {
   en: {
     label: "English",
     lang: "en",
     title: "Consul on Alibaba Cloud",
     description: "HashiCorp Consul, highly available, on Alibaba Cloud: a Pulumi program in TypeScript",
-    start: "Overview",
+    home: "Overview",
     theme: { outline: { level: [2, 3], label: "On this page" }, langMenuLabel: "Language" },
     search: {},
   },
@@ -30,7 +33,7 @@ export const words: Readonly<{
     lang: "zh-CN",
     title: "阿里云上的 Consul",
     description: "在阿里云上运行高可用的 HashiCorp Consul：用 TypeScript 写的 Pulumi 程序",
-    start: "概览",
+    home: "概览",
     older: (link) => `::: warning 比英文版旧\n英文版在这一页翻译之后改过，以[英文版](${link})为准。\n:::`,
     missing: (link) => `这一页还没有中文版，请看[英文版](${link})。`,
     theme: {
@@ -62,3 +65,5 @@ export const words: Readonly<{
     },
   },
 };
+
+export { uiStrings as words }; // ALIAS

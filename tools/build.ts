@@ -6,10 +6,10 @@ import { constants, homedir, setPriority } from "os";
 import { isAbsolute, join } from "path";
 import { createInterface } from "readline";
 import { promisify } from "util";
-import { lock } from "./lock";
-import { expected, PartsDone, Progress } from "./progress";
+import { acquireLock } from "./lock";
+import { formatBuildEstimate, Progress, ProgressCounter } from "./progress";
 
-/** A program of another project that is built here with Go. */
+/** A third-party program that is built from source with Go. */
 export type Tool =
   | "consul"
   | "consul-previous"
@@ -28,20 +28,20 @@ export type Tool =
   | "consul-fields";
 
 interface Recipe {
-  /** The folder next to this file whose go.mod and go.sum pin the version. */
+  /** The directory next to this file whose go.mod and go.sum pin the version. */
   readonly module: string;
   readonly package: string;
-  /** The main file next to go.mod that is built instead, with less of the package in it. */
+  /** A main file next to go.mod to build instead of `package`. It imports only the parts that are needed. */
   readonly main?: string;
   /** Build tags. */
   readonly tags?: string;
-  /** A variable of the program that holds its version, where an ordinary `go build` leaves it empty. */
+  /** A variable to set to the version at link time, if a plain `go build` leaves it empty. */
   readonly versionVariable?: string;
-  /** Minutes of one core that a build takes from nothing, where somebody waits for it who has not asked for it. */
+  /** Duration of a cold build on one core. Set for builds that start implicitly, to show the user an estimate. */
   readonly cpuMinutes?: number;
 }
 
-const kubernetes = (name: string): Recipe => ({
+const kubernetesRecipe = (name: string): Recipe => ({
   module: "kubernetes",
   package: `k8s.io/kubernetes/cmd/${name}`,
   versionVariable: "k8s.io/component-base/version.gitVersion",
@@ -50,13 +50,13 @@ const kubernetes = (name: string): Recipe => ({
 const recipes: Readonly<Record<Tool, Recipe>> = {
   consul: { module: "consul", package: "github.com/hashicorp/consul", cpuMinutes: 7 },
   "consul-previous": { module: "consul-previous", package: "github.com/hashicorp/consul" },
-  "kube-apiserver": kubernetes("kube-apiserver"),
-  "kube-controller-manager": kubernetes("kube-controller-manager"),
-  "kube-scheduler": kubernetes("kube-scheduler"),
+  "kube-apiserver": kubernetesRecipe("kube-apiserver"),
+  "kube-controller-manager": kubernetesRecipe("kube-controller-manager"),
+  "kube-scheduler": kubernetesRecipe("kube-scheduler"),
   kwok: { module: "kwok", package: "sigs.k8s.io/kwok/cmd/kwok" },
   coredns: { module: "coredns", package: "github.com/coredns/coredns", main: "main.go" },
   "coredns-oldest": { module: "coredns-oldest", package: "github.com/coredns/coredns", main: "main.go" },
-  // Without the service discovery that brings the SDK of every cloud; with Consul's, which docs/monitoring.md uses.
+  // Omits service discovery, which pulls in every cloud's SDK, except for Consul's, which docs/monitoring.md uses.
   promtool: {
     module: "promtool",
     package: "github.com/prometheus/prometheus/cmd/promtool",
@@ -65,134 +65,170 @@ const recipes: Readonly<Record<Tool, Recipe>> = {
   compose: { module: "compose", package: "github.com/compose-spec/compose-go/v2/cmd" },
   crane: { module: "crane", package: "github.com/google/go-containerregistry/cmd/crane" },
   actionlint: { module: "actionlint", package: "github.com/rhysd/actionlint/cmd/actionlint" },
-  // A library; what it checks is ours.
+  // Porcupine is a library. main.go defines the model that it checks.
   porcupine: { module: "porcupine", package: "github.com/anishathalye/porcupine", main: "main.go" },
-  // What it prints is committed.
+  // Its output is committed.
   "consul-fields": { module: "consul-fields", package: "github.com/hashicorp/consul/api", main: "main.go" },
   "consul-template": { module: "consul-template", package: "github.com/hashicorp/consul-template" },
 };
 
 /**
- * Builds a tool with Go, once: the binary is kept below `${XDG_CACHE_HOME:-~/.cache}/consul-alicloud/tools` until
- * go.mod, go.sum, a main file of ours or the Go version change. No tool takes longer than Consul. Only one build runs at
- * a time on a machine; a second caller waits for the first and takes its result.
+ * Builds a tool with Go and caches the binary under `${XDG_CACHE_HOME:-~/.cache}/consul-alicloud/tools` until go.mod,
+ * go.sum, the main file or the Go version changes. Consul is the slowest build. Only one build runs on a machine at a
+ * time; a second caller waits and reuses the result.
  *
- * @param progress gets a line now and then while there is something to wait for; passing lines say how far it is
- * @param patience milliseconds for which Go may say nothing while it downloads modules
+ * @param progress receives status lines during slow steps
+ * @param downloadTimeoutMs how long Go may produce no output while it downloads modules
  * @returns the absolute path of the binary
- * @throws where Go is missing or too old, modules cannot be downloaded, or the build fails; the message says which
+ * @throws if Go is missing or too old, the modules cannot be downloaded, or the build fails
  */
 export async function buildTool(
   tool: Tool,
   progress: Progress = () => undefined,
-  patience = 5 * 60_000,
+  downloadTimeoutMs = 5 * 60_000,
 ): Promise<string> {
-  const { module, package: main, main: ownMain, tags, versionVariable, cpuMinutes } = recipes[tool];
-  const directory = join(__dirname, module);
-  const [goMod = "", goSum = "", source = ""] = await Promise.all(
-    ["go.mod", "go.sum", ...(ownMain === undefined ? [] : [ownMain])].map((file) =>
-      readFile(join(directory, file), "utf8"),
-    ),
-  );
-  // Without what debuggers read, a build takes a quarter less. Only Consul runs for long enough to be worth inlining.
-  const compiler = `-gcflags=all=-dwarf=false${tool === "consul" ? "" : " -l"}`;
-  const version = versionVariable === undefined ? "" : ` -X ${versionVariable}=${moduleVersion(goMod, main)}`;
-  const args = ["-mod=readonly", "-buildvcs=false", "-trimpath", compiler, `-ldflags=-s -w${version}`];
-  if (tags !== undefined) args.push(`-tags=${tags}`);
+  const recipe = recipes[tool];
+  const moduleDir = join(__dirname, recipe.module);
+  const goMod = await readFile(join(moduleDir, "go.mod"), "utf8");
+  const goSum = await readFile(join(moduleDir, "go.sum"), "utf8");
+  const mainSource = recipe.main === undefined ? "" : await readFile(join(moduleDir, recipe.main), "utf8");
 
-  const goVersion = await promisify(execFile)("go", ["env", "GOVERSION", "GOHOSTOS", "GOHOSTARCH"], {
-    cwd: directory,
-    env: goEnvironment(),
-  }).then(
-    (result) => result.stdout,
-    (cause: unknown) => {
-      const { code, stderr, message } = cause as NodeJS.ErrnoException & { stderr?: string };
-      throw new Error(code === "ENOENT" ? missingGo(tool, goMod) : buildFailure(tool, stderr ?? message), { cause });
-    },
+  const flags = getBuildFlags(tool, goMod);
+  const goVersion = await readGoVersion(tool, moduleDir, goMod);
+
+  const cacheDir = join(getCacheHome(process.env, homedir()), "consul-alicloud", "tools");
+  const outputDir = join(cacheDir, computeCacheKey(goMod, goSum, goVersion, [...flags, mainSource]));
+  const binary = join(outputDir, tool);
+  if (existsSync(binary)) return binary;
+
+  await mkdir(outputDir, { recursive: true });
+  const unlock = await acquireLock(join(cacheDir, "lock"), () =>
+    progress(`waiting for another build to finish before building ${tool}`),
   );
 
-  const root = join(cacheHome(process.env, homedir()), "consul-alicloud", "tools");
-  const target = join(root, cacheKey(goMod, goSum, goVersion, [...args, source]), tool);
-  if (existsSync(target)) return target;
-
-  await mkdir(join(target, ".."), { recursive: true });
-  const unlock = await lock(join(root, "lock"), () => progress(`waiting for another build to end, to build ${tool}`));
   try {
-    if (existsSync(target)) return target; // another process has just built it
-    await removeLeftovers(join(target, ".."));
-    const long = cpuMinutes === undefined ? "" : `: ${expected(cpuMinutes)}`;
-    progress(
-      `building ${main} ${moduleVersion(goMod, main)} with ${goVersion.split("\n")[0] ?? "go"}, only this once${long}`,
-    );
-    const what = ownMain === undefined ? main : ".";
-    const work = `${target}.${process.pid}.tmp`;
-    await mkdir(work);
-    await goBuild(tool, { cwd: directory, work }, [...args, what], target, { progress, patience }).finally(() =>
-      rm(work, { recursive: true }),
-    );
-    return target;
+    // Another process may have built it while this one waited for the lock.
+    if (existsSync(binary)) return binary;
+    await removeOrphanedTempDirs(outputDir);
+
+    const version = findModuleVersion(goMod, recipe.package);
+    const compiler = goVersion.split("\n")[0] ?? "go";
+    const estimate = recipe.cpuMinutes === undefined ? "" : `: ${formatBuildEstimate(recipe.cpuMinutes)}`;
+    progress(`building ${recipe.package} ${version} with ${compiler} (first run only)${estimate}`);
+
+    const tempDir = `${binary}.${process.pid}.tmp`;
+    const args = [...flags, recipe.main === undefined ? recipe.package : "."];
+    await mkdir(tempDir);
+    try {
+      await compile({ tool, moduleDir, tempDir, args, binary, progress, downloadTimeoutMs });
+    } finally {
+      await rm(tempDir, { recursive: true });
+    }
+    return binary;
   } finally {
     await unlock();
   }
 }
 
-/** The folder for caches by the XDG rules: a relative `XDG_CACHE_HOME` does not count. */
-export function cacheHome(environment: NodeJS.ProcessEnv, home: string): string {
+/** The flags are part of the cache key, so changing them rebuilds the tools. */
+function getBuildFlags(tool: Tool, goMod: string): string[] {
+  const { package: goPackage, tags, versionVariable } = recipes[tool];
+
+  // Omitting debug information saves a quarter of the build time. Only Consul runs long enough to need inlining.
+  let gcflags = "-gcflags=all=-dwarf=false";
+  if (tool !== "consul") gcflags += " -l";
+
+  let ldflags = "-ldflags=-s -w";
+  if (versionVariable !== undefined) ldflags += ` -X ${versionVariable}=${findModuleVersion(goMod, goPackage)}`;
+
+  const flags = ["-mod=readonly", "-buildvcs=false", "-trimpath", gcflags, ldflags];
+  if (tags !== undefined) flags.push(`-tags=${tags}`);
+  return flags;
+}
+
+/** Returns the Go version, operating system and architecture, one per line. */
+async function readGoVersion(tool: Tool, moduleDir: string, goMod: string): Promise<string> {
+  try {
+    const args = ["env", "GOVERSION", "GOHOSTOS", "GOHOSTARCH"];
+    const { stdout } = await promisify(execFile)("go", args, { cwd: moduleDir, env: getGoEnvironment() });
+    return stdout;
+  } catch (cause) {
+    const { code, stderr, message } = cause as NodeJS.ErrnoException & { stderr?: string };
+    if (code === "ENOENT") throw new Error(formatMissingGoError(tool, goMod), { cause });
+    throw new Error(formatBuildError(tool, stderr ?? message), { cause });
+  }
+}
+
+/** Returns the XDG cache directory. As the specification requires, a relative `XDG_CACHE_HOME` is ignored. */
+export function getCacheHome(environment: NodeJS.ProcessEnv, home: string): string {
   const configured = environment.XDG_CACHE_HOME ?? "";
   return isAbsolute(configured) ? configured : join(home, ".cache");
 }
 
-/** What a binary depends on, as a name for a folder: the same inputs give the same key, any other input another. */
-export function cacheKey(goMod: string, goSum: string, goVersion: string, args: readonly string[]): string {
+/** Hashes the inputs of a build into a directory name. */
+export function computeCacheKey(goMod: string, goSum: string, goVersion: string, args: readonly string[]): string {
   return createHash("sha256")
     .update(JSON.stringify([goMod, goSum, goVersion, args]))
     .digest("hex")
     .slice(0, 16);
 }
 
-/** The version of a tool that is built here, such as 1.14.11. */
-export function toolVersion(tool: Tool): string {
-  const { module, package: main } = recipes[tool];
-  return moduleVersion(readFileSync(join(__dirname, module, "go.mod"), "utf8"), main).replace(/^v/, "");
+/** Returns the pinned version of a tool, such as 1.14.11. */
+export function readToolVersion(tool: Tool): string {
+  const recipe = recipes[tool];
+  const goMod = readFileSync(join(__dirname, recipe.module, "go.mod"), "utf8");
+  return findModuleVersion(goMod, recipe.package).replace(/^v/, "");
 }
 
-/** The version that a go.mod requires of the module which has the package. @throws where it requires no such module */
-export function moduleVersion(goMod: string, goPackage: string): string {
-  const required = [...goMod.matchAll(/^(?:require)?\s+(\S+) (v\S+)/gm)]
+/**
+ * Returns the required version of the module that provides `goPackage`.
+ * @throws if go.mod requires no such module
+ */
+export function findModuleVersion(goMod: string, goPackage: string): string {
+  const [longestMatch] = [...goMod.matchAll(/^(?:require)?\s+(\S+) (v\S+)/gm)]
     .map(([, path = "", version = ""]) => ({ path, version }))
     .filter(({ path }) => goPackage === path || goPackage.startsWith(`${path}/`))
-    .sort((a, b) => b.path.length - a.path.length)[0];
-  if (required === undefined) throw new Error(`go.mod requires no module with the package ${goPackage}`);
-  return required.version;
+    .sort((a, b) => b.path.length - a.path.length);
+
+  if (longestMatch === undefined) throw new Error(`go.mod requires no module with the package ${goPackage}`);
+  return longestMatch.version;
 }
 
-/** The error for a machine without Go. */
-export function missingGo(tool: Tool, goMod: string): string {
-  const least = /^go (\S+)$/m.exec(goMod)?.[1] ?? "1.25";
-  return `${tool} cannot be built, go is not on PATH: install Go >= ${least}`;
+export function formatMissingGoError(tool: Tool, goMod: string): string {
+  const minimumVersion = /^go (\S+)$/m.exec(goMod)?.[1] ?? "1.25";
+  return `failed to build ${tool}: go was not found on PATH; install Go >= ${minimumVersion}`;
 }
 
-/** The error for a build that failed, from what Go printed and the file that has all of it. */
-export function buildFailure(tool: Tool, output: string, log?: string): string {
-  // With -v Go prints packages and downloads as it goes; the other lines say why the build failed.
-  const lines = output.split("\n").filter((line) => /\s/.test(line.trim()) && !line.startsWith("go: downloading "));
-  const why = lines.slice(0, 5).join("; ") || "go failed and printed no reason";
-  const offline = /dial tcp|no such host|connection refused|i\/o timeout|TLS handshake/.test(why);
-  const remedy = offline ? " (if no Go module proxy can be reached from here, set GOPROXY to one that can)" : "";
-  return `${tool} cannot be built: ${why}${remedy}${log === undefined ? "" : `; all of the output: ${log}`}`;
+/** Summarizes the output of a failed Go command. */
+export function formatBuildError(tool: Tool, output: string, logFile?: string): string {
+  // With -v, Go prints package names and downloads as it works. The remaining lines explain the failure.
+  const errorLines = output.split("\n").filter((line) => /\s/.test(line.trim()) && !isDownloadLine(line));
+  const reason = errorLines.slice(0, 5).join("; ") || "go exited without an error message";
+  const isNetworkError = /dial tcp|no such host|connection refused|i\/o timeout|TLS handshake/.test(reason);
+
+  let message = `failed to build ${tool}: ${reason}`;
+  if (isNetworkError) message += " (if the Go module proxy is unreachable, set GOPROXY to another one)";
+  if (logFile !== undefined) message += `; full output: ${logFile}`;
+  return message;
 }
 
-/** What is wrong where Go has said nothing for too long. */
-function stalledDownload(milliseconds: number): string {
-  const minutes = Math.round(milliseconds / 60_000);
-  return `the download of Go modules has stood still for ${minutes} minutes: run the same again, which keeps the modules that are there; if it stands still again, set GOPROXY to another Go module proxy`;
+function isDownloadLine(line: string): boolean {
+  return line.startsWith("go: downloading ");
 }
 
-/** The user's environment without whatever would change the build: flags, another platform, a workspace above. */
-function goEnvironment(): NodeJS.ProcessEnv {
-  // Where GOFLAGS is empty, Go takes the flags that `go env -w` has stored.
+function formatDownloadTimeout(timeoutMs: number): string {
+  const minutes = Math.round(timeoutMs / 60_000);
+  return (
+    `downloading Go modules timed out after ${minutes} minutes without progress: run the command again to resume; ` +
+    "if it times out again, set GOPROXY to another Go module proxy"
+  );
+}
+
+/** Returns the user's environment without anything that would change the build: flags, cross-compilation, go.work. */
+function getGoEnvironment(): NodeJS.ProcessEnv {
   return {
     ...process.env,
+    // Must not be empty, or Go falls back to the flags saved by `go env -w`.
     GOFLAGS: "-mod=readonly",
     GOWORK: "off",
     GOOS: undefined,
@@ -201,93 +237,123 @@ function goEnvironment(): NodeJS.ProcessEnv {
   };
 }
 
-/** The directory where Go runs, and the one for its temporary files. */
-interface Place {
-  readonly cwd: string;
-  readonly work: string;
+interface Build {
+  readonly tool: Tool;
+  readonly moduleDir: string;
+  readonly tempDir: string;
+  /** The build flags, followed by the package. */
+  readonly args: readonly string[];
+  /** Where to write the result. */
+  readonly binary: string;
+  readonly progress: Progress;
+  readonly downloadTimeoutMs: number;
 }
 
-/** Builds a package into a file, all of it or nothing. @param args flags, and the package */
-async function goBuild(
-  tool: Tool,
-  place: Place,
-  args: readonly string[],
-  target: string,
-  { progress, patience }: { readonly progress: Progress; readonly patience: number },
-): Promise<void> {
-  const lines: string[] = [];
-  const downloads = new PartsDone(0, "modules downloaded", progress);
-  const noted = (line: string) => {
-    lines.push(line);
-    if (line.startsWith("go: downloading ")) downloads.next();
-  };
-  const failed = async () => {
-    const log = `${target}.log`;
-    await writeFile(log, lines.join("\n") + "\n");
-    return new Error(buildFailure(tool, lines.join("\n"), log));
-  };
-  const template = "{{if .Stale}}{{.ImportPath}}{{end}}";
-  const stale: string[] = [];
-  const list = await go(["list", "-deps", "-f", template, ...args], place, noted, (line) => stale.push(line), patience);
-  if (list !== 0) throw await failed();
-  const compiled = new PartsDone(stale.length, `packages compiled for ${tool}`, progress);
-  const built = join(place.work, tool);
-  const build = await go(["build", "-v", "-o", built, ...args], place, (line) => {
-    noted(line);
-    if (!/\s/.test(line)) compiled.next();
+/** Downloads the modules and compiles the tool. The binary is written atomically. */
+async function compile(build: Build): Promise<void> {
+  const { tool, moduleDir, tempDir, args, binary, progress, downloadTimeoutMs } = build;
+  const stderrLines: string[] = [];
+  const downloads = new ProgressCounter(0, "modules downloaded", progress);
+
+  function recordStderr(line: string): void {
+    stderrLines.push(line);
+    if (isDownloadLine(line)) downloads.increment();
+  }
+
+  async function saveLogAndThrow(): Promise<never> {
+    const logFile = `${binary}.log`;
+    const output = stderrLines.join("\n");
+    await writeFile(logFile, `${output}\n`);
+    throw new Error(formatBuildError(tool, output, logFile));
+  }
+
+  // `go list` downloads the modules and prints the packages that need compiling, which gives the progress bar a total.
+  const stalePackages: string[] = [];
+  const listExitCode = await runGo(["list", "-deps", "-f", "{{if .Stale}}{{.ImportPath}}{{end}}", ...args], {
+    moduleDir,
+    tempDir,
+    onStderr: recordStderr,
+    onStdout: (line) => stalePackages.push(line),
+    idleTimeoutMs: downloadTimeoutMs,
   });
-  if (build !== 0) throw await failed();
-  await rename(built, target);
+  if (listExitCode !== 0) await saveLogAndThrow();
+
+  const compiledPackages = new ProgressCounter(stalePackages.length, `packages compiled for ${tool}`, progress);
+  const tempBinary = join(tempDir, tool);
+  const buildExitCode = await runGo(["build", "-v", "-o", tempBinary, ...args], {
+    moduleDir,
+    tempDir,
+    onStderr: (line) => {
+      recordStderr(line);
+      const isPackageName = !/\s/.test(line);
+      if (isPackageName) compiledPackages.increment();
+    },
+  });
+  if (buildExitCode !== 0) await saveLogAndThrow();
+
+  await rename(tempBinary, binary);
+}
+
+interface GoOptions {
+  readonly moduleDir: string;
+  readonly tempDir: string;
+  readonly onStderr: (line: string) => void;
+  readonly onStdout?: (line: string) => void;
+  /** Kills Go after this long without output. Go has no timeout of its own for downloads. */
+  readonly idleTimeoutMs?: number;
 }
 
 /**
- * Runs Go, and ends it with all that it has started when this process ends.
- * @param said takes each line of standard error
- * @param answered takes each line of standard output
- * @param patience milliseconds without a line after which Go is ended, where it downloads: Go has no such limit itself
- * @returns the exit status, null where Go was ended
+ * Runs Go. If this process exits first, Go and its child processes are killed.
+ * @returns the exit code, or null if Go was killed
  */
-async function go(
-  args: readonly string[],
-  { cwd, work }: Place,
-  said: (line: string) => void,
-  answered: (line: string) => void = () => undefined,
-  patience?: number,
-): Promise<number | null> {
-  // A group of its own, so that the compilers are ended together with the command that has started them.
-  const env = { ...goEnvironment(), GOTMPDIR: work };
-  const child = spawn("go", args, { cwd, env, stdio: ["ignore", "pipe", "pipe"], detached: true });
+async function runGo(args: readonly string[], options: GoOptions): Promise<number | null> {
+  const { moduleDir, tempDir, onStderr, onStdout, idleTimeoutMs } = options;
+
+  // `detached` starts a new process group, so that the compilers can be killed together with the go command.
+  const env = { ...getGoEnvironment(), GOTMPDIR: tempDir };
+  const child = spawn("go", args, { cwd: moduleDir, env, stdio: ["ignore", "pipe", "pipe"], detached: true });
   const { pid } = child;
-  // A build takes minutes of every core: everything else on the machine goes first.
+
+  // A build uses every core for minutes, so let other processes take priority.
   if (pid !== undefined) setPriority(pid, constants.priority.PRIORITY_BELOW_NORMAL);
-  const end = () => void (pid !== undefined && process.kill(-pid, "SIGKILL"));
-  const stop = () => {
-    end();
-    rmSync(work, { recursive: true, force: true, maxRetries: 3 });
-  };
-  process.once("exit", stop);
-  const giveUp = () => {
-    said(stalledDownload(patience ?? 0));
-    end();
-  };
-  const silence = patience === undefined ? undefined : setTimeout(giveUp, patience);
-  const heard = (take: (line: string) => void) => (line: string) => {
-    silence?.refresh();
-    take(line);
-  };
+
+  function killProcessGroup(): void {
+    if (pid !== undefined) process.kill(-pid, "SIGKILL");
+  }
+
+  function cleanUpOnExit(): void {
+    killProcessGroup();
+    rmSync(tempDir, { recursive: true, force: true, maxRetries: 3 });
+  }
+  process.once("exit", cleanUpOnExit);
+
+  let idleTimer: NodeJS.Timeout | undefined;
+  if (idleTimeoutMs !== undefined) {
+    idleTimer = setTimeout(() => {
+      onStderr(formatDownloadTimeout(idleTimeoutMs));
+      killProcessGroup();
+    }, idleTimeoutMs);
+  }
+
   try {
-    const ended = new Promise<number | null>((resolve, reject) => child.once("error", reject).once("close", resolve));
-    createInterface(child.stderr).on("line", heard(said));
-    createInterface(child.stdout).on("line", heard(answered));
-    return await ended;
+    createInterface(child.stderr).on("line", (line) => {
+      idleTimer?.refresh();
+      onStderr(line);
+    });
+    createInterface(child.stdout).on("line", (line) => {
+      idleTimer?.refresh();
+      onStdout?.(line);
+    });
+    return await new Promise<number | null>((resolve, reject) => child.once("error", reject).once("close", resolve));
   } finally {
-    clearTimeout(silence);
-    process.off("exit", stop);
+    clearTimeout(idleTimer);
+    process.off("exit", cleanUpOnExit);
   }
 }
 
-/** What builds that were killed have left. */
-async function removeLeftovers(directory: string): Promise<void> {
+/** Removes the temporary directories of builds that were killed. */
+async function removeOrphanedTempDirs(directory: string): Promise<void> {
   for (const name of await readdir(directory)) {
     if (name.endsWith(".tmp")) await rm(join(directory, name), { recursive: true });
   }
@@ -299,8 +365,16 @@ if (require.main === module) {
     console.error(`usage: node --require sucrase/register/ts tools/build.ts ${Object.keys(recipes).join("|")}`);
     process.exit(2);
   }
+
   buildTool(tool as Tool, (line) => console.error(line)).then(console.log, (error: unknown) => {
     console.error(error instanceof Error ? error.message : error);
     process.exit(1);
   });
 }
+
+export { getCacheHome as cacheHome }; // ALIAS
+export { computeCacheKey as cacheKey }; // ALIAS
+export { readToolVersion as toolVersion }; // ALIAS
+export { findModuleVersion as moduleVersion }; // ALIAS
+export { formatMissingGoError as missingGo }; // ALIAS
+export { formatBuildError as buildFailure }; // ALIAS

@@ -5,142 +5,165 @@ import { cp, mkdir, mkdtemp, rename, rm } from "fs/promises";
 import { homedir, tmpdir } from "os";
 import { dirname, join, relative } from "path";
 import { promisify } from "util";
-import { cacheHome } from "./build";
-import { lock } from "./lock";
+import { getCacheHome } from "./build";
+import { acquireLock } from "./lock";
 
-/** An application of `examples/` that has to be built, or to get its libraries, before it runs. */
+/** An application in `examples/` that must be compiled, or have its dependencies installed, before it can run. */
 export type Example = "spring-app" | "python-app" | "go-app" | "node-app";
 
 interface Recipe {
-  /** Commands that say which versions build it and run it. Where one of them fails, the language is not installed. */
-  readonly versions: readonly (readonly string[])[];
-  /** Builds it in its own folder. */
+  /** Commands that print the toolchain's versions. If one fails, the toolchain is considered not installed. */
+  readonly versionCommands: readonly (readonly string[])[];
+  /** The build command, which runs in a copy of the example's directory. */
   readonly build: readonly string[];
-  /** What runs of all that is there afterwards, by its path in that folder. */
-  readonly result: string;
+  /** Path of the runnable artifact, relative to that directory. */
+  readonly artifact: string;
 }
 
 const recipes: Readonly<Record<Example, Recipe>> = {
   "spring-app": {
-    versions: [
+    versionCommands: [
       ["mvn", "--version"],
       ["java", "-version"],
     ],
     build: ["mvn", "--quiet", "--batch-mode", "package"],
-    result: "target/orders.jar",
+    artifact: "target/orders.jar",
   },
   "python-app": {
-    versions: [
+    versionCommands: [
       ["python3", "--version"],
       ["python3", "-m", "pip", "--version"],
     ],
     build: ["python3", "-m", "pip", "install", "--quiet", "--target", "lib", "--requirement", "requirements.txt"],
-    result: ".",
+    artifact: ".",
   },
   "go-app": {
-    versions: [["go", "version"]],
+    versionCommands: [["go", "version"]],
     build: ["go", "build", "-mod=readonly", "-o", "orders", "."],
-    result: "orders",
+    artifact: "orders",
   },
   "node-app": {
-    versions: [
+    versionCommands: [
       ["node", "--version"],
       ["npm", "--version"],
     ],
     build: ["npm", "ci", "--ignore-scripts"],
-    result: ".",
+    artifact: ".",
   },
 };
 
-/** Every example that is built here. */
 export const examples = Object.keys(recipes) as Example[];
 
-/** That a language is not installed here: whoever runs the tests need not have all of them. */
-export class NotInstalled extends Error {}
+/** Files in an example that are not build inputs: docs, manifests, and the output of local builds. */
+const ignoredPaths = /(^|\/)(node_modules|target|lib|__pycache__|README\.md|kubernetes\.yaml)(\/|$)/;
+
+/** An example's toolchain is not installed. Tests skip the example, since not every developer has every language. */
+export class ToolchainMissingError extends Error {}
 
 /**
- * Builds an example with the tools of its language, once: what runs is kept below
- * `${XDG_CACHE_HOME:-~/.cache}/consul-alicloud/examples` until a file of the example or the language's version changes.
- * The first build downloads libraries from the registry of the language.
+ * Builds an example and caches the artifact under `${XDG_CACHE_HOME:-~/.cache}/consul-alicloud/examples` until a source
+ * file or the toolchain version changes. The first build downloads dependencies from the language's package registry.
  *
- * @param progress gets a line where there is something to wait for
- * @returns the absolute path of what runs
- * @throws NotInstalled where a program that it needs is not here; else with what the build printed
+ * @param progress receives a line before each slow step
+ * @returns the absolute path of the artifact
+ * @throws ToolchainMissingError if a required tool is missing, or Error with the build output if the build fails
  */
 export async function buildExample(
   example: Example,
   progress: (line: string) => void = () => undefined,
 ): Promise<string> {
-  const { versions, build, result } = recipes[example];
-  const source = join(__dirname, "../examples", example);
-  const said = await Promise.all(versions.map((command) => version(example, command)));
-  const root = join(cacheHome(process.env, homedir()), "consul-alicloud", "examples");
-  const target = join(root, example, digest(source, [...said, ...build]));
-  if (existsSync(target)) return join(target, result);
+  const { versionCommands, build, artifact } = recipes[example];
+  const sourceDir = join(__dirname, "../examples", example);
+  const versions = await Promise.all(versionCommands.map((command) => readToolchainVersion(example, command)));
 
-  await mkdir(dirname(target), { recursive: true });
-  const unlock = await lock(join(root, "lock"), () =>
-    progress(`waiting for another build to end, to build ${example}`),
+  const cacheDir = join(getCacheHome(process.env, homedir()), "consul-alicloud", "examples");
+  const outputDir = join(cacheDir, example, hashBuildInputs(sourceDir, [...versions, ...build]));
+  const artifactPath = join(outputDir, artifact);
+  if (existsSync(outputDir)) return artifactPath;
+
+  await mkdir(dirname(outputDir), { recursive: true });
+  const unlock = await acquireLock(join(cacheDir, "lock"), () =>
+    progress(`waiting for another build to finish before building ${example}`),
   );
-  const work = await mkdtemp(join(tmpdir(), `${example}-`));
+  const workDir = await mkdtemp(join(tmpdir(), `${example}-`));
+  const stagingDir = `${outputDir}.tmp`;
+
   try {
-    if (existsSync(target)) return join(target, result); // another process has just built it
-    progress(`building examples/${example}, only this once`);
-    await cp(source, work, { recursive: true, filter: (path) => !beside.test(path) });
-    const [program = "", ...args] = build;
-    await promisify(execFile)(program, args, { cwd: work, maxBuffer: 1 << 26 }).catch((cause: unknown) => {
-      const { stdout, stderr } = cause as { stdout: string; stderr: string };
-      throw new Error(`examples/${example} cannot be built: ${`${stdout}${stderr}`.trim().slice(-2000)}`, { cause });
-    });
-    await cp(join(work, result), join(`${target}.tmp`, result), { recursive: true });
-    await rename(`${target}.tmp`, target);
-    return join(target, result);
+    // Another process may have built it while this one waited for the lock.
+    if (existsSync(outputDir)) return artifactPath;
+
+    progress(`building examples/${example} (first run only)`);
+    await cp(sourceDir, workDir, { recursive: true, filter: (path) => !ignoredPaths.test(path) });
+    await runBuildCommand(example, build, workDir);
+
+    await cp(join(workDir, artifact), join(stagingDir, artifact), { recursive: true });
+    await rename(stagingDir, outputDir);
+    return artifactPath;
   } finally {
-    await rm(work, { recursive: true, force: true });
-    await rm(`${target}.tmp`, { recursive: true, force: true });
+    await rm(workDir, { recursive: true, force: true });
+    await rm(stagingDir, { recursive: true, force: true });
     await unlock();
   }
 }
 
-/** What lies beside an example's source: documents, manifests, and what its developer's own tools have left. */
-const beside = /(^|\/)(node_modules|target|lib|__pycache__|README\.md|kubernetes\.yaml)(\/|$)/;
+async function runBuildCommand(
+  example: Example,
+  [program = "", ...args]: readonly string[],
+  cwd: string,
+): Promise<void> {
+  try {
+    await promisify(execFile)(program, args, { cwd, maxBuffer: 64 * 1024 * 1024 });
+  } catch (cause) {
+    const { stdout, stderr } = cause as { stdout: string; stderr: string };
+    const output = `${stdout}${stderr}`.trim().slice(-2000);
+    throw new Error(`failed to build examples/${example}: ${output}`, { cause });
+  }
+}
 
-async function version(example: Example, [program = "", ...args]: readonly string[]): Promise<string> {
+async function readToolchainVersion(example: Example, [program = "", ...args]: readonly string[]): Promise<string> {
   try {
     const { stdout, stderr } = await promisify(execFile)(program, args);
     return stdout + stderr;
   } catch (cause) {
     const command = [program, ...args].join(" ");
-    throw new NotInstalled(`examples/${example} is not tried: \`${command}\` does not work here`, { cause });
+    throw new ToolchainMissingError(
+      `examples/${example} needs a toolchain that is not installed: \`${command}\` failed`,
+      { cause },
+    );
   }
 }
 
-/** Names the content of a folder, together with what else a build depends on. */
-function digest(folder: string, others: readonly string[]): string {
-  const hash = createHash("sha256").update(JSON.stringify(others));
-  const files = readdirSync(folder, { recursive: true, withFileTypes: true })
+/** Returns the cache key for the source files in `sourceDir` and the build's other inputs. */
+function hashBuildInputs(sourceDir: string, otherInputs: readonly string[]): string {
+  const files = readdirSync(sourceDir, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map((entry) => join(entry.parentPath, entry.name))
-    .filter((file) => !beside.test(relative(folder, file)))
+    .filter((file) => !ignoredPaths.test(relative(sourceDir, file)))
     .sort();
+
+  const hash = createHash("sha256").update(JSON.stringify(otherInputs));
   for (const file of files) {
     const content = readFileSync(file);
-    hash.update(JSON.stringify([relative(folder, file), content.length])).update(content);
+    hash.update(JSON.stringify([relative(sourceDir, file), content.length])).update(content);
   }
   return hash.digest("hex").slice(0, 16);
 }
 
-if (require.main === module) {
-  const chosen = process.argv.slice(2);
-  const unknown = chosen.filter((name) => !(examples as string[]).includes(name));
-  if (chosen.length === 0 || unknown.length > 0) {
+async function main(names: readonly string[]): Promise<void> {
+  const hasUnknownName = names.some((name) => !Object.hasOwn(recipes, name));
+  if (names.length === 0 || hasUnknownName) {
     console.error(`usage: node --require sucrase/register/ts tools/examples.ts ${examples.join("|")}…`);
     process.exit(2);
   }
-  (async () => {
-    for (const name of chosen) console.log(await buildExample(name as Example, (line) => console.error(line)));
-  })().catch((error: unknown) => {
+
+  for (const name of names) console.log(await buildExample(name as Example, (line) => console.error(line)));
+}
+
+if (require.main === module) {
+  main(process.argv.slice(2)).catch((error: unknown) => {
     console.error(error instanceof Error ? error.message : error);
     process.exit(1);
   });
 }
+
+export { ToolchainMissingError as NotInstalled }; // ALIAS

@@ -2,52 +2,68 @@ import { rmSync } from "fs";
 import { readFile, rm, stat, utimes, writeFile } from "fs/promises";
 import { setTimeout as sleep } from "timers/promises";
 
-/** The locks that this process holds. */
-const held = new Set<string>();
+const heartbeatIntervalMs = 5_000;
+const staleAfterMs = 30_000;
+const retryIntervalMs = 500;
+
+/** The lock files that this process holds. */
+const heldLocks = new Set<string>();
 
 /**
- * Waits until the caller holds the lock, alone in this process too. The holder renews the file's time every few seconds,
- * so the lock of a process that is gone ends by itself. Two processes that hold it at once would cost a second build and
- * nothing else: each renames its result into place.
- * @returns gives the lock back
+ * Waits for an exclusive file lock, which also excludes other callers in this process. The holder updates the file's
+ * modification time as a heartbeat, so the lock of a dead process expires. If two processes ever held it at once, the
+ * only cost would be a duplicate build, because each renames its result into place atomically.
+ * @param onWait called periodically while the lock is held by someone else
+ * @returns a function that releases the lock
  */
-export async function lock(file: string, waiting: () => void): Promise<() => Promise<void>> {
-  for (let attempt = 0; ; attempt++) {
-    try {
-      await writeFile(file, `${process.pid}\n`, { flag: "wx" });
-      held.add(file);
-      break;
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
-    }
-    // A process that stood still for long has not renewed the file's time, and holds the lock all the same.
-    if (!held.has(file) && (await abandoned(file))) {
+export async function acquireLock(file: string, onWait: () => void): Promise<() => Promise<void>> {
+  for (let attempt = 0; !(await tryCreateLockFile(file)); attempt++) {
+    // If this process was suspended, its own lock has missed heartbeats but is still held.
+    if (!heldLocks.has(file) && (await isStale(file))) {
       await rm(file, { force: true });
     } else {
-      if (attempt % 20 === 0) waiting();
-      await sleep(500);
+      if (attempt % 20 === 0) onWait();
+      await sleep(retryIntervalMs);
     }
   }
-  const renew = setInterval(() => void utimes(file, new Date(), new Date()).catch(() => undefined), 5_000);
-  const onExit = () => rmSync(file, { force: true });
-  process.once("exit", onExit);
+
+  const touch = () => void utimes(file, new Date(), new Date()).catch(() => undefined);
+  const heartbeat = setInterval(touch, heartbeatIntervalMs);
+  const removeOnExit = () => rmSync(file, { force: true });
+  process.once("exit", removeOnExit);
+
   return async () => {
-    clearInterval(renew);
-    process.off("exit", onExit);
+    clearInterval(heartbeat);
+    process.off("exit", removeOnExit);
     await rm(file, { force: true });
-    held.delete(file);
+    heldLocks.delete(file);
   };
 }
 
-async function abandoned(file: string): Promise<boolean> {
+async function tryCreateLockFile(file: string): Promise<boolean> {
   try {
-    const [{ mtimeMs }, text] = await Promise.all([stat(file), readFile(file, "utf8")]);
-    if (Date.now() - mtimeMs > 30_000) return true;
-    const holder = Number(text);
-    if (holder > 0) process.kill(holder, 0);
+    await writeFile(file, `${process.pid}\n`, { flag: "wx" });
+    heldLocks.add(file);
+    return true;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
+    return false;
+  }
+}
+
+async function isStale(file: string): Promise<boolean> {
+  try {
+    const [{ mtimeMs }, content] = await Promise.all([stat(file), readFile(file, "utf8")]);
+    if (Date.now() - mtimeMs > staleAfterMs) return true;
+
+    // Signal 0 only checks that the process exists.
+    const holderPid = Number(content);
+    if (holderPid > 0) process.kill(holderPid, 0);
     return false;
   } catch (error) {
-    // ESRCH: the holder is gone. ENOENT: the holder has just given the lock back. EPERM: it lives, as another user.
+    // ESRCH: the holder has exited. ENOENT: the lock was just released. EPERM: the holder is running as another user.
     return ["ESRCH", "ENOENT"].includes((error as NodeJS.ErrnoException).code ?? "");
   }
 }
+
+export { acquireLock as lock }; // ALIAS

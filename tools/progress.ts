@@ -1,58 +1,70 @@
 import { availableParallelism } from "os";
 
 /**
- * Is told how far something is, a line at a time.
- * @param passing whether the next line may take this line's place; default false: the line stays
+ * Receives progress messages, one line at a time.
+ * @param transient whether the next line may overwrite this one; false by default
  */
-export type Progress = (line: string, passing?: boolean) => void;
+export type Progress = (line: string, transient?: boolean) => void;
 
-/** Progress where every line stays, as in the output of tests. */
-export const toStderr: Progress = (line) => console.error(line);
+/** Prints every line and overwrites none, which suits test output. */
+export const logToStderr: Progress = (line) => console.error(line);
 
-/** A time that nobody needs to the second: "20 s", "3 min". @param seconds the time */
-export function roughly(seconds: number): string {
-  return seconds < 90 ? `${Math.max(10, Math.round(seconds / 10) * 10)} s` : `${Math.round(seconds / 60)} min`;
+/** Formats an approximate duration, such as "20 s" or "3 min". */
+function formatRoughDuration(seconds: number): string {
+  if (seconds >= 90) return `${Math.round(seconds / 60)} min`;
+  return `${Math.max(10, Math.round(seconds / 10) * 10)} s`;
 }
 
-/** How long a build takes here. @param cpuMinutes minutes of one core; the compiler uses all cores until the end */
-export function expected(cpuMinutes: number): string {
+/** @param cpuMinutes the build time on a single core. The compiler keeps all cores busy until it finishes. */
+export function formatBuildEstimate(cpuMinutes: number): string {
   const cores = availableParallelism();
-  return `about ${roughly((cpuMinutes * 60) / cores)} on the ${cores} cores of this machine, more where it has other work`;
+  return `about ${formatRoughDuration((cpuMinutes * 60) / cores)} on ${cores} cores, longer if the machine is busy`;
 }
 
-const width = 24;
+const barWidth = 24;
+const terminalIntervalMs = 200;
+const logIntervalMs = 15_000;
 
-/** Says how many of a number of parts are done and how long the rest takes: as a bar on a terminal, else now and then. */
-export class PartsDone {
-  private done = 0;
-  private readonly began = Date.now();
-  private said = this.began;
+/** Reports a count of completed items and the time remaining: as a bar on a terminal, or as occasional log lines. */
+export class ProgressCounter {
+  private completed = 0;
+  private readonly startedAt = Date.now();
+  private lastReportedAt = this.startedAt;
 
   /**
-   * @param total how many there are; 0 where that is not known
-   * @param what what they are and what is done to them, such as "packages compiled"
-   * @param terminal whether a person looks at it who expects something to move
+   * @param total the number of items, or 0 if unknown
+   * @param label what is being counted, such as "packages compiled"
    */
   constructor(
     private readonly total: number,
-    private readonly what: string,
+    private readonly label: string,
     private readonly progress: Progress,
-    private readonly terminal = process.stderr.isTTY,
+    private readonly isTerminal = process.stderr.isTTY,
   ) {}
 
-  /** One more is done. */
-  next(now = Date.now()): void {
-    this.done += 1;
-    // Moving where somebody looks; one line in a while where the lines are kept.
-    if (now - this.said < (this.terminal ? 200 : 15_000)) return;
-    this.said = now;
-    if (this.total < this.done) return void this.progress(`${this.done} ${this.what}`, true);
-    const share = this.done / this.total;
-    const filled = Math.round(share * width);
-    const bar = this.terminal ? `${"█".repeat(filled)}${"░".repeat(width - filled)} ` : "";
-    const left = roughly(((now - this.began) / 1000 / share) * (1 - share));
-    // The first of them say nothing of the rest.
-    const rest = share > 0.05 ? `, about ${left} left` : "";
-    this.progress(`${bar}${this.done} of ${this.total} ${this.what}${rest}`, true);
+  increment(now = Date.now()): void {
+    this.completed += 1;
+
+    const intervalMs = this.isTerminal ? terminalIntervalMs : logIntervalMs;
+    if (now - this.lastReportedAt < intervalMs) return;
+
+    this.lastReportedAt = now;
+    this.progress(this.formatLine(now), true);
+  }
+
+  private formatLine(now: number): string {
+    if (this.completed > this.total) return `${this.completed} ${this.label}`;
+
+    const fraction = this.completed / this.total;
+    const filled = Math.round(fraction * barWidth);
+    const bar = this.isTerminal ? `${"█".repeat(filled)}${"░".repeat(barWidth - filled)} ` : "";
+
+    // The first few items are too small a sample for an estimate.
+    const remainingSeconds = ((now - this.startedAt) / 1000 / fraction) * (1 - fraction);
+    const estimate = fraction > 0.05 ? `, about ${formatRoughDuration(remainingSeconds)} left` : "";
+
+    return `${bar}${this.completed} of ${this.total} ${this.label}${estimate}`;
   }
 }
+
+export { logToStderr as toStderr }; // ALIAS

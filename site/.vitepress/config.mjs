@@ -1,59 +1,68 @@
 import { readFileSync } from "fs";
 import { defineConfig } from "vitepress";
-import { anchorOf, fileOf, languages, linkOf, sidebarOf } from "../links";
-import { words } from "../words";
+import { buildSidebar, languages, resolveLink, slugifyHeading, toSourcePath } from "../links";
+import { uiStrings } from "../words";
 
-// site/site.ts copies the documents to .cache/pages and runs VitePress with this, from the folder of the site.
-const sources = process.env.SITE_SOURCES || undefined;
+// site/site.ts copies the docs to .cache/pages and runs VitePress with this config from the site directory.
+const repositoryUrl = process.env.SITE_SOURCES || undefined;
 
-/** The words of a text, for the search. Chinese has no spaces between words. Has to stand alone: it runs in the browser. */
-function wordsOf(text) {
+/**
+ * Splits text into search terms, including Chinese, which has no spaces between words. This function is serialized and
+ * runs in the browser, so it must not refer to anything outside itself.
+ */
+function tokenize(text) {
   const segments = [...new Intl.Segmenter("zh", { granularity: "word" }).segment(text)];
-  // Keys of settings are several words.
+  // Split on punctuation too, so that each part of a setting's key is searchable.
   return segments.flatMap(({ segment }) => segment.split(/[^\p{L}\p{N}]+/u)).filter(Boolean);
 }
 
-/** Links lead to pages of the site, or to the repository; where neither is known, the words stand without a link. */
-function links(md) {
-  md.core.ruler.push("links-of-the-site", ({ tokens, env }) => {
-    const to = (link) => linkOf(fileOf(env.relativePath), link, sources);
+/** Points links at site pages or at the repository. A link that resolves to neither is rendered as plain text. */
+function rewriteLinks(md) {
+  md.core.ruler.push("rewrite-links", ({ tokens, env }) => {
+    const resolve = (link) => resolveLink(toSourcePath(env.relativePath), link, repositoryUrl);
+
     for (const { children } of tokens) {
-      const open = [];
+      const openLinks = [];
       for (const token of children ?? []) {
-        if (token.type === "image") token.attrSet("src", to(token.attrGet("src")));
+        if (token.type === "image") token.attrSet("src", resolve(token.attrGet("src")));
         if (token.type === "link_open") {
-          const link = to(token.attrGet("href"));
+          const link = resolve(token.attrGet("href"));
           if (link === undefined) Object.assign(token, { tag: "span", attrs: null, type: "span_open" });
           else token.attrSet("href", link);
-          open.push(link);
+          openLinks.push(link);
         }
-        if (token.type === "link_close" && open.pop() === undefined) token.tag = "span";
+        if (token.type === "link_close" && openLinks.pop() === undefined) token.tag = "span";
       }
     }
   });
 }
 
-/** The end of a line within Chinese text is no space. */
-function joinChinese(md) {
-  const chinese = /[\p{Script=Han}\u3000-\u303f\uff00-\uffef]/u;
-  const mark = /[\u3000-\u303f\uff00-\uffef]/;
-  md.core.ruler.push("chinese-lines", ({ tokens }) => {
+/** Removes line breaks within Chinese text, which would otherwise be rendered as spaces. */
+function joinChineseLines(md) {
+  const han = /\p{Script=Han}/u;
+  const fullWidthPunctuation = /[\u3000-\u303f\uff00-\uffef]/;
+
+  md.core.ruler.push("join-chinese-lines", ({ tokens }) => {
     for (const { children } of tokens) {
-      for (const [i, token] of (children ?? []).entries()) {
+      for (const [index, token] of (children ?? []).entries()) {
         if (token.type !== "softbreak") continue;
-        const [before = "", after = ""] = [children[i - 1]?.content.at(-1), children[i + 1]?.content.at(0)];
-        const joined = (chinese.test(before) && chinese.test(after)) || mark.test(before) || mark.test(after);
-        if (joined) Object.assign(token, { type: "text", content: "" });
+
+        const before = children[index - 1]?.content.at(-1) ?? "";
+        const after = children[index + 1]?.content.at(0) ?? "";
+        const isBetweenHan = han.test(before) && han.test(after);
+        const isNextToPunctuation = fullWidthPunctuation.test(before) || fullWidthPunctuation.test(after);
+        if (isBetweenHan || isNextToPunctuation) Object.assign(token, { type: "text", content: "" });
       }
     }
   });
 }
 
-function locale(language) {
+function buildLocale(language) {
   const { folder, readme } = languages[language];
-  const { label, lang, title, description, start, theme } = words[language];
-  const parts = sidebarOf(readme, readFileSync(`../${readme}`, "utf8"));
-  const sidebar = [{ text: start, link: `/${folder}` }, ...parts];
+  const { label, lang, title, description, home, theme } = uiStrings[language];
+
+  const groups = buildSidebar(readme, readFileSync(`../${readme}`, "utf8"));
+  const sidebar = [{ text: home, link: `/${folder}` }, ...groups];
   return { label, lang, title, description, themeConfig: { ...theme, sidebar } };
 }
 
@@ -66,17 +75,23 @@ export default defineConfig({
   outDir: "dist",
   cacheDir: "node_modules/.vitepress",
   head: [["link", { rel: "icon", href: `data:image/svg+xml,${encodeURIComponent(icon)}` }]],
-  locales: { root: locale("en"), zh: locale("zh") },
+  locales: { root: buildLocale("en"), zh: buildLocale("zh") },
   themeConfig: {
     search: {
       provider: "local",
       options: {
-        locales: { zh: { translations: words.zh.search } },
-        miniSearch: { options: { tokenize: wordsOf } },
+        locales: { zh: { translations: uiStrings.zh.search } },
+        miniSearch: { options: { tokenize } },
       },
     },
   },
-  // A port that the reader forwards is no dead link.
+  // Links to localhost refer to ports that the reader has forwarded.
   ignoreDeadLinks: "localhostLinks",
-  markdown: { anchor: { slugify: anchorOf }, config: (md) => [links, joinChinese].forEach((rule) => rule(md)) },
+  markdown: {
+    anchor: { slugify: slugifyHeading },
+    config: (md) => {
+      rewriteLinks(md);
+      joinChineseLines(md);
+    },
+  },
 });
