@@ -1,9 +1,9 @@
-# promtool test rules monitoring/rules.test.yaml: each rule fires when it should, and stays silent otherwise.
+# Checks that each alert fires only when it should. Run with: promtool test rules monitoring/rules.test.yaml
 rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:
-  # Server b does not lead: its values for the whole cluster are zeros that mean nothing and must not count.
-  - name: a healthy cluster is silent
+  # Server b is a follower. It reports zero for cluster-wide metrics, and the rules must ignore those values.
+  - name: no alerts fire for a healthy cluster
     interval: 1m
     input_series:
       - series: 'up{job="consul-servers", instance="a", consul_datacenter="dc1"}'
@@ -65,7 +65,7 @@ tests:
       - { eval_time: 1500m, alertname: ConsulSnapshotOld, exp_alerts: [] }
       - { eval_time: 1500m, alertname: ConsulSnapshotNever, exp_alerts: [] }
 
-  - name: everything is wrong
+  - name: alerts fire for an unhealthy cluster
     interval: 1m
     input_series:
       - series: 'up{job="consul-servers", instance="a", consul_datacenter="dc1"}'
@@ -106,87 +106,87 @@ tests:
         exp_alerts:
           - exp_labels: { consul_datacenter: dc1, instance: b, job: consul-servers, severity: critical }
             exp_annotations:
-              summary: "Consul server b does not answer"
-              action: "Start the machine, or look at `journalctl -u consul` there; do not touch the other servers before"
+              summary: "Consul server b is not responding"
+              action: "Start the instance, or check `journalctl -u consul` on it. Do not restart or change other servers until it is back"
       - eval_time: 1600m
         alertname: ConsulFailureToleranceZero
         exp_alerts:
           - exp_labels: { consul_datacenter: dc1, instance: a, severity: critical }
             exp_annotations:
-              summary: "Consul dc1 cannot lose one more server"
-              action: "`consul operator autopilot state` on a server (on ECS: as root, after `export CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token`) says which one is missing or not a healthy voter"
+              summary: "Consul datacenter dc1 will lose quorum if one more server fails"
+              action: "Run `consul operator autopilot state` on a server (on ECS: as root, after `export CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token`) to find the server that is missing or not a healthy voter"
       - eval_time: 1600m
         alertname: ConsulAutopilotUnhealthy
         exp_alerts:
           - exp_labels: { consul_datacenter: dc1, instance: a, severity: warning }
             exp_annotations:
-              summary: "A server of Consul dc1 is not healthy"
-              action: "`consul operator autopilot state` on a server (on ECS: as root, after `export CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token`) says which one and why; `pulumi up` waits until it is"
+              summary: "Autopilot reports an unhealthy server in Consul datacenter dc1"
+              action: "Run `consul operator autopilot state` on a server (on ECS: as root, after `export CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token`) to see which server and why. `pulumi up` waits until it is healthy"
       - eval_time: 1600m
         alertname: ConsulRaftCommitSlow
         exp_alerts:
           - exp_labels: { consul_datacenter: dc1, severity: warning }
             exp_annotations:
-              summary: "Writes of Consul dc1 take 250 ms to commit (p99)"
-              action: "Look at the data disks (IOPS, performance level) and the CPU of the servers"
+              summary: "Raft commits in Consul datacenter dc1 take 250 ms (p99)"
+              action: "Check the servers' data disks (IOPS, performance level) and CPU usage"
       - eval_time: 1600m
         alertname: ConsulLeaderContactSlow
         exp_alerts:
           - exp_labels: { consul_datacenter: dc1, severity: warning }
             exp_annotations:
-              summary: "The leader of Consul dc1 reaches its followers only every 400 ms"
-              action: "Look at the network between the zones and the CPU of the servers; elections are close"
+              summary: "The leader of Consul datacenter dc1 takes 400 ms to contact its followers (p90)"
+              action: "Check the network between the zones and the servers' CPU usage. A leader election is likely if this gets worse"
       - eval_time: 1600m
         alertname: ConsulServerCertificateExpiring
         exp_alerts:
           - exp_labels: { consul_datacenter: dc1, instance: a, severity: warning }
             exp_annotations:
-              summary: "The certificate of Consul server a has 10d 0h 0m 0s left"
-              action: "Run `pulumi up`, which renews and rolls it"
+              summary: "The certificate of Consul server a expires in 10d 0h 0m 0s"
+              action: "Run `pulumi up` to renew the certificate and roll it out"
       - eval_time: 1600m
         alertname: ConsulAgentCAExpiring
         exp_alerts:
           - exp_labels: { consul_datacenter: dc1, instance: a, severity: warning }
             exp_annotations:
-              summary: "The CA from which agents get their certificates has 50d 0h 0m 0s left"
-              action: "Rotate it: `consul connect ca set-config` on a server (on ECS: as root, after `export CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token`), as in Consul's documentation of its built-in CA"
+              summary: "The CA that issues agent certificates expires in 50d 0h 0m 0s"
+              action: "Rotate the CA with `consul connect ca set-config` on a server (on ECS: as root, after `export CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token`), as described in Consul's documentation for the built-in CA"
       - eval_time: 1600m
         alertname: ConsulAgentsMissing
         exp_alerts:
           - exp_labels: { daemonset: consul-agent, namespace: consul, severity: warning }
             exp_annotations:
-              summary: "2 nodes have no ready Consul agent: their pods find no service"
-              action: "`kubectl -n consul get pods -l app.kubernetes.io/component=agent -o wide`"
+              summary: "2 nodes have no ready Consul agent: service discovery fails for their pods"
+              action: "Check the agent pods with `kubectl -n consul get pods -l app.kubernetes.io/component=agent -o wide`"
       - eval_time: 1600m
         alertname: ConsulAgentCallsFailing
         exp_alerts:
           - exp_labels: { consul_datacenter: dc1, instance: c, severity: warning }
             exp_annotations:
-              summary: "Agent c cannot reach the servers"
-              action: "Look at its log, and at the security group between this node and the servers (8300, 8301)"
+              summary: "RPCs from Consul agent c to the servers are failing"
+              action: "Check the agent's logs and the security group rules between its node and the servers (ports 8300 and 8301)"
       - eval_time: 1600m
         alertname: ConsulAgentCertificateExpiring
         exp_alerts:
           - exp_labels: { consul_datacenter: dc1, instance: c, severity: warning }
             exp_annotations:
-              summary: "The certificate of agent c has 10h 0m 0s left of 72 h and was not renewed"
-              action: "Agents renew by themselves while they reach the servers; restart this one"
+              summary: "The 72-hour certificate of Consul agent c was not renewed and expires in 10h 0m 0s"
+              action: "Restart the agent. Agents renew their certificates automatically as long as they can reach the servers"
       - eval_time: 1600m
         alertname: ConsulSnapshotOld
         exp_alerts:
           - exp_labels: { consul_datacenter: dc1, severity: critical }
             exp_annotations:
-              summary: "The last good snapshot of Consul dc1 is 1d 2h 40m 0s old"
-              action: "`journalctl -u consul-snapshot` on the servers, or the log of the CronJob consul-snapshot"
+              summary: "The last successful snapshot of Consul datacenter dc1 is 1d 2h 40m 0s old"
+              action: "Check `journalctl -u consul-snapshot` on the servers, or the logs of the consul-snapshot CronJob"
       - eval_time: 1600m
         alertname: ConsulSnapshotNever
         exp_alerts:
           - exp_labels: { consul_datacenter: dc1, severity: critical }
             exp_annotations:
-              summary: "Nobody knows of a snapshot of Consul dc1"
-              action: "`journalctl -u consul-snapshot` on the servers, or the log of the CronJob consul-snapshot"
+              summary: "No snapshot has been recorded for Consul datacenter dc1"
+              action: "Check `journalctl -u consul-snapshot` on the servers, or the logs of the consul-snapshot CronJob"
 
-  - name: no leader, for longer than an election takes
+  - name: ConsulNoLeader fires only if the outage outlasts an election
     interval: 30s
     input_series:
       - series: 'consul_server_isLeader{job="consul-servers", instance="a", consul_datacenter="dc1"}'
@@ -201,5 +201,5 @@ tests:
         exp_alerts:
           - exp_labels: { consul_datacenter: dc1, severity: critical }
             exp_annotations:
-              summary: "Consul dc1 has no leader: nothing can be registered or written"
-              action: "Bring servers back until a majority runs; with a majority gone for good, see docs/restore.md"
+              summary: "Consul datacenter dc1 has no leader: registrations and writes are failing"
+              action: "Start the stopped servers to regain quorum. If a majority is permanently lost, see docs/restore.md"
