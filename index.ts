@@ -4,7 +4,7 @@ import { ecsApi } from "./components/ecs/ecs-api";
 import { exitWhenOrphaned, repairUncaughtStackTraces, withRejectionHandlers } from "./components/error-reporting";
 import { replaceDefaultProviders } from "./components/providers";
 import { loadCloudConfig, loadSettings } from "./settings";
-import { consulStack } from "./stacks/consul";
+import { createConsulStack } from "./stacks/consul";
 import { withReadme } from "./stacks/readme";
 
 exitWhenOrphaned();
@@ -13,4 +13,6 @@ repairUncaughtStackTraces();
 pulumi.runtime.registerStackTransformation(explainCreateFailures);
 replaceDefaultProviders();
 
-export = withRejectionHandlers(withReadme(consulStack(loadSettings(), ecsApi(loadCloudConfig()))));
+const outputs = createConsulStack(loadSettings(), ecsApi(loadCloudConfig()));
+
+export = withRejectionHandlers(withReadme(outputs));

@@ -3,8 +3,8 @@ import { AgentConfig, agentNode, Identity } from "../consul/config";
 import { ConsulNode, NodeLayout } from "../consul/node";
 import { swept } from "../consul/sweep";
 
-/** The outputs of servers that their agents are told. */
-export interface ToldToAgents {
+/** The server outputs that an agent needs to join the cluster. */
+export interface JoinConfig {
   readonly datacenter: pulumi.Output<string>;
   readonly retryJoin: pulumi.Output<string[]>;
   readonly caCertificate: pulumi.Output<string>;
@@ -14,17 +14,21 @@ export interface ToldToAgents {
   readonly agentToken: pulumi.Output<string>;
 }
 
-export function joining({ datacenter, retryJoin, caCertificate, gossipKeys, agentToken }: ToldToAgents) {
+/** Combines the fields into one output. Ignores any other field of the argument, so as not to depend on it. */
+export function combineJoinConfig(servers: JoinConfig): pulumi.Output<pulumi.Unwrap<JoinConfig>> {
+  const { datacenter, retryJoin, caCertificate, gossipKeys, agentToken } = servers;
   return pulumi.output({ datacenter, retryJoin, caCertificate, gossipKeys, agentToken });
 }
 
+/** Builds the files and the command of a client agent. */
 export function describeAgent(
   config: Omit<AgentConfig, "datacenter" | "retryJoin">,
-  servers: ToldToAgents,
+  servers: JoinConfig,
   identity: Identity,
   layout: NodeLayout,
 ): pulumi.Output<ConsulNode> {
-  return joining(servers).apply(({ datacenter, retryJoin, caCertificate, ...secrets }) =>
-    swept(agentNode({ ...config, datacenter, retryJoin }, caCertificate, secrets, identity, layout), layout),
-  );
+  return combineJoinConfig(servers).apply(({ datacenter, retryJoin, caCertificate, ...secrets }) => {
+    const node = agentNode({ ...config, datacenter, retryJoin }, caCertificate, secrets, identity, layout);
+    return swept(node, layout);
+  });
 }

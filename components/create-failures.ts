@@ -1,84 +1,120 @@
 import * as pulumi from "@pulumi/pulumi";
 import { AsyncResource } from "async_hooks";
 
-/** What clusters and clouds say where a name or an address is taken (ECS, "RunInstances"; RAM; OSS). */
-const taken = /already ?exist|already allocated|AlreadyUsed|Duplicated/i;
+/** Errors from Kubernetes, ECS (RunInstances), RAM and OSS for a name or an IP address that is already in use. */
+const conflictError = /already ?exist|already allocated|AlreadyUsed|Duplicated/i;
 
-/** The same for images and types of machines that the cloud does not have, or has no more of (docs/facts/cloud.md). */
-const notOffered = /InvalidImageId|InvalidResourceType|InvalidInstanceType|NoStock|NotOnSale/;
-
-/** One hook for each run of a program, since the engine takes each name once: a plugin has several runs in one process. */
-const hooks = new WeakMap<object, pulumi.ErrorHook>();
+/** Errors from ECS for an image or instance type that does not exist or is out of stock (docs/facts/cloud.md). */
+const unavailableError = /InvalidImageId|InvalidResourceType|InvalidInstanceType|NoStock|NotOnSale/;
 
 /**
- * Has resources say what to do where one cannot be made: the cloud has no more of it, or it is there already. An `up` that
- * was killed leaves what it was making, and `pulumi refresh` does not take that into the state (tried with 3.260). Engines
- * before 3.244 do not pass on every error.
- * The newer resource transforms set options that nobody gave, deleteBeforeReplace among them (tried with 3.248): a Service
- * with a name of its own could not be replaced any more.
+ * One hook per program run, keyed by the run's resource monitor. The engine accepts each hook name only once, and a
+ * plugin runs several programs in one process.
+ */
+const hooksByMonitor = new WeakMap<object, pulumi.ErrorHook>();
+
+/**
+ * Adds an error hook that prints a fix if a resource cannot be created because it is unavailable or already exists. A
+ * killed `pulumi up` orphans the resources that it was creating, and `pulumi refresh` does not import them (tested with
+ * 3.260). Engines before 3.244 do not pass every error to hooks.
+ *
+ * This uses the older transformations API. The newer transforms set options that nobody specified, including
+ * `deleteBeforeReplace` (tested with 3.248), which makes it impossible to replace an explicitly named Service.
  */
 export const explainCreateFailures: pulumi.ResourceTransformation = ({ type, props, opts }) => {
   if (!/^(alicloud|kubernetes):/.test(type)) return undefined;
-  const run = monitorOf();
-  const hook = hooks.get(run) ?? new pulumi.ErrorHook("consul-leftovers", AsyncResource.bind(explain));
-  hooks.set(run, hook);
-  return { props, opts: { ...opts, hooks: { ...opts.hooks, onError: [...(opts.hooks?.onError ?? []), hook] } } };
+
+  const onError = [...(opts.hooks?.onError ?? []), getErrorHook()];
+  return { props, opts: { ...opts, hooks: { ...opts.hooks, onError } } };
 };
 
-const explain: pulumi.ErrorHookFunction = async ({ type, name, newInputs, failedOperation, errors }) => {
-  const message = remedyFor(type, name, newInputs ?? {}, errors[0] ?? "");
-  if (failedOperation === "create" && message !== undefined) await pulumi.log.error(message);
+function getErrorHook(): pulumi.ErrorHook {
+  const monitor = (pulumi.runtime as unknown as { getMonitor(): object }).getMonitor();
+
+  let hook = hooksByMonitor.get(monitor);
+  if (hook === undefined) {
+    hook = new pulumi.ErrorHook("consul-leftovers", AsyncResource.bind(logHint));
+    hooksByMonitor.set(monitor, hook);
+  }
+  return hook;
+}
+
+const logHint: pulumi.ErrorHookFunction = async ({ type, name, newInputs, failedOperation, errors }) => {
+  const hint = formatCreateHint(type, name, newInputs ?? {}, errors[0] ?? "");
+  if (failedOperation === "create" && hint !== undefined) await pulumi.log.error(hint);
+
+  // Do not retry the operation.
   return false;
 };
 
-function monitorOf(): object {
-  return (pulumi.runtime as unknown as { getMonitor(): object }).getMonitor();
-}
-
 type Inputs = Readonly<Record<string, unknown>>;
 
-/** What to do about a thing that could not be made; undefined where it failed for a reason that says so itself. */
-export function remedyFor(type: string, name: string, inputs: Inputs, error: string): string | undefined {
-  const isMachine = type === "alicloud:ecs/instance:Instance";
-  if (isMachine && notOffered.test(error)) {
-    const { instanceName, imageId, instanceType, availabilityZone } = inputs as Readonly<Record<string, string>>;
-    return (
-      `The cloud has no image ${imageId}, or no ${instanceType} in ${availabilityZone}, for ${instanceName}. Give ` +
-      `${instanceName} an imageId or instanceType of its own in consul:servers.nodes and run \`pulumi up\` again: the other ` +
-      "servers stay as they are."
-    );
-  }
-  if (!taken.test(error)) return undefined;
-  const [what, remedy] = isMachine
-    ? machineThere(inputs)
-    : type.startsWith("kubernetes:")
-      ? objectThere(type.replace(/.*:/, ""), inputs)
-      : [name, "Take it away in the cloud's console"];
+const instanceResourceType = "alicloud:ecs/instance:Instance";
+
+/** Explains how to fix a failed create. Undefined if the provider's own error needs no explanation. */
+export function formatCreateHint(type: string, name: string, inputs: Inputs, error: string): string | undefined {
+  if (type === instanceResourceType && unavailableError.test(error)) return formatUnavailableHint(inputs);
+  if (!conflictError.test(error)) return undefined;
+
+  const { subject, fix } = describeConflict(type, name, inputs);
   return [
-    `${what} is there already, and this stack does not know it.`,
-    `  - An \`up\` that was killed leaves what it was making: the warning on pending operations names ${name} then.`,
-    `    ${remedy}, and run \`pulumi up\` again.`,
-    '  - Else it is not of this stack: leave it alone (docs/troubleshooting.md, "… already exists").',
+    `${subject} already exists, but is not in this stack's state.`,
+    `  - If Pulumi's warning about pending operations lists ${name}, an interrupted \`pulumi up\` left it behind.`,
+    `    ${fix}, then run \`pulumi up\` again.`,
+    '  - Otherwise it does not belong to this stack. Do not delete it (docs/troubleshooting.md, "… already exists").',
   ].join("\n");
 }
 
-function objectThere(kind: string, { metadata }: Inputs): [what: string, remedy: string] {
-  const { name = "", namespace } = metadata as { name?: string; namespace?: string };
-  // Whatever else is in a namespace would go with it.
-  if (kind === "Namespace") return [`${kind} ${name}`, "Set consul:cluster.createNamespace to false"];
-  const [where, path] = namespace === undefined ? ["", name] : [` -n ${namespace}`, `${namespace}/${name}`];
-  const young = kind === "PersistentVolumeClaim" ? "If it is as young as that `up` and holds nothing, take" : "Take";
-  // A Service may have a fixed address, which is what is taken then.
-  const addressed = kind === "Service" ? ", or its address," : "";
-  return [`${kind} ${path}${addressed}`, `${young} it away, \`kubectl${where} delete ${kind.toLowerCase()} ${name}\``];
+function formatUnavailableHint(inputs: Inputs): string {
+  const { instanceName, imageId, instanceType, availabilityZone } = inputs as Readonly<Record<string, string>>;
+  return (
+    `Cannot create ${instanceName}: image ${imageId} does not exist, or instance type ${instanceType} is unavailable ` +
+    `in ${availabilityZone}. Set another imageId or instanceType for ${instanceName} in consul:servers.nodes and run ` +
+    "`pulumi up` again. The other servers are not affected."
+  );
 }
 
-function machineThere({ instanceName, privateIp }: Inputs): [what: string, remedy: string] {
-  const find = `\`aliyun ecs DescribeInstances --InstanceName ${String(instanceName)}\``;
-  return [
-    `A machine with ${String(instanceName)}'s address ${String(privateIp)}`,
-    `Where the machine has just gone, wait a minute: an address is given back late. ` +
-      `Else, and unless a data disk is attached to it (${find} has the id), take it away, ` +
-      "`aliyun ecs DeleteInstance --Force true --InstanceId ID`",
-  ];
+interface Conflict {
+  /** The resource that already exists. */
+  readonly subject: string;
+  /** What to do if it is an orphan of this stack. */
+  readonly fix: string;
 }
+
+function describeConflict(type: string, name: string, inputs: Inputs): Conflict {
+  if (type === instanceResourceType) return describeInstanceConflict(inputs);
+  if (type.startsWith("kubernetes:")) return describeKubernetesConflict(type.replace(/.*:/, ""), inputs);
+  return { subject: name, fix: "Delete it in the Alibaba Cloud console" };
+}
+
+function describeKubernetesConflict(kind: string, { metadata }: Inputs): Conflict {
+  const { name = "", namespace } = metadata as { name?: string; namespace?: string };
+  const subject = namespace === undefined ? `${kind} ${name}` : `${kind} ${namespace}/${name}`;
+  const namespaceFlag = namespace === undefined ? "" : ` -n ${namespace}`;
+  const deleteCommand = `\`kubectl${namespaceFlag} delete ${kind.toLowerCase()} ${name}\``;
+
+  switch (kind) {
+    case "Namespace":
+      // Deleting a namespace would delete everything in it.
+      return { subject, fix: "Set consul:cluster.createNamespace to false" };
+    case "PersistentVolumeClaim":
+      return { subject, fix: `If that update created it and it holds no data, delete it with ${deleteCommand}` };
+    case "Service":
+      // The conflict may be about a fixed cluster IP instead of the name.
+      return { subject: `${subject} (or another Service with its cluster IP)`, fix: `Delete it with ${deleteCommand}` };
+    default:
+      return { subject, fix: `Delete it with ${deleteCommand}` };
+  }
+}
+
+function describeInstanceConflict({ instanceName, privateIp }: Inputs): Conflict {
+  return {
+    subject: `An instance with ${String(instanceName)}'s IP address ${String(privateIp)}`,
+    fix:
+      "If the instance was just deleted, wait a minute for its IP address to be released. Otherwise find its ID with " +
+      `\`aliyun ecs DescribeInstances --InstanceName ${String(instanceName)}\`. Unless it has a data disk attached, ` +
+      "delete it with `aliyun ecs DeleteInstance --Force true --InstanceId ID`",
+  };
+}
+
+export { formatCreateHint as remedyFor }; // ALIAS

@@ -1,7 +1,12 @@
 import * as pulumi from "@pulumi/pulumi";
 import { AsyncResource } from "async_hooks";
 
-/** A hook, called in previews too. A plugin has several programs in one process: the hook runs as a part of its own one. */
-export function hookBeforeUpdate(name: string, callback: pulumi.ResourceHookFunction): pulumi.ResourceHook {
+/**
+ * Creates a resource hook that also runs in previews. A plugin runs several programs in one process, so the callback is
+ * bound to the async context of the program that created it.
+ */
+export function createResourceHook(name: string, callback: pulumi.ResourceHookFunction): pulumi.ResourceHook {
   return new pulumi.ResourceHook(name, AsyncResource.bind(callback), { onDryRun: true });
 }
+
+export { createResourceHook as hookBeforeUpdate }; // ALIAS

@@ -1,29 +1,45 @@
 import * as pulumi from "@pulumi/pulumi";
 
-const packages = ["alicloud", "random", "tls"];
+const packageNames = ["alicloud", "random", "tls"];
 
-class OwnProvider extends pulumi.ProviderResource {}
+class ExplicitProvider extends pulumi.ProviderResource {}
 
-/** What stands in the place of default providers, by package. Calls name their provider, resources get it by themselves. */
-export const ownProviders = new Map<string, pulumi.ProviderResource>();
+/**
+ * The replacements for disabled default providers, by package name. Resources get theirs automatically. Provider
+ * functions (invokes) must pass it explicitly.
+ */
+export const explicitProviders = new Map<string, pulumi.ProviderResource>();
 
-/** Replaces default providers that the stack forbids (pulumi:disable-default-providers) by ones of the same configuration. */
+/** Replaces each default provider in `pulumi:disable-default-providers` with an explicit one with the same config. */
 export function replaceDefaultProviders(): void {
   const config = pulumi.runtime.allConfig();
-  const given = config["pulumi:disable-default-providers"] ?? "";
-  const forbidden = given === "" ? [] : (JSON.parse(given) as string[]);
-  const secret = JSON.parse(process.env.PULUMI_CONFIG_SECRET_KEYS ?? "[]") as string[];
-  for (const name of packages) {
-    if (!forbidden.some((entry) => ["*", name].includes(entry.trim()))) continue;
-    const keys = Object.keys(config).filter((key) => key.startsWith(`${name}:`));
-    const valueOf = (key: string) => (secret.includes(key) ? pulumi.secret(config[key]) : config[key]);
-    const own = Object.fromEntries(keys.map((key) => [key.slice(name.length + 1), valueOf(key)]));
-    const { version } = require(`@pulumi/${name}/package.json`) as { version: string };
-    ownProviders.set(name, new OwnProvider(name, name, own, { version }));
+  const setting = config["pulumi:disable-default-providers"] ?? "";
+  const disabled = setting === "" ? [] : (JSON.parse(setting) as string[]).map((entry) => entry.trim());
+
+  for (const packageName of packageNames) {
+    if (disabled.includes("*") || disabled.includes(packageName)) {
+      explicitProviders.set(packageName, createProvider(packageName, config));
+    }
   }
-  if (ownProviders.size === 0) return;
+  if (explicitProviders.size === 0) return;
+
   pulumi.runtime.registerStackTransformation(({ type, props, opts }) => {
-    const provider = ownProviders.get(type.split(":")[0] ?? "");
+    const [packageName = ""] = type.split(":");
+    const provider = explicitProviders.get(packageName);
     return provider && { props, opts: { provider, ...opts } };
   });
+}
+
+function createProvider(packageName: string, config: Readonly<Record<string, string>>): pulumi.ProviderResource {
+  const secretKeys = JSON.parse(process.env.PULUMI_CONFIG_SECRET_KEYS ?? "[]") as string[];
+  const prefix = `${packageName}:`;
+
+  const inputs: Record<string, pulumi.Input<string>> = {};
+  for (const [key, value] of Object.entries(config)) {
+    if (!key.startsWith(prefix)) continue;
+    inputs[key.slice(prefix.length)] = secretKeys.includes(key) ? pulumi.secret(value) : value;
+  }
+
+  const { version } = require(`@pulumi/${packageName}/package.json`) as { version: string };
+  return new ExplicitProvider(packageName, packageName, inputs, { version });
 }

@@ -2,17 +2,24 @@ import * as pulumi from "@pulumi/pulumi";
 import { RandomPassword } from "@pulumi/random/randomPassword";
 import { tokenUuid } from "../consul/secrets";
 
-/** Secret. RandomBytes and RandomUuid would make their result the resource's id, which is plain in the state. */
-export function randomHex(name: string, digits: number, opts: pulumi.CustomResourceOptions): pulumi.Output<string> {
-  const random = new RandomPassword(
+/**
+ * Generates secret hex digits. Uses RandomPassword because RandomBytes and RandomUuid put their result in the resource
+ * ID, which is not encrypted in the state.
+ */
+export function createRandomHex(
+  name: string,
+  digits: number,
+  opts: pulumi.CustomResourceOptions,
+): pulumi.Output<string> {
+  const password = new RandomPassword(
     name,
     { length: digits, special: true, overrideSpecial: "0123456789abcdef", lower: false, upper: false, numeric: false },
     opts,
   );
-  return pulumi.secret(random.result);
+  return pulumi.secret(password.result);
 }
 
-/** A token's secret id: a random UUID. Secret. */
-export function randomToken(name: string, opts: pulumi.CustomResourceOptions): pulumi.Output<string> {
-  return pulumi.secret(randomHex(name, 32, opts).apply(tokenUuid));
+/** Generates the SecretID of an ACL token: a random, secret UUID. */
+export function createRandomToken(name: string, opts: pulumi.CustomResourceOptions): pulumi.Output<string> {
+  return pulumi.secret(createRandomHex(name, 32, opts).apply(tokenUuid));
 }

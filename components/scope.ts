@@ -1,9 +1,9 @@
 import * as pulumi from "@pulumi/pulumi";
 
-/** What the resources of one Consul cluster have in common. */
+/** The name prefix and options that all resources of one Consul cluster share. */
 export interface Scope {
-  /** How their names begin. */
+  /** The prefix of every resource name. */
   readonly name: string;
-  /** For those without another parent among them. */
+  /** Options for the cluster's top-level resources. */
   readonly opts: { readonly parent?: pulumi.Resource; readonly aliases?: pulumi.Alias[] };
 }

@@ -3,18 +3,24 @@ import { Identity, ServerConfig, serverNode } from "../consul/config";
 import { ConsulNode, NodeLayout } from "../consul/node";
 import { Trust } from "./trust";
 
-/** @param server the name it has here; `identity` may have what its platform expands instead */
-export function serverNodeOf(
+/**
+ * Builds the files and the command of a server.
+ * @param serverName the server's actual name. `identity` may hold a placeholder instead, such as `$(POD_NAME)`.
+ */
+export function describeServer(
   { servers, caCertificate, gossipKeys, managementToken }: Trust,
-  server: string,
+  serverName: string,
   config: ServerConfig,
   identity: Identity,
   layout: NodeLayout,
 ): pulumi.Output<ConsulNode> {
-  const own = servers.find(({ name }) => name === server);
-  if (!own) throw new Error(`no certificate was made for server ${server}`);
-  const { cert, key, agentToken } = own;
+  const server = servers.find(({ name }) => name === serverName);
+  if (!server) throw new Error(`no certificate was issued for server ${serverName}`);
+
+  const { cert, key, agentToken } = server;
   return pulumi
     .output({ caCertificate, gossipKeys, cert, key, managementToken, agentToken })
     .apply(({ caCertificate, ...secrets }) => serverNode(config, caCertificate, secrets, identity, layout));
 }
+
+export { describeServer as serverNodeOf }; // ALIAS

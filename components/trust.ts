@@ -4,96 +4,153 @@ import { CertRequest } from "@pulumi/tls/certRequest";
 import { LocallySignedCert } from "@pulumi/tls/locallySignedCert";
 import { PrivateKey } from "@pulumi/tls/privateKey";
 import { SelfSignedCert } from "@pulumi/tls/selfSignedCert";
-import { serverAclObjects } from "../consul/acl";
+import { AclObject, serverAclObjects } from "../consul/acl";
 import { hasAcls } from "../consul/migration";
 import { gossipKey, uuid7Time } from "../consul/secrets";
 import { Settings } from "../settings";
-import { randomHex, randomToken } from "./random";
+import { createRandomHex, createRandomToken } from "./random";
 
 const hoursPerDay = 24;
-const curve = { algorithm: "ECDSA", ecdsaCurve: "P256" };
+const millisecondsPerDay = 86_400_000;
+const keyAlgorithm = { algorithm: "ECDSA", ecdsaCurve: "P256" };
 
-interface TrustServer {
+/** A server and its certificate's subject alternative names, besides 127.0.0.1, localhost and the Consul names. */
+interface ServerNames {
   readonly name: string;
-  /** For the server's certificate, besides 127.0.0.1, localhost and its Consul names. */
   readonly addresses: readonly string[];
   readonly dnsNames: readonly string[];
 }
 
 interface TrustArgs extends Omit<Settings, "servers"> {
-  readonly servers: readonly TrustServer[];
+  readonly servers: readonly ServerNames[];
 }
 
-export type Trust = ReturnType<typeof createTrust>;
-export type ServerTrust = ReturnType<typeof serverTrust>;
+/** The certificate and the token of one server. Dates are in RFC 3339 format. */
+export interface ServerTrust {
+  readonly name: string;
+  readonly cert: pulumi.Output<string>;
+  /** Secret. */
+  readonly key: pulumi.Output<string>;
+  /** Secret. */
+  readonly agentToken: pulumi.Output<string>;
+  readonly certFrom: pulumi.Output<string>;
+  readonly certExpires: pulumi.Output<string>;
+}
 
-/** Gossip keys, certificate authorities, server certificates and tokens of one datacenter. Dates are RFC 3339. */
-export function createTrust(name: string, args: TrustArgs, opts: pulumi.ComponentResourceOptions) {
-  const parent = { parent: new pulumi.ComponentResource("consul:index:Trust", name, {}, opts) };
-  const { certificates, gossip, migration } = args;
-  const key = gossipKeyOf(name, gossip, gossip.generation, parent);
-  const accepted = gossip.alsoAccepted.map((generation) => gossipKeyOf(name, gossip, generation, parent));
-  const ca = certificateAuthority(name, args, certificates.caGeneration, parent);
-  const others = certificates.caAlsoTrusted.map((generation) => certificateAuthority(name, args, generation, parent));
-  const trusted = [ca, ...others].sort((a, b) => a.generation - b.generation);
-  const servers = args.servers.map((server) => serverTrust(name, args, server, ca, parent));
-  const agentToken = randomToken(`${name}-agent-token-${args.tokens.agentGeneration}`, parent);
-  const secrets = {
-    servers: servers.map(({ name: node, agentToken: secret }) => ({ node, secret })),
-    agents: [agentToken],
-  };
-  const acl = pulumi.output(secrets).apply((tokens) => {
-    // Consul without ACLs takes no policy and no token.
-    if (migration && !hasAcls(migration)) return [];
-    return serverAclObjects({ ...args, ...tokens, migrating: migration !== undefined });
-  });
-  const certificatesEnd = servers.map(({ certExpires }) => certExpires);
+/** The CAs, certificates, gossip keys and ACL tokens of one datacenter. Dates are in RFC 3339 format. */
+export interface Trust {
+  readonly servers: ServerTrust[];
+  /** Secret. The primary gossip key. */
+  readonly gossipKey: pulumi.Output<string>;
+  /** Secret. The whole keyring, with the primary key first. */
+  readonly gossipKeys: pulumi.Output<string[]>;
+  /** The PEM bundle of all trusted CAs, ordered by generation. */
+  readonly caCertificate: pulumi.Output<string>;
+  /** The time from which the signing CA and all server certificates are valid. */
+  readonly certificatesFrom: pulumi.Output<string>;
+  /** Secret. */
+  readonly managementToken: pulumi.Output<string>;
+  /** Secret. The token that all client agents share. */
+  readonly agentToken: pulumi.Output<string>;
+  /** Secret. The ACL policies and tokens that the servers maintain. */
+  readonly acl: pulumi.Output<AclObject[]>;
+  /** When the signing CA and the first server certificate expire, and when the gossip key is due for rotation. */
+  readonly expiry: pulumi.Output<{ ca: string; serverCertificate: string; gossipKey: string }>;
+}
+
+interface CertificateAuthority {
+  readonly generation: number;
+  readonly keyPem: pulumi.Output<string>;
+  readonly cert: SelfSignedCert;
+}
+
+interface GossipKey {
+  /** Secret. */
+  readonly key: pulumi.Output<string>;
+  readonly rotationDue: pulumi.Output<string>;
+}
+
+/** Generates the CAs, certificates, gossip keys and ACL tokens of one datacenter. */
+export function createTrust(name: string, args: TrustArgs, opts: pulumi.ComponentResourceOptions): Trust {
+  const parent = new pulumi.ComponentResource("consul:index:Trust", name, {}, opts);
+  const { certificates, gossip, tokens } = args;
+
+  const primaryKey = createGossipKey(name, gossip, gossip.generation, parent);
+  const secondaryKeys = gossip.alsoAccepted.map((generation) => createGossipKey(name, gossip, generation, parent));
+
+  const signingCa = createCa(name, args, certificates.caGeneration, parent);
+  const otherCas = certificates.caAlsoTrusted.map((generation) => createCa(name, args, generation, parent));
+  const trustedCas = [signingCa, ...otherCas].sort((a, b) => a.generation - b.generation);
+
+  const servers = args.servers.map((server) => createServerTrust(name, args, server, signingCa, parent));
+  const startDates = sortDates([signingCa.cert.validityStartTime, ...servers.map((server) => server.certFrom)]);
+  const serverEndDates = sortDates(servers.map((server) => server.certExpires));
+
+  const agentToken = createRandomToken(`${name}-agent-token-${tokens.agentGeneration}`, { parent });
+  const managementToken = createRandomToken(`${name}-management-token`, { parent });
+
   return {
     servers,
-    gossipKey: key.key,
-    /** Secret: all that nodes know, the one that encrypts first. */
-    gossipKeys: pulumi.all([key, ...accepted].map(({ key }) => key)),
-    /** PEM of all authorities that are trusted, by generation. Public. */
-    caCertificate: pulumi.all(trusted.map(({ cert }) => cert.certPem)).apply((pems) => pems.join("")),
-    /** From when on the certificates of all servers are valid, and the authority that signs them. */
-    certificatesFrom: inTime([ca.cert.validityStartTime, ...servers.map(({ certFrom }) => certFrom)], -1),
-    managementToken: randomToken(`${name}-management-token`, parent),
+    gossipKey: primaryKey.key,
+    gossipKeys: pulumi.all([primaryKey, ...secondaryKeys].map(({ key }) => key)),
+    caCertificate: pulumi.all(trustedCas.map(({ cert }) => cert.certPem)).apply((pems) => pems.join("")),
+    certificatesFrom: startDates.apply((dates) => dates.at(-1) ?? ""),
+    managementToken,
     agentToken,
-    /** Secret: policies and tokens that the servers keep in place. */
-    acl: pulumi.secret(acl),
-    /** When the authority that signs and the first server certificate run out, and the gossip key is due. */
+    acl: buildAclObjects(args, servers, agentToken),
     expiry: pulumi.output({
-      ca: ca.cert.validityEndTime,
-      serverCertificate: inTime(certificatesEnd, 0),
-      gossipKey: key.due,
+      ca: signingCa.cert.validityEndTime,
+      serverCertificate: serverEndDates.apply((dates) => dates[0] ?? ""),
+      gossipKey: primaryKey.rotationDue,
     }),
   };
 }
 
-/** The first of some dates (0), or the last one (-1). */
-function inTime(dates: readonly pulumi.Output<string>[], at: 0 | -1): pulumi.Output<string> {
-  return pulumi.all([...dates]).apply((all) => all.sort((a, b) => Date.parse(a) - Date.parse(b)).at(at) ?? "");
+function sortDates(dates: pulumi.Output<string>[]): pulumi.Output<string[]> {
+  return pulumi.all(dates).apply((values) => values.sort((a, b) => Date.parse(a) - Date.parse(b)));
 }
 
-type Parent = { readonly parent: pulumi.Resource };
+function buildAclObjects(
+  args: TrustArgs,
+  servers: readonly ServerTrust[],
+  agentToken: pulumi.Output<string>,
+): pulumi.Output<AclObject[]> {
+  const { migration } = args;
+  const serverTokens = servers.map((server) => ({ node: server.name, secret: server.agentToken }));
 
-/** The key of one generation, secret, and when it is due to be replaced. */
-function gossipKeyOf(name: string, gossip: TrustArgs["gossip"], generation: number, parent: Parent) {
-  const hex = randomHex(`${name}-gossip-key-${generation}`, 64, parent);
-  const existing = generation === 1 ? gossip.existingKey : undefined;
-  // A version 7 UUID is the one thing the random provider makes that remembers when.
-  const since = new RandomUuid7(`${name}-gossip-since-${generation}`, {}, parent);
-  const lifetime = gossip.lifetimeDays * hoursPerDay * 3_600_000;
-  const due = since.result.apply((uuid) => new Date(uuid7Time(uuid).getTime() + lifetime).toISOString());
-  return { key: pulumi.secret(existing ?? hex.apply(gossipKey)), due };
+  const objects = pulumi.output({ servers: serverTokens, agents: [agentToken] }).apply((tokens) => {
+    // Consul rejects policies and tokens while ACLs are disabled.
+    if (migration && !hasAcls(migration)) return [];
+    return serverAclObjects({ ...args, ...tokens, migrating: migration !== undefined });
+  });
+  return pulumi.secret(objects);
 }
 
-function certificateAuthority(name: string, args: TrustArgs, generation: number, parent: Parent) {
+function createGossipKey(
+  name: string,
+  gossip: TrustArgs["gossip"],
+  generation: number,
+  parent: pulumi.Resource,
+): GossipKey {
+  const hex = createRandomHex(`${name}-gossip-key-${generation}`, 64, { parent });
+  const existingKey = generation === 1 ? gossip.existingKey : undefined;
+
+  // A version 7 UUID is the only resource of the random provider that records its creation time.
+  const timestamp = new RandomUuid7(`${name}-gossip-since-${generation}`, {}, { parent });
+  const lifetime = gossip.lifetimeDays * millisecondsPerDay;
+  const rotationDue = timestamp.result.apply((uuid) => new Date(uuid7Time(uuid).getTime() + lifetime).toISOString());
+
+  return { key: pulumi.secret(existingKey ?? hex.apply(gossipKey)), rotationDue };
+}
+
+function createCa(name: string, args: TrustArgs, generation: number, parent: pulumi.Resource): CertificateAuthority {
   const { certificates } = args;
-  // One that signs no more is about to be dropped, which protection would stop.
+  // A CA that no longer signs is about to be removed, and protection would block that.
   const protect = args.protect && generation === certificates.caGeneration;
-  const key = new PrivateKey(`${name}-ca-key-${generation}`, curve, { ...parent, protect });
+
+  const key = new PrivateKey(`${name}-ca-key-${generation}`, keyAlgorithm, { parent, protect });
   const keyPem = pulumi.secret(key.privateKeyPem);
+
   const cert = new SelfSignedCert(
     `${name}-ca-${generation}`,
     {
@@ -104,32 +161,35 @@ function certificateAuthority(name: string, args: TrustArgs, generation: number,
       allowedUses: ["cert_signing", "crl_signing", "digital_signature"],
       validityPeriodHours: certificates.caDays * hoursPerDay,
     },
-    { ...parent, protect },
+    { parent, protect },
   );
+
   return { generation, keyPem, cert };
 }
 
-function serverTrust(
+function createServerTrust(
   name: string,
   { datacenter, certificates }: TrustArgs,
-  server: TrustServer,
-  ca: ReturnType<typeof certificateAuthority>,
-  parent: Parent,
-) {
-  const key = new PrivateKey(`${name}-${server.name}-key`, curve, parent);
+  server: ServerNames,
+  ca: CertificateAuthority,
+  parent: pulumi.Resource,
+): ServerTrust {
+  const key = new PrivateKey(`${name}-${server.name}-key`, keyAlgorithm, { parent });
   const keyPem = pulumi.secret(key.privateKeyPem);
-  const domain = `${datacenter}.consul`;
+
+  // The name that verify_server_hostname requires.
+  const serverHostname = `server.${datacenter}.consul`;
   const request = new CertRequest(
     `${name}-${server.name}-request`,
     {
       privateKeyPem: keyPem,
-      subject: { commonName: `server.${domain}` },
-      // server.<dc>.consul is what verify_server_hostname asks for.
-      dnsNames: [`server.${domain}`, `${server.name}.server.${domain}`, "localhost", ...server.dnsNames],
+      subject: { commonName: serverHostname },
+      dnsNames: [serverHostname, `${server.name}.${serverHostname}`, "localhost", ...server.dnsNames],
       ipAddresses: ["127.0.0.1", ...server.addresses.filter((address) => address !== "127.0.0.1")],
     },
-    parent,
+    { parent },
   );
+
   const cert = new LocallySignedCert(
     `${name}-${server.name}-cert`,
     {
@@ -140,13 +200,14 @@ function serverTrust(
       validityPeriodHours: certificates.serverDays * hoursPerDay,
       earlyRenewalHours: certificates.renewDays * hoursPerDay,
     },
-    parent,
+    { parent },
   );
+
   return {
     name: server.name,
     cert: cert.certPem,
     key: keyPem,
-    agentToken: randomToken(`${name}-${server.name}-token`, parent),
+    agentToken: createRandomToken(`${name}-${server.name}-token`, { parent }),
     certFrom: cert.validityStartTime,
     certExpires: cert.validityEndTime,
   };

@@ -1,11 +1,14 @@
 import * as pulumi from "@pulumi/pulumi";
 
-/** The value of an output that is known, as in an update. */
-export function valueOf<T>(output: pulumi.Output<T>): Promise<T> {
+/** Resolves to the value of an output. Never resolves if the value is unknown, which can happen in a preview. */
+export function resolveOutput<T>(output: pulumi.Output<T>): Promise<T> {
   return new Promise((resolve) => void output.apply(resolve));
 }
 
-/** Resolves once the engine is done with a resource, as `dependsOn` waits for one, and leaves no dependency behind. */
-export function registered({ urn }: pulumi.Resource): Promise<unknown> {
+/** Waits for the engine to finish with a resource, like `dependsOn`, but records no dependency in the state. */
+export function waitUntilRegistered({ urn }: pulumi.Resource): Promise<unknown> {
   return (urn as unknown as { promise(): Promise<unknown> }).promise();
 }
+
+export { resolveOutput as valueOf }; // ALIAS
+export { waitUntilRegistered as registered }; // ALIAS

@@ -2,33 +2,37 @@ import * as pulumi from "@pulumi/pulumi";
 import { describeAgent } from "../components/agent-node";
 import { createKubernetesAgents } from "../components/kubernetes/agents";
 import { createClusterDns } from "../components/kubernetes/dns";
-import { LocalNode, localLayout } from "../components/local/nodes";
+import { getLocalLayout, LocalNode } from "../components/local/nodes";
 import { agentNodeId } from "../consul/config";
-import { agentExtras } from "./existing";
+import { getAgentExtraConfig } from "./existing";
 import { Servers } from "./servers";
 import { Stack } from "./stack";
 
 export interface Agents {
-  /** Settles once every agent runs what it is to run. */
+  /** Resolves when every agent runs the desired configuration. */
   readonly ready: pulumi.Output<unknown>;
-  /** What is to be put into CoreDNS by hand; empty where `up` does it. */
+  /** The configuration to add to CoreDNS manually. Empty if there is nothing to add. */
   readonly dnsSnippet: pulumi.Output<string>;
 }
 
+/** Creates the client agents, in Kubernetes or as local processes. */
 export function createAgents({ settings, cluster }: Stack, servers: Servers): Agents {
   const { agents, dns } = settings;
+
   if (agents?.platform === "kubernetes" && cluster) {
-    // Servers first: an agent may be older than its servers, not newer.
-    const own = { ...agents, extraConfig: agentExtras(settings) };
-    const daemonSet = createKubernetesAgents(own, cluster, servers.outputs, servers.ready);
+    const agentSettings = { ...agents, extraConfig: getAgentExtraConfig(settings) };
+    // Wait for the servers: an agent may run an older Consul version than its servers, but not a newer one.
+    const daemonSet = createKubernetesAgents(agentSettings, cluster, servers.outputs, servers.ready);
     return { ready: daemonSet.id, dnsSnippet: createClusterDns(dns, cluster) };
   }
+
   if (agents?.platform === "local") {
     const config = { ...settings, ...agents, leaveOnStop: false, reconnectTimeout: "15m" };
     for (const { name, address } of agents.nodes) {
       const identity = { name, address, id: agentNodeId(name) };
-      new LocalNode(name, describeAgent(config, servers.outputs, identity, localLayout(name)));
+      new LocalNode(name, describeAgent(config, servers.outputs, identity, getLocalLayout(name)));
     }
   }
+
   return { ready: pulumi.output(undefined), dnsSnippet: pulumi.output("") };
 }

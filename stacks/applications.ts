@@ -1,47 +1,59 @@
 import * as pulumi from "@pulumi/pulumi";
 import { AccessTokens, TokenHolder } from "../components/kubernetes/access-tokens";
-import { withEnvironment, createSharedEnvironment } from "../components/kubernetes/app-environment";
+import { buildAppAccess, createAccessConfigMaps } from "../components/kubernetes/app-environment";
 import { ClusterAccess } from "../components/kubernetes/cluster";
-import { createLogins, nameLoginMethod } from "../components/kubernetes/logins";
+import { createLoginConfigMaps, createLogins } from "../components/kubernetes/logins";
 import { createMonitoring } from "../components/kubernetes/monitoring";
-import { createSnapshots } from "../components/snapshots/cron-job";
+import { createSnapshotCronJob } from "../components/snapshots/cron-job";
 import { appRules, metricsRules, snapshotRules } from "../consul/applications";
 import { Settings } from "../settings";
 import { connectToConsul } from "./contents";
 import { ConsulOutputs } from "./outputs";
 import { Servers } from "./servers";
-import { Stack, stackName } from "./stack";
+import { getStackName, Stack } from "./stack";
 
-const snapshotTool = "consul-snapshots";
-const metricsTool = "consul-metrics";
+const snapshotTokenName = "consul-snapshots";
+const metricsTokenName = "consul-metrics";
 
-/** Tokens of applications and tools, and what lets service accounts log in; undefined where nobody needs any. */
+/**
+ * Creates the ACL tokens of applications and add-ons, and the auth method for Kubernetes service accounts. Returns
+ * undefined if none of these is needed.
+ */
 export function createTokens({ settings, scope, cluster }: Stack, servers: Servers): AccessTokens | undefined {
   const { apps, logins, gate } = settings;
-  const holders = [...(apps ?? []).map(holderOf), ...(cluster ? toolsOf(cluster) : [])];
-  if (apps === undefined && logins === undefined && holders.length === 0) return undefined;
-  const own = stackName();
-  const protect = settings.protect && holders.length + (logins?.namespaces ?? []).length > 0;
-  const tokens = { holders, stackName: own, protect };
+  const holders = (apps ?? []).map(buildAppTokenHolder);
+  if (cluster) holders.push(...listAddOnTokenHolders(cluster));
+
+  // An empty list in the settings still needs the component, to revoke the last tokens.
+  const managesTokens = apps !== undefined || logins !== undefined || holders.length > 0;
+  if (!managesTokens) return undefined;
+
   const name = `${scope.name}-access`;
-  // They wait for a leader, not until all servers are well: a leaked token is revoked while a server is lost.
-  const dependsOn = servers.exist;
+  const stackName = getStackName();
+  const hasTokensInUse = holders.length > 0 || (logins?.namespaces ?? []).length > 0;
+  const commonArgs = { holders, stackName, protect: settings.protect && hasTokensInUse };
+  // Tokens need only a leader, not a fully healthy cluster, so a leaked token can be revoked while a server is down.
+  const dependsOn = servers.created;
+
   if (!cluster) {
     const connect = connectToConsul(settings, servers);
     if (connect === undefined) return undefined;
+
     const send = async () => (await connect()).send;
-    const args = { ...tokens, servers: { send, waitMinutes: gate.waitMinutes } };
+    const args = { ...commonArgs, servers: { send, waitMinutes: gate.waitMinutes } };
     return new AccessTokens(name, args, { ...scope.opts, dependsOn });
   }
-  const job = { cluster, outputs: servers.outputs, account: "consul-access-tokens" };
-  const args = { ...tokens, others: createLogins(cluster, own), job };
+
+  const job = { cluster, serverOutputs: servers.outputs, serviceAccountName: "consul-access-tokens" };
+  const args = { ...commonArgs, extraObjects: createLogins(cluster, stackName), job };
   const access = new AccessTokens(name, args, { ...cluster.opts, dependsOn });
-  // After the Job, so that whoever can read the name of the auth method can log in with it.
-  nameLoginMethod(cluster, own, access);
+
+  // These wait for the Job, so the auth method exists by the time an application can read its name.
+  createLoginConfigMaps(cluster, stackName, access);
   return access;
 }
 
-function holderOf(app: NonNullable<Settings["apps"]>[number]): TokenHolder {
+function buildAppTokenHolder(app: NonNullable<Settings["apps"]>[number]): TokenHolder {
   return {
     name: app.name,
     rules: appRules(app),
@@ -52,38 +64,58 @@ function holderOf(app: NonNullable<Settings["apps"]>[number]): TokenHolder {
   };
 }
 
-/** Tools of this program in the cluster, each with one token that does not rotate. */
-function toolsOf({ settings, namespace }: ClusterAccess): TokenHolder[] {
+/** The enabled add-ons that need an ACL token: the snapshot CronJob and Prometheus. */
+function listAddOnTokenHolders({ settings, namespace }: ClusterAccess): TokenHolder[] {
   const { servers, backups, monitoring } = settings;
-  const tools: TokenHolder[] = [];
-  const add = (name: string, rules: readonly string[], namespace: pulumi.Input<string>) =>
-    tools.push({ name, rules, namespace, secretName: `${name}-token`, generation: 1, revokeOld: false });
-  if (servers?.platform === "kubernetes" && backups) add(snapshotTool, snapshotRules, namespace);
-  // Existing servers without a management token need no tokens, or refuse to make any.
-  const makesTokens = servers?.platform !== "existing" || servers.managementToken !== undefined;
-  if (monitoring?.scrape && makesTokens) add(metricsTool, metricsRules, monitoring.namespace ?? namespace);
-  return tools;
+  const holders: TokenHolder[] = [];
+
+  if (servers?.platform === "kubernetes" && backups) {
+    holders.push(buildAddOnTokenHolder(snapshotTokenName, snapshotRules, namespace));
+  }
+
+  // Existing servers without a management token either need no tokens or would deny the request to create one.
+  const canCreateTokens = servers?.platform !== "existing" || servers.managementToken !== undefined;
+  if (monitoring?.scrape && canCreateTokens) {
+    holders.push(buildAddOnTokenHolder(metricsTokenName, metricsRules, monitoring.namespace ?? namespace));
+  }
+
+  return holders;
 }
 
-/** What is in the cluster besides agents and servers. */
-export function createTools({ settings, cluster }: Stack, { outputs }: Servers, access?: AccessTokens): void {
+/** An add-on has a single token, which is never rotated. */
+function buildAddOnTokenHolder(name: string, rules: readonly string[], namespace: pulumi.Input<string>): TokenHolder {
+  return { name, rules, namespace, secretName: `${name}-token`, generation: 1, revokeOld: false };
+}
+
+/** Creates the remaining Kubernetes resources: snapshots, monitoring and the ConfigMaps for applications. */
+export function createAddOns({ settings, cluster }: Stack, { outputs }: Servers, access?: AccessTokens): void {
   if (!cluster) return;
   const { apps = [], logins, agents } = settings;
-  const snapshotToken = access?.tokens[snapshotTool];
-  if (snapshotToken) createSnapshots(cluster, outputs.caCertificate, snapshotToken);
-  createMonitoring(cluster, outputs, access?.tokens[metricsTool]);
-  if (agents?.platform !== "kubernetes") return;
-  const namespaces = [...apps, ...(logins?.namespaces ?? [])].flatMap(({ namespace }) => namespace ?? []);
-  createSharedEnvironment(namespaces, cluster);
+
+  const snapshotToken = access?.tokens[snapshotTokenName];
+  if (snapshotToken) createSnapshotCronJob(cluster, outputs.caCertificate, snapshotToken);
+
+  createMonitoring(cluster, outputs, access?.tokens[metricsTokenName]);
+
+  if (agents?.platform === "kubernetes") {
+    const appNamespaces = [...apps, ...(logins?.namespaces ?? [])].flatMap(({ namespace }) => namespace ?? []);
+    createAccessConfigMaps(appNamespaces, cluster);
+  }
 }
 
-/** How each application reaches Consul, and the tokens of those outside Kubernetes. */
-export function appOutputs({ apps = [] }: Settings, access?: AccessTokens): Pick<ConsulOutputs, "apps" | "appTokens"> {
-  const environments = apps.map(({ name }) => [name, access?.tokens[name]?.apply(withEnvironment)] as const);
-  const outside = apps.filter(({ namespace }) => namespace === undefined);
-  const tokens = pulumi.output(Object.fromEntries(outside.map(({ name }) => [name, access?.secrets[name]])));
+/** The connection details of each application, and the tokens of the applications outside Kubernetes. */
+export function buildAppOutputs(
+  { apps = [] }: Settings,
+  access?: AccessTokens,
+): Pick<ConsulOutputs, "apps" | "appTokens"> {
+  const accessByApp = Object.fromEntries(apps.map(({ name }) => [name, access?.tokens[name]?.apply(buildAppAccess)]));
+
+  const externalApps = apps.filter(({ namespace }) => namespace === undefined);
+  const tokensByApp = Object.fromEntries(externalApps.map(({ name }) => [name, access?.secrets[name]]));
+  const appTokens = externalApps.length === 0 ? pulumi.output(tokensByApp) : pulumi.secret(tokensByApp);
+
   return {
-    apps: pulumi.output(Object.fromEntries(environments)) as ConsulOutputs["apps"],
-    appTokens: (outside.length === 0 ? tokens : pulumi.secret(tokens)) as ConsulOutputs["appTokens"],
+    apps: pulumi.output(accessByApp) as ConsulOutputs["apps"],
+    appTokens: appTokens as ConsulOutputs["appTokens"],
   };
 }

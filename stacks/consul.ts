@@ -1,59 +1,79 @@
 import * as pulumi from "@pulumi/pulumi";
 import { Cloud } from "../components/ecs/cloud";
 import { openNodesToServers } from "../components/ecs/network";
-import { appEnvironment } from "../components/kubernetes/app-environment";
-import { imageOf, reachCluster } from "../components/kubernetes/cluster";
-import { podWay } from "../components/kubernetes/pod-way";
+import { buildAppEnvironment } from "../components/kubernetes/app-environment";
+import { connectToCluster, getJobImage } from "../components/kubernetes/cluster";
+import { createPodTransport } from "../components/kubernetes/pod-way";
 import { Scope } from "../components/scope";
 import { Settings } from "../settings";
 import { createAgents } from "./agents";
-import { appOutputs, createTokens, createTools } from "./applications";
+import { buildAppOutputs, createAddOns, createTokens } from "./applications";
 import { createContents, loadContents } from "./contents";
-import { daysLeft, warnBefore } from "./expiry";
-import { machineUserData } from "./machines";
+import { countDaysLeft, warnBeforeExpiry } from "./expiry";
+import { buildMachineUserData } from "./machines";
 import { ConsulOutputs, outputsVersion } from "./outputs";
 import { createServers } from "./servers";
+import { Stack } from "./stack";
 
-/** One deployment as the settings describe it: servers, agents, or both. @param scope for a program with more than this */
-export function consulStack(
+/**
+ * Creates the deployment that the settings describe: servers, agents or both.
+ * @param scope the name prefix and parent, for a program that has other resources too
+ */
+export function createConsulStack(
   settings: Settings,
   cloud: Cloud,
-  pods = podWay,
+  podTransportFactory = createPodTransport,
   scope: Scope = { name: "consul", opts: {} },
 ): ConsulOutputs {
-  // Hooks guard the servers. Before this version a failure of one may be no more than a warning.
-  const cli = pulumi.requirePulumiVersion(">=3.238.0");
+  // The quorum gate runs in resource hooks. Older CLIs may treat a failed hook as only a warning.
+  const cliVersionChecked = pulumi.requirePulumiVersion(">=3.238.0");
+
   const contents = loadContents(settings, scope);
-  const cluster = settings.cluster && reachCluster(settings, settings.cluster, scope);
-  const stack = { settings, scope, cluster, cloud, pods };
+  const cluster = settings.cluster && connectToCluster(settings, settings.cluster, scope);
+  const stack: Stack = { settings, scope, cluster, cloud, podTransportFactory };
+
   const servers = createServers(stack);
-  const nodeGroup = nodeSecurityGroup(settings);
-  if (nodeGroup !== undefined) openNodesToServers(scope, nodeGroup, servers.addresses);
+  const nodeSecurityGroupId = getNodeSecurityGroupId(settings);
+  if (nodeSecurityGroupId !== undefined) openNodesToServers(scope, nodeSecurityGroupId, servers.addresses);
+
   const agents = createAgents(stack, servers);
   const retired = servers.retire(agents.ready);
+
   const access = createTokens(stack, servers);
   if (contents) createContents(stack, contents, { servers, agents, access, retired });
-  createTools(stack, servers, access);
-  const { datacenter, retryJoin, serverNames, serverUrls, caCertificate, expiry } = servers.outputs;
-  const { gossipKey, gossipKeys, agentToken, managementToken } = servers.outputs;
-  warnBefore(expiry, settings.certificates.warnDays);
+  createAddOns(stack, servers, access);
+
+  const { outputs } = servers;
+  warnBeforeExpiry(outputs.expiry, settings.certificates.warnDays);
+
   return {
-    outputsVersion: pulumi.output(cli.then(() => outputsVersion)),
+    outputsVersion: pulumi.output(cliVersionChecked.then(() => outputsVersion)),
     environment: pulumi.output(settings.environment),
-    ...{ datacenter, retryJoin, serverNames, serverUrls, caCertificate, expiry },
-    ...{ gossipKey, gossipKeys, agentToken, managementToken },
+    datacenter: outputs.datacenter,
+    retryJoin: outputs.retryJoin,
+    serverNames: outputs.serverNames,
+    serverUrls: outputs.serverUrls,
+    caCertificate: outputs.caCertificate,
+    expiry: outputs.expiry,
+    gossipKey: outputs.gossipKey,
+    gossipKeys: outputs.gossipKeys,
+    agentToken: outputs.agentToken,
+    managementToken: outputs.managementToken,
+    // Other stacks must not see a new version until the rollout has finished.
     consulVersion: retired.apply(() => settings.version),
-    consulImage: retired.apply(() => pulumi.output(imageOf(settings).name)),
-    appEnvironment: pulumi.output(appEnvironment()),
-    ...appOutputs(settings, access),
-    machineUserData: machineUserData(settings, servers),
+    consulImage: retired.apply(() => pulumi.output(getJobImage(settings).name)),
+    appEnvironment: pulumi.output(buildAppEnvironment()),
+    ...buildAppOutputs(settings, access),
+    machineUserData: buildMachineUserData(settings, servers),
     dnsSnippet: agents.dnsSnippet,
-    daysLeft: expiry.apply(daysLeft),
+    daysLeft: outputs.expiry.apply(countDaysLeft),
   };
 }
 
-/** The security group of the agents' nodes, wherever the settings name it. */
-function nodeSecurityGroup({ servers, agents }: Settings): pulumi.Input<string> | undefined {
+/** The security group of the Kubernetes nodes, which can be set in either consul:servers or consul:agents. */
+function getNodeSecurityGroupId({ servers, agents }: Settings): pulumi.Input<string> | undefined {
   if (servers?.platform === "ecs" && servers.nodeSecurityGroupId !== undefined) return servers.nodeSecurityGroupId;
   return agents?.platform === "kubernetes" ? agents.nodeSecurityGroupId : undefined;
 }
+
+export { createConsulStack as consulStack }; // ALIAS

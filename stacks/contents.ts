@@ -5,7 +5,7 @@ import { ContentsFolder } from "../components/contents/folder";
 import { ContentsSync } from "../components/contents/sync";
 import type { AccessTokens } from "../components/kubernetes/access-tokens";
 import type { Scope } from "../components/scope";
-import { valueOf } from "../components/value-of";
+import { resolveOutput } from "../components/value-of";
 import type { ConsulClient } from "../lib/consul-client";
 import { configuredFolders, DesiredState, loadDesiredState } from "../lib/contents/desired";
 import { formatList } from "../lib/contents/format";
@@ -76,13 +76,13 @@ export function createContents(
 /** Creates a client with the management token. Undefined for the servers of `npm start`. */
 export function connectToConsul(
   settings: Settings,
-  { way: transport, outputs }: Servers,
+  { transport, outputs }: Servers,
 ): (() => Promise<ConsulClient>) | undefined {
   if (transport === undefined) return undefined;
 
   const limits = settings.servers?.platform === "ecs" ? cloudAssistantLimits : execLimits;
   return async () => {
-    const token = await valueOf(outputs.managementToken);
+    const token = await resolveOutput(outputs.managementToken);
     // Agents do not have the management token in a file.
     return createRemoteClient({
       transport,

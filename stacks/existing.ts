@@ -1,7 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
-import { AccessTokens } from "../components/kubernetes/access-tokens";
+import { AccessTokens, TokenJobArgs } from "../components/kubernetes/access-tokens";
 import { ClusterAccess } from "../components/kubernetes/cluster";
-import { randomToken } from "../components/random";
+import { createRandomToken } from "../components/random";
 import { agentRules } from "../consul/acl";
 import { grantObjects } from "../consul/applications";
 import { ports } from "../consul/config";
@@ -9,66 +9,87 @@ import { agentDifferences } from "../consul/existing";
 import { merged } from "../consul/tree";
 import { ExistingServersSettings, Settings } from "../settings";
 import type { Expiry } from "./expiry";
-import { ConsulOutputs } from "./outputs";
-import { Stack, stackName } from "./stack";
+import type { ServerOutputs, Servers } from "./servers";
+import { getStackName, Stack } from "./stack";
 
-/** Servers that are there already, as far as the settings say it; secrets that they lack are "". */
-export function existingServers(stack: Stack, servers: ExistingServersSettings) {
-  const { addresses, gossipKey, otherGossipKey, caCertificate } = servers;
-  const keys = [gossipKey, otherGossipKey].filter((key) => key !== undefined);
-  const url = (address: string) =>
-    caCertificate === undefined ? `http://${address}:${ports.http}` : `https://${address}:${ports.https}`;
-  const outputs = {
-    datacenter: pulumi.output(stack.settings.datacenter),
-    retryJoin: pulumi.output([...addresses]),
-    serverNames: pulumi.output<string[]>([]),
-    serverUrls: pulumi.output(addresses.map(url)),
-    // Public, also where the settings have it encrypted.
-    caCertificate: pulumi.unsecret(pulumi.output(caCertificate ?? "")).apply((pem) => pem && `${pem.trim()}\n`),
-    gossipKey: secretOr(gossipKey),
-    gossipKeys: pulumi.secret(pulumi.all(keys)),
-    managementToken: secretOr(servers.managementToken),
-    // Whoever runs these servers renews their certificates and keys.
-    expiry: pulumi.output({} as Expiry),
-  };
-  if (servers.agentToken !== undefined || servers.managementToken === undefined || !stack.cluster) {
-    return { outputs: { ...outputs, agentToken: secretOr(servers.agentToken) }, addresses };
-  }
+type ExistingServers = Pick<Servers, "outputs" | "addresses"> & Partial<Pick<Servers, "ready">>;
+
+/**
+ * Describes servers that are managed outside Pulumi, from the settings. A secret that is not set becomes "". If the
+ * settings have a management token but no agent token, this creates the agent token.
+ */
+export function useExistingServers(stack: Stack, servers: ExistingServersSettings): ExistingServers {
+  const { addresses } = servers;
+  const outputs = buildServerOutputs(stack.settings, servers);
+
+  const needsAgentToken = servers.agentToken === undefined && servers.managementToken !== undefined;
+  if (!needsAgentToken || !stack.cluster) return { outputs, addresses };
+
   const { agentToken, access } = createAgentToken(stack, stack.cluster, outputs);
   return { outputs: { ...outputs, agentToken }, addresses, ready: pulumi.output([access]) };
 }
 
-/** The outputs that say where servers are and how to speak to them, whoever made the servers. */
-export type ServerOutputs = ReturnType<typeof existingServers>["outputs"];
+function buildServerOutputs({ datacenter }: Settings, servers: ExistingServersSettings): ServerOutputs {
+  const { addresses, gossipKey, otherGossipKey, caCertificate } = servers;
+  const gossipKeys = [gossipKey, otherGossipKey].filter((key) => key !== undefined);
+  const scheme = caCertificate === undefined ? "http" : "https";
 
-/** An empty text is not secret: `npm run debug` replaces every secret in its texts, and "" is in every text. */
-const secretOr = (value: pulumi.Input<string> | undefined) =>
-  value === undefined ? pulumi.output("") : pulumi.secret(value);
+  return {
+    datacenter: pulumi.output(datacenter),
+    retryJoin: pulumi.output([...addresses]),
+    serverNames: pulumi.output<string[]>([]),
+    serverUrls: pulumi.output(addresses.map((address) => `${scheme}://${address}:${ports[scheme]}`)),
+    // The certificate is public, even if the stack file stores it encrypted.
+    caCertificate: pulumi.unsecret(pulumi.output(caCertificate ?? "")).apply((pem) => pem && `${pem.trim()}\n`),
+    gossipKey: toSecretOrEmpty(gossipKey),
+    gossipKeys: pulumi.secret(pulumi.all(gossipKeys)),
+    agentToken: toSecretOrEmpty(servers.agentToken),
+    managementToken: toSecretOrEmpty(servers.managementToken),
+    // The operator of these servers renews their certificates and keys.
+    expiry: pulumi.output({} as Expiry),
+  };
+}
 
-/** The agents' token at existing servers, which a Job makes. */
+/** An empty string must not be secret: `npm run debug` redacts every secret, and "" matches everywhere. */
+function toSecretOrEmpty(value: pulumi.Input<string> | undefined): pulumi.Output<string> {
+  return value === undefined ? pulumi.output("") : pulumi.secret(value);
+}
+
+/** Generates the agents' ACL token, and runs a Job that creates it on the existing servers. */
 function createAgentToken(
   { settings, scope }: Stack,
   cluster: ClusterAccess,
-  outputs: Pick<ConsulOutputs, "serverUrls" | "caCertificate" | "managementToken">,
-) {
+  serverOutputs: TokenJobArgs["serverOutputs"],
+): { agentToken: pulumi.Output<string>; access: pulumi.Resource } {
   const { agentGeneration } = settings.tokens;
-  const token = (generation: number) => randomToken(`${scope.name}-agent-token-${generation}`, scope.opts);
-  const agentToken = token(agentGeneration);
-  // The one before stays valid until every agent has the new one.
-  const older = agentGeneration > 1 ? [token(agentGeneration - 1)] : [];
-  // An owner of its own: the Job of the applications revokes what is its owner's and not on its list.
-  const owner = { ...stackName(), stack: `${pulumi.getStack()} (agents)` };
+  const createToken = (generation: number) => createRandomToken(`${scope.name}-agent-token-${generation}`, scope.opts);
+
+  const agentToken = createToken(agentGeneration);
+  const validTokens = [agentToken];
+  // The previous token stays valid, because agents use it until the rollout reaches them.
+  if (agentGeneration > 1) validTokens.push(createToken(agentGeneration - 1));
+
+  // Use a separate owner. The applications' Job revokes every token of its owner that is not on its own list.
+  const owner = { ...getStackName(), stack: `${pulumi.getStack()} (agents)` };
   const rules = agentRules(settings.version);
-  const secrets = pulumi.all([agentToken, ...older]);
-  const objects = secrets.apply((secrets) => grantObjects(owner, [{ name: "agents", rules, secrets }]));
-  const job = { cluster, outputs, account: "consul-agents-token" };
-  const args = { holders: [], others: pulumi.secret(objects), stackName: owner, protect: false, job };
-  const access: pulumi.Resource = new AccessTokens(`${scope.name}-agents-access`, args, cluster.opts);
+  const objects = pulumi.all(validTokens).apply((secrets) => grantObjects(owner, [{ name: "agents", rules, secrets }]));
+
+  const access = new AccessTokens(
+    `${scope.name}-agents-access`,
+    {
+      holders: [],
+      extraObjects: pulumi.secret(objects),
+      stackName: owner,
+      protect: false,
+      job: { cluster, serverOutputs, serviceAccountName: "consul-agents-token" },
+    },
+    cluster.opts,
+  );
   return { agentToken, access };
 }
 
-/** The agents' own configuration, with what existing servers ask of agents. */
-export function agentExtras({ agents, servers }: Settings): Readonly<Record<string, unknown>> {
-  const own = agents?.extraConfig ?? {};
-  return servers?.platform === "existing" ? merged(own, agentDifferences(servers)) : own;
+/** The agents' `extraConfig`, plus the settings that they need to be compatible with existing servers. */
+export function getAgentExtraConfig({ agents, servers }: Settings): Readonly<Record<string, unknown>> {
+  const extraConfig = agents?.extraConfig ?? {};
+  return servers?.platform === "existing" ? merged(extraConfig, agentDifferences(servers)) : extraConfig;
 }

@@ -1,32 +1,37 @@
 import * as pulumi from "@pulumi/pulumi";
 
-/** When what is meant to be renewed runs out, RFC 3339. A stack with existing servers renews nothing, and has no dates. */
+/** When each credential expires or is due for rotation, in RFC 3339 format. Empty for a stack with existing servers. */
 export interface Expiry {
   ca: string;
   serverCertificate: string;
   gossipKey: string;
 }
 
+const millisecondsPerDay = 86_400_000;
+
+/** Whole days until a date. Negative if it has passed. */
 export function daysUntil(date: Date, now: Date): number {
-  return Math.floor((date.getTime() - now.getTime()) / 86_400_000);
+  return Math.floor((date.getTime() - now.getTime()) / millisecondsPerDay);
 }
 
-export function daysLeft(expiry: Expiry): Record<keyof Expiry, number> {
-  const days = Object.entries(expiry).map(([what, date]) => [what, daysUntil(new Date(date as string), new Date())]);
-  return Object.fromEntries(days) as Record<keyof Expiry, number>;
+export function countDaysLeft(expiry: Expiry): Record<keyof Expiry, number> {
+  const now = new Date();
+  const entries = Object.entries(expiry).map(([name, date]) => [name, daysUntil(new Date(date as string), now)]);
+  return Object.fromEntries(entries) as Record<keyof Expiry, number>;
 }
 
-const remedies: Readonly<Record<keyof Expiry, string>> = {
-  ca: "the certificate authority runs out: introduce the next one (docs/change.md)",
-  serverCertificate: "a server certificate runs out: `pulumi up` renews it",
-  gossipKey: "the gossip key is due: introduce the next one (docs/change.md)",
+const warnings: Readonly<Record<keyof Expiry, { readonly event: string; readonly fix: string }>> = {
+  ca: { event: "the CA certificate expires", fix: "Rotate the CA (docs/change.md)" },
+  serverCertificate: { event: "a server certificate expires", fix: "Run `pulumi up` to renew it" },
+  gossipKey: { event: "the gossip key is due for rotation", fix: "Rotate it (docs/change.md)" },
 };
 
-/** Warns, in previews too, of what has fewer days left than the limit. */
-export function warnBefore(expiry: pulumi.Output<Expiry>, limit: number): void {
+/** Warns about each credential that has fewer than `warnDays` days left, in previews too. */
+export function warnBeforeExpiry(expiry: pulumi.Output<Expiry>, warnDays: number): void {
   expiry.apply(async (dates) => {
-    for (const [what, days] of Object.entries(daysLeft(dates)) as [keyof Expiry, number][]) {
-      if (days < limit) await pulumi.log.warn(`${days} days left, ${remedies[what]} (${dates[what]})`);
+    for (const [name, days] of Object.entries(countDaysLeft(dates)) as [keyof Expiry, number][]) {
+      const { event, fix } = warnings[name];
+      if (days < warnDays) await pulumi.log.warn(`${days} days left until ${event} (${dates[name]}). ${fix}`);
     }
   });
 }

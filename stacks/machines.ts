@@ -1,20 +1,23 @@
 import * as pulumi from "@pulumi/pulumi";
-import { joining } from "../components/agent-node";
+import { combineJoinConfig } from "../components/agent-node";
 import { renderAgentUserData } from "../consul/machine/agent-user-data";
 import { Settings } from "../settings";
-import { agentExtras } from "./existing";
+import { getAgentExtraConfig } from "./existing";
 import { Servers } from "./servers";
 
-/** User data of machines with an agent, for other stacks. Servers first: an agent may be older than they, not newer. */
-export function machineUserData(settings: Settings, servers: Servers): pulumi.Output<string> {
+/** Builds user data that runs a client agent on another stack's instances. Empty without consul:machines. */
+export function buildMachineUserData(settings: Settings, servers: Servers): pulumi.Output<string> {
   const { machines } = settings;
-  // Not secret: `npm run debug` replaces every secret in its texts, and an empty secret is in every text.
+  // An empty string must not be secret: `npm run debug` redacts every secret, and "" matches everywhere.
   if (machines === undefined) return pulumi.output("");
-  const own = { ...settings, ...machines, extraConfig: agentExtras(settings) };
-  const text = pulumi
-    .all([joining(servers.outputs), servers.ready])
-    .apply(([{ datacenter, retryJoin, caCertificate: ca, ...secrets }]) =>
-      renderAgentUserData({ ...settings, config: { ...own, datacenter, retryJoin }, ca, secrets, dns: machines.dns }),
-    );
-  return pulumi.secret(text);
+
+  const agentSettings = { ...settings, ...machines, extraConfig: getAgentExtraConfig(settings) };
+
+  // Wait for the servers: an agent may run an older Consul version than its servers, but not a newer one.
+  const userData = pulumi.all([combineJoinConfig(servers.outputs), servers.ready]).apply(([joinConfig]) => {
+    const { datacenter, retryJoin, caCertificate, ...secrets } = joinConfig;
+    const config = { ...agentSettings, datacenter, retryJoin };
+    return renderAgentUserData({ ...settings, config, ca: caCertificate, secrets, dns: machines.dns });
+  });
+  return pulumi.secret(userData);
 }

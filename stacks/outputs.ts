@@ -4,51 +4,53 @@ import type { Expiry } from "./expiry";
 
 export type { AppAccess, EnvVar, TokenReference } from "../components/kubernetes/app-access";
 
-/** Version of the contract below. Fields are only ever added; a change of meaning raises this. */
+/** The version of `ConsulOutputs`. Fields are only ever added. Changing a field's meaning increments the version. */
 export const outputsVersion = 1;
 
-/** What a stack gives to others. `index.ts` exports exactly this, and `consulOutputs` reads it in another program. */
+/** The outputs of a Consul stack. `index.ts` exports them, and other programs read them with `consulOutputs`. */
 export interface ConsulOutputs {
   outputsVersion: pulumi.Output<number>;
   /** prod, staging, dev or local. */
   environment: pulumi.Output<string>;
   datacenter: pulumi.Output<string>;
   consulVersion: pulumi.Output<string>;
-  /** Image of Consul that the pods run, for Jobs of applications. */
+  /** The Consul image that the pods run. Applications can use it for their own Jobs. */
   consulImage: pulumi.Output<string>;
-  /** Addresses or names at which agents join, all servers. */
+  /** The IP addresses or DNS names of all servers, for an agent's `retry_join`. */
   retryJoin: pulumi.Output<string[]>;
   serverNames: pulumi.Output<string[]>;
-  /** Base URLs of the servers' HTTPS API, in the order of serverNames. */
+  /** The base URLs of the servers' HTTPS API, in the same order as `serverNames`. */
   serverUrls: pulumi.Output<string[]>;
-  /** PEM of the certificate authority, to check the servers with. Public. */
+  /** The CA certificate in PEM format, for verifying the servers. Not secret. */
   caCertificate: pulumi.Output<string>;
-  /** Secret. Encrypts gossip. */
+  /** Secret. The primary gossip encryption key. */
   gossipKey: pulumi.Output<string>;
-  /** Secret. Every node needs all of them: the one that encrypts first, then those that are accepted besides. */
+  /** Secret. The gossip keyring, with the primary key first. Every node needs all of these keys. */
   gossipKeys: pulumi.Output<string[]>;
-  /** Secret. The token with which agents register their nodes. */
+  /** Secret. The ACL token with which agents register their nodes. */
   agentToken: pulumi.Output<string>;
-  /** Secret. May do everything: for operators, never for an application. */
+  /** Secret. An ACL token with unrestricted access. For operators only, never for applications. */
   managementToken: pulumi.Output<string>;
-  /** Environment of an application's container, as a pod spec has it. */
+  /** The environment variables that point a container at its node's agent, in pod spec format. */
   appEnvironment: pulumi.Output<EnvVar[]>;
-  /** Applications of consul:apps by name. */
+  /** The connection details of each application in consul:apps, by name. */
   apps: pulumi.Output<Record<string, AppAccess>>;
-  /** Secret. The tokens of those applications that have no namespace, and so no Secret, by name. */
+  /** Secret. The ACL tokens of applications that have no namespace, and therefore no Kubernetes Secret, by name. */
   appTokens: pulumi.Output<Record<string, string>>;
-  /** Secret. User data of machines with an agent, which are no nodes of the cluster; empty without consul:machines. */
+  /** Secret. User data that runs an agent on an instance outside Kubernetes. Empty without consul:machines. */
   machineUserData: pulumi.Output<string>;
-  /** What to put into the cluster's CoreDNS by hand; empty where `up` has done it or there are no agents in Kubernetes. */
+  /** The configuration to add to CoreDNS manually. Empty if `pulumi up` adds it, or if no agents run in Kubernetes. */
   dnsSnippet: pulumi.Output<string>;
-  /** When the certificate authority, the first server certificate and the gossip key run out or are due; RFC 3339. */
+  /** When the CA and the first server certificate expire, and when the gossip key is due for rotation (RFC 3339). */
   expiry: pulumi.Output<Expiry>;
-  /** Whole days until each date of `expiry`, as of the last `up`. */
+  /** Whole days until each date in `expiry`, as of the last `pulumi up`. */
   daysLeft: pulumi.Output<Record<keyof Expiry, number>>;
 }
 
-/** Each output, and whether it is secret: in this stack and in every stack that reads it. */
-const isSecret: Readonly<Record<keyof ConsulOutputs, boolean>> = {
+type OutputName = keyof ConsulOutputs;
+
+/** Whether each output is secret, both in this stack and in every stack that reads it. */
+const isSecret: Readonly<Record<OutputName, boolean>> = {
   outputsVersion: false,
   environment: false,
   datacenter: false,
@@ -70,81 +72,114 @@ const isSecret: Readonly<Record<keyof ConsulOutputs, boolean>> = {
   expiry: false,
   daysLeft: false,
 };
-const names = Object.keys(isSecret) as (keyof ConsulOutputs)[];
-export const secretOutputs = names.filter((name) => isSecret[name]);
+
+const outputNames = Object.keys(isSecret) as (keyof ConsulOutputs)[];
+export const secretOutputs = outputNames.filter((name) => isSecret[name]);
+
+/** Properties that Pulumi, `await` and `JSON.stringify` probe on any object. */
+const probedProperty = /^_|^then$|^toJSON$/;
 
 /**
- * Reads another stack's outputs. Each field is read when it is used; secrets stay secret.
- * @throws (as a failed output) a line with the stack and the field, where a field is missing or the version is another.
+ * Reads the outputs of a Consul stack. Each field is read when it is accessed, and secrets stay secret. A field
+ * fails if the stack does not export it, or if the stack has a different `outputsVersion`.
  */
 export function consulOutputs(stack: pulumi.StackReference): ConsulOutputs {
   return new Proxy(isSecret as unknown as ConsulOutputs, {
     get(target, field) {
-      if (Object.hasOwn(target, field)) return readField(field as keyof ConsulOutputs);
-      // What TypeScript refuses at compile time, said at run time: Output<any>, JavaScript, a reader of another release.
-      if (typeof field === "string" && !(field in target) && !/^_|^then$|^toJSON$/.test(field)) {
-        throw new Error(`there is no output "${field}" of a Consul stack; there are ${names.join(", ")}`);
+      if (Object.hasOwn(target, field)) return readOutput(stack, field as OutputName);
+
+      // Catches what the compiler cannot: JavaScript callers, `any` values, and code written for another release.
+      const isUnknownOutput = typeof field === "string" && !(field in target) && !probedProperty.test(field);
+      if (isUnknownOutput) {
+        throw new Error(`a Consul stack has no output "${field}". Available outputs: ${outputNames.join(", ")}`);
       }
       return undefined;
     },
   });
+}
 
-  function readField(field: keyof ConsulOutputs): pulumi.Output<unknown> {
-    // getOutput, not outputs: reading the whole map would make every field secret as soon as one is.
-    const read = pulumi.all([stack.name, stack.getOutput("outputsVersion"), stack.getOutput(field)]);
-    const value = read.apply((read) => checked(field, read));
-    return isSecret[field] ? pulumi.secret(value) : value;
+function readOutput(stack: pulumi.StackReference, field: OutputName): pulumi.Output<unknown> {
+  // Not `stack.outputs`: reading the whole map would make every field secret if any one of them is.
+  const output = pulumi
+    .all([stack.name, stack.getOutput("outputsVersion"), stack.getOutput(field)])
+    .apply(([stackName, version, value]: [string, unknown, unknown]) => {
+      checkVersion(stackName, version);
+      checkValue(stackName, field, value);
+      return value;
+    });
+  return isSecret[field] ? pulumi.secret(output) : output;
+}
+
+function checkVersion(stackName: string, version: unknown): void {
+  if (version === undefined) {
+    throw new Error(
+      `stack ${stackName} has no output "outputsVersion". Check that it is a Consul stack and that it has been ` +
+        "deployed with `pulumi up`",
+    );
   }
+
+  if (version !== outputsVersion) {
+    throw new Error(
+      `stack ${stackName} exports outputs version ${JSON.stringify(version)}, but this program reads version ` +
+        `${outputsVersion}. Use the outputs package of the release that deployed that stack, or run \`pulumi up\` on ` +
+        "that stack with this release",
+    );
+  }
+}
+
+function checkValue(stackName: string, field: OutputName, value: unknown): void {
+  if (value === undefined) {
+    throw new Error(`stack ${stackName} has no output "${field}". Run \`pulumi up\` on that stack with this release`);
+  }
+
+  // Pulumi replaces a secret that it cannot decrypt with an empty object. Only appTokens is normally an object.
+  const isObject = typeof value === "object" && !Array.isArray(value);
+  if (isSecret[field] && field !== "appTokens" && isObject) {
+    throw new Error(formatDecryptionError(field, `stack ${stackName}`));
+  }
+}
+
+function formatDecryptionError(field: OutputName, stack: string): string {
+  return (
+    `cannot decrypt the secret output "${field}" of ${stack}. Both stacks need the same passphrase ` +
+    "(PULUMI_CONFIG_PASSPHRASE), or a secrets provider whose key you have permission to use"
+  );
 }
 
 /**
- * How an application of consul:apps reaches Consul. Secret for one outside Kubernetes: its environment has the token.
- * @throws (as a failed output) where there is no such application, with those that there are
+ * The connection details of an application in consul:apps. For an application outside Kubernetes the result is secret,
+ * because its environment contains the token. The output fails if there is no such application.
  */
 export function appAccess(consul: ConsulOutputs, name: string): pulumi.Output<AppAccess> {
   return consul.apps.apply((apps): pulumi.Output<AppAccess> => {
-    const access = apps[name] as Partial<AppAccess> | undefined;
-    if (access?.environment && access.secretName === "") return withToken(consul, name, access as AppAccess);
-    if (access?.environment) return pulumi.output(access as AppAccess);
-    if (access) {
-      throw new Error(`the Consul stack has no environment for "${name}": run \`pulumi up\` there with this release`);
+    const access = apps[name];
+    if (!access) {
+      const available = Object.keys(apps).sort().join(", ") || "none";
+      throw new Error(
+        `the Consul stack has no token for application "${name}" (available: ${available}). ` +
+          "Add it to consul:apps in that stack",
+      );
     }
-    const others = Object.keys(apps).sort().join(", ") || "none";
-    throw new Error(`the Consul stack has no token for "${name}", only for: ${others}; add it to consul:apps there`);
+
+    // Stacks deployed with an older release lack this field.
+    if (!(access as Partial<AppAccess>).environment) {
+      throw new Error(
+        `the Consul stack exports no environment for application "${name}". ` +
+          "Run `pulumi up` on that stack with this release",
+      );
+    }
+
+    const isOutsideKubernetes = access.secretName === "";
+    return isOutsideKubernetes ? addTokenToEnvironment(consul, name, access) : pulumi.output(access);
   });
 }
 
-function withToken(consul: ConsulOutputs, name: string, access: AppAccess): pulumi.Output<AppAccess> {
+function addTokenToEnvironment(consul: ConsulOutputs, appName: string, access: AppAccess): pulumi.Output<AppAccess> {
   return consul.appTokens.apply((tokens) => {
-    const value = tokens[name];
-    if (value === undefined) throw new Error(undecrypted("appTokens", "the Consul stack"));
-    const variables = tokenVariables.map((name) => ({ name, value }));
-    return { ...access, environment: [...access.environment, ...variables] };
+    const token = tokens[appName];
+    if (token === undefined) throw new Error(formatDecryptionError("appTokens", "the Consul stack"));
+
+    const tokenEnvVars = tokenVariables.map((name) => ({ name, value: token }));
+    return { ...access, environment: [...access.environment, ...tokenEnvVars] };
   });
-}
-
-const undecrypted = (field: keyof ConsulOutputs, stack: string) =>
-  `the secret output "${field}" of ${stack} cannot be decrypted here: both stacks need the same passphrase ` +
-  "(PULUMI_CONFIG_PASSPHRASE), or a secrets provider whose key you may use";
-
-function checked(field: keyof ConsulOutputs, [stack, version, value]: [string, unknown, unknown]): unknown {
-  if (version === undefined) {
-    throw new Error(
-      `stack ${stack} has no output "outputsVersion": is it a stack of this Consul program, and has \`pulumi up\` run there?`,
-    );
-  }
-  if (version !== outputsVersion) {
-    throw new Error(
-      `stack ${stack} gives outputs of version ${JSON.stringify(version)}, this program reads version ${outputsVersion}: ` +
-        "use the reader of the release that made them, or run `pulumi up` there with this one",
-    );
-  }
-  if (value === undefined) {
-    throw new Error(`stack ${stack} has no output "${field}": run \`pulumi up\` there with this release`);
-  }
-  // What Pulumi puts in the place of a secret that it cannot decrypt: an empty object. No other secret output is an object.
-  if (isSecret[field] && field !== "appTokens" && typeof value === "object" && !Array.isArray(value)) {
-    throw new Error(undecrypted(field, `stack ${stack}`));
-  }
-  return value;
 }

@@ -1,18 +1,19 @@
 import * as pulumi from "@pulumi/pulumi";
 import type { ConsulOutputs } from "./outputs";
 
-/** The outputs with one more for people: Markdown that Pulumi's console shows on the page of a stack (docs/facts/pulumi.md). */
-export function withReadme(outputs: ConsulOutputs) {
+/** Adds the `readme` output: Markdown that Pulumi Cloud shows on the stack's page (docs/facts/pulumi.md). */
+export function withReadme(outputs: ConsulOutputs): ConsulOutputs & { readme: pulumi.Output<string> } {
   const stack = pulumi.getStack();
   const { environment, datacenter, consulVersion, serverNames, serverUrls } = outputs;
-  const shown = pulumi.output({ environment, datacenter, consulVersion, serverNames, serverUrls });
-  const readme = shown.apply((own) =>
+  const summary = pulumi.output({ environment, datacenter, consulVersion, serverNames, serverUrls });
+
+  const readme = summary.apply((cluster) =>
     [
-      `# Consul ${own.datacenter} (${own.environment})`,
+      `# Consul ${cluster.datacenter} (${cluster.environment})`,
       "",
-      `Consul ${own.consulVersion}. Servers:`,
+      `Consul ${cluster.consulVersion}. Servers:`,
       "",
-      ...own.serverUrls.map((url, i) => `- ${own.serverNames[i] ?? "server"}: ${url}`),
+      ...cluster.serverUrls.map((url, i) => `- ${cluster.serverNames[i] ?? "server"}: ${url}`),
       "",
       "| what you want | in a clone of the program |",
       "| --- | --- |",
@@ -25,5 +26,6 @@ export function withReadme(outputs: ConsulOutputs) {
       "",
     ].join("\n"),
   );
+
   return { ...outputs, readme };
 }

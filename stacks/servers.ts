@@ -1,128 +1,183 @@
 import * as pulumi from "@pulumi/pulumi";
 import { createEcsServers } from "../components/ecs/servers";
-import { agentWay } from "../components/kubernetes/pod-way";
+import { createAgentTransport } from "../components/kubernetes/pod-way";
 import { createKubernetesServers } from "../components/kubernetes/servers";
-import { LocalNode, localLayout } from "../components/local/nodes";
+import { getLocalLayout, LocalNode } from "../components/local/nodes";
+import { describeServer } from "../components/server-node";
 import { Way } from "../components/servers/way";
 import { createBackupBucket } from "../components/snapshots/bucket";
-import { serverNodeOf } from "../components/server-node";
 import { createTrust, Trust } from "../components/trust";
 import { ports, ServerConfig } from "../consul/config";
 import { serverPodNames, serverPods } from "../consul/pod/pod";
 import { isNewer } from "../consul/releases";
 import { ExistingServersSettings, ServersSettings } from "../settings";
-import { existingServers, ServerOutputs } from "./existing";
-import { consulOutputs } from "./outputs";
+import { useExistingServers } from "./existing";
+import { ConsulOutputs, consulOutputs } from "./outputs";
 import { Stack } from "./stack";
+
+/** The addresses and credentials of the servers, regardless of who manages them. */
+export type ServerOutputs = Pick<
+  ConsulOutputs,
+  | "datacenter"
+  | "retryJoin"
+  | "serverNames"
+  | "serverUrls"
+  | "caCertificate"
+  | "gossipKey"
+  | "gossipKeys"
+  | "agentToken"
+  | "managementToken"
+  | "expiry"
+>;
 
 export interface Servers {
   readonly outputs: ServerOutputs;
-  /** How to ask them, through agents where they are not this stack's; undefined for servers that `npm start` runs. */
-  readonly way?: Pick<Way, "list" | "run"> | undefined;
-  /** Addresses, where this stack knows them beforehand. */
+  /** The servers' IP addresses, if the settings contain them. */
   readonly addresses: readonly string[];
-  /** What has to be there before anybody asks the servers for something; where this stack makes them. */
-  readonly exist: pulumi.Output<pulumi.Resource[]>;
-  /** The same, once every server is well and runs what it is to run. */
+  /** Runs commands on the servers, or on agents if this stack does not manage the servers. Undefined for local ones. */
+  readonly transport?: Pick<Way, "list" | "run"> | undefined;
+  /** The resources that must exist before anything sends a request to the servers. */
+  readonly created: pulumi.Output<pulumi.Resource[]>;
+  /** Like `created`, but resolves only when every server is healthy and runs the desired configuration. */
   readonly ready: pulumi.Output<pulumi.Resource[]>;
-  /** Takes away gossip keys and agents' tokens that no node needs any more, after something; says when. */
-  retire(after: pulumi.Output<unknown>): pulumi.Output<void>;
+  /** Removes unused gossip keys and agent tokens once `after` has resolved. The result resolves when that is done. */
+  readonly retire: (after: pulumi.Output<unknown>) => pulumi.Output<void>;
 }
 
-/** The servers of the settings: made by this stack, there already, or read from another stack's outputs. */
+type Deployment = Omit<Servers, "outputs" | "addresses">;
+type ManagedServersSettings = Exclude<ServersSettings, ExistingServersSettings>;
+
+/** For servers that this stack does not roll out: local ones, existing ones and those of another stack. */
+const withoutRollout: Deployment = {
+  created: pulumi.output<pulumi.Resource[]>([]),
+  ready: pulumi.output<pulumi.Resource[]>([]),
+  retire: (after) => after.apply(() => undefined),
+};
+
+/** Creates the servers, or refers to existing servers or to those of another stack. */
 export function createServers(stack: Stack): Servers {
-  const { settings, scope, cluster } = stack;
+  const { settings, cluster } = stack;
   const { servers } = settings;
-  const others = { ...nothingToDo, way: cluster && agentWay(cluster.reach) };
-  if (servers === undefined) return { ...others, ...serversOfAnotherStack(stack) };
-  if (servers.platform === "existing") return { ...others, ...existingServers(stack, servers) };
-  const endpoints = endpointsOf(servers, settings.cluster?.namespace ?? "");
-  const hosts = endpoints.map(({ host }) => host);
+  if (servers !== undefined && servers.platform !== "existing") return createManagedServers(stack, servers);
+
+  const transport = cluster && createAgentTransport(cluster.getKubectlOptions);
+  const externalServers = servers === undefined ? useServersStack(stack) : useExistingServers(stack, servers);
+  return { ...withoutRollout, transport, ...externalServers };
+}
+
+/** Reads the servers from the outputs of the stack in consul:serversStack. */
+function useServersStack({ settings, scope }: Stack): Omit<Servers, "transport" | "retire"> {
+  const { serversStack, version } = settings;
+  if (serversStack === undefined) throw new Error("either consul:servers or consul:serversStack must be set");
+
+  const outputs = consulOutputs(new pulumi.StackReference(serversStack, undefined, scope.opts));
+
+  // The other stack exports a new version only after all of its servers run it.
+  const ready = pulumi
+    .all([outputs.consulVersion, outputs.serverNames])
+    .apply(async ([serverVersion, serverNames]): Promise<pulumi.Resource[]> => {
+      if (serverNames.length === 0) {
+        throw new pulumi.RunError(
+          `consul:serversStack: ${serversStack} uses existing servers and does not manage them. ` +
+            "Copy its consul:servers setting to this stack instead",
+        );
+      }
+
+      await checkServerVersion(serversStack, serverVersion, version);
+      return [];
+    });
+
+  return { outputs, addresses: [], created: ready, ready };
+}
+
+/** Agents must not run a newer Consul version than their servers. */
+async function checkServerVersion(serversStack: string, serverVersion: string, agentVersion: string): Promise<void> {
+  if (!isNewer(agentVersion, serverVersion)) return;
+
+  const message =
+    `consul:version is ${agentVersion}, but the servers of ${serversStack} run ${serverVersion}: ` +
+    "update that stack first";
+  if (!pulumi.runtime.isDryRun()) throw new pulumi.RunError(message);
+
+  // Only warn in a preview. One pull request can upgrade both stacks, and it is previewed before either is updated.
+  await pulumi.log.warn(`${message}. Until then, \`pulumi up\` will not update any agent`);
+}
+
+function createManagedServers(stack: Stack, servers: ManagedServersSettings): Servers {
+  const { settings, scope } = stack;
+  const endpoints = listEndpoints(servers, settings.cluster?.namespace ?? "");
+  const retryJoin = endpoints.map(({ host }) => host);
   const trust = createTrust(`${scope.name}-trust`, { ...settings, servers: endpoints }, scope.opts);
+
   const config: ServerConfig = {
-    // These have the log level, and what else is the same on every server.
+    // The log level and the other options that are the same on every server.
     ...settings,
     ...servers,
-    retryJoin: hosts,
-    serverCount: hosts.length,
+    retryJoin,
+    serverCount: endpoints.length,
     ui: servers.platform === "kubernetes" ? servers.ui !== undefined : servers.ui,
     localAddress: "127.0.0.1",
     joinFirst: settings.migration?.servers ?? [],
     tls: settings.migration?.tls,
   };
+
   return {
-    ...runServers(stack, servers, config, trust),
+    ...deployServers(stack, servers, config, trust),
     outputs: {
       ...trust,
       datacenter: pulumi.output(settings.datacenter),
-      retryJoin: pulumi.output(hosts),
+      retryJoin: pulumi.output(retryJoin),
       serverNames: pulumi.output(endpoints.map(({ name }) => name)),
-      serverUrls: pulumi.output(hosts.map((host) => `https://${host}:${ports.https}`)),
+      serverUrls: pulumi.output(endpoints.map(({ host }) => `https://${host}:${ports.https}`)),
     },
     addresses: endpoints.flatMap(({ addresses }) => addresses),
   };
 }
 
-/** For servers that are not this stack's to change, and for those that run here. */
-const nothingToDo: Pick<Servers, "exist" | "ready" | "retire"> = {
-  exist: pulumi.output<pulumi.Resource[]>([]),
-  ready: pulumi.output<pulumi.Resource[]>([]),
-  retire: (after) => after.apply(() => undefined),
-};
-
-function serversOfAnotherStack({ settings: { serversStack, version }, scope }: Stack) {
-  if (serversStack === undefined) throw new Error("settings without servers and without serversStack");
-  const outputs = consulOutputs(new pulumi.StackReference(serversStack, undefined, scope.opts));
-  // The other stack says what its servers run once they all do.
-  const said = pulumi.all([outputs.consulVersion, outputs.serverNames]);
-  const ready = said.apply(async ([running, names]): Promise<pulumi.Resource[]> => {
-    if (names.length === 0) {
-      throw new pulumi.RunError(
-        `consul:serversStack: the servers of ${serversStack} are existing ones, which that stack has not made: give this stack the same consul:servers`,
-      );
-    }
-    if (!isNewer(version, running)) return [];
-    const late = `consul:version is ${version}, but the servers of ${serversStack} run ${running}: update that stack first`;
-    // One request raises the version in both stacks: its preview comes before either `up`.
-    if (!pulumi.runtime.isDryRun()) throw new pulumi.RunError(late);
-    await pulumi.log.warn(`${late}. Until then \`up\` changes no agent`);
-    return [];
-  });
-  return { outputs, addresses: [], exist: ready, ready };
+interface ServerEndpoint {
+  readonly name: string;
+  /** The IP address or DNS name at which other nodes reach the server. */
+  readonly host: string;
+  /** The IP addresses and DNS names for the server's certificate. */
+  readonly addresses: readonly string[];
+  readonly dnsNames: readonly string[];
 }
 
-type OwnServers = Exclude<ServersSettings, ExistingServersSettings>;
-
-/** Where each server is found, by address or by name, and what its certificate says of it. */
-function endpointsOf(servers: OwnServers, namespace: string) {
+function listEndpoints(servers: ManagedServersSettings, namespace: string): ServerEndpoint[] {
   if (servers.platform === "kubernetes") {
-    return serverPods(servers.count, namespace).map((pod) => ({
-      ...pod,
-      addresses: [],
-      dnsNames: serverPodNames(pod, namespace),
-    }));
+    const pods = serverPods(servers.count, namespace);
+    return pods.map((pod) => ({ ...pod, addresses: [], dnsNames: serverPodNames(pod, namespace) }));
   }
+
   return servers.nodes.map(({ name, address }) => ({ name, host: address, addresses: [address], dnsNames: [] }));
 }
 
-function runServers(stack: Stack, servers: OwnServers, config: ServerConfig, trust: Trust) {
-  const { settings, scope, cluster, cloud, pods } = stack;
-  const args = { settings, config, trust };
+function deployServers(stack: Stack, servers: ManagedServersSettings, config: ServerConfig, trust: Trust): Deployment {
+  const { settings, scope, cluster, cloud } = stack;
+
   if (servers.platform === "ecs") {
     const roleName = createBackupBucket(settings, scope)?.roleName ?? servers.roleName;
-    // Each has something in the cluster that talks to the servers themselves.
+    // Each of these features runs pods that call the servers' API directly.
     const { apps, logins, monitoring } = settings;
-    const apiForNodes = cluster !== undefined && [apps, logins, monitoring].some((block) => block !== undefined);
-    return createEcsServers(scope.name, { ...args, servers, cloud, roleName, apiForNodes }, scope.opts);
+    const apiForNodes = cluster !== undefined && [apps, logins, monitoring].some((feature) => feature !== undefined);
+
+    const args = { settings, config, trust, servers, cloud, roleName, apiForNodes };
+    const ecs = createEcsServers(scope.name, args, scope.opts);
+    return { transport: ecs.way, created: ecs.exist, ready: ecs.ready, retire: ecs.retire };
   }
+
   if (servers.platform === "kubernetes") {
-    if (!cluster) throw new Error("settings with servers in a cluster and without the cluster");
-    return createKubernetesServers({ ...args, cluster, servers, way: pods(servers.count, cluster.reach) });
+    if (!cluster) throw new Error("consul:cluster must be set to run the servers in Kubernetes");
+
+    const transport = stack.podTransportFactory(servers.count, cluster.getKubectlOptions);
+    const { ready, retire } = createKubernetesServers({ cluster, servers, config, trust, transport });
+    return { transport, created: ready, ready, retire };
   }
+
   for (const { name, address } of servers.nodes) {
-    // All nodes share one loopback here, so plain HTTP is on the node's own address.
-    const own = { ...config, localAddress: address };
-    new LocalNode(name, serverNodeOf(trust, name, own, { name, address }, localLayout(name)), trust.acl);
+    // All local nodes share one loopback interface, so each serves plain HTTP on its own address.
+    const nodeConfig = { ...config, localAddress: address };
+    new LocalNode(name, describeServer(trust, name, nodeConfig, { name, address }, getLocalLayout(name)), trust.acl);
   }
-  return nothingToDo;
+  return withoutRollout;
 }

@@ -1,18 +1,24 @@
 import * as pulumi from "@pulumi/pulumi";
 import { Cloud } from "../components/ecs/cloud";
 import { ClusterAccess } from "../components/kubernetes/cluster";
-import { podWay } from "../components/kubernetes/pod-way";
+import { createPodTransport } from "../components/kubernetes/pod-way";
 import { Scope } from "../components/scope";
+import { StackName } from "../consul/applications";
 import { Settings } from "../settings";
 
+/** The context that every part of a deployment is created in. */
 export interface Stack {
   readonly settings: Settings;
   readonly scope: Scope;
+  /** Undefined if the stack does not use Kubernetes. */
   readonly cluster: ClusterAccess | undefined;
-  /** The way to servers on machines, and what makes the way to servers in pods. */
+  /** The API client for servers on ECS. */
   readonly cloud: Cloud;
-  readonly pods: typeof podWay;
+  /** Creates the transport for servers in Kubernetes. */
+  readonly podTransportFactory: typeof createPodTransport;
 }
 
-/** Whose the policies and tokens are that this stack makes for applications. */
-export const stackName = () => ({ project: pulumi.getProject(), stack: pulumi.getStack() });
+/** Identifies this stack as the owner of the ACL policies and tokens that it creates for applications. */
+export function getStackName(): StackName {
+  return { project: pulumi.getProject(), stack: pulumi.getStack() };
+}

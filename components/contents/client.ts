@@ -45,7 +45,7 @@ export function createRemoteClient(args: ClientArgs): ConsulClient {
   };
 }
 
-/** Passes text on standard input, which keeps it out of the process list. The text must be JSON, base64 or a curl config. */
+/** Passes text on standard input, to keep it out of the process list. It must be JSON, base64 or a curl config. */
 function heredoc(command: string, text: string): string {
   return `${command} <<'END_OF_INPUT'\n${text}\nEND_OF_INPUT`;
 }

@@ -61,10 +61,13 @@ export async function exchange(args: ExchangeArgs, node: Machine, script: string
   return gunzipSync(unseal(output, key)).toString();
 }
 
-/** @returns the results in order @throws the first failure, after all running work has ended */
-async function mapConcurrently<T, R>(all: readonly T[], work: (element: T) => Promise<R>): Promise<R[]> {
+/**
+ * @returns the results in order
+ * @throws the first failure, after all running work has ended
+ */
+async function mapConcurrently<T, R>(elements: readonly T[], work: (element: T) => Promise<R>): Promise<R[]> {
   const results: R[] = [];
-  const queue = all.entries();
+  const queue = elements.entries();
   const worker = async (): Promise<void> => {
     for (const [i, element] of queue) results[i] = await work(element);
   };

@@ -1,15 +1,15 @@
 import * as pulumi from "@pulumi/pulumi";
-import { hookBeforeUpdate } from "../hook";
+import { createResourceHook } from "../hook";
 
 /**
- * Hooks that run before a component is created or its inputs change, in previews too. If the callback fails, Pulumi keeps
- * the old inputs, so the next update calls it again.
+ * Hooks that run before a component is created or its inputs change, in previews too. If the callback fails, Pulumi
+ * keeps the old inputs, so the next update calls it again.
  */
 export function beforeChange<Inputs>(
   name: string,
   callback: (oldInputs: Partial<Inputs>, newInputs: Partial<Inputs>) => Promise<void>,
 ): pulumi.ResourceHookBinding {
-  const hook = hookBeforeUpdate(name, async ({ oldInputs, newInputs }) => {
+  const hook = createResourceHook(name, async ({ oldInputs, newInputs }) => {
     try {
       await callback((await unwrap(oldInputs)) as Partial<Inputs>, (await unwrap(newInputs)) as Partial<Inputs>);
     } catch (error) {

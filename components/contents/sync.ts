@@ -8,7 +8,7 @@ import { previewChanges, Revision } from "../../lib/contents/preview";
 import { sync } from "../../lib/contents/sync";
 import { withRejectionHandlers } from "../error-reporting";
 import { progress } from "../servers/way";
-import { valueOf } from "../value-of";
+import { resolveOutput } from "../value-of";
 import type { ContentsFolder } from "./folder";
 import { beforeChange, throwRunError } from "./hooks";
 
@@ -81,7 +81,7 @@ function trackRevision(name: string, revision: pulumi.Output<string>, parent: pu
 
 async function runSync(name: string, client: ConsulClient, args: ContentsSyncArgs): Promise<void> {
   const { secretKeys, contentsSecrets, tokens } = args;
-  const values = await valueOf(pulumi.output({ secretKeys, contentsSecrets, tokens }));
+  const values = await resolveOutput(pulumi.output({ secretKeys, contentsSecrets, tokens }));
 
   const { written, kept } = await sync(client, resolveSecrets(args.desired, values), {
     tokens: values.tokens,

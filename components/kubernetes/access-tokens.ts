@@ -1,133 +1,162 @@
 import { Job } from "@pulumi/kubernetes/batch/v1/job";
 import { Secret } from "@pulumi/kubernetes/core/v1/secret";
+import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
-import { grantObjects, grantOwner, StackName } from "../../consul/applications";
 import { accessorId, AclObject } from "../../consul/acl";
+import { grantObjects, grantOwner, StackName } from "../../consul/applications";
 import { ports } from "../../consul/config";
 import { podLayout } from "../../consul/pod/pod";
 import { withApi } from "../../consul/scripts";
 import { Settings } from "../../settings";
-import { randomToken } from "../random";
+import { createRandomToken } from "../random";
 import { Grants, GrantsArgs } from "../servers/grants";
 import { TokenReference } from "./app-access";
-import { ClusterAccess, imageOf } from "./cluster";
-import { base64Values, labelsOf, serviceAccount } from "./objects";
-import { fileMounts, metadataOf, pod, temporaryMount } from "./pod";
+import { ClusterAccess, getJobImage } from "./cluster";
+import { buildLabels, createServiceAccount, encodeSecretData } from "./objects";
+import { buildPodMetadata, buildPodSpec, buildTmpMount, createFileMounts } from "./pod";
 
-/** Who gets a token: an application, or a tool of this program. */
+/** An application that gets an ACL token, or a built-in client such as the snapshot CronJob. */
 export interface TokenHolder {
   readonly name: string;
   readonly rules: readonly string[];
-  /** Where its Secret is; none for who is outside Kubernetes. */
+  /** The namespace of the token's Secret. Undefined for a holder outside Kubernetes. */
   readonly namespace: pulumi.Input<string> | undefined;
   readonly secretName: string;
   readonly generation: number;
-  /** Whether the token of the generation before is to be revoked. */
+  /** Whether to revoke the token of the previous generation. */
   readonly revokeOld: boolean;
 }
 
-interface TokensArgs {
+interface CommonArgs {
   readonly holders: readonly TokenHolder[];
   readonly stackName: StackName;
-  /** Refuse to delete what revokes tokens while somebody holds one. */
+  /** Protects the resources that revoke tokens, so that they cannot be deleted while tokens are still in use. */
   readonly protect: boolean;
-  /** What is to be in place besides. Secret. */
-  readonly others?: pulumi.Input<readonly AclObject[]>;
+  /** Additional ACL objects to apply. Secret. */
+  readonly extraObjects?: pulumi.Input<readonly AclObject[]>;
 }
 
-interface JobArgs {
+export interface TokenJobArgs {
   readonly cluster: ClusterAccess;
-  /** Name of the Job's service account; a second Job in the namespace needs another one. */
-  readonly account: string;
-  /** Of the servers; the token is secret. */
-  readonly outputs: Readonly<
-    Record<"caCertificate" | "managementToken", pulumi.Output<string>> & { serverUrls: pulumi.Output<string[]> }
-  >;
+  /** The name of the Job's service account. Each Job in a namespace needs its own. */
+  readonly serviceAccountName: string;
+  readonly serverOutputs: {
+    readonly serverUrls: pulumi.Output<string[]>;
+    readonly caCertificate: pulumi.Output<string>;
+    /** Secret. */
+    readonly managementToken: pulumi.Output<string>;
+  };
 }
 
-const labels = labelsOf("access-tokens");
-const minutes = 25;
+type ArgsWithJob = CommonArgs & { readonly job: TokenJobArgs };
+type ArgsWithServers = CommonArgs & { readonly servers: Omit<GrantsArgs, "owner"> };
+
+const labels = buildLabels("access-tokens");
+const jobDeadlineMinutes = 25;
 
 /**
- * Policies and tokens for applications and tools. A Job puts them in place and revokes what this stack does not want any
- * more; without a cluster `up` does so through a server. Secrets and outputs follow, so what can be read is valid already.
+ * ACL policies and tokens for applications and built-in clients. A Job applies them, and revokes those that the stack
+ * no longer declares. Without a Kubernetes cluster, `pulumi up` does the same through a server. Secrets and outputs
+ * wait for that step, so a token is valid by the time anyone can read it.
  */
 export class AccessTokens extends pulumi.ComponentResource {
+  /** Where each holder's token is stored, by holder name. */
   readonly tokens: Record<string, pulumi.Output<TokenReference>> = {};
-  /** The newest token of each holder. Secret. */
+  /** The current token of each holder, by holder name. Secret. */
   readonly secrets: Record<string, pulumi.Output<string>> = {};
 
-  constructor(
-    name: string,
-    args: TokensArgs & ({ readonly job: JobArgs } | { readonly servers: Omit<GrantsArgs, "owner"> }),
-    opts?: pulumi.ComponentResourceOptions,
-  ) {
+  constructor(name: string, args: ArgsWithJob | ArgsWithServers, opts?: pulumi.ComponentResourceOptions) {
     super("consul:index:AccessTokens", name, {}, opts);
-    const { holders, stackName, protect, others = [] } = args;
-    const parent = { parent: this };
-    const held = holders.map((holder) => {
-      const { generation, revokeOld, rules } = holder;
-      const token = (n: number) => randomToken(`${name}-${holder.name}-${n}`, parent);
-      const newest = token(generation);
-      const older = generation > 1 && !revokeOld ? [token(generation - 1)] : [];
-      return { holder, newest, grant: { name: holder.name, rules, secrets: [newest, ...older] } };
-    });
-    const wanted = pulumi.all([held.map(({ grant }) => grant), others]).apply(([grants, others]) => {
-      return [...grantObjects(stackName, grants), ...others];
-    });
-    const objects = pulumi.secret(wanted);
-    const done =
-      "job" in args
-        ? createJob(name, args, objects, this)
-        : new Grants(`${name}-grants`, { ...args.servers, owner: grantOwner(stackName) }, objects, {
-            ...parent,
-            protect,
-          });
-    for (const { holder, newest } of held) {
-      const own = `${name}-${holder.name}`;
-      this.secrets[holder.name] = done.urn.apply(() => newest);
-      this.tokens[holder.name] = createSecret(own, holder, newest, { ...parent, dependsOn: [done] });
+    const { holders, stackName, extraObjects = [] } = args;
+
+    const issued = holders.map((holder) => ({ holder, ...createHolderTokens(name, holder, this) }));
+    const grants = issued.map(({ holder, validTokens }) => ({
+      name: holder.name,
+      rules: holder.rules,
+      secrets: validTokens,
+    }));
+    const objects = pulumi
+      .all([grants, extraObjects])
+      .apply(([grants, extraObjects]) => [...grantObjects(stackName, grants), ...extraObjects]);
+
+    const applied = applyAclObjects(name, args, pulumi.secret(objects), this);
+
+    const secretOpts = { parent: this, dependsOn: [applied] };
+    for (const { holder, currentToken } of issued) {
+      this.secrets[holder.name] = applied.urn.apply(() => currentToken);
+      this.tokens[holder.name] = createTokenSecret(`${name}-${holder.name}`, holder, currentToken, secretOpts);
     }
   }
 }
 
-/** Its name is fixed: a pod that restarts before its deployment knows of a new token must find one. */
-function createSecret(
+/** Generates a holder's current token, and keeps the previous one until it is revoked. */
+function createHolderTokens(
+  name: string,
+  holder: TokenHolder,
+  parent: pulumi.Resource,
+): { currentToken: pulumi.Output<string>; validTokens: pulumi.Output<string>[] } {
+  const createToken = (generation: number) => createRandomToken(`${name}-${holder.name}-${generation}`, { parent });
+
+  const currentToken = createToken(holder.generation);
+  const validTokens = [currentToken];
+  if (holder.generation > 1 && !holder.revokeOld) validTokens.push(createToken(holder.generation - 1));
+
+  return { currentToken, validTokens };
+}
+
+/** @returns the resource that completes once the objects exist in Consul */
+function applyAclObjects(
+  name: string,
+  args: ArgsWithJob | ArgsWithServers,
+  objects: pulumi.Output<AclObject[]>,
+  parent: pulumi.Resource,
+): pulumi.Resource {
+  if ("job" in args) return createAclJob(name, args, objects, parent);
+
+  const grantsArgs = { ...args.servers, owner: grantOwner(args.stackName) };
+  return new Grants(`${name}-grants`, grantsArgs, objects, { parent, protect: args.protect });
+}
+
+/** The Secret's name is fixed, so a pod that restarts before its Deployment is updated still finds a token. */
+function createTokenSecret(
   name: string,
   { secretName, namespace }: TokenHolder,
   token: pulumi.Output<string>,
   opts: pulumi.CustomResourceOptions,
 ): pulumi.Output<TokenReference> {
-  const id = pulumi.unsecret(token.apply(accessorId));
+  const tokenAccessorId = pulumi.unsecret(token.apply(accessorId));
   if (namespace === undefined) {
-    return id.apply((accessorId) => ({ namespace: "", secretName: "", key: "", accessorId }));
+    return tokenAccessorId.apply((id) => ({ namespace: "", secretName: "", key: "", accessorId: id }));
   }
-  const data = token.apply((value) => base64Values({ token: value }));
+
+  const data = token.apply((value) => encodeSecretData({ token: value }));
   const secret = new Secret(name, { metadata: { name: secretName, namespace, labels }, type: "Opaque", data }, opts);
   return pulumi
-    .all([secret.metadata.namespace, secret.metadata.name, id])
-    .apply(([namespace, secretName, accessorId]) => ({ namespace, secretName, key: "token", accessorId }));
+    .all([secret.metadata.namespace, secret.metadata.name, tokenAccessorId])
+    .apply(([namespace, secretName, id]) => ({ namespace, secretName, key: "token", accessorId: id }));
 }
 
-/** Settles once it has succeeded. Other policies or tokens are another Job, and an `up` without a change runs none. */
-function createJob(
+/** Pulumi waits for the Job to succeed. A changed policy or token replaces it. Otherwise it does not run again. */
+function createAclJob(
   name: string,
-  { stackName, protect, job: { cluster, account, outputs } }: TokensArgs & { readonly job: JobArgs },
+  { stackName, protect, job }: ArgsWithJob,
   objects: pulumi.Output<AclObject[]>,
   parent: pulumi.Resource,
 ): Job {
-  const { settings, namespace, podMetadata } = cluster;
-  const { caCertificate, managementToken } = outputs;
+  const { settings, namespace, podMetadata } = job.cluster;
+  const { caCertificate, managementToken, serverUrls } = job.serverOutputs;
   const component = { name, namespace, labels, parent };
+
   const files = caCertificate.apply((ca) => ({ "acl.sh": withApi("scripts/acl.sh"), "ca.pem": ca }));
-  const secrets = pulumi.all([objects, managementToken]).apply(([all, token]): Record<string, string> => ({
-    ...Object.fromEntries(all.map(({ file, content }) => [file, content])),
+  const secretFiles = pulumi.all([objects, managementToken]).apply(([objects, token]): Record<string, string> => ({
+    ...Object.fromEntries(objects.map(({ file, content }) => [file, content])),
     "management-token": token,
   }));
-  const { urls, network } = wayToServers(settings, outputs.serverUrls);
-  const spec = pod({
+
+  const { urls, podNetwork } = getServerRoute(settings, serverUrls);
+  const podSpec = buildPodSpec({
     name: "script",
-    image: imageOf(settings),
+    image: getJobImage(settings),
     command: ["/bin/sh", `${podLayout.configDir}/acl.sh`, podLayout.secretDir],
     env: [
       { name: "CONSUL_HTTP_ADDR", value: urls.apply((urls) => urls.join(" ")) },
@@ -136,37 +165,50 @@ function createJob(
       { name: "ACL_OWNER", value: grantOwner(stackName) },
     ],
     resources: { requests: { cpu: "10m", memory: "32Mi" }, limits: { memory: "64Mi" } },
-    mounts: [...fileMounts(component, files, secrets), temporaryMount("Memory")],
+    mounts: [...createFileMounts(component, files, secretFiles), buildTmpMount("Memory")],
     spec: {
-      serviceAccountName: serviceAccount(component, account, protect),
+      serviceAccountName: createServiceAccount(component, job.serviceAccountName, protect),
       restartPolicy: "Never",
-      ...network,
+      ...podNetwork,
     },
   });
+
   return new Job(
     `${name}-job`,
     {
-      // The next `up` replaces a Job that failed, instead of looking at the failure again.
+      // The next `pulumi up` replaces a failed Job instead of reporting the same failure again.
       metadata: { namespace, labels, annotations: { "pulumi.com/replaceUnready": "true" } },
-      // No ttlSecondsAfterFinished: a Job that had vanished would be made again by the `up` after a refresh.
+      // No ttlSecondsAfterFinished: after a refresh, `pulumi up` would recreate a Job that had been cleaned up.
       spec: {
         backoffLimit: 1,
-        activeDeadlineSeconds: minutes * 60,
-        template: { metadata: metadataOf(labels, podMetadata), spec },
+        activeDeadlineSeconds: jobDeadlineMinutes * 60,
+        template: { metadata: buildPodMetadata(labels, podMetadata), spec: podSpec },
       },
     },
-    { parent, customTimeouts: { create: `${minutes + 5}m` } },
+    { parent, customTimeouts: { create: `${jobDeadlineMinutes + 5}m` } },
   );
 }
 
-/** The URLs of the servers for a pod, and what the pod's spec needs so that it reaches them. */
-function wayToServers({ servers, datacenter }: Settings, urls: pulumi.Output<string[]>) {
-  if (servers?.platform === "kubernetes") return { urls, network: {} };
-  // Servers on machines let the nodes' networks in, and not those of pods.
-  const ofNode = { hostNetwork: true, dnsPolicy: "ClusterFirstWithHostNet" };
-  if (servers?.platform !== "existing" || servers.caCertificate === undefined) return { urls, network: ofNode };
-  // Certificates as `consul tls cert create` makes them have this name, which no DNS knows, and no address.
-  const name = `server.${datacenter}.consul`;
-  const hostAliases = servers.addresses.map((ip) => ({ ip, hostnames: [name] }));
-  return { urls: pulumi.output([`https://${name}:${ports.https}`]), network: { ...ofNode, hostAliases } };
+/** The server URLs for a pod, and the pod spec fields that it needs to reach them. */
+interface ServerRoute {
+  readonly urls: pulumi.Output<string[]>;
+  readonly podNetwork: Pick<inputs.core.v1.PodSpec, "hostNetwork" | "dnsPolicy" | "hostAliases">;
+}
+
+function getServerRoute({ servers, datacenter }: Settings, urls: pulumi.Output<string[]>): ServerRoute {
+  if (servers?.platform === "kubernetes") return { urls, podNetwork: {} };
+
+  // Servers outside the cluster accept traffic from the node network, but not from the pod network.
+  const onHostNetwork = { hostNetwork: true, dnsPolicy: "ClusterFirstWithHostNet" };
+  if (servers?.platform !== "existing" || servers.caCertificate === undefined) {
+    return { urls, podNetwork: onHostNetwork };
+  }
+
+  // Certificates from `consul tls cert create` have this name, which is not in DNS, and lack the server's IP address.
+  const hostname = `server.${datacenter}.consul`;
+  const hostAliases = servers.addresses.map((ip) => ({ ip, hostnames: [hostname] }));
+  return {
+    urls: pulumi.output([`https://${hostname}:${ports.https}`]),
+    podNetwork: { ...onHostNetwork, hostAliases },
+  };
 }

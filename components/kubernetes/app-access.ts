@@ -1,25 +1,28 @@
-// The reader's package takes this file along, and nothing else of components/.
+// This is the only file of components/ that the outputs reader package (reader/) includes. Do not add imports.
 
-/** Variables in which an application finds its token: the second one is for Spring Cloud Consul. */
+/** The environment variables that hold an application's ACL token. The second one is for Spring Cloud Consul. */
 export const tokenVariables = ["CONSUL_HTTP_TOKEN", "SPRING_CLOUD_CONSUL_TOKEN"];
 
-/** One environment variable of a container, in the form a pod spec has it. */
+/** A container's environment variable, in pod spec format. */
 export type EnvVar =
   | { readonly name: string; readonly value: string }
   | { readonly name: string; readonly valueFrom: { readonly fieldRef: { readonly fieldPath: string } } }
   | { readonly name: string; readonly valueFrom: { readonly secretKeyRef: { name: string; key: string } } };
 
-/** Where a token is; texts are empty for an application outside Kubernetes, whose token is in the output `appTokens`. */
+/**
+ * The Kubernetes Secret that holds an ACL token. For an application outside Kubernetes, `namespace`, `secretName` and
+ * `key` are empty, and the token is in the `appTokens` output.
+ */
 export interface TokenReference {
   readonly namespace: string;
   readonly secretName: string;
   readonly key: string;
-  /** The token's public id: changes with the token, so it belongs into an annotation of the pods that use it. */
+  /** The token's public ID. Put it in a pod annotation, so that rotating the token restarts the pods. */
   readonly accessorId: string;
 }
 
-/** What one application of consul:apps needs to reach Consul. Nothing in it is secret. */
+/** What an application in consul:apps needs to connect to Consul. Contains no secrets. */
 export interface AppAccess extends TokenReference {
-  /** The whole environment of its container, as a pod spec has it; without the token for one outside Kubernetes. */
+  /** The container's environment variables, in pod spec format. Omits the token outside Kubernetes. */
   readonly environment: readonly EnvVar[];
 }

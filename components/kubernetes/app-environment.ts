@@ -3,51 +3,61 @@ import * as pulumi from "@pulumi/pulumi";
 import { ports } from "../../consul/config";
 import { AppAccess, EnvVar, TokenReference, tokenVariables } from "./app-access";
 import type { ClusterAccess } from "./cluster";
-import { labelsOf } from "./objects";
+import { buildLabels } from "./objects";
 
-export function fieldVariable(name: string, fieldPath: string): EnvVar {
+/** An environment variable that the downward API fills in. */
+export function buildFieldRefEnvVar(name: string, fieldPath: string): EnvVar {
   return { name, valueFrom: { fieldRef: { fieldPath } } };
 }
 
 /**
- * The environment with which a container reaches the agent of its own node; `CONFIG_SERVICE_*` is for Spring Cloud
- * Consul. An instance must be deregistered where it was registered, so the address is never a load balancer's.
- * Kubernetes expands `$(HOST_IP)` only from variables above it.
+ * The environment variables that point a container at the agent on its own node. A service instance must be
+ * deregistered on the agent where it was registered, so the address is never a load balancer.
  */
-export function appEnvironment(): EnvVar[] {
-  return [fieldVariable("HOST_IP", "status.hostIP"), fieldVariable("POD_IP", "status.podIP"), ...agentAt("$(HOST_IP)")];
+export function buildAppEnvironment(): EnvVar[] {
+  return [
+    // Must come first: Kubernetes expands `$(HOST_IP)` only from earlier variables.
+    buildFieldRefEnvVar("HOST_IP", "status.hostIP"),
+    buildFieldRefEnvVar("POD_IP", "status.podIP"),
+    ...buildAgentEnvVars("$(HOST_IP)"),
+  ];
 }
 
-function agentAt(host: string) {
+function buildAgentEnvVars(agentHost: string): { name: string; value: string }[] {
   return [
-    { name: "CONSUL_HTTP_ADDR", value: `http://${host}:${ports.http}` },
+    { name: "CONSUL_HTTP_ADDR", value: `http://${agentHost}:${ports.http}` },
+    // For Spring Cloud Consul.
     { name: "CONFIG_SERVICE_ENABLED", value: "true" },
-    { name: "CONFIG_SERVICE_HOST", value: host },
+    { name: "CONFIG_SERVICE_HOST", value: agentHost },
     { name: "CONFIG_SERVICE_PORT", value: String(ports.http) },
   ];
 }
 
-/** A token with the environment of the container that uses it. */
-export function withEnvironment(token: TokenReference): AppAccess {
-  if (token.secretName === "") return { ...token, environment: agentAt("127.0.0.1") };
+/** Combines a token reference with the environment variables of the application that uses the token. */
+export function buildAppAccess(token: TokenReference): AppAccess {
+  const isOutsideKubernetes = token.secretName === "";
+  if (isOutsideKubernetes) return { ...token, environment: buildAgentEnvVars("127.0.0.1") };
+
   const valueFrom = { secretKeyRef: { name: token.secretName, key: token.key } };
-  const tokens = tokenVariables.map((name) => ({ name, valueFrom }));
-  return { ...token, environment: [...appEnvironment(), ...tokens] };
+  const tokenEnvVars = tokenVariables.map((name) => ({ name, valueFrom }));
+  return { ...token, environment: [...buildAppEnvironment(), ...tokenEnvVars] };
 }
 
 /**
- * A ConfigMap in each namespace that has applications, for a `configMapRef` in manifests, which name it. Kubernetes puts no
- * node's address into such values, so the address is the Service that leads to the agent of the caller's own node.
+ * Creates the `consul-access` ConfigMap in each application namespace, for manifests to use in a `configMapRef`.
+ * Kubernetes does not expand `$(HOST_IP)` in ConfigMap values, so the address is the node-local agent Service.
  */
-export function createSharedEnvironment(
-  namespaces: readonly string[],
-  { scope, namespace, provider }: ClusterAccess,
-): void {
-  const data = pulumi.output(namespace).apply((own) => {
-    return Object.fromEntries(agentAt(`consul-agent.${own}.svc`).map(({ name, value }) => [name, value]));
+export function createAccessConfigMaps(appNamespaces: readonly string[], cluster: ClusterAccess): void {
+  const { scope, provider } = cluster;
+  const data = pulumi.output(cluster.namespace).apply((consulNamespace) => {
+    const envVars = buildAgentEnvVars(`consul-agent.${consulNamespace}.svc`);
+    return Object.fromEntries(envVars.map(({ name, value }) => [name, value]));
   });
-  for (const target of new Set(namespaces)) {
-    const metadata = { name: "consul-access", namespace: target, labels: labelsOf("access") };
-    new ConfigMap(`${scope.name}-access-${target}`, { metadata, data }, { ...scope.opts, provider });
+
+  for (const namespace of new Set(appNamespaces)) {
+    const metadata = { name: "consul-access", namespace, labels: buildLabels("access") };
+    new ConfigMap(`${scope.name}-access-${namespace}`, { metadata, data }, { ...scope.opts, provider });
   }
 }
+
+export { buildAppAccess as withEnvironment }; // ALIAS

@@ -4,64 +4,85 @@ import { Provider } from "@pulumi/kubernetes/provider";
 import * as pulumi from "@pulumi/pulumi";
 import { consulImage } from "../../consul/pod/image";
 import { ClusterSettings, Settings } from "../../settings";
-import { ownProviders } from "../providers";
+import { explicitProviders } from "../providers";
 import { Scope } from "../scope";
-import { valueOf } from "../value-of";
+import { resolveOutput } from "../value-of";
 import { KubectlOptions } from "./kubectl";
+import type { PodImage, PodMetadataSettings } from "./pod";
 
-/** A way into a Kubernetes cluster for Pulumi and for kubectl, and the namespace for everything of this program. */
+/** Access to a Kubernetes cluster for Pulumi and for kubectl, and the namespace that Consul runs in. */
 export interface ClusterAccess {
   readonly settings: Settings;
   readonly scope: Scope;
   readonly namespace: pulumi.Input<string>;
-  /** Labels and annotations for each pod. */
-  readonly podMetadata: Pick<ClusterSettings, "podLabels" | "podAnnotations">;
+  /** Labels and annotations for every pod. */
+  readonly podMetadata: PodMetadataSettings;
   readonly provider: Provider;
   readonly opts: pulumi.ComponentResourceOptions;
-  readonly reach: () => Promise<KubectlOptions>;
-  /** Takes over objects that an earlier stack left behind; where some are to outlive the stack. */
-  readonly adopter: Provider | undefined;
+  readonly getKubectlOptions: () => Promise<KubectlOptions>;
+  /** Adopts objects that an earlier stack retained. Undefined unless the servers' volumes outlive the stack. */
+  readonly adoptingProvider: Provider | undefined;
 }
 
-/** Reaches the cluster as the settings say and makes the namespace, unless it is somebody else's. */
-export function reachCluster(settings: Settings, cluster: ClusterSettings, scope: Scope): ClusterAccess {
-  const { agents, servers } = settings;
-  const { context, namespace, createNamespace } = cluster;
-  const way = { kubeconfig: kubeconfig(cluster, scope), context };
-  const name = scope.name === "consul" ? "cluster" : `${scope.name}-cluster`;
-  const provider = new Provider(name, way, scope.opts);
-  const reach = async () => ({ namespace, context, kubeconfig: await valueOf(pulumi.output(way.kubeconfig)) });
-  const inCluster = servers?.platform === "kubernetes";
-  const keeps = inCluster && servers.storage.keep && servers.storage.nfs === undefined;
-  const adopter = keeps
-    ? new Provider(`${name}-keeper`, { ...way, upsertExistingObjects: true }, scope.opts)
+/** Creates the Kubernetes providers, and the namespace unless `createNamespace` is false. */
+export function connectToCluster(settings: Settings, cluster: ClusterSettings, scope: Scope): ClusterAccess {
+  const { servers } = settings;
+  const { context, namespace } = cluster;
+
+  const kubeconfig = getKubeconfig(cluster, scope);
+  const providerName = scope.name === "consul" ? "cluster" : `${scope.name}-cluster`;
+  const provider = new Provider(providerName, { kubeconfig, context }, scope.opts);
+
+  const retainsVolumes =
+    servers?.platform === "kubernetes" && servers.storage.keep && servers.storage.nfs === undefined;
+  const adoptingProvider = retainsVolumes
+    ? new Provider(`${providerName}-keeper`, { kubeconfig, context, upsertExistingObjects: true }, scope.opts)
     : undefined;
-  const opts = { ...scope.opts, providers: [provider] };
-  const access = { settings, scope, podMetadata: cluster, provider, opts, reach, adopter };
-  if (!createNamespace) return { ...access, namespace };
-  // Agents are on the host's network and keep data on the host's disk, the Job that makes tokens at servers on ECS is on
-  // the host's network: the other levels forbid that. Servers in the cluster meet the strictest.
-  const level = inCluster && agents === undefined ? "restricted" : "privileged";
-  const made = new Namespace(
+
+  const access: ClusterAccess = {
+    settings,
+    scope,
+    namespace,
+    podMetadata: cluster,
+    provider,
+    adoptingProvider,
+    opts: { ...scope.opts, providers: [provider] },
+    getKubectlOptions: async () => ({ namespace, context, kubeconfig: await resolveOutput(pulumi.output(kubeconfig)) }),
+  };
+  if (!cluster.createNamespace) return access;
+
+  return { ...access, namespace: createNamespace(access).metadata.name };
+}
+
+function createNamespace({ settings, scope, namespace, provider, adoptingProvider }: ClusterAccess): Namespace {
+  // Only the servers meet the "restricted" Pod Security Standard. Agents use the host network and a host path, and the
+  // token Job uses the host network to reach servers on ECS. Both need "privileged".
+  const runsOnlyServers = settings.servers?.platform === "kubernetes" && settings.agents === undefined;
+  const labels = { "pod-security.kubernetes.io/enforce": runsOnlyServers ? "restricted" : "privileged" };
+
+  // To retain the PersistentVolumeClaims, their namespace must be retained too.
+  const opts = adoptingProvider ? { provider: adoptingProvider, retainOnDelete: true } : { provider };
+
+  return new Namespace(
     `${scope.name}-namespace`,
-    { metadata: { name: namespace, labels: { "pod-security.kubernetes.io/enforce": level } } },
-    // Without its namespace no claim is kept.
-    adopter ? { ...scope.opts, provider: adopter, retainOnDelete: true } : { ...scope.opts, provider },
+    { metadata: { name: namespace, labels } },
+    { ...scope.opts, ...opts },
   );
-  return { ...access, namespace: made.metadata.name };
 }
 
-/** The image with Consul, curl and a shell that Jobs run. */
-export function imageOf(settings: Settings) {
+/** The image for Jobs, which need Consul, curl and a shell. Uses the servers' custom image, or else the agents'. */
+export function getJobImage(settings: Settings): PodImage {
   const { servers, agents } = settings;
-  const own = servers?.platform === "kubernetes" ? servers.image : undefined;
-  return consulImage(settings, own ?? (agents?.platform === "kubernetes" ? agents.image : undefined));
+  const serverImage = servers?.platform === "kubernetes" ? servers.image : undefined;
+  const agentImage = agents?.platform === "kubernetes" ? agents.image : undefined;
+  return consulImage(settings, serverImage ?? agentImage);
 }
 
-function kubeconfig(settings: ClusterSettings, { opts: { parent } }: Scope): pulumi.Input<string> | undefined {
-  if (settings.kubeconfig !== undefined) return pulumi.secret(settings.kubeconfig);
-  if (settings.ackClusterId === undefined) return undefined;
-  // No temporaryDurationMinutes: credentials that change at each run would be a change of the provider at each run.
-  const opts = { parent, provider: ownProviders.get("alicloud") };
-  return pulumi.secret(getClusterCredentialOutput({ clusterId: settings.ackClusterId }, opts).kubeConfig);
+function getKubeconfig(cluster: ClusterSettings, scope: Scope): pulumi.Input<string> | undefined {
+  if (cluster.kubeconfig !== undefined) return pulumi.secret(cluster.kubeconfig);
+  if (cluster.ackClusterId === undefined) return undefined;
+
+  // No temporaryDurationMinutes: new credentials on every run would show up as a provider change on every run.
+  const opts = { parent: scope.opts.parent, provider: explicitProviders.get("alicloud") };
+  return pulumi.secret(getClusterCredentialOutput({ clusterId: cluster.ackClusterId }, opts).kubeConfig);
 }

@@ -1,32 +1,40 @@
 import { ConfigMapPatch } from "@pulumi/kubernetes/core/v1/configMapPatch";
 import * as pulumi from "@pulumi/pulumi";
 import { ports } from "../../consul/config";
-import { ClusterAccess } from "./cluster";
-import { createComponent, createNodeLocalService, labelsOf } from "./objects";
-import { stubDomain, stubDomainSnippet } from "./stub-domain";
 import { DnsSettings } from "../../settings";
+import { ClusterAccess } from "./cluster";
+import { buildLabels, createComponent, createNodeLocalService } from "./objects";
+import { renderStubDomain, renderStubDomainSnippet } from "./stub-domain";
 
-/** DNS for pods, by their own node's agent. @returns what to put into CoreDNS by hand; empty where `up` has done it */
+/**
+ * Resolves `.consul` names for pods. CoreDNS forwards these queries to the node-local `consul-dns` Service, so the
+ * agent on the CoreDNS pod's node answers, not the agent on the querying pod's node (docs/dns.md).
+ * @returns the configuration to add to CoreDNS manually. Empty if `pulumi up` adds it.
+ */
 export function createClusterDns(settings: DnsSettings, cluster: ClusterAccess): pulumi.Output<string> {
-  const component = { ...createComponent("ClusterDns", "dns", cluster), labels: labelsOf("agent") };
+  // The Service selects the agents' pods.
+  const component = { ...createComponent("ClusterDns", "dns", cluster), labels: buildLabels("agent") };
   const { name, parent } = component;
-  const at53 = { port: 53, targetPort: ports.dns };
-  const open = [
-    { name: "dns-tcp", protocol: "TCP", ...at53 },
-    { name: "dns-udp", protocol: "UDP", ...at53 },
-  ];
-  const spec = { clusterIP: settings.clusterIp, ports: open };
-  const service = createNodeLocalService(component, "consul-dns", spec);
-  const domain = service.spec.clusterIP.apply((address) => ({ address, port: settings.port }));
-  if (settings.coredns !== "patch") return domain.apply(stubDomainSnippet);
-  // A key of its own in a ConfigMap whose keys CoreDNS imports. Never the Corefile: that is one text, server-side apply owns
-  // it whole or not at all, and giving it back on `destroy` would leave the cluster without any DNS.
+
+  const service = createNodeLocalService(component, "consul-dns", {
+    clusterIP: settings.clusterIp,
+    ports: [
+      { name: "dns-tcp", protocol: "TCP", port: 53, targetPort: ports.dns },
+      { name: "dns-udp", protocol: "UDP", port: 53, targetPort: ports.dns },
+    ],
+  });
+  const stubDomain = service.spec.clusterIP.apply((address) => ({ address, port: settings.port }));
+  if (settings.coredns !== "patch") return stubDomain.apply(renderStubDomainSnippet);
+
+  // Add a separate key to a ConfigMap that CoreDNS imports. Never patch the Corefile: it is a single field, so
+  // server-side apply would own all of it, and `pulumi destroy` would remove it and leave the cluster without DNS.
   const metadata = {
     name: settings.configMap,
     namespace: settings.configMapNamespace,
     annotations: { "pulumi.com/patchFieldManager": "consul-dns" },
   };
-  const data = { [settings.key]: domain.apply(stubDomain) };
+  const data = { [settings.key]: stubDomain.apply(renderStubDomain) };
   new ConfigMapPatch(`${name}-stub-domain`, { metadata, data }, { parent });
+
   return pulumi.output("");
 }

@@ -1,21 +1,40 @@
-import { execFile } from "child_process";
+import { execFile, ExecFileException } from "child_process";
 
-/** Runs a program. @returns what it prints @throws its last words */
+interface ExecuteOptions {
+  /** Written to standard input. */
+  readonly input: string;
+  /** The timeout, after which the process is killed. */
+  readonly seconds: number;
+  readonly env: NodeJS.ProcessEnv;
+}
+
+const maxOutputBytes = 256 * 1024 * 1024;
+
+/**
+ * Runs a program and returns its standard output.
+ * @throws the last line of its standard error, if it fails
+ */
 export function execute(
   file: string,
   args: readonly string[],
-  { input, seconds, env }: { input: string; seconds: number; env: NodeJS.ProcessEnv },
+  { input, seconds, env }: ExecuteOptions,
 ): Promise<string> {
+  function describeFailure(error: ExecFileException, stderr: string): string {
+    if (error.code === "ENOENT") return `${file} is not on PATH`;
+    if (error.killed) return `timed out after ${seconds} s`;
+
+    const lastLine = stderr.trim().split("\n").at(-1) ?? "";
+    return lastLine === "" ? error.message : lastLine;
+  }
+
   return new Promise((resolve, reject) => {
-    const options = { env, timeout: seconds * 1000, killSignal: "SIGKILL" as const, maxBuffer: 256 << 20 };
+    const options = { env, timeout: seconds * 1000, killSignal: "SIGKILL" as const, maxBuffer: maxOutputBytes };
     const child = execFile(file, args, options, (error, stdout, stderr) => {
-      if (!error) return void resolve(stdout);
-      const [last = ""] = stderr.trim().split("\n").slice(-1);
-      if (error.code === "ENOENT") reject(new Error(`${file} is not on PATH`));
-      else if (error.killed) reject(new Error(`no answer within ${seconds} s`));
-      else reject(new Error(last === "" ? error.message : last));
+      if (error) reject(new Error(describeFailure(error, stderr)));
+      else resolve(stdout);
     });
-    // One that ends before it has read everything says so by itself.
+
+    // Ignore EPIPE. A process that exits before it has read all input reports its own error.
     child.stdin?.on("error", () => undefined);
     child.stdin?.end(input);
   });

@@ -9,52 +9,80 @@ export type KubectlOptions = Pick<
   "namespace" | "ackClusterId" | "kubeconfig" | "context"
 >;
 
-/** How kubectl is called. A kubeconfig of the settings is in a file until `remove`, or until this process ends. */
-export async function kubectlCall(cluster: KubectlOptions) {
+/** The flags and the environment that point kubectl at a cluster and a namespace. */
+export interface KubectlInvocation {
+  readonly args: string[];
+  readonly env: NodeJS.ProcessEnv;
+  /** Deletes the temporary kubeconfig, if there is one. Also runs when this process exits. */
+  readonly remove: () => void;
+}
+
+export interface KubectlRunOptions {
+  /** Written to standard input. */
+  readonly input?: string;
+  /** The timeout. Defaults to 30. */
+  readonly seconds?: number;
+}
+
+/** Selects the context. If the settings contain a kubeconfig, writes it to a temporary file. */
+export async function prepareKubectl(cluster: KubectlOptions): Promise<KubectlInvocation> {
   const { namespace, kubeconfig } = cluster;
   const env = { ...process.env };
-  let directory: string | undefined;
-  const remove = () => {
-    process.off("exit", remove);
-    if (directory !== undefined) rmSync(directory, { recursive: true, force: true });
+
+  let tempDirectory: string | undefined;
+  const cleanUp = (): void => {
+    process.off("exit", cleanUp);
+    if (tempDirectory !== undefined) rmSync(tempDirectory, { recursive: true, force: true });
   };
-  process.once("exit", remove);
+  process.once("exit", cleanUp);
+
   try {
     if (kubeconfig !== undefined) {
-      directory = mkdtempSync(join(tmpdir(), "consul-kubeconfig-"));
-      env.KUBECONFIG = join(directory, "config");
+      tempDirectory = mkdtempSync(join(tmpdir(), "consul-kubeconfig-"));
+      env.KUBECONFIG = join(tempDirectory, "config");
       writeFileSync(env.KUBECONFIG, kubeconfig, { mode: 0o600 });
     }
-    const context = await contextOf(cluster, env);
-    const args = [...(context === undefined ? [] : [`--context=${context}`]), `--namespace=${namespace}`];
-    return { args, env, remove };
+
+    const context = await findContext(cluster, env);
+    const contextFlags = context === undefined ? [] : [`--context=${context}`];
+    return { args: [...contextFlags, `--namespace=${namespace}`], env, remove: cleanUp };
   } catch (error) {
-    remove();
+    cleanUp();
     throw error;
   }
 }
 
-/** Runs kubectl in a cluster's namespace, for 30 s unless given. @throws its last words */
+/**
+ * Runs kubectl in the cluster's Consul namespace and returns its standard output.
+ * @throws the last line of its standard error, if it fails
+ */
 export async function kubectl(
   cluster: KubectlOptions,
   args: readonly string[],
-  { input = "", seconds = 30 }: { input?: string; seconds?: number } = {},
+  { input = "", seconds = 30 }: KubectlRunOptions = {},
 ): Promise<string> {
   try {
-    const { args: own, env, remove } = await kubectlCall(cluster);
-    return await execute("kubectl", [...own, ...args], { input, seconds, env }).finally(remove);
+    const invocation = await prepareKubectl(cluster);
+    const options = { input, seconds, env: invocation.env };
+    return await execute("kubectl", [...invocation.args, ...args], options).finally(invocation.remove);
   } catch (error) {
     throw new Error(`kubectl ${args[0] ?? ""}: ${(error as Error).message}`, { cause: error });
   }
 }
 
-/** ACK calls a context by the user and the cluster's id. */
-async function contextOf({ context, ackClusterId }: KubectlOptions, env: NodeJS.ProcessEnv) {
+/** The configured context, or else the one for the ACK cluster. ACK context names end with the cluster ID. */
+async function findContext(
+  { context, ackClusterId }: KubectlOptions,
+  env: NodeJS.ProcessEnv,
+): Promise<string | undefined> {
   if (context !== undefined || ackClusterId === undefined) return context;
-  const listed = await execute("kubectl", ["config", "get-contexts", "-o", "name"], { input: "", seconds: 10, env });
-  const own = listed.split("\n").filter((name) => name.endsWith(ackClusterId));
-  if (own.length === 1) return own[0];
-  throw new Error(
-    `${own.length === 0 ? "no context" : "more than one context"} of the kubeconfig ends with ${ackClusterId}: name it with --context`,
-  );
+
+  const output = await execute("kubectl", ["config", "get-contexts", "-o", "name"], { input: "", seconds: 10, env });
+  const matches = output.split("\n").filter((name) => name.endsWith(ackClusterId));
+  if (matches.length === 1) return matches[0];
+
+  const count = matches.length === 0 ? "no context" : "more than one context";
+  throw new Error(`the kubeconfig has ${count} for ACK cluster ${ackClusterId}. Select a context with --context`);
 }
+
+export { prepareKubectl as kubectlCall }; // ALIAS

@@ -9,69 +9,103 @@ import { AclObject } from "../../consul/acl";
 import { StackName } from "../../consul/applications";
 import { loginMethod, loginObjects } from "../../consul/logins";
 import { ClusterAccess } from "./cluster";
-import { createComponent, labelsOf } from "./objects";
+import { buildLabels, Component, createComponent } from "./objects";
+
+type SecretData = Readonly<Record<string, string>>;
 
 /**
- * What lets service accounts of the cluster log in. Consul asks the API server who owns a token, by an account that may review
- * tokens, and read the service accounts of those namespaces, because Consul looks at their annotations at each login.
- * With an empty list that account stays, unprotected: the logins end first, and the account goes once `consul:logins` does.
- * @returns secret
+ * Lets Kubernetes service accounts log in to Consul through an auth method. Creates the reviewer: the service account
+ * with which Consul validates their tokens at the API server.
+ *
+ * If the list of namespaces is empty, the reviewer stays but is unprotected. That way the logins are revoked first, and
+ * the reviewer is deleted when `consul:logins` is removed.
+ * @returns the ACL objects of the auth method. Secret.
  */
 export function createLogins(cluster: ClusterAccess, stackName: StackName): pulumi.Input<readonly AclObject[]> {
   const { logins, protect } = cluster.settings;
   if (logins === undefined) return [];
-  const { name, namespace, labels, parent } = createComponent("LoginReviewer", "login-reviewer", cluster);
-  const reviewing = { metadata: { name, namespace, labels }, automountServiceAccountToken: false };
-  const kept = { parent, protect: protect && logins.namespaces.length > 0 };
-  const account = new ServiceAccount(name, reviewing, kept).metadata.name;
-  const subjects = [{ kind: "ServiceAccount", name: account, namespace }];
-  const apiGroup = "rbac.authorization.k8s.io";
-  // The name is the cluster's, and another stack may have another namespace of this cluster.
-  const delegator = { name: pulumi.interpolate`${namespace}-login-reviewer`, labels };
-  const delegates = { apiGroup, kind: "ClusterRole", name: "system:auth-delegator" };
-  new ClusterRoleBinding(`${name}-delegator`, { metadata: delegator, roleRef: delegates, subjects }, { parent });
-  for (const of of new Set(logins.namespaces.map(({ namespace }) => namespace))) {
-    const metadata = { name, namespace: of, labels };
-    const rules = [{ apiGroups: [""], resources: ["serviceaccounts"], verbs: ["get"] }];
-    const role = new Role(`${name}-${of}`, { metadata, rules }, { parent });
-    const roleRef = { apiGroup, kind: "Role", name: role.metadata.name };
-    new RoleBinding(`${name}-${of}-binding`, { metadata, roleRef, subjects }, { parent });
-  }
-  // Consul stores this token, so the token must not expire. Kubernetes fills the Secret in.
-  const annotations = { "kubernetes.io/service-account.name": account };
-  const metadata = { name: `${name}-token`, namespace, labels, annotations };
-  const secret = new Secret(`${name}-token`, { metadata, type: "kubernetes.io/service-account-token" }, { parent });
-  if (logins.namespaces.length === 0) return [];
-  const reviewer = secret.data.apply((data: Data | undefined) => ({
-    // As the Consul servers reach it.
-    apiServer: logins.apiServer ?? "https://kubernetes.default.svc",
-    caCertificate: decoded(data, "ca.crt"),
-    token: decoded(data, "token"),
-  }));
-  return pulumi.secret(reviewer.apply((reviewer) => loginObjects(stackName, logins.namespaces, reviewer)));
+
+  const component = createComponent("LoginReviewer", "login-reviewer", cluster);
+  const { name, namespace, labels, parent } = component;
+  const loginNamespaces = new Set(logins.namespaces.map((login) => login.namespace));
+
+  const account = new ServiceAccount(
+    name,
+    { metadata: { name, namespace, labels }, automountServiceAccountToken: false },
+    { parent, protect: protect && loginNamespaces.size > 0 },
+  );
+  createReviewerRbac(component, account, loginNamespaces);
+  const tokenSecret = createReviewerToken(component, account);
+  if (loginNamespaces.size === 0) return [];
+
+  const objects = tokenSecret.data.apply((data: SecretData | undefined) =>
+    loginObjects(stackName, logins.namespaces, {
+      // The URL at which the Consul servers reach the API server.
+      apiServer: logins.apiServer ?? "https://kubernetes.default.svc",
+      caCertificate: decodeSecretValue(data, "ca.crt"),
+      token: decodeSecretValue(data, "token"),
+    }),
+  );
+  return pulumi.secret(objects);
 }
 
-type Data = Readonly<Record<string, string>>;
+/** Lets the reviewer create TokenReviews and read service accounts, whose annotations Consul checks at login. */
+function createReviewerRbac(
+  { name, namespace, labels, parent }: Component,
+  account: ServiceAccount,
+  loginNamespaces: ReadonlySet<string>,
+): void {
+  const apiGroup = "rbac.authorization.k8s.io";
+  const subjects = [{ kind: "ServiceAccount", name: account.metadata.name, namespace }];
 
-function decoded(data: Data | undefined, key: string): string {
+  new ClusterRoleBinding(
+    `${name}-delegator`,
+    {
+      // The name is cluster-wide, and another stack may use another namespace of the same cluster.
+      metadata: { name: pulumi.interpolate`${namespace}-login-reviewer`, labels },
+      roleRef: { apiGroup, kind: "ClusterRole", name: "system:auth-delegator" },
+      subjects,
+    },
+    { parent },
+  );
+
+  for (const loginNamespace of loginNamespaces) {
+    const metadata = { name, namespace: loginNamespace, labels };
+    const rules = [{ apiGroups: [""], resources: ["serviceaccounts"], verbs: ["get"] }];
+    const role = new Role(`${name}-${loginNamespace}`, { metadata, rules }, { parent });
+
+    const roleRef = { apiGroup, kind: "Role", name: role.metadata.name };
+    new RoleBinding(`${name}-${loginNamespace}-binding`, { metadata, roleRef, subjects }, { parent });
+  }
+}
+
+/** Consul stores the reviewer's token, so it must not expire. Kubernetes populates this Secret with such a token. */
+function createReviewerToken({ name, namespace, labels, parent }: Component, account: ServiceAccount): Secret {
+  const annotations = { "kubernetes.io/service-account.name": account.metadata.name };
+  const metadata = { name: `${name}-token`, namespace, labels, annotations };
+  return new Secret(`${name}-token`, { metadata, type: "kubernetes.io/service-account-token" }, { parent });
+}
+
+function decodeSecretValue(data: SecretData | undefined, key: string): string {
   const value = data?.[key];
   if (value === undefined) {
     throw new Error(
-      `the Secret of the login reviewer has no ${key} yet: Kubernetes fills it in within seconds, so run \`pulumi up\` ` +
-        "once more; where it stays empty, the cluster's controller manager gives out no tokens of service accounts",
+      `the token Secret of the login-reviewer service account has no ${key} yet. Kubernetes normally populates it ` +
+        "within seconds, so run `pulumi up` again. If it stays empty, kube-controller-manager is not issuing service " +
+        "account tokens",
     );
   }
   return Buffer.from(value, "base64").toString();
 }
 
-/** Tells the applications of each namespace which auth method is theirs. */
-export function nameLoginMethod(
+/** Publishes the auth method's name to applications, in a `consul-login` ConfigMap in each of their namespaces. */
+export function createLoginConfigMaps(
   { settings, scope, provider }: ClusterAccess,
   stackName: StackName,
   dependsOn: pulumi.Resource,
 ): void {
-  for (const namespace of new Set(settings.logins?.namespaces.map(({ namespace }) => namespace))) {
-    const metadata = { name: "consul-login", namespace, labels: labelsOf("logins") };
+  for (const namespace of new Set(settings.logins?.namespaces.map((login) => login.namespace))) {
+    const metadata = { name: "consul-login", namespace, labels: buildLabels("logins") };
     const data = { method: loginMethod(stackName) };
     new ConfigMap(`${scope.name}-login-${namespace}`, { metadata, data }, { ...scope.opts, provider, dependsOn });
   }

@@ -3,92 +3,115 @@ import { ConfigMap } from "@pulumi/kubernetes/core/v1/configMap";
 import { Endpoints } from "@pulumi/kubernetes/core/v1/endpoints";
 import { Service } from "@pulumi/kubernetes/core/v1/service";
 import * as pulumi from "@pulumi/pulumi";
-import { isIP } from "net";
 import { readFileSync } from "fs";
+import { isIP } from "net";
 import { join } from "path";
 import { parse } from "yaml";
 import { snapshotMetricsKey } from "../../consul/applications";
 import { ports } from "../../consul/config";
-import { ToldToAgents } from "../agent-node";
+import { JoinConfig } from "../agent-node";
 import { TokenReference } from "./app-access";
 import { ClusterAccess } from "./cluster";
-import { Component, createComponent, labelsOf, noWait } from "./objects";
+import { buildLabels, Component, createComponent, skipAwait } from "./objects";
 
-const file = (name: string) => readFileSync(join(__dirname, "..", "..", "monitoring", name), "utf8");
-const metrics = { path: "/v1/agent/metrics", params: { format: ["prometheus"] } };
-const snapshotMetrics = { path: `/v1/kv/${snapshotMetricsKey}`, params: { raw: [""], stale: [""] } };
+type Scheme = pulumi.Output<"http" | "https">;
+type MetricsToken = pulumi.Output<TokenReference> | undefined;
 
-/** The rules and the dashboard of monitoring/, and monitors whose targets have the job names that those ask for. */
-export function createMonitoring(
-  cluster: ClusterAccess,
-  { datacenter, caCertificate, retryJoin }: ToldToAgents,
-  token: pulumi.Output<TokenReference> | undefined,
-): void {
-  const { servers, backups, monitoring } = cluster.settings;
+const agentMetricsRequest = { path: "/v1/agent/metrics", params: { format: ["prometheus"] } };
+const snapshotMetricsRequest = { path: `/v1/kv/${snapshotMetricsKey}`, params: { raw: [""], stale: [""] } };
+
+/** Installs the alert rules and the dashboard from monitoring/, and scrape targets with the job names they expect. */
+export function createMonitoring(cluster: ClusterAccess, servers: JoinConfig, token: MetricsToken): void {
+  const { monitoring } = cluster.settings;
   if (!monitoring) return;
-  const component = createComponent("Monitoring", "monitoring", cluster);
-  const { name, parent } = component;
-  const { namespace = cluster.namespace } = monitoring;
-  const labels = { ...monitoring.labels, ...component.labels };
-  const custom = (resource: string, kind: string, object: string, spec: object) => {
-    const all = { apiVersion: "monitoring.coreos.com/v1", kind, metadata: { name: object, namespace, labels }, spec };
-    new CustomResource(`${name}-${resource}`, all, { parent });
+
+  const base = createComponent("Monitoring", "monitoring", cluster);
+  const component: Component = {
+    ...base,
+    namespace: monitoring.namespace ?? cluster.namespace,
+    labels: { ...monitoring.labels, ...base.labels },
   };
-  if (monitoring.rules) custom("rules", "PrometheusRule", "consul", parse(file("rules.yaml")) as object);
-  if (monitoring.dashboard) {
-    const metadata = { name: "consul-dashboard", namespace, labels: { ...labels, grafana_dashboard: "1" } };
-    const data = { "consul.json": file("dashboard.json") };
-    new ConfigMap(`${name}-dashboard`, { metadata, data }, { parent });
+
+  if (monitoring.rules) createAlertRules(component);
+  if (monitoring.dashboard) createDashboard(component);
+  if (monitoring.scrape) {
+    scrapeAgents(component, cluster, servers, token);
+    scrapeServers(component, cluster, servers, token);
   }
-  if (!monitoring.scrape) return;
-  const scrapePods = (component: string, podMetricsEndpoints: object[]) =>
-    custom(`${component}-pods`, "PodMonitor", `consul-${component}s`, {
-      namespaceSelector: { matchNames: [cluster.namespace] },
-      selector: { matchLabels: labelsOf(component) },
-      podMetricsEndpoints,
-    });
-  scrapePods("agent", [{ ...target("consul-agents", datacenter, token), port: "http", ...metrics }]);
-  const scheme = caCertificate.apply((ca) => (ca === "" ? "http" : "https"));
-  const trusted = { metadata: { name: "consul-servers-ca", namespace, labels }, data: { "ca.pem": caCertificate } };
-  const ca = new ConfigMap(`${name}-ca`, trusted, { parent });
-  const tlsConfig = pulumi.all([scheme, datacenter, ca.metadata.name]).apply(([scheme, datacenter, name]) => {
-    const tls = { ca: { configMap: { name, key: "ca.pem" } }, serverName: `server.${datacenter}.consul` };
-    return scheme === "https" ? tls : undefined;
-  });
-  const server = (job: string, path: object) => ({
-    ...target(job, datacenter, token),
+}
+
+function readMonitoringFile(name: string): string {
+  return readFileSync(join(__dirname, "..", "..", "monitoring", name), "utf8");
+}
+
+function createAlertRules(component: Component): void {
+  const spec = parse(readMonitoringFile("rules.yaml")) as object;
+  createOperatorResource(component, "rules", { kind: "PrometheusRule", name: "consul", spec });
+}
+
+function createDashboard({ name, namespace, labels, parent }: Component): void {
+  const metadata = { name: "consul-dashboard", namespace, labels: { ...labels, grafana_dashboard: "1" } };
+  const data = { "consul.json": readMonitoringFile("dashboard.json") };
+  new ConfigMap(`${name}-dashboard`, { metadata, data }, { parent });
+}
+
+function scrapeAgents(component: Component, cluster: ClusterAccess, servers: JoinConfig, token: MetricsToken): void {
+  const endpoint = {
+    ...buildScrapeEndpoint("consul-agents", servers.datacenter, token),
+    port: "http",
+    ...agentMetricsRequest,
+  };
+  createPodMonitor(component, cluster, "agent", [endpoint]);
+}
+
+function scrapeServers(component: Component, cluster: ClusterAccess, servers: JoinConfig, token: MetricsToken): void {
+  const { settings } = cluster;
+  const scheme: Scheme = servers.caCertificate.apply((ca) => (ca === "" ? "http" : "https"));
+  const tlsConfig = createTlsConfig(component, servers, scheme);
+
+  const buildEndpoint = (job: string, request: object): object => ({
+    ...buildScrapeEndpoint(job, servers.datacenter, token),
     scheme,
+    // The ports are named after their scheme.
     port: scheme,
     tlsConfig,
-    ...path,
+    ...request,
   });
-  const endpoints = [server("consul-servers", metrics)];
-  if (backups) endpoints.push(server("consul-snapshots", snapshotMetrics));
-  if (servers?.platform === "kubernetes") return void scrapePods("server", endpoints);
-  const own = { "app.kubernetes.io/component": "server-metrics" };
-  nameAddresses({ name, namespace, labels: { ...labels, ...own }, parent }, scheme, retryJoin);
-  const selector = { matchLabels: own };
-  custom("server-monitor", "ServiceMonitor", "consul-servers", { selector, endpoints });
+  const endpoints = [buildEndpoint("consul-servers", agentMetricsRequest)];
+  if (settings.backups) endpoints.push(buildEndpoint("consul-snapshots", snapshotMetricsRequest));
+
+  if (settings.servers?.platform === "kubernetes") {
+    createPodMonitor(component, cluster, "server", endpoints);
+    return;
+  }
+
+  const matchLabels = { "app.kubernetes.io/component": "server-metrics" };
+  const serviceLabels = { ...component.labels, ...matchLabels };
+  createExternalServersService({ ...component, labels: serviceLabels }, scheme, servers.retryJoin);
+  createOperatorResource(component, "server-monitor", {
+    kind: "ServiceMonitor",
+    name: "consul-servers",
+    spec: { selector: { matchLabels }, endpoints },
+  });
 }
 
-function nameAddresses(
+/** Stores the CA certificate in a ConfigMap. Returns the `tlsConfig` that refers to it, or undefined without TLS. */
+function createTlsConfig(
   { name, namespace, labels, parent }: Component,
-  scheme: pulumi.Output<"http" | "https">,
-  serverAddresses: pulumi.Output<string[]>,
-): void {
-  const metadata = { name: "consul-servers-metrics", namespace, labels };
-  const port = { name: scheme, port: scheme.apply((name) => ports[name]), protocol: "TCP" };
-  const spec = { clusterIP: "None", ports: [port] };
-  const object = { metadata: { ...metadata, annotations: noWait }, spec };
-  const service = new Service(`${name}-servers`, object, { parent });
-  const addresses = serverAddresses.apply((all) => all.map((ip) => ({ ip: addressOf(ip) })));
-  // Endpoints, not an EndpointSlice: Prometheus' operator looks for these unless told otherwise, and Kubernetes
-  // makes the slice from them.
-  const targets = { metadata: { ...metadata, name: service.metadata.name }, subsets: [{ addresses, ports: [port] }] };
-  new Endpoints(`${name}-servers-addresses`, targets, { parent });
+  { caCertificate, datacenter }: JoinConfig,
+  scheme: Scheme,
+): pulumi.Output<object | undefined> {
+  const metadata = { name: "consul-servers-ca", namespace, labels };
+  const configMap = new ConfigMap(`${name}-ca`, { metadata, data: { "ca.pem": caCertificate } }, { parent });
+
+  return pulumi.all([scheme, datacenter, configMap.metadata.name]).apply(([scheme, datacenter, configMapName]) => {
+    if (scheme !== "https") return undefined;
+    return { ca: { configMap: { name: configMapName, key: "ca.pem" } }, serverName: `server.${datacenter}.consul` };
+  });
 }
 
-function target(job: string, datacenter: pulumi.Output<string>, token?: pulumi.Output<TokenReference>) {
+/** The fields that every endpoint of a PodMonitor or ServiceMonitor has. */
+function buildScrapeEndpoint(job: string, datacenter: pulumi.Output<string>, token: MetricsToken): object {
   const credentials = token?.apply(({ secretName, key }) => ({ name: secretName, key }));
   return {
     interval: "30s",
@@ -100,11 +123,66 @@ function target(job: string, datacenter: pulumi.Output<string>, token?: pulumi.O
   };
 }
 
-/** @throws RunError where a server has a name: Kubernetes takes nothing but addresses for Endpoints */
-function addressOf(server: string): string {
+function createPodMonitor(
+  component: Component,
+  cluster: ClusterAccess,
+  role: "agent" | "server",
+  podMetricsEndpoints: object[],
+): void {
+  createOperatorResource(component, `${role}-pods`, {
+    kind: "PodMonitor",
+    name: `consul-${role}s`,
+    spec: {
+      namespaceSelector: { matchNames: [cluster.namespace] },
+      selector: { matchLabels: buildLabels(role) },
+      podMetricsEndpoints,
+    },
+  });
+}
+
+/** Creates a custom resource of the Prometheus Operator. */
+function createOperatorResource(
+  component: Component,
+  resourceSuffix: string,
+  { kind, name, spec }: { kind: string; name: string; spec: object },
+): void {
+  const { namespace, labels, parent } = component;
+  const manifest = { apiVersion: "monitoring.coreos.com/v1", kind, metadata: { name, namespace, labels }, spec };
+  new CustomResource(`${component.name}-${resourceSuffix}`, manifest, { parent });
+}
+
+/** Creates a headless Service without a selector, through which Prometheus discovers servers outside the cluster. */
+function createExternalServersService(
+  { name, namespace, labels, parent }: Component,
+  scheme: Scheme,
+  serverAddresses: pulumi.Output<string[]>,
+): void {
+  const port = { name: scheme, port: scheme.apply((scheme) => ports[scheme]), protocol: "TCP" };
+  const service = new Service(
+    `${name}-servers`,
+    {
+      metadata: { name: "consul-servers-metrics", namespace, labels, annotations: skipAwait },
+      spec: { clusterIP: "None", ports: [port] },
+    },
+    { parent },
+  );
+
+  // The Prometheus Operator discovers Endpoints by default. Kubernetes mirrors them to an EndpointSlice.
+  const addresses = serverAddresses.apply((servers) => servers.map((server) => ({ ip: requireIpAddress(server) })));
+  new Endpoints(
+    `${name}-servers-addresses`,
+    { metadata: { name: service.metadata.name, namespace, labels }, subsets: [{ addresses, ports: [port] }] },
+    { parent },
+  );
+}
+
+/** @throws RunError for a DNS name, because Endpoints accept only IP addresses */
+function requireIpAddress(server: string): string {
   if (isIP(server) > 0) return server;
+
   throw new pulumi.RunError(
-    `consul:monitoring.scrape: the servers' stack gives names (${server}), since its servers are pods, and not ` +
-      "addresses, which Prometheus needs here: set consul:monitoring.scrape: false, and have them scraped by the servers' own stack",
+    "consul:monitoring.scrape: Prometheus needs the servers' IP addresses, but the servers run in pods and " +
+      `their stack exports DNS names (${server}). Set consul:monitoring.scrape to false here, and scrape them from ` +
+      "the servers' stack",
   );
 }

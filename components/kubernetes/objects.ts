@@ -6,57 +6,74 @@ import { basename } from "path";
 import { ConsulNode } from "../../consul/node";
 import type { ClusterAccess } from "./cluster";
 
-export function labelsOf(component: string) {
+/** The standard labels of a component's objects, which also select its pods. */
+export function buildLabels(component: string): Record<string, string> {
   return { "app.kubernetes.io/name": "consul", "app.kubernetes.io/component": component };
 }
 
-/** For objects that `up` does not wait for: what it does wait for says more about Consul. */
-export const noWait = { "pulumi.com/skipAwait": "true" };
+/** Stops Pulumi from waiting for an object to become ready. For objects whose readiness says little about Consul. */
+export const skipAwait = { "pulumi.com/skipAwait": "true" };
 
-/** The files of a node that are secret, or those that are not, as data of a Secret or a ConfigMap. */
-export function filesOf({ files }: ConsulNode, kind: "secret" | "public"): Record<string, string> {
-  const own = files.filter(({ secret }) => secret === (kind === "secret"));
-  return Object.fromEntries(own.map(({ path, content }) => [basename(path), content]));
+/** A node's secret or public files by base name, as the data of a Secret or a ConfigMap. */
+export function getNodeFiles({ files }: ConsulNode, kind: "secret" | "public"): Record<string, string> {
+  const selected = files.filter(({ secret }) => secret === (kind === "secret"));
+  return Object.fromEntries(selected.map(({ path, content }) => [basename(path), content]));
 }
 
-export function base64Values(data: Readonly<Record<string, string>>): Record<string, string> {
+/** Encodes each value in base64, as the `data` field of a Secret requires. */
+export function encodeSecretData(data: Readonly<Record<string, string>>): Record<string, string> {
   return Object.fromEntries(Object.entries(data).map(([key, value]) => [key, Buffer.from(value).toString("base64")]));
 }
 
-/** A part of the program in a cluster. */
+/** A group of Kubernetes objects under one Pulumi component resource, such as the servers or the agents. */
 export interface Component {
-  /** How the names of its resources begin. */
+  /** The prefix of its Pulumi resource names. */
   readonly name: string;
-  /** Where its objects are. */
   readonly namespace: pulumi.Input<string>;
   readonly labels: Readonly<Record<string, string>>;
   readonly parent: pulumi.Resource;
 }
 
-export function createComponent(type: string, what: string, { scope, namespace, opts }: ClusterAccess): Component {
-  const name = `${scope.name}-${what}`;
+/**
+ * @param type the last part of the Pulumi type token
+ * @param role the suffix of the resource name, and the value of the `app.kubernetes.io/component` label
+ */
+export function createComponent(type: string, role: string, { scope, namespace, opts }: ClusterAccess): Component {
+  const name = `${scope.name}-${role}`;
   const parent = new pulumi.ComponentResource(`consul:index:${type}`, name, {}, opts);
-  return { name, namespace, labels: labelsOf(what), parent };
+  return { name, namespace, labels: buildLabels(role), parent };
 }
 
-/** Makes a service account that gets no token. @returns its name */
-export function serviceAccount(component: Component, name: string, protect?: boolean): pulumi.Output<string> {
+/** Creates a service account whose token is not mounted into pods, and returns its name. */
+export function createServiceAccount(component: Component, name: string, protect?: boolean): pulumi.Output<string> {
   const { namespace, labels, parent } = component;
-  const account = { metadata: { name, namespace, labels }, automountServiceAccountToken: false };
-  return new ServiceAccount(`${component.name}-account`, account, { parent, protect }).metadata.name;
+  const account = new ServiceAccount(
+    `${component.name}-account`,
+    { metadata: { name, namespace, labels }, automountServiceAccountToken: false },
+    { parent, protect },
+  );
+  return account.metadata.name;
 }
 
 /**
- * A Service that leads to the agent of the caller's own node, and to no other. It publishes addresses that are not ready:
- * without a leader no agent is, and each still answers from what the servers last knew. While an agent restarts, its
- * callers are refused at once; kube-proxy would else drop what they send, and they would wait.
+ * Creates a Service that routes only to the agent on the caller's node.
+ *
+ * It publishes addresses that are not ready, for two reasons. Without a leader no agent is ready, but each can still
+ * serve stale reads. And while an agent restarts, callers get "connection refused" at once. Without an endpoint,
+ * kube-proxy would drop their packets and they would wait for a timeout.
  */
 export function createNodeLocalService(
-  { name: resource, namespace, labels, parent }: Component,
+  component: Component,
   name: string,
   spec: Pick<inputs.core.v1.ServiceSpec, "ports" | "clusterIP">,
 ): Service {
-  const metadata = { name, namespace, labels, annotations: noWait };
-  const local = { selector: labels, internalTrafficPolicy: "Local", publishNotReadyAddresses: true };
-  return new Service(`${resource}-service`, { metadata, spec: { ...local, ...spec } }, { parent });
+  const { namespace, labels, parent } = component;
+  return new Service(
+    `${component.name}-service`,
+    {
+      metadata: { name, namespace, labels, annotations: skipAwait },
+      spec: { selector: labels, internalTrafficPolicy: "Local", publishNotReadyAddresses: true, ...spec },
+    },
+    { parent },
+  );
 }

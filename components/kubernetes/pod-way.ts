@@ -1,8 +1,9 @@
 import { plainCommandText } from "../../consul/machine/commands";
 import { serverPods, serverSet } from "../../consul/pod/pod";
 import { Machine, Outcome, RefusedError, Way } from "../servers/way";
-import { kubectl, KubectlOptions } from "./kubectl";
+import { kubectl, KubectlOptions, KubectlRunOptions } from "./kubectl";
 
+/** The fields of `kubectl get pods -o json` that are used here. */
 interface Pod {
   readonly metadata: { readonly name: string; readonly deletionTimestamp?: string };
   readonly status: {
@@ -14,96 +15,134 @@ interface Pod {
   };
 }
 
-/** `kubectl exec` into the servers' pods. @param count pods beyond that number are listed as long as they are there */
-export function podWay(count: number, reach: () => Promise<KubectlOptions>): Way {
+interface PodSummary {
+  readonly name: string;
+  readonly status: string;
+  readonly isReady: boolean;
+}
+
+/** How many agents a request tries, one after another, before the servers count as unreachable. */
+const maxAgentsToTry = 3;
+
+/** Errors of kubectl that a retry cannot fix. */
+const permanentError = /is not on PATH|\(Forbidden\)|\(Unauthorized\)/;
+
+/**
+ * Runs commands in the server pods with `kubectl exec`.
+ * @param count the desired number of servers. During a scale-down, the extra pods are listed until they are gone.
+ */
+export function createPodTransport(count: number, getKubectlOptions: () => Promise<KubectlOptions>): Way {
   const names = serverPods(count, "").map(({ name }) => name);
+
   return {
     names,
     list: async () => {
-      const cluster = await reach();
+      const cluster = await getKubectlOptions();
       const pods = await listPods(cluster, "server");
-      const all = [...new Set([...names, ...pods.map(({ name }) => name).sort()])];
-      return all.map((name) => {
-        const pod = pods.find((one) => one.name === name);
-        if (!pod) return missingPod(name);
-        const restart = `kubectl -n ${cluster.namespace} delete pod ${name}`;
-        return { id: name, name, status: pod.status, restart };
+      const allNames = new Set([...names, ...pods.map(({ name }) => name).sort()]);
+
+      return [...allNames].map((name) => {
+        const pod = pods.find((pod) => pod.name === name);
+        if (!pod) return describeMissingPod(name);
+        return { id: name, name, status: pod.status, restart: `kubectl -n ${cluster.namespace} delete pod ${name}` };
       });
     },
-    run: async (machines, command, seconds = 60) => {
-      const cluster = await reach();
-      return runEach(machines, ({ id }) => {
+    run: async (hosts, command, seconds = 60) => {
+      const cluster = await getKubectlOptions();
+      return runOnEachHost(hosts, ({ id }) => {
         const args = ["exec", "-i", id, "-c", "consul", "--", "sh"];
-        return ask(cluster, args, { input: plainCommandText(command), seconds });
+        return runKubectl(cluster, args, { input: plainCommandText(command), seconds });
       });
     },
   };
 }
 
-/** Agents that are asked, one after another, before their servers count as not to be reached. */
-const mostAgents = 3;
-
-/** The way to servers that another stack or somebody else has: each agent passes requests on to them. */
-export function agentWay(reach: () => Promise<KubectlOptions>): Pick<Way, "list" | "run"> {
+/** Runs commands in agent pods, which forward requests to the servers. For servers that this stack does not manage. */
+export function createAgentTransport(getKubectlOptions: () => Promise<KubectlOptions>): Pick<Way, "list" | "run"> {
   return {
-    ...podWay(0, reach),
+    ...createPodTransport(0, getKubectlOptions),
     list: async () => {
-      const cluster = await reach();
+      const cluster = await getKubectlOptions();
       const pods = await listPods(cluster, "agent");
-      const ready = pods.filter(({ isReady, status }) => isReady && status !== "Terminating");
-      if (ready.length === 0) {
-        throw new Error(`no agent of namespace ${cluster.namespace} is ready, and requests go through one of them`);
+
+      const readyPods = pods.filter(({ isReady, status }) => isReady && status !== "Terminating");
+      if (readyPods.length === 0) {
+        throw new Error(
+          `no Consul agent pod in namespace ${cluster.namespace} is ready. Requests to the servers go through an agent`,
+        );
       }
-      return ready.slice(0, mostAgents).map(({ name }) => ({ id: name, name, status: "Running" }));
+      return readyPods.slice(0, maxAgentsToTry).map(({ name }) => ({ id: name, name, status: "Running" }));
     },
   };
 }
 
-/** Lists the servers' pods, or the agents'. @throws as `ask` */
-async function listPods(cluster: KubectlOptions, component: "server" | "agent") {
+async function listPods(cluster: KubectlOptions, component: "server" | "agent"): Promise<PodSummary[]> {
   const selector = `app.kubernetes.io/name=consul,app.kubernetes.io/component=${component}`;
-  const { items } = JSON.parse(await ask(cluster, ["get", "pods", "-l", selector, "-o", "json"])) as { items: Pod[] };
-  return items.map((pod) => {
-    const isReady = pod.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
-    return { name: pod.metadata.name, status: statusOf(pod), isReady };
-  });
+  const output = await runKubectl(cluster, ["get", "pods", "-l", selector, "-o", "json"]);
+
+  const { items } = JSON.parse(output) as { items: Pod[] };
+  return items.map((pod) => ({ name: pod.metadata.name, status: getPodStatus(pod), isReady: isPodReady(pod) }));
 }
 
-/** kubectl, for pods with Consul. @throws RefusedError where trying again does not help, with what is needed */
-async function ask(cluster: KubectlOptions, args: readonly string[], options?: Parameters<typeof kubectl>[2]) {
+/** @throws RefusedError, which lists the prerequisites, if kubectl is missing or access is denied */
+async function runKubectl(
+  cluster: KubectlOptions,
+  args: readonly string[],
+  options?: KubectlRunOptions,
+): Promise<string> {
   try {
     return await kubectl(cluster, args, options);
   } catch (error) {
     const { message } = error as Error;
-    if (!/is not on PATH|\(Forbidden\)|\(Unauthorized\)/.test(message)) throw error;
+    if (!permanentError.test(message)) throw error;
+
     throw new RefusedError(
-      `${message}. Whoever asks Consul in pods needs kubectl, and in namespace ${cluster.namespace} the rights to list pods and to create pods/exec`,
+      `${message}. Querying Consul in Kubernetes requires kubectl, and permission to list pods and to create ` +
+        `pods/exec in namespace ${cluster.namespace}`,
     );
   }
 }
 
-/** A server whose pod is not there, which the StatefulSet makes anew, or has yet to make. */
-export function missingPod(name: string): Machine {
-  return { id: `the StatefulSet ${serverSet} has no pod of this name now`, name, status: "missing", comesBack: true };
+/** The host of a server that has no pod at the moment. The StatefulSet will create or recreate it. */
+export function describeMissingPod(name: string): Machine {
+  return { id: `the pod does not exist in StatefulSet ${serverSet}`, name, status: "missing", comesBack: true };
 }
 
-/** Running, or what the pod is instead, such as CrashLoopBackOff. */
-function statusOf({ metadata, status: { phase = "Unknown", containerStatuses = [] } }: Pod): string {
-  const [state] = containerStatuses.map((container) => container.state);
+/** The status in the style of `kubectl get pods`, such as Running, Terminating or CrashLoopBackOff. */
+function getPodStatus({ metadata, status }: Pod): string {
   if (metadata.deletionTimestamp !== undefined) return "Terminating";
-  if (state?.terminated !== undefined) return "Terminated";
-  return state?.waiting?.reason ?? phase;
+
+  const containerState = status.containerStatuses?.[0]?.state;
+  if (containerState?.terminated !== undefined) return "Terminated";
+  return containerState?.waiting?.reason ?? status.phase ?? "Unknown";
 }
 
-/** Runs something for each of these, all at once. @returns outcomes by id */
-export async function runEach(machines: readonly Machine[], run: (machine: Machine) => Promise<string>) {
-  const outcomes = machines.map(async (machine): Promise<[string, Outcome]> => {
+function isPodReady(pod: Pod): boolean {
+  const { conditions = [] } = pod.status;
+  return conditions.some(({ type, status }) => type === "Ready" && status === "True");
+}
+
+/**
+ * Calls `run` for all hosts concurrently.
+ * @returns the results by host ID, including failures
+ * @throws RefusedError, which is not specific to one host
+ */
+export async function runOnEachHost(
+  hosts: readonly Machine[],
+  run: (host: Machine) => Promise<string>,
+): Promise<Map<string, Outcome>> {
+  const results = hosts.map(async (host): Promise<[string, Outcome]> => {
     try {
-      return [machine.id, { output: await run(machine) }];
+      return [host.id, { output: await run(host) }];
     } catch (error) {
       if (error instanceof RefusedError) throw error;
-      return [machine.id, { problem: (error as Error).message }];
+      return [host.id, { problem: (error as Error).message }];
     }
   });
-  return new Map(await Promise.all(outcomes));
+  return new Map(await Promise.all(results));
 }
+
+export { createPodTransport as podWay }; // ALIAS
+export { createAgentTransport as agentWay }; // ALIAS
+export { describeMissingPod as missingPod }; // ALIAS
+export { runOnEachHost as runEach }; // ALIAS

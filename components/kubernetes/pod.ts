@@ -2,42 +2,55 @@ import { ConfigMap } from "@pulumi/kubernetes/core/v1/configMap";
 import { Secret } from "@pulumi/kubernetes/core/v1/secret";
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
-import type { consulImage } from "../../consul/pod/image";
 import { podLayout } from "../../consul/pod/pod";
 import { ClusterSettings } from "../../settings";
-import { base64Values, Component } from "./objects";
+import { Component, encodeSecretData } from "./objects";
 
 type PodSpec = inputs.core.v1.PodSpec;
 type Container = inputs.core.v1.Container;
 
-/** Labels and annotations that the operator of the cluster wants on pods, to share out costs or to collect logs. */
-type PodMetadata = Pick<ClusterSettings, "podLabels" | "podAnnotations">;
+/** User-defined labels and annotations for pods, for example for cost allocation or log collection. */
+export type PodMetadataSettings = Pick<ClusterSettings, "podLabels" | "podAnnotations">;
 
-/** The program's own labels, and what the operator wants besides. The last value of a key wins. */
-export function metadataOf(labels: Readonly<Record<string, string>>, ...wanted: readonly PodMetadata[]) {
-  type Texts = Record<string, string>;
-  const annotations = Object.assign({}, ...wanted.map(({ podAnnotations }) => podAnnotations)) as Texts;
-  const all = Object.assign({}, ...wanted.map(({ podLabels }) => podLabels), labels) as Texts;
-  return { labels: all, ...(Object.keys(annotations).length > 0 ? { annotations } : {}) };
+/** Merges pod labels and annotations. Later settings override earlier ones, and the built-in labels override all. */
+export function buildPodMetadata(
+  builtInLabels: Readonly<Record<string, string>>,
+  ...settings: readonly PodMetadataSettings[]
+): inputs.meta.v1.ObjectMeta {
+  const labels: Record<string, string> = {};
+  const annotations: Record<string, string> = {};
+  for (const { podLabels, podAnnotations } of settings) {
+    Object.assign(labels, podLabels);
+    Object.assign(annotations, podAnnotations);
+  }
+  Object.assign(labels, builtInLabels);
+
+  return Object.keys(annotations).length > 0 ? { labels, annotations } : { labels };
 }
 
+/** A volume and its mount in the container. */
 export interface Mount {
   readonly name: string;
   readonly path: string;
   readonly writable?: boolean;
   readonly subPathExpr?: string;
-  /** What the volume is made from; the StatefulSet brings the volumes of its claim templates itself. */
+  /** The volume source. Omit it for a volume that comes from a StatefulSet's claim template. */
   readonly volume?: Omit<inputs.core.v1.Volume, "name">;
 }
 
-/** A pod's container, and what the pod has besides. What is given here takes the place of the defaults below. */
+export interface PodImage {
+  readonly name: pulumi.Input<string>;
+  readonly pullSecrets: readonly string[];
+}
+
+/** The fields of a pod's only container, plus pod-level fields in `spec`. Both override the defaults. */
 export interface PodArgs extends Omit<Container, "image"> {
-  readonly image: ReturnType<typeof consulImage<pulumi.Input<string>>>;
+  readonly image: PodImage;
   readonly mounts: readonly Mount[];
   readonly spec: Partial<PodSpec>;
 }
 
-export const unprivilegedPod = {
+export const podSecurityContext = {
   runAsNonRoot: true,
   runAsUser: podLayout.user,
   runAsGroup: podLayout.group,
@@ -45,76 +58,87 @@ export const unprivilegedPod = {
   seccompProfile: { type: "RuntimeDefault" },
 };
 
-export const unprivileged = {
+export const containerSecurityContext = {
   allowPrivilegeEscalation: false,
   readOnlyRootFilesystem: true,
   capabilities: { drop: ["ALL"] },
 };
 
-/** A pod of one container, which gets no token of a service account and no privilege, and writes to its volumes alone. */
-export function pod({ image, mounts, spec, ...container }: PodArgs): PodSpec {
+/** Builds a single-container pod that is unprivileged, has a read-only root filesystem and mounts no API token. */
+export function buildPodSpec({ image, mounts, spec, ...containerOverrides }: PodArgs): PodSpec {
+  const container: Container = {
+    image: image.name,
+    securityContext: containerSecurityContext,
+    terminationMessagePolicy: "FallbackToLogsOnError",
+    volumeMounts: mounts.map(({ name, path, writable, subPathExpr }) => ({
+      name,
+      mountPath: path,
+      readOnly: writable ? undefined : true,
+      subPathExpr,
+    })),
+    ...containerOverrides,
+  };
+
   return {
     automountServiceAccountToken: false,
     enableServiceLinks: false,
-    securityContext: unprivilegedPod,
+    securityContext: podSecurityContext,
     imagePullSecrets: image.pullSecrets.length > 0 ? image.pullSecrets.map((name) => ({ name })) : undefined,
     ...spec,
-    containers: [
-      {
-        image: image.name,
-        securityContext: unprivileged,
-        terminationMessagePolicy: "FallbackToLogsOnError",
-        volumeMounts: mounts.map(({ name, path, writable, subPathExpr }) => ({
-          name,
-          mountPath: path,
-          readOnly: writable ? undefined : true,
-          subPathExpr,
-        })),
-        ...container,
-      },
-    ],
+    containers: [container],
     volumes: mounts.flatMap(({ name, volume }) => (volume ? [{ name, ...volume }] : [])),
   };
 }
 
+/** File contents by file name. */
 type Files = pulumi.Input<Readonly<Record<string, string>>>;
 
 /**
- * Makes a ConfigMap that never changes: other files are another object, under a name that Pulumi makes up. Pods roll by
- * themselves, and pods of the old revision keep their files. A name made from the files would come back with them, while an
- * `up` that failed has left the object of that name for the next one to delete.
+ * Creates an immutable, auto-named ConfigMap and returns its mount. Changing a file replaces the ConfigMap, which
+ * triggers a rollout, while pods of the old revision keep their files.
+ *
+ * The name is not a hash of the files. A rollback would then reuse the name of a ConfigMap that a failed update has
+ * left pending deletion, and the next update would delete it.
  */
-export function configMount({ name, namespace, labels, parent }: Component, data: Files): Mount {
+export function createConfigMount({ name, namespace, labels, parent }: Component, data: Files): Mount {
   const metadata = { namespace, labels };
   const configMap = new ConfigMap(`${name}-config`, { metadata, immutable: true, data }, { parent });
+
   const volume = { configMap: { name: configMap.metadata.name, defaultMode: 0o444 } };
   return { name: "config", path: podLayout.configDir, volume };
 }
 
 /**
- * Makes such a ConfigMap, and a Secret that never changes for the same reason.
- * @param items which secrets there are, and where; all of them unless given
+ * Creates a ConfigMap and a Secret, both immutable and auto-named as in `createConfigMount`, and returns their mounts.
+ * @param items maps the Secret's keys to paths. By default, each key becomes a file of the same name.
  */
-export function fileMounts(
+export function createFileMounts(
   component: Component,
   files: Files,
-  secrets: Files,
+  secretFiles: Files,
   items?: inputs.core.v1.SecretVolumeSource["items"],
-): [Mount, Mount] {
+): [config: Mount, secrets: Mount] {
   const { name, namespace, labels, parent } = component;
-  const data = pulumi.secret(pulumi.output(secrets).apply(base64Values));
-  const object = { metadata: { namespace, labels }, type: "Opaque", immutable: true, data };
-  const secret = new Secret(`${name}-secrets`, object, { parent });
+  const data = pulumi.secret(pulumi.output(secretFiles).apply(encodeSecretData));
+  const secret = new Secret(
+    `${name}-secrets`,
+    { metadata: { namespace, labels }, type: "Opaque", immutable: true, data },
+    { parent },
+  );
+
   const volume = { secret: { secretName: secret.metadata.name, defaultMode: 0o440, items } };
-  return [configMount(component, files), { name: "secrets", path: podLayout.secretDir, volume }];
+  return [createConfigMount(component, files), { name: "secrets", path: podLayout.secretDir, volume }];
 }
 
-/** A directory for temporary files, since the root file system is read-only; in memory where secrets may pass through. */
-export function temporaryMount(medium?: "Memory"): Mount {
+/** A writable /tmp, because the root filesystem is read-only. Use "Memory" if it may hold secrets. */
+export function buildTmpMount(medium?: "Memory"): Mount {
   return { name: "tmp", path: "/tmp", writable: true, volume: { emptyDir: medium ? { medium } : {} } };
 }
 
-export function readinessProbe(command: string[], periodSeconds: number, failureThreshold: number) {
+export function buildReadinessProbe(
+  command: string[],
+  { periodSeconds, failureThreshold }: { periodSeconds: number; failureThreshold: number },
+): inputs.core.v1.Probe {
   return {
     exec: { command },
     initialDelaySeconds: 2,
@@ -125,12 +149,12 @@ export function readinessProbe(command: string[], periodSeconds: number, failure
   };
 }
 
-/** Node affinity for real Linux machines. Virtual nodes (ECI) have no host to run on, and all of them are one "host". */
-export function realLinuxNodes() {
-  const required = [
+/** Requires a Linux node that is not virtual. Virtual nodes (ECI) have no real host, and all count as the same host. */
+export function buildNodeAffinity(): inputs.core.v1.NodeAffinity {
+  const matchExpressions = [
     { key: "type", operator: "NotIn", values: ["virtual-kubelet"] },
     { key: "kubernetes.io/os", operator: "In", values: ["linux"] },
     { key: "kubernetes.io/arch", operator: "In", values: ["amd64", "arm64"] },
   ];
-  return { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [{ matchExpressions: required }] } };
+  return { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [{ matchExpressions }] } };
 }

@@ -3,7 +3,7 @@ import { owners } from "../../consul/acl";
 import { podCertificateDates, putAcl } from "../../consul/machine/commands";
 import { stableJson } from "../../consul/node";
 import { refusedStep, Target } from "../../consul/upgrade";
-import { hookBeforeUpdate } from "../hook";
+import { createResourceHook } from "../hook";
 import { RolloutArgs } from "../servers/args";
 import { Rollout } from "../servers/rollout";
 import { askOne, Machine, progress } from "../servers/way";
@@ -13,76 +13,112 @@ export interface PodRolloutArgs extends Omit<RolloutArgs, "askDates" | "revokeTo
   readonly trust: RolloutArgs["trust"] & Pick<Trust, "acl">;
 }
 
-type Compared = { readonly metadata: { readonly annotations?: Partial<Target> }; readonly spec: object };
+interface StatefulSetInputs {
+  readonly metadata: { readonly annotations?: Partial<Target> };
+  readonly spec: object;
+}
 
-/** Holds a StatefulSet back, which would replace a server while another one is down, or while gossip keys differ. */
+/** Prepares the cluster for the next step of a rotation. Resolves to the reasons why the rollout must wait. */
+type RotationStep = (hosts: readonly Machine[]) => Promise<readonly string[]>;
+
+const updateBlocked = "cannot update the servers";
+
+/**
+ * Delays an update of the servers' StatefulSet until it is safe. On its own, Kubernetes would replace a server while
+ * another one is down, or while nodes have different gossip keys.
+ */
 export class PodRollout extends Rollout {
   constructor(private readonly args: PodRolloutArgs) {
     const revokeTokens = args.trust.acl.apply((objects) => putAcl(owners.agents, objects));
     super({ ...args, askDates: podCertificateDates, revokeTokens });
   }
 
-  /** The hook before updates of the StatefulSet. A step that is too long is refused in the preview already. */
+  /** Creates the StatefulSet's `beforeUpdate` hook. It rejects a skipped upgrade or rotation step even in a preview. */
   updateHook(name: string): pulumi.ResourceHook {
-    const preview = pulumi.runtime.isDryRun();
-    return hookBeforeUpdate(name, async ({ oldInputs, newInputs }) => {
-      const [before, after] = [oldInputs, newInputs] as [Compared, Compared];
-      const annotations = before.metadata.annotations ?? {};
-      const refusal = refusedStep(annotations, this.target);
-      if (refusal !== undefined && this.args.settings.gate.skip.length === 0) {
-        throw new pulumi.RunError(`the servers are not updated: ${refusal}`);
+    const isPreview = pulumi.runtime.isDryRun();
+
+    return createResourceHook(name, async ({ oldInputs, newInputs }) => {
+      const [before, after] = [oldInputs, newInputs] as [StatefulSetInputs, StatefulSetInputs];
+      const deployed = before.metadata.annotations ?? {};
+
+      const stepError = refusedStep(deployed, this.target);
+      if (stepError !== undefined && this.args.settings.gate.skip.length === 0) {
+        throw new pulumi.RunError(`${updateBlocked}: ${stepError}`);
       }
-      if (!preview && stableJson(before.spec) !== stableJson(after.spec)) await this.mayRoll(annotations);
+
+      if (isPreview || stableJson(before.spec) === stableJson(after.spec)) return;
+      await this.mayRoll(deployed);
     });
   }
 
   /**
-   * Returns once the servers may be replaced one after another. Tells autopilot how many servers there are to be, so that
-   * a server beyond that number leaves for good when it stops (consul/pod/before-stop.sh).
-   * @throws RunError what is wrong and what to do; no pod was touched then
+   * Waits until the servers can be replaced one at a time. Also gives autopilot the desired number of servers, so that
+   * a server removed by a scale-down leaves the cluster permanently when it stops (consul/pod/before-stop.sh).
+   * @param deployed the version and generations that the StatefulSet has now
+   * @throws RunError with the cause and the fix. No pod has been changed in that case.
    */
-  async mayRoll(before: Partial<Target>): Promise<void> {
-    const { way } = this;
+  async mayRoll(deployed: Partial<Target>): Promise<void> {
     await this.renewal.untilValid();
-    const expired = await this.renewal.expired();
-    if (expired.length > 0) {
-      throw new pulumi.RunError(
-        `the servers are not updated: the certificates of ${expired.join(", ")} have expired, so that new pods could not talk to ` +
-          'them. Name all servers in consul:gate.skip and take the steps of docs/repair.md, "Expired certificates of servers in Kubernetes"',
-      );
-    }
-    const step = this.stepFrom(before);
-    if (way.names.every((name) => this.gate.skips(name))) {
-      await pulumi.log.warn("the servers are changed, whatever they say: consul:gate.skip names them all");
-      const running = (await way.list()).filter(({ status }) => status === "Running");
-      await this.countServers(running)
-        .then(() => step?.(running))
-        .catch((error: unknown) =>
-          pulumi.log.warn(`they have not been told their number and the gossip keys: ${(error as Error).message}`),
-        );
+    await this.rejectExpiredCertificates();
+
+    const rotationStep = this.stepFrom(deployed);
+    if (this.way.names.every((name) => this.gate.skips(name))) {
+      await this.prepareWithoutGate(rotationStep);
       return;
     }
-    const ready = async (_: unknown, machines: readonly Machine[]) => {
-      const asked = this.gate.counted(machines);
-      const reasons = (await step?.(asked)) ?? [];
-      if (reasons.length === 0) await this.countServers(asked);
+
+    const prepare = async (_verdict: unknown, hosts: readonly Machine[]) => {
+      const activeHosts = this.gate.counted(hosts);
+      const reasons = (await rotationStep?.(activeHosts)) ?? [];
+      if (reasons.length === 0) await this.countServers(activeHosts);
       return { reasons };
     };
-    await this.gate.untilWell("the servers are not updated", undefined, ready, { growing: true });
+    await this.gate.untilWell(updateBlocked, undefined, prepare, { growing: true });
     progress("servers: all are healthy voters");
   }
 
+  /** Applies the servers' ACL policies and tokens once `after` has resolved, and retries until that succeeds. */
   acl(after: pulumi.Input<unknown>): pulumi.Output<void> {
-    const { way, trust } = this.args;
-    const done = pulumi.all([trust.acl, after]).apply(async ([objects]) => {
+    const applied = pulumi.all([this.args.trust.acl, after]).apply(async ([objects]) => {
       if (pulumi.runtime.isDryRun()) return;
-      await this.gate.until("policies and tokens are not in place", undefined, async () => {
-        const running = (await way.list()).filter(({ status }) => status === "Running");
-        const counted = this.gate.counted(running);
-        await askOne(way, counted.length > 0 ? counted : running, putAcl(owners.servers, objects));
+
+      await this.gate.until("cannot apply the ACL policies and tokens", undefined, async () => {
+        const runningHosts = await this.listRunningHosts();
+        const activeHosts = this.gate.counted(runningHosts);
+        await askOne(this.way, activeHosts.length > 0 ? activeHosts : runningHosts, putAcl(owners.servers, objects));
         return { reasons: [] };
       });
     });
-    return pulumi.unsecret(done);
+    return pulumi.unsecret(applied);
+  }
+
+  private async rejectExpiredCertificates(): Promise<void> {
+    const expiredServers = await this.renewal.expired();
+    if (expiredServers.length === 0) return;
+
+    throw new pulumi.RunError(
+      `${updateBlocked}: the certificates of ${expiredServers.join(", ")} have expired, so new pods could not ` +
+        "connect to them. Add all servers to consul:gate.skip and follow docs/repair.md, " +
+        '"Expired certificates of servers in Kubernetes"',
+    );
+  }
+
+  /** Prepares the rollout on a best-effort basis, for when consul:gate.skip lists every server. */
+  private async prepareWithoutGate(rotationStep: RotationStep | undefined): Promise<void> {
+    await pulumi.log.warn("updating the servers without quorum checks, because consul:gate.skip lists all of them");
+
+    const runningHosts = await this.listRunningHosts();
+    try {
+      await this.countServers(runningHosts);
+      await rotationStep?.(runningHosts);
+    } catch (error) {
+      const { message } = error as Error;
+      await pulumi.log.warn(`could not update autopilot's server count and the gossip keyring: ${message}`);
+    }
+  }
+
+  private async listRunningHosts(): Promise<Machine[]> {
+    const hosts = await this.way.list();
+    return hosts.filter(({ status }) => status === "Running");
   }
 }

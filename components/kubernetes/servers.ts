@@ -1,5 +1,6 @@
 import { StatefulSet } from "@pulumi/kubernetes/apps/v1/statefulSet";
 import { PodDisruptionBudget } from "@pulumi/kubernetes/policy/v1/podDisruptionBudget";
+import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
 import { ports, ServerConfig } from "../../consul/config";
 import { ConsulNode } from "../../consul/node";
@@ -7,135 +8,161 @@ import { consulImage } from "../../consul/pod/image";
 import { podCommand, podLayout, serverSet } from "../../consul/pod/pod";
 import { readScript, withApi, withoutComments } from "../../consul/scripts";
 import { KubernetesServersSettings } from "../../settings";
+import { describeServer } from "../server-node";
 import { usualPause } from "../servers/args";
 import { Way } from "../servers/way";
-import { serverNodeOf } from "../server-node";
 import { Trust } from "../trust";
-import { fieldVariable } from "./app-environment";
+import { buildFieldRefEnvVar } from "./app-environment";
 import { ClusterAccess } from "./cluster";
-import { Component, createComponent, filesOf, labelsOf, noWait, serviceAccount } from "./objects";
+import { buildLabels, Component, createComponent, createServiceAccount, getNodeFiles, skipAwait } from "./objects";
 import {
-  fileMounts,
-  metadataOf,
+  buildNodeAffinity,
+  buildPodMetadata,
+  buildPodSpec,
+  buildReadinessProbe,
+  buildTmpMount,
+  createFileMounts,
   Mount,
-  pod,
-  readinessProbe,
-  realLinuxNodes,
-  temporaryMount,
-  unprivilegedPod,
+  podSecurityContext,
 } from "./pod";
 import { PodRollout } from "./rollout";
-import { createServices, serverPorts } from "./server-services";
+import { createServerServices, getServerPorts } from "./server-services";
 import { createStorage } from "./storage";
 
 export interface KubernetesServersArgs {
   readonly cluster: ClusterAccess;
   readonly servers: KubernetesServersSettings;
   readonly config: ServerConfig;
-  readonly way: Way;
+  readonly transport: Way;
   readonly trust: Trust;
 }
 
-/** Consul servers in the cluster: a StatefulSet, and its data in claims that outlive it. */
-export function createKubernetesServers(args: KubernetesServersArgs) {
-  const { cluster, servers, trust, way, config } = args;
+export interface KubernetesServers {
+  /** Resolves when the StatefulSet has rolled out and the servers' ACL policies and tokens are applied. */
+  readonly ready: pulumi.Output<pulumi.Resource[]>;
+  /** Removes unused gossip keys and agent tokens, once the servers are ready and `after` has resolved. */
+  readonly retire: (after: pulumi.Output<unknown>) => pulumi.Output<void>;
+}
+
+/** Runs the Consul servers as a StatefulSet, with their data in PersistentVolumeClaims that outlive it. */
+export function createKubernetesServers(args: KubernetesServersArgs): KubernetesServers {
+  const { cluster, servers, trust, transport, config } = args;
   const { settings } = cluster;
   const component = createComponent("KubernetesServers", "server", cluster);
   const { name, namespace, labels, parent } = component;
-  const rollout = new PodRollout({ way, settings, trust, pause: usualPause });
+  const rollout = new PodRollout({ way: transport, settings, trust, pause: usualPause });
+
   const identity = { name: "$(POD_NAME)", address: "$(POD_IP)" };
-  const names = trust.servers.map((server) => server.name);
-  const nodes = names.map((server) => serverNodeOf(trust, server, config, identity, podLayout));
-  const metadata = { name: serverSet, namespace, labels };
-  const { headless, api } = createServices(component, servers);
-  const { claims, mount, volumeClaimTemplates } = createStorage(component, servers.storage, names, cluster.adopter);
-  const mounts = [...createFiles(component, trust, nodes), mount, temporaryMount()];
-  const account = serviceAccount(component, serverSet);
-  const command = pulumi.unsecret(pulumi.all(nodes).apply(([first]) => (first ? podCommand(first) : [])));
-  const spec = {
-    serviceName: headless.metadata.name,
-    replicas: names.length,
-    selector: { matchLabels: labels },
-    // None becomes ready before a majority is there.
-    podManagementPolicy: "Parallel",
-    updateStrategy: { type: "RollingUpdate" },
-    persistentVolumeClaimRetentionPolicy: { whenDeleted: "Retain", whenScaled: "Retain" },
-    revisionHistoryLimit: 10,
-    template: {
-      metadata: metadataOf(labels, cluster.podMetadata, servers),
-      spec: serverPod(args, command, mounts, account),
-    },
-    volumeClaimTemplates,
-  };
-  // What comes after the StatefulSet does not wait for servers that may be lost.
-  const skips = settings.gate.skip.length > 0;
-  const annotations = { ...rollout.target, ...(skips ? noWait : {}) };
+  const podNames = trust.servers.map((server) => server.name);
+  const nodes = podNames.map((podName) => describeServer(trust, podName, config, identity, podLayout));
+  // The command is the same for every server.
+  const command = pulumi.unsecret(pulumi.all(nodes).apply(([node]) => (node ? podCommand(node) : [])));
+
+  const { headless, api } = createServerServices(component, servers);
+  const storage = createStorage(component, servers.storage, podNames, cluster.adoptingProvider);
+  const mounts = [...createServerFileMounts(component, trust, nodes), storage.mount, buildTmpMount()];
+  const serviceAccountName = createServiceAccount(component, serverSet);
+
+  // A server in consul:gate.skip may never become ready, and dependent resources must not wait for it.
+  const skipsServers = settings.gate.skip.length > 0;
+  const annotations = { ...rollout.target, ...(skipsServers ? skipAwait : {}) };
+
   const statefulSet = new StatefulSet(
     name,
-    { metadata: { ...metadata, annotations }, spec },
+    {
+      metadata: { name: serverSet, namespace, labels, annotations },
+      spec: {
+        serviceName: headless.metadata.name,
+        replicas: podNames.length,
+        selector: { matchLabels: labels },
+        // No pod becomes ready until a quorum is running, so they cannot start one at a time.
+        podManagementPolicy: "Parallel",
+        updateStrategy: { type: "RollingUpdate" },
+        persistentVolumeClaimRetentionPolicy: { whenDeleted: "Retain", whenScaled: "Retain" },
+        revisionHistoryLimit: 10,
+        template: {
+          metadata: buildPodMetadata(labels, cluster.podMetadata, servers),
+          spec: buildServerPodSpec(args, command, mounts, serviceAccountName),
+        },
+        volumeClaimTemplates: storage.volumeClaimTemplates,
+      },
+    },
     {
       parent,
       hooks: { beforeUpdate: [rollout.updateHook(`${name}-step`)] },
-      dependsOn: claims,
-      // The claims exist already. A change of the template would only replace the StatefulSet.
+      dependsOn: storage.claims,
+      // The claims are separate resources. Changing the template would only force a replacement of the StatefulSet.
       ignoreChanges: ["spec.volumeClaimTemplates"],
-      // A server that comes back under another address is taken in again after 40 to 70 s, one after another.
+      // Servers restart one at a time, and each takes 40 to 70 s to rejoin with its new IP address.
       customTimeouts: { create: "15m", update: "1h", delete: "15m" },
     },
   );
-  const budget = { maxUnavailable: 1, selector: { matchLabels: labels } };
-  new PodDisruptionBudget(`${name}-budget`, { metadata, spec: budget }, { parent });
+  createDisruptionBudget(component);
+
   const ready = rollout.acl([statefulSet.id, api.id]).apply((): pulumi.Resource[] => [parent]);
-  return { way, exist: ready, ready, retire: (after: pulumi.Output<unknown>) => rollout.retire([ready, after]) };
+  return { ready, retire: (after) => rollout.retire([ready, after]) };
 }
 
-function createFiles(
+function createDisruptionBudget({ name, namespace, labels, parent }: Component): void {
+  const metadata = { name: serverSet, namespace, labels };
+  const spec = { maxUnavailable: 1, selector: { matchLabels: labels } };
+  new PodDisruptionBudget(`${name}-budget`, { metadata, spec }, { parent });
+}
+
+function createServerFileMounts(
   component: Component,
   { servers, managementToken }: Trust,
   nodes: readonly pulumi.Output<ConsulNode>[],
 ): Mount[] {
-  // They are the same for each server.
-  const files = pulumi.unsecret(
-    pulumi.output(nodes[0]).apply((first) => ({
-      ...(first && filesOf(first, "public")),
-      "ready.sh": withoutComments(readScript("pod/ready.sh")),
-      "before-stop.sh": withApi("pod/before-stop.sh"),
-    })),
-  );
-  // One Secret for all servers, since a StatefulSet cannot name another one in each pod: its keys are `<pod>.<file>`,
-  // and each pod mounts its own part.
-  const secrets = pulumi.all([pulumi.all([...nodes]), managementToken]).apply(([nodes, managementToken]) => {
-    const own = nodes.flatMap((node, i) =>
-      Object.entries({ ...filesOf(node, "secret"), "management-token": managementToken }).map(
-        ([file, content]) => [`${servers[i]?.name ?? ""}.${file}`, content] as const,
-      ),
-    );
-    return Object.fromEntries(own);
+  // The public files are the same for every server.
+  const files = pulumi.output(nodes[0]).apply((node) => ({
+    ...(node && getNodeFiles(node, "public")),
+    "ready.sh": withoutComments(readScript("pod/ready.sh")),
+    "before-stop.sh": withApi("pod/before-stop.sh"),
+  }));
+
+  // A StatefulSet cannot mount a different Secret in each pod, so all servers share one. Its keys are `<pod>.<file>`,
+  // projected to `<pod>/<file>`, and each pod mounts only its own directory.
+  const secretFiles = pulumi.all([pulumi.all([...nodes]), managementToken]).apply(([nodes, managementToken]) => {
+    const data: Record<string, string> = {};
+    for (const [i, node] of nodes.entries()) {
+      const podName = servers[i]?.name ?? "";
+      const podFiles = { ...getNodeFiles(node, "secret"), "management-token": managementToken };
+      for (const [file, content] of Object.entries(podFiles)) data[`${podName}.${file}`] = content;
+    }
+    return data;
   });
-  const items = secrets.apply((data) => {
+  const items = secretFiles.apply((data) => {
     const keys = Object.keys(data).sort();
     return keys.map((key) => ({ key, path: key.replace(".", "/") }));
   });
-  const [config, secret] = fileMounts(component, files, secrets, pulumi.unsecret(items));
-  return [config, { ...secret, subPathExpr: "$(POD_NAME)" }];
+
+  const [configMount, secretMount] = createFileMounts(
+    component,
+    pulumi.unsecret(files),
+    secretFiles,
+    pulumi.unsecret(items),
+  );
+  return [configMount, { ...secretMount, subPathExpr: "$(POD_NAME)" }];
 }
 
-/** A server's pod: on a real node that has no other server, in a zone of its own where there are enough. */
-function serverPod(
+/** Schedules at most one server per node, and spreads the servers across zones if possible. */
+function buildServerPodSpec(
   { cluster, servers, config }: KubernetesServersArgs,
   command: pulumi.Output<string[]>,
   mounts: readonly Mount[],
   serviceAccountName: pulumi.Output<string>,
-) {
-  const labelSelector = { matchLabels: labelsOf("server") };
-  return pod({
+): inputs.core.v1.PodSpec {
+  const labelSelector = { matchLabels: buildLabels("server") };
+
+  return buildPodSpec({
     name: "consul",
     image: consulImage(cluster.settings, servers.image),
     command,
     env: [
-      fieldVariable("POD_NAME", "metadata.name"),
-      fieldVariable("POD_IP", "status.podIP"),
-      // For the scripts, and for `kubectl exec`: who may do that may read the file as well.
+      buildFieldRefEnvVar("POD_NAME", "metadata.name"),
+      buildFieldRefEnvVar("POD_IP", "status.podIP"),
+      // For the scripts and for `kubectl exec`. Anyone who can exec into the pod can read the token file anyway.
       { name: "CONSUL_HTTP_ADDR", value: `http://${config.localAddress}:${ports.http}` },
       { name: "CONSUL_HTTP_TOKEN_FILE", value: `${podLayout.secretDir}/management-token` },
     ],
@@ -144,12 +171,12 @@ function serverPod(
     spec: {
       serviceAccountName,
       priorityClassName: servers.priorityClassName,
-      // Long enough for before-stop.sh (60 s) and Consul's own end.
+      // Long enough for before-stop.sh (60 s) and Consul's own shutdown.
       terminationGracePeriodSeconds: 90,
       nodeSelector: servers.nodeSelector,
       tolerations: [...servers.tolerations],
       affinity: {
-        nodeAffinity: realLinuxNodes(),
+        nodeAffinity: buildNodeAffinity(),
         podAntiAffinity: {
           requiredDuringSchedulingIgnoredDuringExecution: [{ labelSelector, topologyKey: "kubernetes.io/hostname" }],
         },
@@ -162,17 +189,17 @@ function serverPod(
           labelSelector,
         },
       ],
-      securityContext: { ...unprivilegedPod, fsGroupChangePolicy: "OnRootMismatch" },
+      securityContext: { ...podSecurityContext, fsGroupChangePolicy: "OnRootMismatch" },
     },
     imagePullPolicy: "IfNotPresent",
-    ports: serverPorts(servers.grpc).map(({ port, ...names }) => ({ ...names, containerPort: port })),
-    // No liveness probe: a server without a leader is not better for being started again.
-    readinessProbe: readinessProbe(run("ready.sh"), 3, 2),
-    lifecycle: { preStop: { exec: { command: run("before-stop.sh") } } },
+    ports: getServerPorts(servers.grpc).map(({ name, protocol, port }) => ({ name, protocol, containerPort: port })),
+    // No liveness probe: restarting a server that has no leader does not help.
+    readinessProbe: buildReadinessProbe(buildScriptCommand("ready.sh"), { periodSeconds: 3, failureThreshold: 2 }),
+    lifecycle: { preStop: { exec: { command: buildScriptCommand("before-stop.sh") } } },
   });
 }
 
-/** Runs one of the pod's scripts with the pod's address. */
-function run(script: string): string[] {
+/** The command that runs a script from the ConfigMap, with the pod IP as its argument. */
+function buildScriptCommand(script: string): string[] {
   return ["/bin/sh", "-c", `exec /bin/sh ${podLayout.configDir}/${script} "$POD_IP"`];
 }

@@ -1,66 +1,93 @@
 import { PersistentVolume } from "@pulumi/kubernetes/core/v1/persistentVolume";
 import { PersistentVolumeClaim } from "@pulumi/kubernetes/core/v1/persistentVolumeClaim";
 import type { Provider } from "@pulumi/kubernetes/provider";
+import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
 import { podLayout, serverSet } from "../../consul/pod/pod";
 import { KubernetesServersSettings } from "../../settings";
-import { Component, noWait } from "./objects";
+import { Component, skipAwait } from "./objects";
 import { Mount } from "./pod";
 
 type StorageSettings = KubernetesServersSettings["storage"];
 
-/** A claim for each server, or one NFS directory. @param adopter takes over claims that an earlier stack left behind */
+export interface ServerStorage {
+  readonly claims: PersistentVolumeClaim[];
+  /** The data directory. */
+  readonly mount: Mount;
+  /** Undefined for NFS. */
+  readonly volumeClaimTemplates: inputs.core.v1.PersistentVolumeClaim[] | undefined;
+}
+
+const nfsClaimName = `${serverSet}-data`;
+
+/**
+ * Creates a PersistentVolumeClaim for each server, or one shared NFS volume with a directory for each server.
+ * @param adoptingProvider adopts claims that an earlier stack retained. If set, the claims are retained on delete.
+ */
 export function createStorage(
   component: Component,
   settings: StorageSettings,
-  pods: readonly string[],
-  adopter: Provider | undefined,
-) {
+  podNames: readonly string[],
+  adoptingProvider: Provider | undefined,
+): ServerStorage {
   const { name, namespace, labels, parent } = component;
   const mount: Mount = { name: "data", path: podLayout.dataDir, writable: true };
+
   if (settings.nfs) {
-    const claim = createSharedClaim(component, settings, settings.nfs);
-    const volume = { persistentVolumeClaim: { claimName: sharedClaim } };
-    const shared = { ...mount, subPathExpr: "$(POD_NAME)", volume };
-    return { claims: [claim], mount: shared, volumeClaimTemplates: undefined };
+    return {
+      claims: [createNfsClaim(component, settings.size, settings.nfs)],
+      mount: { ...mount, subPathExpr: "$(POD_NAME)", volume: { persistentVolumeClaim: { claimName: nfsClaimName } } },
+      volumeClaimTemplates: undefined,
+    };
   }
-  const { accessMode, class: storageClassName, size } = settings;
-  const spec = { accessModes: [accessMode], storageClassName, resources: { requests: { storage: size } } };
-  // Claims are resources of their own, under the names that the StatefulSet looks for: so `destroy` says that it keeps
-  // them, and a larger size is an update of the claim and not a new StatefulSet.
-  const opts = adopter ? { parent, provider: adopter, retainOnDelete: true } : { parent };
-  const claims = pods.map((pod) => {
-    // A class that binds with the first pod leaves the claim pending until then.
-    const metadata = { name: `data-${pod}`, namespace, labels, annotations: noWait };
-    return new PersistentVolumeClaim(`${name}-data-${pod}`, { metadata, spec }, opts);
+
+  const spec = {
+    accessModes: [settings.accessMode],
+    storageClassName: settings.class,
+    resources: { requests: { storage: settings.size } },
+  };
+  const opts = adoptingProvider ? { parent, provider: adoptingProvider, retainOnDelete: true } : { parent };
+
+  // The claims are separate resources, with the names that the StatefulSet expects. That way `pulumi destroy` shows
+  // that it retains them, and a larger size updates the claims instead of replacing the StatefulSet.
+  const claims = podNames.map((podName) => {
+    // With a WaitForFirstConsumer storage class, the claim stays Pending until its pod is scheduled.
+    const metadata = { name: `data-${podName}`, namespace, labels, annotations: skipAwait };
+    return new PersistentVolumeClaim(`${name}-data-${podName}`, { metadata, spec }, opts);
   });
+
   return { claims, mount, volumeClaimTemplates: [{ metadata: { name: mount.name }, spec }] };
 }
 
-const sharedClaim = `${serverSet}-data`;
-
-function createSharedClaim(
+function createNfsClaim(
   { name, namespace, labels, parent }: Component,
-  { size: storage }: StorageSettings,
+  size: StorageSettings["size"],
   { server, path, mountOptions }: NonNullable<StorageSettings["nfs"]>,
 ): PersistentVolumeClaim {
-  const shared = { accessModes: ["ReadWriteMany"], storageClassName: "", volumeMode: "Filesystem" };
+  const commonSpec = { accessModes: ["ReadWriteMany"], storageClassName: "", volumeMode: "Filesystem" };
+
   const volume = new PersistentVolume(
     `${name}-nfs`,
     {
-      metadata: { name: pulumi.interpolate`${namespace}-${sharedClaim}`, labels },
+      metadata: { name: pulumi.interpolate`${namespace}-${nfsClaimName}`, labels },
       spec: {
-        ...shared,
-        capacity: { storage },
+        ...commonSpec,
+        capacity: { storage: size },
         persistentVolumeReclaimPolicy: "Retain",
         mountOptions: [...mountOptions],
         nfs: { server, path },
-        claimRef: { apiVersion: "v1", kind: "PersistentVolumeClaim", namespace, name: sharedClaim },
+        claimRef: { apiVersion: "v1", kind: "PersistentVolumeClaim", namespace, name: nfsClaimName },
       },
     },
     { parent },
   );
-  const metadata = { name: sharedClaim, namespace, labels };
-  const spec = { ...shared, volumeName: volume.metadata.name, resources: { requests: { storage } } };
-  return new PersistentVolumeClaim(`${name}-data`, { metadata, spec }, { parent });
+
+  return new PersistentVolumeClaim(
+    `${name}-data`,
+    {
+      metadata: { name: nfsClaimName, namespace, labels },
+      spec: { ...commonSpec, volumeName: volume.metadata.name, resources: { requests: { storage: size } } },
+    },
+    { parent },
+  );
 }

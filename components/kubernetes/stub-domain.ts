@@ -1,19 +1,20 @@
 import { serviceTtl } from "../../consul/config";
 
 interface StubDomain {
-  /** IPv4 address of the consul-dns Service, with `:port` where that is not 53. CoreDNS takes no name here. */
+  /** The IPv4 address of the consul-dns Service, with `:port` unless that is 53. CoreDNS does not accept a DNS name. */
   readonly address: string;
-  /** Port that the cluster's CoreDNS listens on, as its Corefile has it: 53 nearly everywhere. */
+  /** The port that CoreDNS listens on, as set in its Corefile. Almost always 53. */
   readonly port: number;
 }
 
 /**
- * A server block for CoreDNS, by which names below `.consul` are asked of the agents. "No such name" is kept for 1 s, so that
- * a service that has just started is found. While no agent answers, CoreDNS gives what it last knew, for half a minute.
- * An option that CoreDNS does not know ends CoreDNS at its next start, and the cluster's DNS with it: 1.9.2 knows each
- * option here (docs/facts/cloud.md).
+ * Renders the CoreDNS server block that forwards `.consul` queries to the agents. NXDOMAIN is cached for only 1 s, so a
+ * service that has just started is found quickly. If no agent responds, CoreDNS serves stale answers for 30 s.
+ *
+ * Be careful when adding an option. An unknown one crashes CoreDNS at its next start, which takes down the cluster's
+ * DNS. CoreDNS 1.9.2 supports all options used here (docs/facts/cloud.md).
  */
-export function stubDomain({ address, port }: StubDomain): string {
+export function renderStubDomain({ address, port }: StubDomain): string {
   return `consul:${port} {
     errors
     cache {
@@ -27,12 +28,14 @@ export function stubDomain({ address, port }: StubDomain): string {
 `;
 }
 
-/** For a person who puts it into place. */
-export function stubDomainSnippet(domain: StubDomain): string {
+/** Renders the server block with instructions for adding it to CoreDNS manually. */
+export function renderStubDomainSnippet(domain: StubDomain): string {
   return `# <name>.service.consul for pods, by CoreDNS 1.9.2 or later: an older one ends at its next start.
 # Where it goes depends on who runs the cluster's CoreDNS:
 # - unmanaged, as on ACK by default: at the end of Corefile in the ConfigMap kube-system/coredns; it is read again by itself
 # - managed by ACK: as a zone of the CustomDNSConfig "default", name: consul, forward.upstreams: [${domain.address}]
 # - with \`import custom/*.server\` in its Corefile: consul:dns.coredns: patch lets \`pulumi up\` put it into coredns-custom
-${stubDomain(domain)}`;
+${renderStubDomain(domain)}`;
 }
+
+export { renderStubDomain as stubDomain }; // ALIAS

@@ -2,17 +2,19 @@ import * as pulumi from "@pulumi/pulumi";
 import { AclObject } from "../../consul/acl";
 import { ConsulNode, NodeLayout } from "../../consul/node";
 
-/** Where a local node keeps things: below the directory that it is started in, so every path is relative. */
-export function localLayout(node: string): NodeLayout {
+/** The paths of a local node, relative to the directory in which it is started. */
+export function getLocalLayout(node: string): NodeLayout {
   return { consul: "consul", configDir: `${node}/config`, secretDir: `${node}/secrets`, dataDir: `${node}/data` };
 }
 
-/** A Consul node that `npm start` runs as a process on this machine: it reads this registration. No resource is below it. */
+/** A Consul node that `npm start` runs as a local process, from the inputs of this resource. It has no children. */
 export class LocalNode extends pulumi.ComponentResource {
   static readonly type = "consul:index:LocalNode";
 
-  /** @param acl policies and tokens to put in place through this node; for servers */
+  /** @param acl the ACL policies and tokens to apply through this node. Servers only. */
   constructor(name: string, node: pulumi.Output<ConsulNode>, acl: pulumi.Input<readonly AclObject[]> = []) {
     super(LocalNode.type, name, { node: pulumi.secret(node), acl: pulumi.secret(acl) });
   }
 }
+
+export { getLocalLayout as localLayout }; // ALIAS

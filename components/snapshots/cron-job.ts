@@ -1,23 +1,36 @@
 import { CronJob } from "@pulumi/kubernetes/batch/v1/cronJob";
 import { PersistentVolumeClaim } from "@pulumi/kubernetes/core/v1/persistentVolumeClaim";
+import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
 import { ports } from "../../consul/config";
 import { apiService, podLayout } from "../../consul/pod/pod";
-import { readScript } from "../../consul/scripts";
+import { readScript, withoutComments } from "../../consul/scripts";
 import { cronSchedule, snapshotArguments } from "../../consul/snapshots/snapshots";
 import { TokenReference } from "../kubernetes/app-access";
-import { ClusterAccess, imageOf } from "../kubernetes/cluster";
-import { createComponent, noWait, serviceAccount } from "../kubernetes/objects";
-import { configMount, metadataOf, Mount, pod, temporaryMount } from "../kubernetes/pod";
-import { createBackupBucket, snapshotAccount, tokenAudience } from "./bucket";
+import { ClusterAccess, getJobImage } from "../kubernetes/cluster";
+import { createComponent, createServiceAccount, skipAwait } from "../kubernetes/objects";
+import { buildPodMetadata, buildPodSpec, buildTmpMount, createConfigMount, Mount } from "../kubernetes/pod";
+import { BackupBucket, createBackupBucket, snapshotServiceAccount, stsAudience } from "./bucket";
 
-const directory = "/consul/snapshots";
+const snapshotDirectory = "/consul/snapshots";
 
-/** Where libraries for the cloud expect the token, and where ACK's own webhook puts it. */
-const tokenDirectory = "/var/run/secrets/ack.alibabacloud.com/rrsa-tokens";
+/** Where the Alibaba Cloud SDKs expect the RRSA token, and where ACK's own webhook mounts it. */
+const rrsaTokenDirectory = "/var/run/secrets/ack.alibabacloud.com/rrsa-tokens";
 
-/** Snapshots of servers in the cluster: one pod at a time takes them, onto a volume of its own. */
-export function createSnapshots(
+/** The kubelet writes this token and renews it before it expires. Only STS accepts it, not the API server. */
+const rrsaTokenMount: Mount = {
+  name: "role-token",
+  path: rrsaTokenDirectory,
+  volume: {
+    projected: {
+      defaultMode: 0o440,
+      sources: [{ serviceAccountToken: { audience: stsAudience, expirationSeconds: 3600, path: "token" } }],
+    },
+  },
+};
+
+/** Creates a CronJob that saves snapshots of the servers in Kubernetes to its own volume, and optionally to OSS. */
+export function createSnapshotCronJob(
   cluster: ClusterAccess,
   caCertificate: pulumi.Output<string>,
   token: pulumi.Output<TokenReference>,
@@ -25,13 +38,15 @@ export function createSnapshots(
   const { settings } = cluster;
   const { backups, servers, protect } = settings;
   if (servers?.platform !== "kubernetes" || !backups) return;
+
   const component = createComponent("SnapshotCronJob", "snapshots", cluster);
   const { name, namespace, labels, parent } = component;
+
   const claim = new PersistentVolumeClaim(
     `${name}-volume`,
     {
-      // A class that binds with the first pod leaves the claim pending until the first snapshot.
-      metadata: { name: "consul-snapshots", namespace, labels, annotations: noWait },
+      // With a WaitForFirstConsumer storage class, the claim stays Pending until the first snapshot.
+      metadata: { name: "consul-snapshots", namespace, labels, annotations: skipAwait },
       spec: {
         accessModes: ["ReadWriteOnce"],
         storageClassName: servers.storage.class,
@@ -40,74 +55,81 @@ export function createSnapshots(
     },
     { parent, protect },
   );
-  const volume = { persistentVolumeClaim: { claimName: claim.metadata.name } };
-  const secret = token.apply(({ secretName, key }) => {
-    return { secretName, items: [{ key, path: "token" }], defaultMode: 0o440 };
-  });
-  const toBucket = bucketVariables(cluster);
-  const scripts = {
-    "snapshot.sh": readScript("snapshots/snapshot.sh"),
-    ...(toBucket && { "oss-put.sh": readScript("snapshots/oss-put.sh") }),
-  };
+  const bucket = createBackupBucket(settings, cluster.scope);
+
+  const scripts: Record<string, string> = { "snapshot.sh": withoutComments(readScript("snapshots/snapshot.sh")) };
+  if (bucket) scripts["oss-put.sh"] = withoutComments(readScript("snapshots/oss-put.sh"));
   const files = caCertificate.apply((ca) => ({ ...scripts, "ca.pem": ca }));
-  const podSpec = pod({
+
+  const podSpec = buildPodSpec({
     name: "snapshot",
-    image: imageOf(settings),
-    command: ["/bin/sh", `${podLayout.configDir}/snapshot.sh`, ...snapshotArguments(directory, backups)],
+    image: getJobImage(settings),
+    command: ["/bin/sh", `${podLayout.configDir}/snapshot.sh`, ...snapshotArguments(snapshotDirectory, backups)],
     env: [
       { name: "CONSUL_HTTP_ADDR", value: pulumi.interpolate`https://${apiService}.${namespace}.svc:${ports.https}` },
       { name: "CONSUL_CACERT", value: `${podLayout.configDir}/ca.pem` },
       { name: "CONSUL_HTTP_TOKEN_FILE", value: `${podLayout.secretDir}/token` },
-      ...(toBucket ?? []),
+      ...(bucket ? buildUploadEnvVars(cluster, bucket) : []),
     ],
     resources: { requests: { cpu: "10m", memory: "64Mi" }, limits: { memory: "512Mi" } },
     mounts: [
-      configMount(component, files),
-      { name: "token", path: podLayout.secretDir, volume: { secret } },
-      { name: "snapshots", path: directory, writable: true, volume },
-      temporaryMount(),
-      ...(toBucket ? [roleTokenMount] : []),
+      createConfigMount(component, files),
+      buildAclTokenMount(token),
+      buildSnapshotMount(claim),
+      buildTmpMount(),
+      ...(bucket ? [rrsaTokenMount] : []),
     ],
     spec: {
       restartPolicy: "Never",
-      serviceAccountName: toBucket && serviceAccount(component, snapshotAccount),
+      serviceAccountName: bucket && createServiceAccount(component, snapshotServiceAccount),
     },
   });
-  const template = { metadata: metadataOf(labels, cluster.podMetadata), spec: podSpec };
-  const spec = {
-    schedule: cronSchedule(backups),
-    timeZone: "Etc/UTC",
-    concurrencyPolicy: "Forbid",
-    startingDeadlineSeconds: 600,
-    successfulJobsHistoryLimit: 1,
-    failedJobsHistoryLimit: 3,
-    jobTemplate: { spec: { backoffLimit: 2, activeDeadlineSeconds: 1800, template } },
-  };
-  new CronJob(name, { metadata: { name: snapshotAccount, namespace, labels }, spec }, { parent });
+
+  const template = { metadata: buildPodMetadata(labels, cluster.podMetadata), spec: podSpec };
+  new CronJob(
+    name,
+    {
+      metadata: { name: snapshotServiceAccount, namespace, labels },
+      spec: {
+        schedule: cronSchedule(backups),
+        timeZone: "Etc/UTC",
+        concurrencyPolicy: "Forbid",
+        startingDeadlineSeconds: 600,
+        successfulJobsHistoryLimit: 1,
+        failedJobsHistoryLimit: 3,
+        jobTemplate: { spec: { backoffLimit: 2, activeDeadlineSeconds: 1800, template } },
+      },
+    },
+    { parent },
+  );
 }
 
-/** Kubelet writes it, and renews it before it runs out. It is good for the cloud alone: the API server does not take it. */
-const roleTokenMount: Mount = {
-  name: "role-token",
-  path: tokenDirectory,
-  volume: {
-    projected: {
-      defaultMode: 0o440,
-      sources: [{ serviceAccountToken: { audience: tokenAudience, expirationSeconds: 3600, path: "token" } }],
-    },
-  },
-};
+function buildAclTokenMount(token: pulumi.Output<TokenReference>): Mount {
+  const secret = token.apply(({ secretName, key }) => ({
+    secretName,
+    items: [{ key, path: "token" }],
+    defaultMode: 0o440,
+  }));
+  return { name: "token", path: podLayout.secretDir, volume: { secret } };
+}
 
-/** Makes the bucket. @returns what oss-put.sh reads. Every endpoint is inside the VPC: no way to the internet is needed */
-function bucketVariables({ settings, scope }: ClusterAccess) {
-  const made = createBackupBucket(settings, scope);
-  const { backups: { rrsa } = {}, region } = settings;
-  if (!made) return undefined;
-  if (!rrsa || !region || !made.roleArn) throw new Error("settings with a bucket for pods and without a way to it");
+function buildSnapshotMount(claim: PersistentVolumeClaim): Mount {
+  const volume = { persistentVolumeClaim: { claimName: claim.metadata.name } };
+  return { name: "snapshots", path: snapshotDirectory, writable: true, volume };
+}
+
+/** The environment of oss-put.sh. All endpoints are inside the VPC, so the pod needs no internet access. */
+function buildUploadEnvVars({ settings }: ClusterAccess, { roleArn }: BackupBucket): inputs.core.v1.EnvVar[] {
+  const { region } = settings;
+  const rrsa = settings.backups?.rrsa;
+  if (!rrsa || !region || !roleArn) {
+    throw new Error("consul:backups.bucket: servers in Kubernetes also need a region and consul:backups.rrsa");
+  }
+
   return [
-    { name: "ALIBABA_CLOUD_ROLE_ARN", value: made.roleArn },
+    { name: "ALIBABA_CLOUD_ROLE_ARN", value: roleArn },
     { name: "ALIBABA_CLOUD_OIDC_PROVIDER_ARN", value: rrsa.providerArn },
-    { name: "ALIBABA_CLOUD_OIDC_TOKEN_FILE", value: `${tokenDirectory}/token` },
+    { name: "ALIBABA_CLOUD_OIDC_TOKEN_FILE", value: `${rrsaTokenDirectory}/token` },
     { name: "ALIBABA_CLOUD_STS_ENDPOINT", value: `sts-vpc.${region}.aliyuncs.com` },
     { name: "OSS_REGION", value: region },
   ];
