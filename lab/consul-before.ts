@@ -4,11 +4,24 @@ import { stackConfig } from "../local/program";
 import { buildTool, toolVersion } from "../tools/build";
 import type { Progress } from "../tools/progress";
 
-/** A Consul of the minor version before the given one: what an upgrade begins from. Built where tools/ has it, else a release. */
-export async function consulBefore(version: string, progress: Progress = () => undefined): Promise<Found> {
-  const line = lineOf(version) - 1;
-  const built = toolVersion("consul-previous");
-  if (lineOf(built) === line) return { binary: await buildTool("consul-previous", progress), version: built };
-  const wanted = { ...wantedConsul(stackConfig("local")), version: `${lineName(line)}.0`, downloadSha256: "" };
-  return findConsul(wanted, { progress, env: { ...process.env, CONSUL_BIN: undefined } });
+/**
+ * Finds a Consul binary one minor version older than `version`, as the starting point of an upgrade.
+ * Builds it if tools/ pins that minor version, and uses an official release otherwise.
+ */
+export async function findPreviousConsul(version: string, progress: Progress = () => undefined): Promise<Found> {
+  const previousMinor = lineOf(version) - 1;
+
+  const pinnedVersion = toolVersion("consul-previous");
+  if (lineOf(pinnedVersion) === previousMinor) {
+    return { binary: await buildTool("consul-previous", progress), version: pinnedVersion };
+  }
+
+  const release = {
+    ...wantedConsul(stackConfig("local")),
+    version: `${lineName(previousMinor)}.0`,
+    downloadSha256: "",
+  };
+  return findConsul(release, { progress, env: { ...process.env, CONSUL_BIN: undefined } });
 }
+
+export { findPreviousConsul as consulBefore }; // ALIAS

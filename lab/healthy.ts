@@ -4,103 +4,138 @@ import { assess, passes, Sample, sampleOf, told, Verdict } from "../consul/quoru
 import { Api, ApiError } from "../local/api";
 import { untilDone } from "../local/processes";
 import type { Cluster } from "../local/supervisor";
-import { reason } from "./load";
+import { formatErrorWithCause } from "./load";
 
-/** What an experiment needs of a cluster; the bench has clusters that this program does not describe. */
-export type Observed = Pick<Cluster, "api" | "leaderName" | "node" | "nodes">;
+const healthTimeoutMs = 120_000;
 
-/** The names of all servers, or of all agents. */
-export function names(cluster: Pick<Cluster, "nodes">, role: "server" | "agent"): string[] {
+/** The part of a cluster that health checks need. The benchmarks also run clusters that this program does not manage. */
+export type ObservableCluster = Pick<Cluster, "api" | "leaderName" | "node" | "nodes">;
+
+export function listNodeNames(cluster: Pick<Cluster, "nodes">, role: "server" | "agent"): string[] {
   return cluster.nodes.filter((node) => node.role === role).map(({ name }) => name);
 }
 
-/** The value at an index. @throws where there is none */
-export function first<T>(values: readonly T[], index = 0): T {
+/** Returns the element at `index`. @throws if there is none */
+export function elementAt<T>(values: readonly T[], index = 0): T {
   const value = values[index];
-  assert(value !== undefined, "an experiment needs three servers and three agents");
+  assert(value !== undefined, `no element at index ${index}: drills need three servers and three agents`);
   return value;
 }
 
-/** Tries until it works. Nodes may end meanwhile, which the cluster's own `until` takes for a failure. */
+/**
+ * Retries `attempt` until it succeeds. Unlike the cluster's own retry helper, it tolerates nodes that exit meanwhile.
+ * @param problem the start of the error message on timeout
+ */
 export function eventually<T>(problem: string, attempt: () => Promise<T>, seconds = 120): Promise<T> {
   const deadline = Date.now() + seconds * 1000;
-  return untilDone(attempt, (last) => {
+  return untilDone(attempt, (lastError) => {
     if (Date.now() < deadline) return undefined;
-    return new Error(`${problem} after ${seconds} s: ${reason(last)}`, { cause: last });
+    return new Error(`${problem} after ${seconds} s: ${formatErrorWithCause(lastError)}`, { cause: lastError });
   });
 }
 
-/** What all servers say at one moment. */
-interface Look {
-  readonly at: number;
+/** One sample from every server, in server order. */
+interface ProbeRound {
+  readonly time: number;
   readonly samples: readonly Sample[];
 }
 
 /**
- * Waits until the servers are well by the product's own judgement (`assess`) and stay so for some seconds.
- * @param seconds how long; longer than autopilot takes from one view of the servers to the next unless given, since a
- *   server that has just come back is still well in autopilot's view from before
- * @returns seconds until they became well
- * @throws after 120 s: what `assess` finds wrong
+ * Waits until the servers pass the quorum gate's health assessment and keep passing it.
+ * @param stableSeconds how long they must stay healthy. The default exceeds autopilot's update interval, because a
+ *   server that has just restarted still looks healthy in autopilot's previous state.
+ * @returns seconds until they became healthy
+ * @throws after 120 s, with the reasons why they are unhealthy
  */
-export async function healthy(cluster: Observed, seconds: number = passes.seconds): Promise<number> {
-  const began = Date.now();
-  const servers = names(cluster, "server");
-  const judged = (looks: readonly Look[]): Verdict =>
-    assess(servers.map((name, i) => ({ name, view: { samples: looks.map(({ samples }) => first(samples, i)) } })));
-  const looks: Look[] = [];
+export async function waitUntilHealthy(
+  cluster: ObservableCluster,
+  stableSeconds: number = passes.seconds,
+): Promise<number> {
+  const startedAt = Date.now();
+  const servers = listNodeNames(cluster, "server");
+  const rounds: ProbeRound[] = [];
+
   for (;;) {
-    const at = Date.now();
-    looks.push({ at, samples: await Promise.all(servers.map((name) => look(cluster.api(name)))) });
-    let verdict = judged(looks);
-    while (!verdict.ok && looks.length > passes.samples) {
-      looks.shift();
-      verdict = judged(looks);
+    const time = Date.now();
+    const samples = await Promise.all(servers.map((name) => probeServer(cluster.api(name))));
+    rounds.push({ time, samples });
+
+    // Drop the oldest rounds until the rest are healthy, or only the minimum number is left.
+    let verdict = assessRounds(servers, rounds);
+    while (!verdict.ok && rounds.length > passes.samples) {
+      rounds.shift();
+      verdict = assessRounds(servers, rounds);
     }
-    const since = first(looks).at;
-    if (verdict.ok && at - since > seconds * 1000) return (since - began) / 1000;
-    if (!verdict.ok && at - began > 120_000) {
-      throw new Error(`the servers are not well: ${verdict.reasons.map(told).join("; ")}`);
+
+    const healthySince = elementAt(rounds).time;
+    if (verdict.ok && time - healthySince > stableSeconds * 1000) return (healthySince - startedAt) / 1000;
+    if (!verdict.ok && time - startedAt > healthTimeoutMs) {
+      throw new Error(`the servers did not become healthy: ${verdict.reasons.map(told).join("; ")}`);
     }
     await sleep(100);
   }
 }
 
-/** Waits until the cluster takes a node for dead. */
-export async function noticed(cluster: Observed, node: string): Promise<void> {
-  await eventually(`nobody notices that ${node} is gone`, async () => {
-    const checks = await cluster.api(await cluster.leaderName()).get<{ Status: string }[]>(`health/node/${node}`);
-    assert(
-      checks.some(({ Status }) => Status === "critical"),
-      "it is healthy",
-    );
+function assessRounds(servers: readonly string[], rounds: readonly ProbeRound[]): Verdict {
+  const reports = servers.map((name, index) => {
+    const samples = rounds.map((round) => elementAt(round.samples, index));
+    return { name, view: { samples } };
+  });
+  return assess(reports);
+}
+
+/** Waits until the leader reports a critical health check for `node`. */
+export async function waitUntilNodeFailed(cluster: ObservableCluster, node: string): Promise<void> {
+  await eventually(`${node} was not marked as failed`, async () => {
+    const leader = cluster.api(await cluster.leaderName());
+    const checks = await leader.get<{ Status: string }[]>(`health/node/${node}`);
+    const isCritical = checks.some(({ Status }) => Status === "critical");
+    assert(isCritical, "none of its checks is critical");
   });
 }
 
-const nothing: Sample = { leader: null, health: null, raft: null, members: null, self: null, runs: "", minQuorum: 0 };
+const emptySample: Sample = {
+  leader: null,
+  health: null,
+  raft: null,
+  members: null,
+  self: null,
+  runs: "",
+  minQuorum: 0,
+};
 
-/** What consul/machine/quorum.sh prints of one look at a server, asked over HTTP in the same order. */
-async function look(api: Api): Promise<Sample> {
+/** Collects the same sample as consul/machine/quorum.sh, with the requests in the same order. */
+async function probeServer(api: Api): Promise<Sample> {
   type Members = { Name: string; Status: number; Tags: { role: string } }[];
-  const leader = await answer<string>(api, "status/leader");
-  if (leader === null) return nothing;
+
+  const leader = await getOrNull<string>(api, "status/leader");
+  if (leader === null) return emptySample;
+
   const [health, raft, members] = await Promise.all([
-    answer<NonNullable<Sample["health"]>>(api, "operator/autopilot/health"),
-    answer<NonNullable<Sample["raft"]>>(api, "operator/raft/configuration"),
-    answer<Members>(api, "agent/members"),
+    getOrNull<NonNullable<Sample["health"]>>(api, "operator/autopilot/health"),
+    getOrNull<NonNullable<Sample["raft"]>>(api, "operator/raft/configuration"),
+    getOrNull<Members>(api, "agent/members"),
   ]);
-  // The server's own state comes last: it must have what the leader had before.
-  const self = await answer<{ Stats: { raft: NonNullable<Sample["self"]> } }>(api, "agent/self");
+  // Read the server's own Raft state last, so that it can have caught up with the index the leader reported.
+  const self = await getOrNull<{ Stats: { raft: NonNullable<Sample["self"]> } }>(api, "agent/self");
+
   const servers = members?.filter(({ Tags }) => Tags.role === "consul") ?? null;
-  const account = self?.Stats.raft ?? null;
-  return sampleOf({ leader, health, raft, members: servers, self: account, runs: "", minQuorum: 0 });
+  const raftStats = self?.Stats.raft ?? null;
+  return sampleOf({ leader, health, raft, members: servers, self: raftStats, runs: "", minQuorum: 0 });
 }
 
-/** An answer, or null for none. Autopilot answers 429 where something is amiss, with the same body as otherwise. */
-async function answer<T>(api: Api, path: string): Promise<T | null> {
+/** Returns the response body, or null if the request fails. */
+async function getOrNull<T>(api: Api, path: string): Promise<T | null> {
   try {
     return await api.get<T>(path);
   } catch (error) {
-    return error instanceof ApiError && error.body.startsWith("{") ? (JSON.parse(error.body) as T) : null;
+    // Autopilot reports an unhealthy cluster with status 429 and the usual JSON body.
+    if (error instanceof ApiError && error.body.startsWith("{")) return JSON.parse(error.body) as T;
+    return null;
   }
 }
+
+export type { ObservableCluster as Observed }; // ALIAS
+export { listNodeNames as names }; // ALIAS
+export { elementAt as first }; // ALIAS
+export { waitUntilHealthy as healthy }; // ALIAS

@@ -1,135 +1,158 @@
 import { setTimeout as sleep } from "timers/promises";
 
-/** The outcome of a stream of requests. */
-export interface Tally {
+export interface RequestStats {
   readonly total: number;
   readonly failed: number;
-  /** The reason of the first failure, "" where there was none. */
+  /** The first error message. Empty if no request failed. */
   readonly error: string;
-  /** Seconds that the slowest request took. */
+  /** Duration of the slowest request, in seconds. */
   readonly slowest: number;
 }
 
-/** One request of a stream; milliseconds of the clock. */
-interface Attempt {
-  readonly began: number;
-  readonly ended: number;
+interface CompletedRequest {
+  readonly startedAt: number;
+  readonly endedAt: number;
   readonly error?: string;
 }
 
-/** Begins an attempt every so many milliseconds, whether or not the last one has ended, as many clients together do. */
-export class Stream {
-  private readonly attempts: Attempt[] = [];
-  private readonly open = new Set<Promise<void>>();
+/**
+ * An open-loop load generator: it sends a request at a fixed interval without waiting for the previous one, as many
+ * independent clients would. All timestamps are epoch milliseconds.
+ */
+export class LoadGenerator {
+  private readonly completed: CompletedRequest[] = [];
+  private readonly inFlight = new Set<Promise<void>>();
   private readonly timer: NodeJS.Timeout;
 
-  constructor(milliseconds: number, attempt: (turn: number) => Promise<unknown>) {
-    let turn = 0;
+  constructor(intervalMs: number, send: (sequence: number) => Promise<unknown>) {
+    let sequence = 0;
     this.timer = setInterval(() => {
-      const began = Date.now();
-      const one = attempt(turn++)
+      const startedAt = Date.now();
+      const request = send(sequence++)
         .then(
-          () => this.attempts.push({ began, ended: Date.now() }),
-          (error: unknown) => this.attempts.push({ began, ended: Date.now(), error: reason(error) }),
+          () => this.completed.push({ startedAt, endedAt: Date.now() }),
+          (error: unknown) =>
+            this.completed.push({ startedAt, endedAt: Date.now(), error: formatErrorWithCause(error) }),
         )
-        .then(() => void this.open.delete(one));
-      this.open.add(one);
-    }, milliseconds);
+        .then(() => {
+          this.inFlight.delete(request);
+        });
+      this.inFlight.add(request);
+    }, intervalMs);
+  }
+
+  private get successful(): CompletedRequest[] {
+    return this.completed.filter(({ error }) => error === undefined);
   }
 
   /**
-   * Waits for an attempt that began after a moment and succeeds.
-   * @param since the moment, in milliseconds of the clock
-   * @returns seconds from that moment to the end of the attempt
-   * @throws where no attempt succeeds within so many seconds
+   * Waits until a request that started at or after `since` succeeds.
+   * @returns seconds from `since` until that request completed
+   * @throws if none succeeds within `timeoutSeconds`
    */
-  async succeeds(since: number, seconds = 60): Promise<number> {
+  async succeeds(since: number, timeoutSeconds = 60): Promise<number> {
     for (;;) {
-      const good = this.attempts.filter(({ began, error }) => began >= since && error === undefined);
-      if (good.length > 0) return (Math.min(...good.map(({ ended }) => ended)) - since) / 1000;
-      if (Date.now() > since + seconds * 1000) throw new Error(`nothing succeeded for ${seconds} s`);
+      const endTimes = this.successful.filter(({ startedAt }) => startedAt >= since).map(({ endedAt }) => endedAt);
+      if (endTimes.length > 0) return (Math.min(...endTimes) - since) / 1000;
+
+      if (Date.now() > since + timeoutSeconds * 1000) {
+        throw new Error(`no request succeeded within ${timeoutSeconds} s`);
+      }
       await sleep(5);
     }
   }
 
-  /** Seconds from the first failure to the next success, of the longest time without one. */
+  /** The longest run of failures, in seconds from its first failed request to the next successful one. */
   longestFailure(): number {
-    let longest = 0;
-    let since: number | undefined;
-    for (const { began, error } of [...this.attempts].sort((a, b) => a.began - b.began)) {
-      if (since !== undefined) longest = Math.max(longest, began - since);
-      since = error === undefined ? undefined : (since ?? began);
+    const requests = [...this.completed].sort((a, b) => a.startedAt - b.startedAt);
+    let longestMs = 0;
+    let failingSince: number | undefined;
+
+    for (const { startedAt, error } of requests) {
+      if (failingSince !== undefined) longestMs = Math.max(longestMs, startedAt - failingSince);
+      if (error === undefined) failingSince = undefined;
+      else failingSince ??= startedAt;
     }
-    return longest / 1000;
+    return longestMs / 1000;
   }
 
-  /**
-   * How many attempts succeeded per second, over time.
-   * @param from the first moment, in milliseconds of the clock
-   * @param count how many intervals follow from there
-   * @param milliseconds how long each interval is
-   */
-  rates(from: number, count: number, milliseconds: number): number[] {
-    const rates = Array<number>(count).fill(0);
-    for (const { ended, error } of this.attempts) {
-      const i = Math.floor((ended - from) / milliseconds);
-      if (error === undefined && i >= 0 && i < count) rates[i] = (rates[i] ?? 0) + 1000 / milliseconds;
+  /** Successful requests per second, in consecutive time buckets that start at `from`. */
+  rates(from: number, bucketCount: number, bucketMs: number): number[] {
+    const rates = Array<number>(bucketCount).fill(0);
+    for (const { endedAt } of this.successful) {
+      const bucket = Math.floor((endedAt - from) / bucketMs);
+      if (bucket >= 0 && bucket < bucketCount) rates[bucket] = (rates[bucket] ?? 0) + 1000 / bucketMs;
     }
     return rates;
   }
 
-  /** The longest time between two moments at which attempts succeeded, in seconds. @param from, to only these moments */
+  /** The longest time without a successful request between `from` and `to`, in seconds. */
   longestGap(from: number, to: number): number {
-    const good = this.attempts.filter(({ error }) => error === undefined).map(({ ended }) => ended);
-    const within = [from, ...good.filter((moment) => moment > from && moment < to).sort((a, b) => a - b), to];
-    return Math.max(...within.slice(1).map((moment, i) => moment - (within[i] ?? 0))) / 1000;
+    const successTimes = this.successful
+      .map(({ endedAt }) => endedAt)
+      .filter((time) => time > from && time < to)
+      .sort((a, b) => a - b);
+
+    const gaps = [...successTimes, to].map((time, index) => time - (successTimes[index - 1] ?? from));
+    return Math.max(...gaps) / 1000;
   }
 
-  /** Begins no more attempts, and waits for those that are under way. */
-  async stop(): Promise<Tally> {
+  /** Stops sending and waits for the requests in flight. */
+  async stop(): Promise<RequestStats> {
     clearInterval(this.timer);
-    await Promise.all(this.open);
-    return this.tally();
+    await Promise.all(this.inFlight);
+    return this.stats();
   }
 
-  /** Of the attempts that began after one moment and ended before another; of all attempts unless given. */
-  tally(from = 0, to = Infinity): Tally {
-    const chosen = this.attempts.filter(({ began, ended }) => began >= from && ended < to);
-    const failed = chosen.filter(({ error }) => error !== undefined);
-    const slowest = chosen.reduce((most, { began, ended }) => Math.max(most, ended - began), 0) / 1000;
-    return { total: chosen.length, failed: failed.length, error: failed[0]?.error ?? "", slowest };
+  /** Summarizes the requests that ran entirely between `from` and `to`; by default, all of them. */
+  stats(from = 0, to = Infinity): RequestStats {
+    const requests = this.completed.filter(({ startedAt, endedAt }) => startedAt >= from && endedAt < to);
+    const failed = requests.filter(({ error }) => error !== undefined);
+    const slowestMs = requests.reduce((max, { startedAt, endedAt }) => Math.max(max, endedAt - startedAt), 0);
+    return { total: requests.length, failed: failed.length, error: failed[0]?.error ?? "", slowest: slowestMs / 1000 };
   }
 }
 
+const maxLookupRetries = 6;
+
 /**
- * Looks a service up as docs/applications.md tells applications, which ask again where a lookup over HTTP fails. The agent
- * turns to another server each time, and with two of three away one answers. A server that has just started knows of no
- * service for a moment.
- * @returns how often it was asked
- * @throws after the seventh failure, or where nothing is found for 10 s
+ * Looks up a service with the retries that docs/applications.md recommends for HTTP lookups.
+ *
+ * The agent tries a different server on each retry, so a lookup succeeds even with two of three servers down.
+ * An empty result is retried too, because a server that has just started briefly has an empty catalog.
+ * @returns the number of attempts
+ * @throws on the seventh error, or if the result is still empty after 10 s
  */
-export async function lookUp(ask: () => Promise<readonly unknown[]>): Promise<number> {
+export async function lookUpWithRetry(query: () => Promise<readonly unknown[]>): Promise<number> {
   const deadline = Date.now() + 10_000;
-  for (let [asked, failures] = [1, 0]; ; asked++) {
-    const found = await ask().catch((error: unknown) => {
-      if (++failures > 6) throw error;
+  let failures = 0;
+
+  for (let attempt = 1; ; attempt++) {
+    const instances = await query().catch((error: unknown) => {
+      failures += 1;
+      if (failures > maxLookupRetries) throw error;
       return undefined;
     });
-    if (found === undefined) continue;
-    if (found.length > 0) return asked;
-    if (Date.now() > deadline) throw new Error("the service is not found");
+    if (instances === undefined) continue;
+
+    if (instances.length > 0) return attempt;
+    if (Date.now() > deadline) throw new Error("service not found");
     await sleep(500);
   }
 }
 
-/** One line for an error; fetch hides the reason in its cause. */
-export function reason(error: unknown): string {
+/** Formats an error with its cause, which is where `fetch` puts the real reason. */
+export function formatErrorWithCause(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   return error.cause instanceof Error ? `${error.message}: ${error.cause.message}` : error.message;
 }
 
-/** @returns the value below which a share of the values is, the median unless given; NaN of none */
-export function quantile(values: readonly number[], share = 0.5): number {
+/** Returns the given quantile, by default the median. NaN if `values` is empty. */
+export function quantile(values: readonly number[], fraction = 0.5): number {
   const sorted = [...values].sort((a, b) => a - b);
-  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? NaN;
+  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * fraction))] ?? NaN;
 }
+
+export { LoadGenerator as Stream }; // ALIAS
+export { lookUpWithRetry as lookUp }; // ALIAS
+export { formatErrorWithCause as reason }; // ALIAS

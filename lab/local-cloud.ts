@@ -10,140 +10,82 @@ import { UserData } from "../consul/machine/user-data";
 import { readScript, withApi } from "../consul/scripts";
 import { ApiError } from "../local/api";
 import { Cluster } from "../local/supervisor";
-import { reason } from "./load";
+import { listNodeNames } from "./healthy";
+import { formatErrorWithCause } from "./load";
+
+const syncAclCommand = [
+  "CONSUL_HTTP_ADDR=http://127.0.0.1:8500",
+  "CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token",
+  "/usr/local/lib/consul/acl.sh /etc/consul.acl",
+].join(" ");
 
 /**
- * Local servers as if they were machines of the cloud: commands that would go through Cloud Assistant are run here,
- * word for word but for the addresses and files of a machine. Only applying user data is played.
+ * Presents local server processes as ECS instances. Cloud Assistant commands run in a local shell, unchanged except for
+ * addresses and paths. Only applying user data is simulated.
  */
 export class LocalCloud implements Cloud {
-  /** User data that was stored, and what each server runs, by name. */
-  private readonly stored = new Map<string, string>();
-  private readonly running = new Map<string, UserData>();
-  /** The end of what is being applied on each server: one at a time, as on a machine. */
-  private readonly applying = new Map<string, Promise<unknown>>();
-  /** What was done to each server: reloaded, restarted, unchanged. */
+  /** Each change that was applied: the server's name, then "reloaded", "restarted" or "unchanged". */
   readonly applied: string[] = [];
-  /** Whether a version that a machine lacks has to be fetched from the mirror; else the machine's image brings it. */
-  fetches = false;
+  /** If true, a missing Consul version is downloaded from the mirror. Otherwise it counts as part of the image. */
+  downloadsFromMirror = false;
+
+  // All keyed by server name.
+  private readonly storedUserData = new Map<string, string>();
+  private readonly runningUserData = new Map<string, UserData>();
+  /** The most recently queued apply. Applies run one at a time per server, as on a real instance. */
+  private readonly lastApply = new Map<string, Promise<unknown>>();
 
   constructor(
     private readonly cluster: Cluster,
-    private readonly wanted: (server: string) => UserData,
+    private readonly renderDesiredUserData: (server: string) => UserData,
   ) {}
 
-  private get aclDir(): string {
-    return join(this.cluster.dir, "acl");
-  }
-
-  private get servers(): string[] {
-    return this.cluster.nodes.filter(({ role }) => role === "server").map(({ name }) => name);
-  }
-
-  /** Notes that a server was started with what it is to run now, as its unit does. */
-  started(server: string): void {
-    const userData = this.wanted(server);
-    this.running.set(server, userData);
-    writeFileSync(this.runsFile(server), `${userData.config} ${userData.start}\n`);
-  }
-
-  private runsFile(server: string): string {
-    return join(this.cluster.dir, `${server}.runs`);
-  }
-
   machines(): Promise<Machine[]> {
-    const status = (name: string) => (this.cluster.pid(name) === undefined ? "Stopped" : "Running");
-    const made = this.servers.filter((name) => this.has(name));
-    return Promise.resolve(made.map((name) => ({ id: `i-${name}`, name, status: status(name) })));
-  }
-
-  /** Whether a server has a machine: one that was never started has none. */
-  has(server: string): boolean {
-    return existsSync(join(this.cluster.dir, server));
+    const instances = listNodeNames(this.cluster, "server")
+      .filter((name) => this.hasInstance(name))
+      .map((name) => ({ id: `i-${name}`, name, status: this.cluster.pid(name) === undefined ? "Stopped" : "Running" }));
+    return Promise.resolve(instances);
   }
 
   storeUserData(id: string, userData: string): Promise<void> {
-    this.stored.set(id.replace("i-", ""), Buffer.from(userData, "base64").toString());
+    this.storedUserData.set(toServerName(id), Buffer.from(userData, "base64").toString());
     return Promise.resolve();
   }
 
   power(id: string, action: string): Promise<void> {
-    return Promise.reject(new Error(`nothing here needs to ${action} ${id}`));
+    return Promise.reject(new Error(`cannot ${action} ${id}: the simulated cloud does not support power actions`));
   }
 
-  async run(ids: readonly string[], command: Command, seconds = 120): Promise<ReadonlyMap<string, Outcome>> {
-    const outcomes = ids.map(async (id) => [id, await this.answer(id.replace("i-", ""), command, seconds)] as const);
-    return new Map(await Promise.all(outcomes));
+  async run(ids: readonly string[], command: Command, timeoutSeconds = 120): Promise<ReadonlyMap<string, Outcome>> {
+    const results = ids.map(async (id) => {
+      const result = await this.runOnServer(toServerName(id), command, timeoutSeconds);
+      return [id, result] as const;
+    });
+    return new Map(await Promise.all(results));
   }
 
-  private async answer(server: string, command: Command, seconds: number): Promise<Outcome> {
-    const [call] = command;
-    if (call?.script === "machine/install.sh") return this.install(server, call.args);
-    if (call?.script !== "machine/apply.sh") return this.shell(server, commandText(command), seconds);
-    const before = this.applying.get(server);
-    const now = (async () => {
-      await before;
-      return this.apply(server, ...(call.args as [string, string]));
-    })();
-    this.applying.set(
-      server,
-      now.catch(() => undefined),
-    );
-    return now;
+  /** Whether a server has an instance. A server that was never started has none. */
+  hasInstance(server: string): boolean {
+    return existsSync(join(this.cluster.dir, server));
   }
 
-  private install(server: string, args: readonly string[]): Promise<Outcome> {
-    const [version = ""] = args;
-    if (!this.fetches) this.brings(server, version);
-    const script = [`set -- ${args.map((arg) => `'${arg}'`).join(" ")}`, readScript("machine/install.sh")].join("\n");
-    const lib = this.libOf(server);
-    return this.shell(server, `export CONSUL_LIB=${lib} CONSUL_BIN=${join(lib, "consul")}\n${script}`);
+  /** Records that a server now runs its desired configuration, as its systemd unit would. */
+  recordStart(server: string): void {
+    const userData = this.renderDesiredUserData(server);
+    this.runningUserData.set(server, userData);
+    writeFileSync(this.runningDigestsFile(server), `${userData.config} ${userData.start}\n`);
   }
 
-  /** A machine has a version: as a link to what the cluster runs, where a machine of the cloud has a copy. */
-  brings(server: string, version: string): void {
-    const directory = join(this.libOf(server), "versions", version);
+  /** Marks a Consul version as installed. A real instance has a copy; here it is a link to the cluster's binary. */
+  preinstall(server: string, version: string): void {
+    const directory = join(this.libDir(server), "versions", version);
     if (existsSync(directory)) return;
+
     mkdirSync(directory, { recursive: true });
     symlinkSync(this.cluster.consul, join(directory, "consul"));
   }
 
-  private libOf(server: string): string {
-    return join(this.cluster.dir, `${server}.lib`);
-  }
-
-  /** As converge.sh, for a process. */
-  private async apply(server: string, config: string, how: string): Promise<Outcome> {
-    const wanted = this.wanted(server);
-    if (wanted.config !== config || this.stored.get(server) !== wanted.text) return { problem: "stale", ran: true };
-    const before = this.running.get(server);
-    let result = "unchanged";
-    if (before?.start !== wanted.start) {
-      if (how === "reload") return { output: "restart needed\n" };
-      await this.cluster.restart(server);
-      await this.cluster.until(`${server} knows no leader`, async () => {
-        if (!(await this.cluster.api(server, null).get<string>("status/leader"))) throw new Error("none");
-      });
-      result = "restarted";
-    } else if (before.config !== wanted.config) {
-      this.cluster.write(server);
-      const problem = await this.cluster
-        .api(server)
-        .put("agent/reload")
-        .then(() => "", refusal);
-      if (problem !== "") return { problem, ran: true };
-      result = "reloaded";
-    }
-    this.started(server);
-    this.applied.push(`${server} ${result}`);
-    const acl = await this.shell(
-      server,
-      "CONSUL_HTTP_ADDR=http://127.0.0.1:8500 CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token /usr/local/lib/consul/acl.sh /etc/consul.acl",
-    );
-    return "problem" in acl ? acl : { output: `${result}\n` };
-  }
-
-  /** What user data leaves on a machine for the script that keeps policies and tokens. */
+  /** Writes the ACL sync script and its policies and tokens, as user data does on an instance. */
   writeAcl(objects: readonly AclObject[]): void {
     rmSync(this.aclDir, { recursive: true, force: true });
     mkdirSync(this.aclDir);
@@ -151,38 +93,129 @@ export class LocalCloud implements Cloud {
     for (const { file, content } of objects) writeFileSync(join(this.aclDir, file), content, { mode: 0o600 });
   }
 
-  /** @param seconds after which the command is ended, as Cloud Assistant does */
-  shell(server: string, command: string, seconds = 120): Promise<Outcome> {
-    const here = command
+  private get aclDir(): string {
+    return join(this.cluster.dir, "acl");
+  }
+
+  private libDir(server: string): string {
+    return join(this.cluster.dir, `${server}.lib`);
+  }
+
+  private runningDigestsFile(server: string): string {
+    return join(this.cluster.dir, `${server}.runs`);
+  }
+
+  private async runOnServer(server: string, command: Command, timeoutSeconds: number): Promise<Outcome> {
+    const [call] = command;
+    if (call?.script === "machine/install.sh") return this.install(server, call.args);
+    if (call?.script === "machine/apply.sh") return this.queueApply(server, ...(call.args as [string, string]));
+    return this.runShell(server, commandText(command), timeoutSeconds);
+  }
+
+  private install(server: string, args: readonly string[]): Promise<Outcome> {
+    const [version = ""] = args;
+    if (!this.downloadsFromMirror) this.preinstall(server, version);
+
+    const lib = this.libDir(server);
+    const script = [
+      `export CONSUL_LIB=${lib} CONSUL_BIN=${join(lib, "consul")}`,
+      `set -- ${args.map((arg) => `'${arg}'`).join(" ")}`,
+      readScript("machine/install.sh"),
+    ];
+    return this.runShell(server, script.join("\n"));
+  }
+
+  private queueApply(server: string, configDigest: string, mode: string): Promise<Outcome> {
+    const previous = this.lastApply.get(server) ?? Promise.resolve();
+    const result = previous.then(() => this.apply(server, configDigest, mode));
+    const settled = result.catch(() => undefined);
+    this.lastApply.set(server, settled);
+    return result;
+  }
+
+  /** The equivalent of converge.sh for a local process. */
+  private async apply(server: string, configDigest: string, mode: string): Promise<Outcome> {
+    const desired = this.renderDesiredUserData(server);
+    const isStale = desired.config !== configDigest || this.storedUserData.get(server) !== desired.text;
+    if (isStale) return { problem: "stale", ran: true };
+
+    const running = this.runningUserData.get(server);
+    let action = "unchanged";
+    if (running?.start !== desired.start) {
+      if (mode === "reload") return { output: "restart needed\n" };
+      await this.restartAndWaitForLeader(server);
+      action = "restarted";
+    } else if (running.config !== desired.config) {
+      this.cluster.write(server);
+      try {
+        await this.cluster.api(server).put("agent/reload");
+      } catch (error) {
+        return { problem: formatReloadError(error), ran: true };
+      }
+      action = "reloaded";
+    }
+
+    this.recordStart(server);
+    this.applied.push(`${server} ${action}`);
+
+    const aclResult = await this.runShell(server, syncAclCommand);
+    return "problem" in aclResult ? aclResult : { output: `${action}\n` };
+  }
+
+  private async restartAndWaitForLeader(server: string): Promise<void> {
+    await this.cluster.restart(server);
+    await this.cluster.until(`${server} has no leader`, async () => {
+      const leader = await this.cluster.api(server, null).get<string>("status/leader");
+      if (!leader) throw new Error("status/leader is empty");
+    });
+  }
+
+  /** Replaces the addresses, paths and systemd calls of an instance with their local equivalents. */
+  private toLocalScript(server: string, script: string): string {
+    return script
       .replaceAll("http://127.0.0.1:8500", `http://${this.cluster.node(server).address}:8500`)
       .replaceAll("/etc/consul.management-token", this.cluster.tokenFile)
       .replaceAll("/usr/local/lib/consul/acl.sh", `sh ${join(this.aclDir, "acl.sh")}`)
       .replaceAll("/etc/consul.acl", this.aclDir)
-      .replaceAll("/run/consul.runs", this.runsFile(server))
+      .replaceAll("/run/consul.runs", this.runningDigestsFile(server))
       .replaceAll("/run/consul.lock", join(this.cluster.dir, `${server}.lock`))
       .replaceAll("=/etc/consul.d", `=${join(this.cluster.dir, localLayout(server).secretDir)}`)
       .replaceAll("systemctl reload consul.service", `kill -HUP ${this.cluster.pid(server) ?? 0}`)
       .replaceAll("systemctl show", "false systemctl show");
+  }
+
+  /** Runs a script and kills it on timeout, as Cloud Assistant does. */
+  private runShell(server: string, script: string, timeoutSeconds = 120): Promise<Outcome> {
+    const localScript = this.toLocalScript(server, script);
+
     return new Promise((resolve) => {
       const child = spawn("sh", { stdio: ["pipe", "pipe", "pipe"], detached: true });
-      const late = setTimeout(() => {
+      const timeout = setTimeout(() => {
         if (child.pid !== undefined) process.kill(-child.pid, "SIGKILL");
-        resolve({ problem: `the command ended as Timeout: it takes longer than ${seconds} s` });
-      }, seconds * 1000);
-      let [output, error] = ["", ""];
-      child.stdout.on("data", (data) => (output += String(data)));
-      child.stderr.on("data", (data) => (error += String(data)));
+        resolve({ problem: `the command ended as Timeout: it takes longer than ${timeoutSeconds} s` });
+      }, timeoutSeconds * 1000);
+
+      let stdout = "";
+      let stderr = "";
+      child.stdout.on("data", (data) => (stdout += String(data)));
+      child.stderr.on("data", (data) => (stderr += String(data)));
       child.on("close", (code) => {
-        clearTimeout(late);
-        resolve(code === 0 ? { output } : { problem: `exit ${code ?? ""}: ${error}${output}`, ran: true });
+        clearTimeout(timeout);
+        if (code === 0) resolve({ output: stdout });
+        else resolve({ problem: `exit ${code ?? ""}: ${stderr}${stdout}`, ran: true });
       });
-      child.stdin.end(here);
+
+      child.stdin.end(localScript);
     });
   }
 }
 
-/** What converge.sh says where Consul does not reload. */
-function refusal(error: unknown): string {
-  const what = error instanceof ApiError ? "refuses to reload" : "does not answer";
-  return `exit 1: consul-converge: Consul ${what}: ${reason(error)}`;
+function toServerName(instanceId: string): string {
+  return instanceId.replace("i-", "");
+}
+
+/** Mirrors the message that converge.sh prints when a reload fails. */
+function formatReloadError(error: unknown): string {
+  const failure = error instanceof ApiError ? "refuses to reload" : "does not answer";
+  return `exit 1: consul-converge: Consul ${failure}: ${formatErrorWithCause(error)}`;
 }

@@ -3,44 +3,49 @@ import { dirname } from "path";
 import type { Plotted } from "./pictures/plots";
 import { colours, escaped, font, of } from "./pictures/svg";
 
-/** One part of a report: a heading, words and tables as Markdown, and plots. */
-export interface Part {
+/** A heading, followed by Markdown paragraphs and tables, followed by plots. */
+export interface ReportSection {
   readonly title: string;
   readonly markdown: string;
   readonly plots: readonly Plotted[];
 }
 
-const style = [
+const stylesheet = [
   colours(":root"),
-  `body{margin:2rem auto;max-width:64rem;padding:0 1rem;background:${of("ground")};color:${of("ink")};font:15px/1.5 ${font}}`,
+  `body{margin:2rem auto;max-width:64rem;padding:0 1rem;` +
+    `background:${of("ground")};color:${of("ink")};font:15px/1.5 ${font}}`,
   `table{border-collapse:collapse;margin:1rem 0;display:block;overflow-x:auto}`,
   `th,td{border:1px solid ${of("frame")};padding:.3rem .7rem;text-align:left}th{background:${of("area")}}`,
   `figure{margin:1rem 0}figure>svg{max-width:100%;height:auto}`,
 ].join("\n");
 
-/** Tables and paragraphs of Markdown; nothing else of it is known here. */
-function blocks(markdown: string): string {
+/** Renders Markdown tables and paragraphs. No other syntax is supported. */
+function renderMarkdown(markdown: string): string {
   return markdown
     .split(/\n{2,}/)
     .map((block) => block.trim())
     .filter((block) => block !== "")
-    .map((block) => (block.startsWith("|") ? table(block) : `<p>${escaped(block)}</p>`))
+    .map((block) => (block.startsWith("|") ? renderTable(block) : `<p>${escaped(block)}</p>`))
     .join("\n");
 }
 
-function table(block: string): string {
-  const [head = [], , ...rows] = block.split("\n").map((line) => line.split("|").slice(1, -1));
-  const row = (cells: readonly string[], tag: "th" | "td") =>
+function renderTable(block: string): string {
+  // The second line is the delimiter row.
+  const [header = [], , ...rows] = block.split("\n").map((line) => line.split("|").slice(1, -1));
+  const renderRow = (cells: readonly string[], tag: "th" | "td") =>
     `<tr>${cells.map((cell) => `<${tag}>${escaped(cell.trim())}</${tag}>`).join("")}</tr>`;
-  return `<table>\n${[row(head, "th"), ...rows.map((cells) => row(cells, "td"))].join("\n")}\n</table>`;
+
+  const lines = [renderRow(header, "th"), ...rows.map((cells) => renderRow(cells, "td"))];
+  return `<table>\n${lines.join("\n")}\n</table>`;
 }
 
-/** A page that needs nothing from elsewhere, in light and dark. */
-export function reportPage(title: string, parts: readonly Part[]): string {
-  const sections = parts.map(({ title: heading, markdown, plots }) => {
-    const figures = plots.map(({ svg, points }) => `<figure data-points="${points}">\n${svg}</figure>`);
-    return [`<h2>${escaped(heading)}</h2>`, blocks(markdown), ...figures].join("\n");
-  });
+function renderSection({ title, markdown, plots }: ReportSection): string {
+  const figures = plots.map(({ svg, points }) => `<figure data-points="${points}">\n${svg}</figure>`);
+  return [`<h2>${escaped(title)}</h2>`, renderMarkdown(markdown), ...figures].join("\n");
+}
+
+/** Renders a self-contained HTML page with light and dark themes. */
+function renderReport(title: string, sections: readonly ReportSection[]): string {
   return `<!doctype html>
 <html lang="en">
 <head>
@@ -49,19 +54,21 @@ export function reportPage(title: string, parts: readonly Part[]): string {
 <link rel="icon" href="data:,">
 <title>${escaped(title)}</title>
 <style>
-${style}
+${stylesheet}
 </style>
 </head>
 <body>
 <h1>${escaped(title)}</h1>
-${sections.join("\n")}
+${sections.map(renderSection).join("\n")}
 </body>
 </html>
 `;
 }
 
-/** Writes a report in place of the last one. */
-export function writeReport(file: string, title: string, parts: readonly Part[]): void {
+/** Writes an HTML report, replacing any previous one. */
+export function writeReport(file: string, title: string, sections: readonly ReportSection[]): void {
   mkdirSync(dirname(file), { recursive: true });
-  writeFileSync(file, reportPage(title, parts));
+  writeFileSync(file, renderReport(title, sections));
 }
+
+export type { ReportSection as Part }; // ALIAS

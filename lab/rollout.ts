@@ -8,99 +8,182 @@ import { ConsulNode, stableJson } from "../consul/node";
 import { Cluster } from "../local/supervisor";
 import { loadSettings } from "../settings";
 import { LocalCloud } from "./local-cloud";
-import { certificatesFrom } from "./trust";
+import { findLatestValidFrom } from "./trust";
 
-/** `pulumi up` for local nodes: servers one by one through the gate, then agents, then what nobody needs any more. */
-export class Rollout {
+/**
+ * Simulates `pulumi up` on a local cluster: updates the servers one at a time through the real quorum gate, then the
+ * agents, and finally retires what is no longer in use.
+ */
+export class SimulatedRollout {
   readonly cloud: LocalCloud;
-  /** Tags and image of each server's machine, as the engine has committed them. */
-  private readonly tags = new Map<string, Readonly<Record<string, string>>>();
-  private readonly images = new Map<string, string>();
-  private files = new Map<string, string>();
-  /** Node that is being restarted, if any: its own clients have to wait. */
+  /** The agent that is being restarted, or "". Its own clients have to wait. */
   resting = "";
-  /** Waits until clients have the answers that they asked this agent for: it is about to be restarted. */
-  answered: (agent: string) => Promise<void> = () => Promise.resolve();
-  /** Agents of another stack, which has not been updated yet. */
+  /** Called before an agent restarts, to wait for the requests that it is serving. */
+  drainAgent: (agent: string) => Promise<void> = () => Promise.resolve();
+  /** Agents that belong to another stack and are not updated. */
   elsewhere: readonly string[] = [];
-  /** How long the gate waits for servers that are not well. */
+  /** consul:gate.waitMinutes: how long the quorum gate waits for unhealthy servers. */
   waitMinutes = 3;
   /** consul:gate.skip */
   skip: readonly string[] = [];
-  /** The image of the servers' machines: the provider stops a machine and starts it again for another one. */
+  /** The desired instance image. The provider stops and starts an instance to change it. */
   image = "image-1";
-  /** What stands between the gate and the cloud. */
+  /** Wraps the cloud client that the quorum gate uses, to inject faults. */
   way: (cloud: Cloud) => Cloud = (cloud) => cloud;
-  /** What each node's turn took: gate, restart and return. */
+  /** How long each node's update took, including the wait at the quorum gate and the restart. */
   readonly seconds: Record<string, number> = {};
 
-  /** @param cloud of another rollout of the same machines, whose state this one is given */
+  // The equivalent of Pulumi state, keyed by node name.
+  private readonly deployedTags = new Map<string, Readonly<Record<string, string>>>();
+  private readonly deployedImages = new Map<string, string>();
+  private deployedConfigs = new Map<string, string>();
+
+  /** @param cloud the cloud of another rollout of the same cluster. The caller must then copy that rollout's state. */
   constructor(
     private readonly cluster: Cluster,
     cloud?: LocalCloud,
   ) {
-    this.cloud = cloud ?? new LocalCloud(cluster, (server) => this.userData(server));
+    this.cloud = cloud ?? new LocalCloud(cluster, (server) => this.renderServerUserData(server));
     if (cloud) return;
-    const gate = this.gate();
+
+    const gate = this.createGate();
     for (const { name } of this.servers) {
-      this.committed(gate, name);
-      this.cloud.started(name);
+      this.recordDeployed(gate, name);
+      this.cloud.recordStart(name);
     }
-    this.files = this.described();
+    this.deployedConfigs = this.computeDesiredConfigs();
   }
 
-  private get servers() {
+  /** The deployed image of each server, in server order. */
+  get serverImages(): readonly (string | undefined)[] {
+    return this.servers.map(({ name }) => this.deployedImages.get(name));
+  }
+
+  /**
+   * Applies changed settings.
+   * @param beforeEach called before each node is updated
+   * @throws if the quorum gate blocks the rollout. Completed updates are kept, and the next call resumes.
+   */
+  async up(
+    change: Readonly<Record<string, string | undefined>>,
+    beforeEach: (node: string) => Promise<void> = () => Promise.resolve(),
+  ): Promise<void> {
+    const { cluster } = this;
+    await cluster.update(change);
+    const gate = this.createGate();
+    const desiredConfigs = this.computeDesiredConfigs();
+    this.cloud.writeAcl(cluster.acl);
+
+    const outdated = cluster.nodes.filter((node) => this.needsUpdate(node, desiredConfigs.get(node.name)));
+    // Like the real program, create missing instances before changing any other server.
+    const missing = outdated.filter(({ name, role }) => role === "server" && !this.deployedConfigs.has(name));
+
+    for (const { name, role } of new Set([...missing, ...outdated])) {
+      await beforeEach(name);
+      const startedAt = Date.now();
+      if (role === "server") await this.deployServer(gate, name);
+      else await this.deployAgent(gate, name);
+      this.deployedConfigs.set(name, desiredConfigs.get(name) ?? "");
+      this.seconds[name] = (Date.now() - startedAt) / 1000;
+    }
+
+    this.resting = "";
+    await this.finishRollout(gate);
+  }
+
+  /** Like `pulumi refresh`: removes deleted instances from the state, so that the next `up` recreates them. */
+  refresh(): void {
+    for (const { name } of this.servers) {
+      const isDeleted = this.cluster.pid(name) === undefined && !this.cloud.hasInstance(name);
+      if (isDeleted) this.deployedConfigs.delete(name);
+    }
+  }
+
+  /** Copies the current state into a second rollout, to simulate a concurrent `up`. */
+  fork(): SimulatedRollout {
+    const copy = new SimulatedRollout(this.cluster, this.cloud);
+    for (const [name, tags] of this.deployedTags) copy.deployedTags.set(name, tags);
+    for (const [name, image] of this.deployedImages) copy.deployedImages.set(name, image);
+    copy.deployedConfigs = new Map(this.deployedConfigs);
+    copy.image = this.image;
+    copy.waitMinutes = this.waitMinutes;
+    return copy;
+  }
+
+  /** Rolls out the settings that a concurrent `up` has just loaded. Skips the agents, which roll once for both. */
+  async upServersOnly(): Promise<void> {
+    const gate = this.createGate();
+    for (const { name } of this.servers) await this.deployServer(gate, name);
+    await this.finishRollout(gate);
+  }
+
+  private get servers(): ConsulNode[] {
     return this.cluster.nodes.filter(({ role }) => role === "server");
   }
 
-  private described(): Map<string, string> {
-    const { nodes, consul } = this.cluster;
-    return new Map(
-      nodes.map(({ name, role, files }) => [
-        name,
-        role === "server" ? this.userData(name).config : stableJson([files, consul]),
-      ]),
-    );
+  private needsUpdate({ name, role }: ConsulNode, desiredConfig: string | undefined): boolean {
+    if (this.elsewhere.includes(name)) return false;
+
+    const configChanged = this.deployedConfigs.get(name) !== desiredConfig;
+    if (role === "server") return configChanged || this.needsNewImage(name);
+    // A Kubernetes node that is down gets its new pod when it comes back.
+    return configChanged && this.cluster.pid(name) !== undefined;
   }
 
-  /** As the program renders it for a machine. */
-  private userData(server: string): UserData {
+  private needsNewImage(server: string): boolean {
+    return this.deployedImages.get(server) !== this.image;
+  }
+
+  /** A fingerprint of each node's desired configuration. */
+  private computeDesiredConfigs(): Map<string, string> {
+    const { nodes, consul } = this.cluster;
+    const configs = new Map<string, string>();
+    for (const { name, role, files } of nodes) {
+      configs.set(name, role === "server" ? this.renderServerUserData(name).config : stableJson([files, consul]));
+    }
+    return configs;
+  }
+
+  private computeDesiredTags(gate: MachineRollout, server: string): Readonly<Record<string, string>> {
+    return { ...gate.target, ...configTags(this.renderServerUserData(server)) };
+  }
+
+  /** Renders the user data that the program would give this server's instance. */
+  private renderServerUserData(server: string): UserData {
     const { cluster } = this;
-    const { managementToken, acl } = cluster;
-    // The unit names the version's own binary.
-    const node = cluster.node(server);
-    const own = { ...node, command: [cluster.consul, ...node.command.slice(1)] };
     const { version, downloadMirror, downloadSha256 } = loadSettings();
+    const node = cluster.node(server);
+    // The systemd unit refers to the binary of a specific version.
+    const command = [cluster.consul, ...node.command.slice(1)];
+
     return renderUserData({
-      node: own,
+      node: { ...node, command },
       version,
       downloadMirror,
       downloadSha256,
       diskId: "d-none",
-      managementToken,
-      acl,
+      managementToken: cluster.managementToken,
+      acl: cluster.acl,
     });
   }
 
-  private wantedTags(gate: MachineRollout, server: string): Readonly<Record<string, string>> {
-    return { ...gate.target, ...configTags(this.userData(server)) };
-  }
+  private createGate(): MachineRollout {
+    const { cluster, servers } = this;
+    const keyring = servers[0] ? getFileContent(servers[0], "gossip.keyring") : "";
+    const certificates = servers.map((server) => getFileContent(server, "/server.pem"));
 
-  private gate(): MachineRollout {
-    const { cluster } = this;
-    const keyring = this.servers[0]?.files.find(({ path }) => path.endsWith("gossip.keyring"))?.content ?? "";
     return new MachineRollout({
       name: "consul",
       cloud: this.way(this.cloud),
       pause: 500,
-      servers: this.servers.map(({ name }) => name),
+      servers: servers.map(({ name }) => name),
       vpcId: "vpc",
       tag: { key: "consul-datacenter", value: "local" },
-      // What the program itself has just read.
+      // The same settings that the program has just loaded.
       settings: { ...loadSettings(), gate: { waitMinutes: this.waitMinutes, skip: [...this.skip] } },
       trust: {
-        servers: this.servers.map((server) => this.serverTrust(server)),
-        certificatesFrom: pulumi.output(certificatesFrom(this.servers.map((server) => certificateIn(server)))),
+        servers: servers.map(toServerTrust),
+        certificatesFrom: pulumi.output(findLatestValidFrom(certificates)),
         caCertificate: pulumi.output(cluster.caCertificate),
         gossipKeys: pulumi.secret(JSON.parse(keyring) as string[]),
         agentToken: pulumi.secret(cluster.agentToken),
@@ -109,145 +192,97 @@ export class Rollout {
     });
   }
 
-  private serverTrust({ name, files }: ConsulNode): ServerTrust {
-    const file = (end: string) => pulumi.secret(files.find(({ path }) => path.endsWith(end))?.content ?? "");
-    const [cert, key, none] = [file("/server.pem"), file("/server-key.pem"), pulumi.output("")];
-    return { name, cert, key, agentToken: pulumi.secret("none"), certFrom: none, certExpires: none };
+  /** Updates a server, or creates it. As in the Pulumi engine, creation does not go through the quorum gate. */
+  private async deployServer(gate: MachineRollout, name: string): Promise<void> {
+    if (this.deployedConfigs.has(name)) return this.updateServer(gate, name);
+
+    if (this.cluster.pid(name) === undefined) this.cluster.start(name);
+    this.cloud.recordStart(name);
+    this.recordDeployed(gate, name);
   }
 
-  /** As a DaemonSet waits: the agent answers with a leader. And it has brought the catalog up to date. */
-  private async agentIsBack(name: string): Promise<void> {
-    const { cluster } = this;
-    const secrets = cluster.node(name).files.find(({ path }) => path.endsWith("secrets.json"))?.content ?? "";
-    const { node_meta } = JSON.parse(secrets) as { node_meta: { trust: string } };
-    await cluster.until(`${name} is not back`, async () => {
-      const leader = await cluster.api(name, null).get<string>("status/leader");
-      const { Node } = await cluster.api(name).get<{ Node: { Meta: { trust?: string } } }>(`catalog/node/${name}`);
-      if (leader === "" || Node.Meta.trust !== node_meta.trust) throw new Error("its entry in the catalog is old");
-    });
-  }
-
-  /**
-   * Applies changed settings.
-   * @param beforeEach is told of each node before its turn
-   * @throws what the gate throws; what was done before stays, and the next call goes on
-   */
-  async up(
-    change: Readonly<Record<string, string | undefined>>,
-    beforeEach: (node: string) => Promise<void> = () => Promise.resolve(),
-  ): Promise<void> {
-    const { cluster } = this;
-    await cluster.update(change);
-    const gate = this.gate();
-    const wanted = this.described();
-    this.cloud.writeAcl(cluster.acl);
-    const changed = cluster.nodes
-      .filter(({ name, role }) => this.files.get(name) !== wanted.get(name) || (role === "server" && this.moves(name)))
-      // A node that is off gets its pod when it is back.
-      .filter(({ name, role }) => role === "server" || cluster.pid(name) !== undefined)
-      .filter(({ name }) => !this.elsewhere.includes(name));
-    // As the program does: machines that are missing are made before any other server changes.
-    const made = changed.filter(({ name, role }) => role === "server" && !this.files.has(name));
-    for (const { name, role } of new Set([...made, ...changed])) {
-      await beforeEach(name);
-      const began = Date.now();
-      if (role === "server") await this.server(gate, name);
-      else await this.agent(gate, name);
-      this.files.set(name, wanted.get(name) ?? "");
-      this.seconds[name] = (Date.now() - began) / 1000;
-    }
-    this.resting = "";
-    await this.ready(gate);
-    await settle(gate.retire(pulumi.output("done")));
-  }
-
-  /** A second `up` of the same settings, which knows what this one knew when it began. Agents roll once for both. */
-  twin(): Rollout {
-    const twin = new Rollout(this.cluster, this.cloud);
-    for (const [name, tags] of this.tags) twin.tags.set(name, tags);
-    for (const [name, image] of this.images) twin.images.set(name, image);
-    twin.files = new Map(this.files);
-    twin.image = this.image;
-    twin.waitMinutes = this.waitMinutes;
-    return twin;
-  }
-
-  /** Servers, and what comes after them, with the settings that another `up` has just read. */
-  async serversAgain(): Promise<void> {
-    const gate = this.gate();
-    for (const { name } of this.servers) await this.server(gate, name);
-    await this.ready(gate);
-    await settle(gate.retire(pulumi.output("done")));
-  }
-
-  private ready(gate: MachineRollout): Promise<void> {
-    const wanted = this.servers.map(({ name }) => pulumi.secret(this.userData(name)));
-    return settle(gate.ready([], wanted));
-  }
-
-  /** The image of each server's machine, in the servers' order. */
-  get imagesOfServers(): readonly (string | undefined)[] {
-    return this.servers.map(({ name }) => this.images.get(name));
-  }
-
-  private moves(server: string): boolean {
-    return this.images.get(server) !== this.image;
-  }
-
-  /** A machine that is missing is made, without asking anybody, as the engine does. */
-  private async server(gate: MachineRollout, name: string): Promise<void> {
-    const { cluster } = this;
-    if (this.files.has(name)) return this.updateServer(gate, name);
-    if (cluster.pid(name) === undefined) cluster.start(name);
-    this.cloud.started(name);
-    this.committed(gate, name);
-  }
-
-  private async agent(gate: MachineRollout, name: string): Promise<void> {
-    const { cluster } = this;
-    if (!this.files.has(name)) return void cluster.start(name);
-    if (this.resting === "") await this.ready(gate);
-    this.resting = name;
-    await this.answered(name);
-    await cluster.restart(name);
-    await this.agentIsBack(name);
-  }
-
-  /** Machines that the engine no longer finds, with `--refresh`: the next `up` makes them. */
-  refresh(): void {
-    for (const { name } of this.servers) {
-      if (this.cluster.pid(name) === undefined && !this.cloud.has(name)) this.files.delete(name);
-    }
-  }
-
-  private committed(gate: MachineRollout, name: string): void {
-    this.tags.set(name, this.wantedTags(gate, name));
-    this.images.set(name, this.image);
-  }
-
-  /** What the engine does: the hook, then the provider's part, and then it notes the tags. */
+  /** Follows the Pulumi engine: run the hook, let the provider update the instance, then save the state. */
   private async updateServer(gate: MachineRollout, name: string): Promise<void> {
-    const tags = this.wantedTags(gate, name);
-    await gate.updateHook(name, pulumi.secret(this.userData(name))).callback({
+    const tags = this.computeDesiredTags(gate, name);
+    await gate.updateHook(name, pulumi.secret(this.renderServerUserData(name))).callback({
       urn: "",
       id: `i-${name}`,
       name,
       type: "",
-      oldInputs: { tags: this.tags.get(name), imageId: this.images.get(name) },
+      oldInputs: { tags: this.deployedTags.get(name), imageId: this.deployedImages.get(name) },
       newInputs: { tags, imageId: this.image },
     });
-    if (this.moves(name)) {
+
+    if (this.needsNewImage(name)) {
       await this.cluster.restart(name);
-      this.cloud.started(name);
+      this.cloud.recordStart(name);
     }
-    this.committed(gate, name);
+
+    this.recordDeployed(gate, name);
+  }
+
+  private recordDeployed(gate: MachineRollout, server: string): void {
+    this.deployedTags.set(server, this.computeDesiredTags(gate, server));
+    this.deployedImages.set(server, this.image);
+  }
+
+  private async deployAgent(gate: MachineRollout, name: string): Promise<void> {
+    if (!this.deployedConfigs.has(name)) {
+      this.cluster.start(name);
+      return;
+    }
+
+    const isFirstAgent = this.resting === "";
+    if (isFirstAgent) await this.waitUntilServersReady(gate);
+
+    this.resting = name;
+    await this.drainAgent(name);
+    await this.cluster.restart(name);
+    await this.waitUntilAgentReady(name);
+  }
+
+  /** Waits until the agent knows the leader (the DaemonSet's readiness check) and has updated its catalog entry. */
+  private async waitUntilAgentReady(name: string): Promise<void> {
+    const { cluster } = this;
+    const secrets = getFileContent(cluster.node(name), "secrets.json");
+    const { node_meta } = JSON.parse(secrets) as { node_meta: { trust: string } };
+
+    await cluster.until(`${name} is not ready`, async () => {
+      const leader = await cluster.api(name, null).get<string>("status/leader");
+      const { Node } = await cluster.api(name).get<{ Node: { Meta: { trust?: string } } }>(`catalog/node/${name}`);
+      if (leader === "") throw new Error("it has no leader");
+      if (Node.Meta.trust !== node_meta.trust) throw new Error("its catalog entry is out of date");
+    });
+  }
+
+  private waitUntilServersReady(gate: MachineRollout): Promise<void> {
+    const userData = this.servers.map(({ name }) => pulumi.secret(this.renderServerUserData(name)));
+    return awaitOutput(gate.ready([], userData));
+  }
+
+  private async finishRollout(gate: MachineRollout): Promise<void> {
+    await this.waitUntilServersReady(gate);
+    await awaitOutput(gate.retire(pulumi.output("done")));
   }
 }
 
-function certificateIn({ files }: ConsulNode): string {
-  return files.find(({ path }) => path.endsWith("/server.pem"))?.content ?? "";
+function toServerTrust(server: ConsulNode): ServerTrust {
+  return {
+    name: server.name,
+    cert: pulumi.secret(getFileContent(server, "/server.pem")),
+    key: pulumi.secret(getFileContent(server, "/server-key.pem")),
+    agentToken: pulumi.secret("none"),
+    certFrom: pulumi.output(""),
+    certExpires: pulumi.output(""),
+  };
 }
 
-function settle(output: pulumi.Output<void>): Promise<void> {
+function getFileContent({ files }: ConsulNode, pathSuffix: string): string {
+  return files.find(({ path }) => path.endsWith(pathSuffix))?.content ?? "";
+}
+
+function awaitOutput(output: pulumi.Output<void>): Promise<void> {
   return (output as unknown as { promise(): Promise<void> }).promise();
 }
+
+export { SimulatedRollout as Rollout }; // ALIAS

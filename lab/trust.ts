@@ -11,29 +11,34 @@ interface Keyring {
   readonly NumNodes: number;
 }
 
-/** The gossip keys of every node. A node that gossip takes for away just then makes it an error: asked again. */
-export function keyring(cluster: Cluster): Promise<Keyring> {
-  return eventually("every node says its keys", async () => {
-    const [lan] = await cluster.api("server-1").get<Keyring[]>("operator/keyring");
-    assert(lan, "no keyring");
-    return lan;
+/** Lists the gossip keys of all nodes. Retries, because the request fails while gossip considers any node down. */
+export function fetchKeyring(cluster: Cluster): Promise<Keyring> {
+  return eventually("could not list the gossip keys of every node", async () => {
+    const [lanKeyring] = await cluster.api("server-1").get<Keyring[]>("operator/keyring");
+    assert(lanKeyring, "the response contains no keyring");
+    return lanKeyring;
   });
 }
 
-/** From when on certificates in PEM are valid, and all authorities that are trusted, as components/trust.ts has it. */
-export function certificatesFrom(pems: readonly string[]): string {
-  const each = pems.flatMap((pem) => pem.match(/-----BEGIN[^]*?-----END.*\n/g) ?? []);
-  return new Date(Math.max(...each.map((pem) => Date.parse(new X509Certificate(pem).validFrom)))).toISOString();
+/** Returns the time from which all certificates and CAs in the PEM bundles are valid, as components/trust.ts does. */
+export function findLatestValidFrom(pemBundles: readonly string[]): string {
+  const certificates = pemBundles.flatMap((bundle) => bundle.match(/-----BEGIN[^]*?-----END.*\n/g) ?? []);
+  const validFromTimes = certificates.map((pem) => Date.parse(new X509Certificate(pem).validFrom));
+  return new Date(Math.max(...validFromTimes)).toISOString();
 }
 
-/** The certificate that a server shows, checked against what the program says is trusted. */
-export function certificateOf(cluster: Cluster, server: string): Promise<PeerCertificate> {
+/** Returns the certificate that a server presents, verified against the cluster's CA bundle. */
+export function fetchServerCertificate(cluster: Cluster, server: string): Promise<PeerCertificate> {
   return new Promise((resolve, reject) => {
-    const to = { host: cluster.node(server).address, port: ports.https, ca: cluster.caCertificate };
-    const socket = connect(to, () => {
+    const options = { host: cluster.node(server).address, port: ports.https, ca: cluster.caCertificate };
+    const socket = connect(options, () => {
       resolve(socket.getPeerCertificate());
       socket.destroy();
     });
     socket.on("error", reject);
   });
 }
+
+export { fetchKeyring as keyring }; // ALIAS
+export { findLatestValidFrom as certificatesFrom }; // ALIAS
+export { fetchServerCertificate as certificateOf }; // ALIAS

@@ -2,115 +2,138 @@ import assert from "assert/strict";
 import { setTimeout as sleep } from "timers/promises";
 import type { Cluster } from "../../local/supervisor";
 import type { Progress } from "../../tools/progress";
-import { eventually, first, healthy, names, noticed } from "../healthy";
-import { Stream, Tally } from "../load";
-import { failures } from "../pictures/plots";
-import { deregister, heartbeat, Lookers, Lookups, register, ways } from "./lookups";
-import { above, Drill, failed, lookupLimits, seconds, Shown } from "./report";
+import { elementAt, eventually, listNodeNames, waitUntilHealthy, waitUntilNodeFailed } from "../healthy";
+import { LoadGenerator, RequestStats } from "../load";
+import { failures, Plotted } from "../pictures/plots";
+import {
+  deregisterServices,
+  LookupClient,
+  lookupProtocols,
+  LookupResults,
+  registerServices,
+  ttlCheck,
+} from "./lookups";
+import { buildLookupLimits, Drill, DrillResult, findViolations, formatRequestStats, formatSeconds } from "./report";
 
-/** Services at the first, second and third server of the hand-made cluster. */
-export const spread = [28, 94, 29] as const;
+/** How many services were registered with each of the three servers of the manually built cluster. */
+export const servicesPerNode = [28, 94, 29] as const;
 
-export interface Accident {
+export interface ServerFailureResult {
   readonly services: number;
-  readonly lookups: Lookups;
-  /** Health updates, as the applications send them. */
-  readonly updates: Tally;
-  /** Services that nobody found any more, once the cluster had noticed that the server was gone. */
+  readonly lookups: LookupResults;
+  /** TTL check updates sent by the applications. */
+  readonly updates: RequestStats;
+  /** Services that could no longer be discovered once the server was marked as failed. */
   readonly lost: number;
-  /** How long the server was away. */
+  /** How long the server was down. */
   readonly seconds: number;
 }
 
 /**
- * Registers 151 services straight at the servers, as the hand-made cluster had it, or through the agents. Kills the server
- * that had 94 of the services, and starts it again once the other servers have noticed. Each service sends a health
- * update every 2 s, and looks up other services at the node where it is registered.
+ * Registers 151 services, either directly with the servers (as the manually built cluster did) or with the agents. Then
+ * kills the second server, which holds 94 of them in the first case, and restarts it once it is marked as failed.
+ *
+ * Each service updates its TTL check every 2 s and looks up other services through the node it is registered with.
  */
-export async function accident(cluster: Cluster, at: "server" | "agent"): Promise<Accident> {
-  const endpoints = names(cluster, at);
-  const applications = spread.flatMap((count, i) =>
-    Array.from({ length: count }, (_, j) => ({ service: `app-${i + 1}-${j + 1}`, at: first(endpoints, i) })),
+export async function killBusiestServer(
+  cluster: Cluster,
+  registerWith: "server" | "agent",
+): Promise<ServerFailureResult> {
+  const nodes = listNodeNames(cluster, registerWith);
+  const services = servicesPerNode.flatMap((count, i) =>
+    Array.from({ length: count }, (_, j) => ({ service: `app-${i + 1}-${j + 1}`, node: elementAt(nodes, i) })),
   );
-  const victim = first(names(cluster, "server"), 1);
-  await handOver(cluster, victim); // an election is the experiment of leader.ts
-  await register(cluster, applications, heartbeat);
-  const pace = 2000 / applications.length;
-  const application = (turn: number) => first(applications, turn % applications.length);
-  const updates = new Stream(pace, (turn) => {
-    const { service, at: endpoint } = application(turn);
-    return cluster.api(endpoint).put(`agent/check/pass/service:${service}`);
+  const target = elementAt(listNodeNames(cluster, "server"), 1);
+  await ensureFollower(cluster, target); // Elections are measured by the leader drill.
+  await registerServices(cluster, services, ttlCheck);
+
+  const intervalMs = 2000 / services.length;
+  const pickService = (sequence: number) => elementAt(services, sequence % services.length);
+  const checkUpdates = new LoadGenerator(intervalMs, (sequence) => {
+    const { service, node } = pickService(sequence);
+    return cluster.api(node).put(`agent/check/pass/service:${service}`);
   });
-  // 64 and 151 have no factor in common: in time every service looks up every other one.
-  const lookers = new Lookers(cluster);
-  lookers.begin(pace * 3, (turn) => ({
-    at: application(turn).at,
-    service: application(turn * 64).service,
+  // 64 and 151 are coprime, so the lookups cycle through all services.
+  const lookupClient = new LookupClient(cluster);
+  lookupClient.start(intervalMs * 3, (sequence) => ({
+    node: pickService(sequence).node,
+    service: pickService(sequence * 64).service,
   }));
   await sleep(2000);
 
-  const killed = Date.now();
-  await cluster.kill(victim);
-  await noticed(cluster, victim);
-  const survivor = first(endpoints.filter((name) => name !== victim));
-  const sweep = await Promise.allSettled(
-    applications.map(({ service }) => lookers.find("HTTP", { service, at: survivor })),
+  const killedAt = Date.now();
+  await cluster.kill(target);
+  await waitUntilNodeFailed(cluster, target);
+
+  const survivor = elementAt(nodes.filter((name) => name !== target));
+  const finalLookups = await Promise.allSettled(
+    services.map(({ service }) => lookupClient.find("HTTP", { service, node: survivor })),
   );
-  const away = (Date.now() - killed) / 1000;
-  const [lookups, sent] = await Promise.all([lookers.stop(), updates.stop()]);
-  cluster.start(victim);
-  await healthy(cluster);
-  await deregister(cluster, applications);
-  const lost = sweep.filter(({ status }) => status === "rejected").length;
-  return { services: sweep.length, lookups, updates: sent, lost, seconds: away };
+  const lost = finalLookups.filter(({ status }) => status === "rejected").length;
+  const seconds = (Date.now() - killedAt) / 1000;
+  const [lookups, updates] = await Promise.all([lookupClient.stop(), checkUpdates.stop()]);
+
+  cluster.start(target);
+  await waitUntilHealthy(cluster);
+  await deregisterServices(cluster, services);
+  return { services: services.length, lookups, updates, lost, seconds };
 }
 
-/** Makes sure that a server does not lead. Consul before 1.15 has no call for that: a server that is away loses the lead. */
-async function handOver(cluster: Cluster, server: string): Promise<void> {
+/** Restarts the server if it is the leader. Consul before 1.15 has no API to transfer leadership. */
+async function ensureFollower(cluster: Cluster, server: string): Promise<void> {
   if ((await cluster.leaderName()) !== server) return;
+
   await cluster.end(server);
-  await eventually("no other server leads", () => cluster.leaderName());
+  await eventually("no new leader was elected", () => cluster.leaderName());
   cluster.start(server);
-  await healthy(cluster);
+  await waitUntilHealthy(cluster);
   assert.notEqual(await cluster.leaderName(), server);
 }
 
 export const accidentDrill: Drill = {
-  title: "A server dies that 94 of 151 services were registered at",
-  run: showAccident,
+  title: "Kill a server with 94 of 151 services registered on it",
+  run: runAccidentDrill,
 };
 
-async function showAccident(cluster: Cluster, progress: Progress): Promise<Shown> {
-  progress("registered at the servers");
-  const old = await accident(cluster, "server");
-  progress("registered at the nodes' agents");
-  const now = await accident(cluster, "agent");
-  const row = (what: string, figure: (of: Accident) => string) => [what, figure(old), figure(now)];
+async function runAccidentDrill(cluster: Cluster, progress: Progress): Promise<DrillResult> {
+  progress("services registered with the servers");
+  const atServers = await killBusiestServer(cluster, "server");
+  progress("services registered with their local agents");
+  const atAgents = await killBusiestServer(cluster, "agent");
+
+  const row = (label: string, format: (result: ServerFailureResult) => string) => [
+    label,
+    format(atServers),
+    format(atAgents),
+  ];
   return {
-    figures: { atServers: old, atAgents: now },
+    figures: { atServers, atAgents },
     table: [
-      ["", "at the servers, as by hand", "at the agents"],
-      row("services, away for", (of) => `${of.services}, ${seconds(of.seconds)}`),
-      ...ways.map((way) => row(`lookups, ${way}`, (of) => failed(of.lookups[way]))),
-      row("health updates", (of) => failed(of.updates)),
-      row("services lost", (of) => `${of.lost} of ${of.services}`),
-    ],
-    broken: above([
-      ...lookupLimits("at the agents", now.lookups, 0),
-      ["at the agents: failed health updates", now.updates.failed, 0],
-      ["at the agents: lost services", now.lost, 0],
-      ["at the servers: services that are found in spite of all", spread[1] - old.lost, 0],
-    ]),
-    plots: [
-      await failures(
-        "Requests that failed while the server was away",
-        [...ways, "health updates" as const].flatMap((kind) =>
-          [
-            { place: "at the servers", of: old },
-            { place: "at the agents", of: now },
-          ].map(({ place, of }) => ({ kind, place, ...(kind === "health updates" ? of.updates : of.lookups[kind]) })),
-        ),
+      ["", "registered with servers", "registered with agents"],
+      row("services, server downtime", ({ services, seconds }) => `${services}, ${formatSeconds(seconds)}`),
+      ...lookupProtocols.map((protocol) =>
+        row(`${protocol} lookups`, ({ lookups }) => formatRequestStats(lookups[protocol])),
       ),
+      row("health updates", ({ updates }) => formatRequestStats(updates)),
+      row("services lost", ({ lost, services }) => `${lost} of ${services}`),
     ],
+    broken: findViolations([
+      ...buildLookupLimits("registered with agents", atAgents.lookups, 0),
+      ["registered with agents: failed health updates", atAgents.updates.failed, 0],
+      ["registered with agents: lost services", atAgents.lost, 0],
+      ["registered with servers: services that unexpectedly survived", servicesPerNode[1] - atServers.lost, 0],
+    ]),
+    plots: [await plotFailedRequests(atServers, atAgents)],
   };
+}
+
+function plotFailedRequests(atServers: ServerFailureResult, atAgents: ServerFailureResult): Promise<Plotted> {
+  const compare = (kind: string, select: (result: ServerFailureResult) => RequestStats) => [
+    { kind, place: "via servers", ...select(atServers) },
+    { kind, place: "via agents", ...select(atAgents) },
+  ];
+  return failures("Failed requests while the server was down", [
+    ...lookupProtocols.flatMap((protocol) => compare(protocol, ({ lookups }) => lookups[protocol])),
+    ...compare("health updates", ({ updates }) => updates),
+  ]);
 }

@@ -2,122 +2,140 @@ import assert from "assert/strict";
 import { setTimeout as sleep } from "timers/promises";
 import { ports } from "../../consul/config";
 import type { Cluster } from "../../local/supervisor";
-import { eventually, names } from "../healthy";
-import { Stream } from "../load";
-import { Application, deregister, heartbeat, register } from "./lookups";
-import { above, Drill, seconds, Shown } from "./report";
+import { eventually, listNodeNames } from "../healthy";
+import { LoadGenerator } from "../load";
+import { deregisterServices, registerServices, ttlCheck } from "./lookups";
+import { Drill, DrillResult, findViolations, formatSeconds } from "./report";
 
-export interface AgentRestarts {
-  /** Seconds from the agent's stop until it answered again: the gap, and the start of the process. */
+export interface AgentRestartResult {
+  /** Seconds from stopping the agent until it responded again, including process startup. */
   readonly away: number;
-  /** Seconds for which a service of the restarted agent, with heartbeats, was missing from discovery. */
+  /** Seconds that a service with a TTL check on the restarted agent was missing from discovery. */
   readonly restart: number;
-  /** The same for a service with an HTTP check of 10 s: at each start Consul takes a check for critical until it passes. */
+  /** The same for a service with a 10 s HTTP check. After a start, Consul treats a check as critical until it passes. */
   readonly restartHttp: number;
-  /** As `restart`, for an agent that leaves before it stops (`consul leave`), as in the hand-made cluster. */
+  /** The same for an agent that runs `consul leave` before it stops, as in the manually built cluster. */
   readonly leave: number;
-  /** An agent that was killed, and started again without its data. */
+  /** Results for the agent that was killed and restarted without its data. */
   readonly dataLoss: {
-    /** Seconds from its start until a service that was registered anew was in the catalog. */
+    /** Seconds from its start until a newly registered service was in the catalog. */
     readonly registered: number;
-    /** Nodes that were ever seen under its address, by name, and the most instances of its service at one time. */
+    /** Every node name that the catalog listed for its address. */
     readonly nodes: readonly string[];
+    /** The highest number of instances of its service at any one time. */
     readonly instances: number;
   };
 }
 
 /**
- * Restarts an agent as the DaemonSet does, lets a second agent leave and start again, kills a third and deletes its data;
- * all at the same time.
- * @param gap seconds from the stop of the first two agents to their start
+ * Disrupts three agents at once: restarts the first as the DaemonSet would, makes the second leave and rejoin, and
+ * kills the third and deletes its data.
+ * @param downSeconds how long the first two agents stay stopped
  */
-export async function restartAgents(cluster: Cluster, gap = 3): Promise<AgentRestarts> {
-  const [kept = "", left = "", lost = ""] = names(cluster, "agent");
-  const [a, b, c] = [kept, left, lost].map((at) => ({ service: `drill-${at}`, at })) as [
-    Application,
-    Application,
-    Application,
-  ];
-  const checked = { service: "drill-http", at: kept };
+export async function restartAgents(cluster: Cluster, downSeconds = 3): Promise<AgentRestartResult> {
+  const [restartedAgent = "", leavingAgent = "", wipedAgent = ""] = listNodeNames(cluster, "agent");
   const leader = await cluster.leaderName();
-  await register(cluster, [a], heartbeat);
-  await register(cluster, [b, c]); // no heartbeats: a heartbeat while the agent leaves can bring its service back
-  const HTTP = `http://${cluster.node(leader).address}:${ports.http}/v1/status/leader`;
-  await register(cluster, [checked], { HTTP, Interval: "10s", Status: "passing" });
-  const beats = new Stream(500, () => cluster.api(kept).put(`agent/check/pass/service:${a.service}`));
+
+  const ttlService = { service: `drill-${restartedAgent}`, node: restartedAgent };
+  const httpService = { service: "drill-http", node: restartedAgent };
+  const leavingService = { service: `drill-${leavingAgent}`, node: leavingAgent };
+  const wipedService = { service: `drill-${wipedAgent}`, node: wipedAgent };
+  const checkUrl = `http://${cluster.node(leader).address}:${ports.http}/v1/status/leader`;
+
+  await registerServices(cluster, [ttlService], ttlCheck);
+  // No TTL checks here: a heartbeat that arrives while the agent is leaving can re-register its service.
+  await registerServices(cluster, [leavingService, wipedService]);
+  await registerServices(cluster, [httpService], { HTTP: checkUrl, Interval: "10s", Status: "passing" });
+  const heartbeats = new LoadGenerator(500, () =>
+    cluster.api(restartedAgent).put(`agent/check/pass/service:${ttlService.service}`),
+  );
   await sleep(1000);
-  const instances = (service: string) => cluster.api(leader).get<unknown[]>(`health/service/${service}?passing`);
-  const [restart, leave, restartHttp] = [a, b, checked].map(
-    ({ service }) => new Stream(50, async () => assert((await instances(service)).length > 0, "missing")),
-  ) as [Stream, Stream, Stream];
-  const { address } = cluster.node(lost);
-  const nodes = new Set<string>();
-  let most = 0;
-  const look = new Stream(100, async () => {
-    const catalog = await cluster.api(leader).get<{ Node: string; Address: string }[]>("catalog/nodes");
-    for (const { Node, Address } of catalog) if (Address === address) nodes.add(Node);
-    most = Math.max(most, (await instances(c.service)).length);
+
+  const countInstances = async (service: string) =>
+    (await cluster.api(leader).get<unknown[]>(`health/service/${service}?passing`)).length;
+  const startProbe = (service: string) =>
+    new LoadGenerator(50, async () => assert((await countInstances(service)) > 0, "no healthy instance"));
+  const ttlProbe = startProbe(ttlService.service);
+  const leaveProbe = startProbe(leavingService.service);
+  const httpProbe = startProbe(httpService.service);
+  const probes = [ttlProbe, leaveProbe, httpProbe];
+
+  const wipedAddress = cluster.node(wipedAgent).address;
+  const namesSeen = new Set<string>();
+  let maxInstances = 0;
+  const duplicateProbe = new LoadGenerator(100, async () => {
+    const nodes = await cluster.api(leader).get<{ Node: string; Address: string }[]>("catalog/nodes");
+    for (const { Node, Address } of nodes) {
+      if (Address === wipedAddress) namesSeen.add(Node);
+    }
+    maxInstances = Math.max(maxInstances, await countInstances(wipedService.service));
   });
 
-  const again = async (stopped: Promise<void>, name: string) => {
-    await stopped;
-    const since = Date.now();
-    await sleep(gap * 1000);
-    cluster.start(name);
-    await eventually(`${name} does not answer`, () => cluster.api(name).get("agent/self"));
-    return (Date.now() - since) / 1000;
-  };
-  // A client takes SIGINT as `consul leave`.
-  const others = [again(cluster.end(kept), kept), again(cluster.end(left, "SIGINT"), left)];
-  await cluster.kill(lost);
-  cluster.wipe(lost);
-  const began = Date.now();
-  cluster.start(lost);
-  // The application registers its service again, and a new one.
-  const anew = [c, { service: "drill-new", at: lost }];
-  await eventually(`${lost} takes no registrations`, () => register(cluster, anew));
-  const registered = (Date.now() - began) / 1000;
-  const [away = 0] = await Promise.all(others);
+  const restarts = [
+    cluster.end(restartedAgent).then(() => startAfterDelay(cluster, restartedAgent, downSeconds)),
+    // A client agent treats SIGINT as `consul leave`.
+    cluster.end(leavingAgent, "SIGINT").then(() => startAfterDelay(cluster, leavingAgent, downSeconds)),
+  ];
+
+  await cluster.kill(wipedAgent);
+  cluster.wipe(wipedAgent);
+  const wipedAt = Date.now();
+  cluster.start(wipedAgent);
+  // The application re-registers its service and adds a new one.
+  const newServices = [wipedService, { service: "drill-new", node: wipedAgent }];
+  await eventually(`${wipedAgent} does not accept registrations`, () => registerServices(cluster, newServices));
+  const registered = (Date.now() - wipedAt) / 1000;
+
+  const [downtime = 0] = await Promise.all(restarts);
   await cluster.ready();
-  const back = Date.now();
-  await Promise.all([restart, leave, restartHttp].map((stream) => stream.succeeds(back)));
-  await Promise.all([beats, restart, leave, restartHttp, look].map((stream) => stream.stop()));
-  await deregister(cluster, [a, b, checked, ...anew]);
+  const readyAt = Date.now();
+  await Promise.all(probes.map((probe) => probe.succeeds(readyAt)));
+
+  await Promise.all([heartbeats, ...probes, duplicateProbe].map((generator) => generator.stop()));
+  await deregisterServices(cluster, [ttlService, leavingService, httpService, ...newServices]);
   return {
-    away,
-    restart: restart.longestFailure(),
-    restartHttp: restartHttp.longestFailure(),
-    leave: leave.longestFailure(),
-    dataLoss: { registered, nodes: [...nodes], instances: most },
+    away: downtime,
+    restart: ttlProbe.longestFailure(),
+    restartHttp: httpProbe.longestFailure(),
+    leave: leaveProbe.longestFailure(),
+    dataLoss: { registered, nodes: [...namesSeen], instances: maxInstances },
   };
 }
 
+/** Starts a stopped agent after a delay. @returns seconds until it responds, including the delay */
+async function startAfterDelay(cluster: Cluster, agent: string, delaySeconds: number): Promise<number> {
+  const stoppedAt = Date.now();
+  await sleep(delaySeconds * 1000);
+  cluster.start(agent);
+  await eventually(`${agent} is not responding`, () => cluster.api(agent).get("agent/self"));
+  return (Date.now() - stoppedAt) / 1000;
+}
+
 export const agentsDrill: Drill = {
-  title: "An agent restarts as its pod does, one leaves first, one loses its data",
-  run: showAgents,
+  title: "Restart agents: like a pod, after `consul leave`, and with data loss",
+  run: runAgentsDrill,
 };
 
-async function showAgents(cluster: Cluster): Promise<Shown> {
-  const figures = await restartAgents(cluster);
-  const { away, restart, restartHttp, leave, dataLoss } = figures;
+async function runAgentsDrill(cluster: Cluster): Promise<DrillResult> {
+  const result = await restartAgents(cluster);
+  const { away, restart, restartHttp, leave, dataLoss } = result;
+  // Gossip marks a node as failed after about 5 s. If the restart takes that long on this host, there is no guarantee.
+  const maxMissingSeconds = away < 4.5 ? 0 : Infinity;
+
   return {
-    figures,
+    figures: result,
     table: [
-      [
-        `restarted as the DaemonSet does it, away for ${seconds(away)}`,
-        `its service is missing for ${seconds(restart)}`,
-      ],
-      ["… a service with an HTTP check of 10 s, no heartbeats", `is missing for ${seconds(restartHttp)}`],
-      ["restarted with `consul leave` first, as by hand", `its service is missing for ${seconds(leave)}`],
-      ["killed, its data lost", `a new registration is in the catalog after ${seconds(dataLoss.registered)}`],
-      ["names of its address", dataLoss.nodes.join(", ")],
-      ["instances of its service at any time", `at most ${dataLoss.instances}`],
+      [`DaemonSet-style restart, down for ${formatSeconds(away)}`, `service missing for ${formatSeconds(restart)}`],
+      ["… with a 10 s HTTP check instead of a TTL check", `service missing for ${formatSeconds(restartHttp)}`],
+      ["restart after `consul leave`", `service missing for ${formatSeconds(leave)}`],
+      ["killed, data deleted", `new registration in the catalog after ${formatSeconds(dataLoss.registered)}`],
+      ["… node names seen for its address", dataLoss.nodes.join(", ")],
+      ["… simultaneous instances of its service", `at most ${dataLoss.instances}`],
     ],
-    broken: above([
-      // Gossip takes a node for dead after 5 s or so. Where this machine needs that long for a restart, nothing is promised.
-      ["seconds without the restarted agent's service", restart, away < 4.5 ? 0 : Infinity],
-      ["seconds until an agent without its data registers something", dataLoss.registered, 15],
-      ["names of one address", dataLoss.nodes.length, 1],
+    broken: findViolations([
+      ["seconds that the restarted agent's service was missing", restart, maxMissingSeconds],
+      ["seconds until the wiped agent registered a service", dataLoss.registered, 15],
+      ["node names for one address", dataLoss.nodes.length, 1],
       ["instances of one service", dataLoss.instances, 1],
     ]),
   };

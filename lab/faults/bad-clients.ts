@@ -8,178 +8,226 @@ import { Api, Member } from "../../local/api";
 import { NodeProcess } from "../../local/processes";
 import { LocalProviders } from "../../local/providers";
 import type { Cluster } from "../../local/supervisor";
-import { Drill, Shown } from "./report";
+import { listNodeNames } from "../healthy";
+import { Drill, DrillResult } from "./report";
 
-/** A Consul agent's configuration, as far as it is spoilt here. */
-interface Config extends Record<string, unknown> {
+/** The parts of a Consul agent's configuration that this drill changes. */
+interface AgentConfig extends Record<string, unknown> {
   encrypt?: string | undefined;
   auto_encrypt?: unknown;
   tls?: { readonly defaults: object } | undefined;
   readonly acl: { readonly tokens: Readonly<Record<string, string>> };
 }
 
-interface BadClient {
+interface UnauthorizedClient {
   readonly name: string;
-  readonly what: string;
-  /** The role of the node whose configuration is spoilt. */
-  readonly like: "server" | "agent";
-  readonly spoil: (config: Config) => Config;
-  /** The refusal in the client's own log or, in a line with the client's address, in a server's log. */
-  readonly refusal: RegExp;
-  /** The client has the key of the gossip pool, and becomes a member: gossip asks for nothing else. */
-  readonly gossips?: true;
+  readonly description: string;
+  /** The role of the node whose configuration it starts from. */
+  readonly role: "server" | "agent";
+  readonly misconfigure: (config: AgentConfig) => AgentConfig;
+  /** Must appear in the client's own log, or in a server's log line that contains the client's address. */
+  readonly expectedError: RegExp;
+  /** The client is expected to become a member, because gossip requires nothing but the encryption key. */
+  readonly joinsGossip?: true;
 }
 
-export interface Refusal {
+export interface RejectionResult {
+  /** What is wrong with the client. */
   readonly what: string;
+  /** Whether the client is expected to join the gossip pool. */
   readonly gossips: boolean;
-  /** The refusal in Consul's words; "" for none. */
+  /** The error that Consul logged. Empty if there was none. */
   readonly said: string;
-  /** The client was given the catalog, or a vote. */
+  /** Whether the client could read the catalog or became a voter. */
   readonly served: boolean;
-  /** A node of the cluster took the client for a member at some time. */
+  /** Whether any node ever listed the client as a member. */
   readonly seen: boolean;
 }
 
-const noTls = (config: Config): Config => ({ ...config, tls: undefined, auto_encrypt: undefined });
-const tokens = (config: Config, wanted: Record<string, string>) => ({
-  ...config,
-  acl: { ...config.acl, tokens: wanted },
-});
-const clients: readonly BadClient[] = [
+interface ClientCertificates {
+  readonly otherCa: string;
+  readonly cert: string;
+  readonly key: string;
+}
+
+interface RunningClient {
+  readonly client: UnauthorizedClient;
+  readonly address: string;
+  readonly directory: string;
+  readonly child: NodeProcess;
+}
+
+interface RaftConfiguration {
+  readonly Servers: readonly { readonly ID: string; readonly Node: string; readonly Voter: boolean }[];
+}
+
+function withoutTls(config: AgentConfig): AgentConfig {
+  return { ...config, tls: undefined, auto_encrypt: undefined };
+}
+
+function withTokens(config: AgentConfig, tokens: Record<string, string>): AgentConfig {
+  return { ...config, acl: { ...config.acl, tokens } };
+}
+
+const unauthorizedClients: readonly UnauthorizedClient[] = [
   {
     name: "wrong-ca",
-    what: "trusts another CA",
-    like: "agent",
-    spoil: (config) => ({
+    description: "wrong CA",
+    role: "agent",
+    misconfigure: (config) => ({
       ...config,
       tls: { ...config.tls, defaults: { ...config.tls?.defaults, ca_file: "other.pem" } },
     }),
-    refusal: /certificate signed by unknown authority/,
+    expectedError: /certificate signed by unknown authority/,
   },
   {
     name: "no-tls",
-    what: "no TLS, no gossip key, as in the Docker walk-through",
-    like: "agent",
-    spoil: (config) => ({ ...noTls(config), encrypt: undefined }),
-    refusal: /Remote state is encrypted and encryption is not configured/,
+    description: "no TLS and no gossip key, as in the Docker tutorial",
+    role: "agent",
+    misconfigure: (config) => ({ ...withoutTls(config), encrypt: undefined }),
+    expectedError: /Remote state is encrypted and encryption is not configured/,
   },
   {
     name: "wrong-key",
-    what: "another gossip key",
-    like: "agent",
-    spoil: (config) => ({ ...config, encrypt: randomBytes(32).toString("base64") }),
-    refusal: /No installed keys could decrypt the message/,
+    description: "wrong gossip key",
+    role: "agent",
+    misconfigure: (config) => ({ ...config, encrypt: randomBytes(32).toString("base64") }),
+    expectedError: /No installed keys could decrypt the message/,
   },
   {
     name: "no-token",
-    what: "no token",
-    like: "agent",
-    spoil: (config) => tokens(config, {}),
-    // An old Consul, such as 1.14, says which token is the anonymous one.
-    refusal: /Permission denied: (anonymous token|token with AccessorID '[0-]+2') lacks permission 'node:write'/,
+    description: "no ACL token",
+    role: "agent",
+    misconfigure: (config) => withTokens(config, {}),
+    // Older versions such as 1.14 refer to the anonymous token by its accessor ID.
+    expectedError: /Permission denied: (anonymous token|token with AccessorID '[0-]+2') lacks permission 'node:write'/,
   },
   {
     name: "wrong-token",
-    what: "a token that nobody issued",
-    like: "agent",
-    spoil: (config) => tokens(config, { agent: randomUUID() }),
-    refusal: /ACL not found/,
+    description: "unknown ACL token",
+    role: "agent",
+    misconfigure: (config) => withTokens(config, { agent: randomUUID() }),
+    expectedError: /ACL not found/,
   },
   {
     name: "no-tls-key",
-    what: "no TLS, but the gossip key",
-    like: "agent",
-    spoil: noTls,
-    refusal: /Non-TLS connection attempted with VerifyIncoming set/,
-    gossips: true,
+    description: "valid gossip key but no TLS",
+    role: "agent",
+    misconfigure: withoutTls,
+    expectedError: /Non-TLS connection attempted with VerifyIncoming set/,
+    joinsGossip: true,
   },
   {
     name: "as-server",
-    what: "a server with an agent's certificate",
-    like: "server",
-    spoil: (config) => config,
-    refusal: /certificate is valid for agent\..*, not server\./,
-    gossips: true,
+    description: "server with a client agent's certificate",
+    role: "server",
+    misconfigure: (config) => config,
+    expectedError: /certificate is valid for agent\..*, not server\./,
+    joinsGossip: true,
   },
 ];
 
 /**
- * Starts clients that must not get in, all at once beside the cluster. Each is like a node of the cluster but for one
- * thing. Watches for some seconds what the clients are told and which nodes see them; then removes every trace of them.
- * @param seconds how long the refusals may take; 2 s more are for watching whether they last
+ * Starts several clients that the cluster must reject, each a copy of a real node with one thing misconfigured. Records
+ * the errors they get and whether any node lists them as members, then removes all traces of them.
+ * @param timeoutSeconds how long to wait for the rejections. The drill then watches for another 2 s that they hold.
  */
-export async function badClients(cluster: Cluster, seconds = 30): Promise<Refusal[]> {
-  const directory = join(cluster.dir, "bad-clients");
+export async function tryUnauthorizedClients(cluster: Cluster, timeoutSeconds = 30): Promise<RejectionResult[]> {
+  const baseDirectory = join(cluster.dir, "bad-clients");
   const network = cluster.node("agent-1").address.replace(/\.\d+$/, "");
-  const certificates = await makeCertificates(cluster);
-  const known = new Set(cluster.nodes.map(({ name }) => name));
-  const seen = new Set<string>();
-  const voters = new Set<string>();
-  const processes: NodeProcess[] = [];
-  const killAll = () => processes.forEach((one) => one.signal("SIGKILL"));
-  process.once("exit", killAll);
-  try {
-    const started = clients.map((client, i) => {
-      const home = join(directory, client.name);
-      const address = `${network}.${31 + i}`;
-      processes.push(start(cluster, client, home, address, certificates));
-      const said = () => {
-        const servers = cluster.nodes.filter(({ role }) => role === "server").map(({ name }) => cluster.logs(name));
-        const lines = servers.flatMap((log) => log.split("\n").filter((line) => line.includes(`${address}:`)));
-        lines.push(...readFileSync(join(home, "log"), "utf8").split("\n"));
-        return lines.map((line) => client.refusal.exec(line)?.[0]).find((found) => found !== undefined) ?? "";
-      };
-      return { client, said, api: new Api(`http://${address}:${ports.http}`, cluster.managementToken, 2000) };
-    });
-    const look = async () => {
-      const views = await Promise.all(
-        cluster.nodes.map(({ name }) => cluster.api(name).get<Member[]>("agent/members")),
-      );
-      views.flat().forEach(({ Name }) => seen.add(Name));
-      type Raft = { Servers: { Node: string; Voter: boolean }[] };
-      const raft = await cluster.api(await cluster.leaderName()).get<Raft>("operator/raft/configuration");
-      raft.Servers.filter(({ Voter }) => Voter).forEach(({ Node }) => voters.add(Node));
-      await sleep(200);
+  const certificates = await createCertificates(cluster);
+  const clusterNodes = new Set(cluster.nodes.map(({ name }) => name));
+
+  const membersSeen = new Set<string>();
+  const votersSeen = new Set<string>();
+  const pollMembership = async () => {
+    for (const name of await listMembers(cluster)) membersSeen.add(name);
+    for (const name of await listVoters(cluster)) votersSeen.add(name);
+    await sleep(200);
+  };
+
+  const collectResult = async (running: RunningClient): Promise<RejectionResult> => {
+    const { client, address } = running;
+    const api = new Api(`http://${address}:${ports.http}`, cluster.managementToken, 2000);
+    const nodes = await api.get<{ Node: string }[]>("catalog/nodes?stale").catch(() => []);
+    const canReadCatalog = nodes.some(({ Node }) => clusterNodes.has(Node));
+    return {
+      what: client.description,
+      gossips: client.joinsGossip ?? false,
+      said: findRejection(cluster, running),
+      served: votersSeen.has(client.name) || canReadCatalog,
+      seen: membersSeen.has(client.name),
     };
-    const deadline = Date.now() + seconds * 1000;
-    while (Date.now() < deadline && started.some(({ said }) => said() === "")) await look();
-    for (const until = Date.now() + 2000; Date.now() < until;) await look();
-    return await Promise.all(
-      started.map(async ({ client, api, said }) => {
-        // A client that answers with nodes of the cluster has been given the catalog.
-        const nodes = await api.get<{ Node: string }[]>("catalog/nodes?stale").catch(() => []);
-        return {
-          what: client.what,
-          gossips: client.gossips ?? false,
-          said: said(),
-          served: voters.has(client.name) || nodes.some(({ Node }) => known.has(Node)),
-          seen: seen.has(client.name),
-        };
-      }),
-    );
+  };
+
+  const runningClients: RunningClient[] = [];
+  const killClients = () => runningClients.forEach(({ child }) => child.signal("SIGKILL"));
+  process.once("exit", killClients);
+
+  try {
+    for (const [index, client] of unauthorizedClients.entries()) {
+      const directory = join(baseDirectory, client.name);
+      runningClients.push(startClient(cluster, client, directory, `${network}.${31 + index}`, certificates));
+    }
+
+    const allRejected = () => runningClients.every((running) => findRejection(cluster, running) !== "");
+    const deadline = Date.now() + timeoutSeconds * 1000;
+    while (Date.now() < deadline && !allRejected()) await pollMembership();
+
+    const watchUntil = Date.now() + 2000;
+    while (Date.now() < watchUntil) await pollMembership();
+
+    return await Promise.all(runningClients.map(collectResult));
   } finally {
-    await Promise.all(processes.map((one) => one.end("SIGKILL")));
-    process.off("exit", killAll);
-    rmSync(directory, { recursive: true, force: true });
-    for (const name of seen) if (!known.has(name)) await forget(cluster, name);
+    await Promise.all(runningClients.map(({ child }) => child.end("SIGKILL")));
+    process.off("exit", killClients);
+    rmSync(baseDirectory, { recursive: true, force: true });
+    for (const name of membersSeen) {
+      if (!clusterNodes.has(name)) await removeNode(cluster, name);
+    }
   }
 }
 
-/** Removes a stranger from raft, gossip and the catalog. */
-async function forget(cluster: Cluster, name: string): Promise<void> {
-  const gone = () => undefined; // the stranger need not have been in all three
-  const api = cluster.api(await cluster.leaderName());
-  type Raft = { Servers: { ID: string; Node: string }[] };
-  const { Servers } = await api.get<Raft>("operator/raft/configuration");
-  const peer = Servers.find(({ Node }) => Node === name);
-  if (peer) await api.delete(`operator/raft/peer?id=${peer.ID}`).catch(gone);
-  await api.put(`agent/force-leave/${name}?prune`).catch(gone);
-  await api.put("catalog/deregister", { Node: name }).catch(gone);
+/** The members known to any node of the cluster. */
+async function listMembers(cluster: Cluster): Promise<string[]> {
+  const lists = await Promise.all(cluster.nodes.map(({ name }) => cluster.api(name).get<Member[]>("agent/members")));
+  return lists.flat().map(({ Name }) => Name);
 }
 
-/** The configuration of a node, of its files taken together. */
-function configOf(node: ConsulNode): Config {
+async function listVoters(cluster: Cluster): Promise<string[]> {
+  const api = cluster.api(await cluster.leaderName());
+  const { Servers } = await api.get<RaftConfiguration>("operator/raft/configuration");
+  return Servers.filter(({ Voter }) => Voter).map(({ Node }) => Node);
+}
+
+/** Searches the servers' logs and the client's own log for the expected error. @returns the match, or "" */
+function findRejection(cluster: Cluster, { client, address, directory }: RunningClient): string {
+  const serverLines = listNodeNames(cluster, "server")
+    .flatMap((name) => cluster.logs(name).split("\n"))
+    .filter((line) => line.includes(`${address}:`));
+  const clientLines = readFileSync(join(directory, "log"), "utf8").split("\n");
+
+  for (const line of [...serverLines, ...clientLines]) {
+    const match = client.expectedError.exec(line);
+    if (match) return match[0];
+  }
+  return "";
+}
+
+/** Removes a node from Raft, gossip and the catalog. Ignores errors, because it may not be in all three. */
+async function removeNode(cluster: Cluster, name: string): Promise<void> {
+  const ignoreError = () => undefined;
+  const api = cluster.api(await cluster.leaderName());
+  const { Servers } = await api.get<RaftConfiguration>("operator/raft/configuration");
+
+  const peer = Servers.find(({ Node }) => Node === name);
+  if (peer) await api.delete(`operator/raft/peer?id=${peer.ID}`).catch(ignoreError);
+  await api.put(`agent/force-leave/${name}?prune`).catch(ignoreError);
+  await api.put("catalog/deregister", { Node: name }).catch(ignoreError);
+}
+
+/** Merges a node's configuration files. */
+function readMergedConfig(node: ConsulNode): AgentConfig {
   const [settings = {}, secrets = {}] = ["consul.json", "secrets.json"].map((file) => {
     const content = node.files.find(({ path }) => path.endsWith(`/${file}`))?.content ?? "{}";
     return JSON.parse(content) as Record<string, object>;
@@ -187,44 +235,61 @@ function configOf(node: ConsulNode): Config {
   return { ...settings, ...secrets, acl: { tokens: {}, ...settings.acl, ...secrets.acl } };
 }
 
-interface Certificates {
-  readonly otherCa: string;
-  readonly cert: string;
-  readonly key: string;
+function buildClientConfig(cluster: Cluster, client: UnauthorizedClient): AgentConfig {
+  const template = cluster.nodes.find(({ role }) => role === client.role);
+  if (!template) throw new Error(`the cluster has no ${client.role} to copy the configuration from`);
+
+  const { tls, ...config } = readMergedConfig(template);
+  const certificateFiles = client.role === "server" ? { cert_file: "cert.pem", key_file: "key.pem" } : {};
+  return client.misconfigure({
+    ...config,
+    data_dir: "data",
+    addresses: undefined,
+    services: undefined,
+    tls: { ...tls, defaults: { ...tls?.defaults, ca_file: "ca.pem", ...certificateFiles } },
+  });
 }
 
-function start(cluster: Cluster, client: BadClient, home: string, address: string, made: Certificates): NodeProcess {
-  const node = cluster.nodes.find(({ role }) => role === client.like);
-  if (!node) throw new Error(`there is no ${client.like} to be like`);
-  const { tls, ...config } = configOf(node);
-  const files = { ca_file: "ca.pem", ...(client.like === "server" && { cert_file: "cert.pem", key_file: "key.pem" }) };
-  const own = { data_dir: "data", addresses: undefined, services: undefined };
-  const defaults = { ...tls?.defaults, ...files };
-  mkdirSync(home, { recursive: true, mode: 0o700 });
-  const write = (file: string, content: string) => writeFileSync(join(home, file), content, { mode: 0o600 });
-  write("config.json", JSON.stringify(client.spoil({ ...config, ...own, tls: { ...tls, defaults } })));
-  write("ca.pem", cluster.caCertificate);
-  write("other.pem", made.otherCa);
-  write("cert.pem", made.cert);
-  write("key.pem", made.key);
-  const args = ["agent", "-config-file=config.json", `-node=${client.name}`, `-bind=${address}`, `-client=${address}`];
-  return new NodeProcess(cluster.consul, args, home, join(home, "log"));
-}
-
-/** Another CA, and a certificate of the cluster's own CA that names an agent. */
-async function makeCertificates(cluster: Cluster): Promise<Certificates> {
-  const providers = new LocalProviders(join(cluster.dir, "bad-clients.json")); // never written
-  const make = async (type: string, inputs: object) => {
-    const made = await providers.resource({ type: `tls:index/${type}`, name: type, inputs, custom: true });
-    return made.state as Record<string, string>;
+function startClient(
+  cluster: Cluster,
+  client: UnauthorizedClient,
+  directory: string,
+  address: string,
+  certificates: ClientCertificates,
+): RunningClient {
+  const files = {
+    "config.json": JSON.stringify(buildClientConfig(cluster, client)),
+    "ca.pem": cluster.caCertificate,
+    "other.pem": certificates.otherCa,
+    "cert.pem": certificates.cert,
+    "key.pem": certificates.key,
   };
-  type Keys = { resources: Record<string, { outputs: { privateKeyPem?: string } }> };
-  const { resources } = JSON.parse(readFileSync(join(cluster.dir, "state.json"), "utf8")) as Keys;
-  const caKey = Object.entries(resources).find(([name]) => /::.*-ca-key-\d+$/.test(name))?.[1].outputs.privateKeyPem;
-  const { privateKeyPem } = await make("privateKey:PrivateKey", { algorithm: "ECDSA", ecdsaCurve: "P256" });
-  const name = `agent.${cluster.datacenter}.consul`;
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  for (const [file, content] of Object.entries(files)) writeFileSync(join(directory, file), content, { mode: 0o600 });
+
+  const args = ["agent", "-config-file=config.json", `-node=${client.name}`, `-bind=${address}`, `-client=${address}`];
+  const child = new NodeProcess(cluster.consul, args, directory, join(directory, "log"));
+  return { client, address, directory, child };
+}
+
+function readCaKey(cluster: Cluster): string | undefined {
+  type State = { resources: Record<string, { outputs: { privateKeyPem?: string } }> };
+  const { resources } = JSON.parse(readFileSync(join(cluster.dir, "state.json"), "utf8")) as State;
+  return Object.entries(resources).find(([name]) => /::.*-ca-key-\d+$/.test(name))?.[1].outputs.privateKeyPem;
+}
+
+/** Creates an unrelated CA, and a client agent certificate signed by the cluster's own CA. */
+async function createCertificates(cluster: Cluster): Promise<ClientCertificates> {
+  const providers = new LocalProviders(join(cluster.dir, "bad-clients.json")); // This state file is never written.
+  const create = async (type: string, inputs: object) => {
+    const resource = await providers.resource({ type: `tls:index/${type}`, name: type, inputs, custom: true });
+    return resource.state as Record<string, string>;
+  };
   const validityPeriodHours = 1;
-  const ca = await make("selfSignedCert:SelfSignedCert", {
+  const agentName = `agent.${cluster.datacenter}.consul`;
+
+  const { privateKeyPem } = await create("privateKey:PrivateKey", { algorithm: "ECDSA", ecdsaCurve: "P256" });
+  const otherCa = await create("selfSignedCert:SelfSignedCert", {
     privateKeyPem,
     subject: { commonName: "another CA" },
     validityPeriodHours,
@@ -232,37 +297,45 @@ async function makeCertificates(cluster: Cluster): Promise<Certificates> {
     allowedUses: ["cert_signing"],
     setSubjectKeyId: true,
   });
-  const request = await make("certRequest:CertRequest", {
+
+  const request = await create("certRequest:CertRequest", {
     privateKeyPem,
-    subject: { commonName: name },
-    dnsNames: [name, "localhost"],
+    subject: { commonName: agentName },
+    dnsNames: [agentName, "localhost"],
   });
-  const cert = await make("locallySignedCert:LocallySignedCert", {
+  const cert = await create("locallySignedCert:LocallySignedCert", {
     certRequestPem: request.certRequestPem,
-    caPrivateKeyPem: caKey,
+    caPrivateKeyPem: readCaKey(cluster),
     caCertPem: cluster.caCertificate,
     validityPeriodHours,
     allowedUses: ["digital_signature", "server_auth", "client_auth"],
   });
-  return { otherCa: ca.certPem ?? "", cert: cert.certPem ?? "", key: privateKeyPem ?? "" };
+
+  return { otherCa: otherCa.certPem ?? "", cert: cert.certPem ?? "", key: privateKeyPem ?? "" };
 }
 
-export const clientsDrill: Drill = { title: "Clients that must not get in", run: showClients };
+export const clientsDrill: Drill = { title: "Try to join with unauthorized clients", run: runClientsDrill };
 
-async function showClients(cluster: Cluster): Promise<Shown> {
-  const figures = await badClients(cluster);
-  const known = (seen: boolean, gossips: boolean) =>
-    seen ? `yes${gossips ? ": gossip asks for its key alone" : ""}` : "no";
+async function runClientsDrill(cluster: Cluster): Promise<DrillResult> {
+  const results = await tryUnauthorizedClients(cluster);
+  const report = (problem: string, applies: (result: RejectionResult) => boolean) =>
+    results.filter(applies).map(({ what }) => `${what}: ${problem}`);
+
   return {
-    figures,
+    figures: results,
     table: [
-      ["", "refused with", "among the members"],
-      ...figures.map(({ what, said, seen, gossips }) => [what, said, known(seen, gossips)]),
+      ["", "rejected with", "listed as a member"],
+      ...results.map((result) => [result.what, result.said, formatMembership(result)]),
     ],
     broken: [
-      ...figures.filter(({ said }) => said === "").map(({ what }) => `${what}: is not refused`),
-      ...figures.filter(({ served }) => served).map(({ what }) => `${what}: is given the catalog, or a vote`),
-      ...figures.filter(({ seen, gossips }) => seen && !gossips).map(({ what }) => `${what}: is a member`),
+      ...report("was not rejected", ({ said }) => said === ""),
+      ...report("could read the catalog or became a voter", ({ served }) => served),
+      ...report("joined the gossip pool", ({ seen, gossips }) => seen && !gossips),
     ],
   };
+}
+
+function formatMembership({ seen, gossips }: RejectionResult): string {
+  if (!seen) return "no";
+  return gossips ? "yes: gossip only requires the encryption key" : "yes";
 }

@@ -1,49 +1,54 @@
 import type { Cluster } from "../../local/supervisor";
-import { healthy, names } from "../healthy";
-import { checksum, fill } from "./keys";
-import { deregister, known, register } from "./lookups";
-import { above, Drill, seconds, Shown } from "./report";
+import { listNodeNames, waitUntilHealthy } from "../healthy";
+import { checksumKeys, seedKeys } from "./keys";
+import { deregisterServices, registerServices, waitForCatalog } from "./lookups";
+import { Drill, DrillResult, findViolations, formatKeysKept, formatSeconds } from "./report";
 
-export interface Blackout {
-  /** Seconds from the start of all processes to a leader, and to every node and service in the catalog. */
+export interface BlackoutResult {
+  /** Seconds from the restart until a leader was elected. */
   readonly leader: number;
+  /** Seconds from the restart until every node and service was in the catalog. */
   readonly complete: number;
   readonly keysKept: boolean;
 }
 
-/** Kills every process at once, and starts all. */
-export async function killAll(cluster: Cluster): Promise<Blackout> {
-  const before = await fill(cluster);
-  const applications = names(cluster, "agent").map((at) => ({ service: `drill-${at}`, at }));
-  await register(cluster, applications);
+/** Kills all servers and agents at once, then restarts them. */
+export async function killAllNodes(cluster: Cluster): Promise<BlackoutResult> {
+  const checksumBefore = await seedKeys(cluster);
+  const services = listNodeNames(cluster, "agent").map((node) => ({ service: `drill-${node}`, node }));
+  await registerServices(cluster, services);
+
   await Promise.all(cluster.nodes.map(({ name }) => cluster.kill(name)));
-  const began = Date.now();
+  const restartedAt = Date.now();
   for (const { name } of cluster.nodes) cluster.start(name);
+
   await cluster.leaderName();
-  const leader = (Date.now() - began) / 1000;
+  const leader = (Date.now() - restartedAt) / 1000;
+
   await cluster.ready();
-  await known(cluster, applications, true);
-  const complete = (Date.now() - began) / 1000;
-  await healthy(cluster);
-  const keysKept = (await checksum(cluster)) === before;
-  await deregister(cluster, applications);
+  await waitForCatalog(cluster, services, "present");
+  const complete = (Date.now() - restartedAt) / 1000;
+
+  await waitUntilHealthy(cluster);
+  const keysKept = (await checksumKeys(cluster)) === checksumBefore;
+  await deregisterServices(cluster, services);
   return { leader, complete, keysKept };
 }
 
-export const blackoutDrill: Drill = { title: "All six processes are killed at once", run: showBlackout };
+export const blackoutDrill: Drill = { title: "Kill all six nodes at once", run: runBlackoutDrill };
 
-async function showBlackout(cluster: Cluster): Promise<Shown> {
-  const figures = await killAll(cluster);
+async function runBlackoutDrill(cluster: Cluster): Promise<DrillResult> {
+  const result = await killAllNodes(cluster);
   return {
-    figures,
+    figures: result,
     table: [
-      ["a leader after", seconds(figures.leader)],
-      ["every node and service in the catalog after", seconds(figures.complete)],
-      ["10,000 keys", figures.keysKept ? "the same at each server" : "NOT the same"],
+      ["leader elected after", formatSeconds(result.leader)],
+      ["all nodes and services in the catalog after", formatSeconds(result.complete)],
+      ["10,000 keys", formatKeysKept(result.keysKept)],
     ],
-    broken: above([
-      ["seconds until everything is back", figures.complete, 20],
-      ["keys that changed", figures.keysKept ? 0 : 1, 0],
+    broken: findViolations([
+      ["seconds until full recovery", result.complete, 20],
+      ["KV checksum mismatches", result.keysKept ? 0 : 1, 0],
     ]),
   };
 }

@@ -1,44 +1,58 @@
+// KV test data, to detect whether a fault loses or changes any key.
+
 import assert from "assert/strict";
 import { createHash } from "crypto";
 import { ApiError } from "../../local/api";
 import type { Cluster } from "../../local/supervisor";
-import { eventually, first, names } from "../healthy";
-
-// Ten thousand keys, to see whether a fault loses or changes any.
+import { elementAt, eventually, listNodeNames } from "../healthy";
 
 const keyCount = 10_000;
-const batch = 64; // Consul's limit of operations in one transaction
+/** Consul's limit on the operations in one transaction. */
+const batchSize = 64;
 
-/** Writes 10,000 keys, unless an earlier experiment has. @returns their checksum, the same at every server */
-export async function fill(cluster: Cluster): Promise<string> {
-  const agents = names(cluster, "agent");
-  const there = await cluster.api(first(agents)).get<string[]>("kv/drill/keys/?keys&separator=").catch(unlessMissing);
-  if (there?.length !== keyCount) {
-    const keys = Array.from({ length: keyCount }, (_, i) => `drill/keys/${i}`);
-    while (keys.length > 0) {
-      const set = (Key: string) => ({ KV: { Verb: "set", Key, Value: Buffer.from(Key).toString("base64") } });
-      await cluster.api(first(agents)).put("txn", keys.splice(0, batch).map(set));
-    }
+interface KvEntry {
+  readonly Key: string;
+  readonly Value: string;
+  readonly CreateIndex: number;
+  readonly ModifyIndex: number;
+}
+
+/** Writes the test keys, unless an earlier drill already has. @returns their checksum */
+export async function seedKeys(cluster: Cluster): Promise<string> {
+  const api = cluster.api(elementAt(listNodeNames(cluster, "agent")));
+  const existing = await api.get<string[]>("kv/drill/keys/?keys&separator=").catch(ignoreNotFound);
+
+  if (existing?.length !== keyCount) {
+    const keys = Array.from({ length: keyCount }, (_, index) => `drill/keys/${index}`);
+    while (keys.length > 0) await api.put("txn", keys.splice(0, batchSize).map(toSetOperation));
   }
-  return checksum(cluster);
+  return checksumKeys(cluster);
 }
 
-function unlessMissing(error: unknown): undefined {
-  if (!(error instanceof ApiError && error.status === 404)) throw error;
-}
-
-/** Waits until every server, asked for its own copy, has the same keys. @returns SHA-256 of them and their indexes */
-export async function checksum(cluster: Cluster): Promise<string> {
-  type Pair = Record<"Key" | "Value", string> & Record<"CreateIndex" | "ModifyIndex", number>;
-  return eventually("the servers do not have the same keys", async () => {
-    const sums = new Set<string>();
-    for (const name of names(cluster, "server")) {
-      const pairs = await cluster.api(name).get<Pair[]>("kv/drill/keys/?recurse&stale");
-      assert.equal(pairs.length, keyCount, name);
-      const lines = pairs.map((pair) => [pair.Key, pair.Value, pair.CreateIndex, pair.ModifyIndex].join(" ")).sort();
-      sums.add(createHash("sha256").update(lines.join("\n")).digest("hex"));
+/** Waits until every server's local copy of the keys is identical. @returns SHA-256 of the keys, values and indexes */
+export async function checksumKeys(cluster: Cluster): Promise<string> {
+  return eventually("KV data differs between servers", async () => {
+    const checksums = new Set<string>();
+    for (const server of listNodeNames(cluster, "server")) {
+      const entries = await cluster.api(server).get<KvEntry[]>("kv/drill/keys/?recurse&stale");
+      assert.equal(entries.length, keyCount, `${server} has ${entries.length} of ${keyCount} keys`);
+      checksums.add(hashEntries(entries));
     }
-    assert.equal(sums.size, 1, "different checksums");
-    return first([...sums]);
+
+    assert.equal(checksums.size, 1, "checksum mismatch");
+    return elementAt([...checksums]);
   });
+}
+
+function hashEntries(entries: readonly KvEntry[]): string {
+  const lines = entries.map((entry) => [entry.Key, entry.Value, entry.CreateIndex, entry.ModifyIndex].join(" "));
+  return createHash("sha256").update(lines.sort().join("\n")).digest("hex");
+}
+
+function toSetOperation(key: string): object {
+  return { KV: { Verb: "set", Key: key, Value: Buffer.from(key).toString("base64") } };
+}
+
+function ignoreNotFound(error: unknown): undefined {
+  if (!(error instanceof ApiError && error.status === 404)) throw error;
 }

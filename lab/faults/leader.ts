@@ -1,69 +1,80 @@
 import type { Cluster } from "../../local/supervisor";
 import type { Progress } from "../../tools/progress";
-import { healthy } from "../healthy";
+import { waitUntilHealthy } from "../healthy";
 import { quantile } from "../load";
 import { times } from "../pictures/plots";
-import { deregister, Lookups, watched, ways, writers } from "./lookups";
-import { above, Drill, failed, lookupLimits, seconds, Shown } from "./report";
+import { deregisterServices, lookupProtocols, LookupResults, startLookupLoad, startWriteLoad } from "./lookups";
+import { buildLookupLimits, Drill, DrillResult, findViolations, formatRequestStats, formatSeconds } from "./report";
 
-export interface Failovers {
-  /** Seconds from each kill until a write succeeded that began after the kill. */
+export interface FailoverResult {
+  /** Per round: seconds from the kill until a write that started after it succeeded. */
   readonly gaps: readonly number[];
-  /** Seconds from each start of the killed server until all servers were healthy voters. */
+  /** Per round: seconds from restarting the killed server until all servers were healthy voters. */
   readonly returns: readonly number[];
-  readonly lookups: Lookups;
+  readonly lookups: LookupResults;
 }
 
-/** Kills the leader several times, each time once all servers are healthy voters, with lookups at every agent. */
+/** Kills the leader repeatedly while every agent serves lookups. All servers are healthy voters before each round. */
 export async function killLeader(
   cluster: Cluster,
-  times: number,
+  rounds: number,
   progress: Progress = () => undefined,
-): Promise<Failovers> {
-  const { applications, lookers } = await watched(cluster);
-  const writes = writers(cluster);
-  const gaps: number[] = [];
-  const returns: number[] = [];
-  await healthy(cluster);
-  for (let i = 0; i < times; i++) {
+): Promise<FailoverResult> {
+  const { services, lookupClient } = await startLookupLoad(cluster);
+  const writes = startWriteLoad(cluster);
+  const writeGaps: number[] = [];
+  const recoveryTimes: number[] = [];
+  await waitUntilHealthy(cluster);
+
+  for (let round = 1; round <= rounds; round++) {
     const leader = await cluster.leaderName();
-    const killed = Date.now();
+    const killedAt = Date.now();
     await cluster.kill(leader);
-    gaps.push(await writes.succeeds(killed));
+    const writeGap = await writes.succeeds(killedAt);
+    writeGaps.push(writeGap);
+
     cluster.start(leader);
-    returns.push(await healthy(cluster));
-    progress(`${i + 1} of ${times}: a write after ${gaps.at(-1)?.toFixed(1) ?? ""} s`);
+    recoveryTimes.push(await waitUntilHealthy(cluster));
+    progress(`${round} of ${rounds}: writes resumed after ${formatSeconds(writeGap)}`);
   }
-  const [lookups] = await Promise.all([lookers.stop(), writes.stop()]);
-  await deregister(cluster, applications);
-  return { gaps, returns, lookups };
+
+  const [lookups] = await Promise.all([lookupClient.stop(), writes.stop()]);
+  await deregisterServices(cluster, services);
+  return { gaps: writeGaps, returns: recoveryTimes, lookups };
 }
 
-export const leaderDrill: Drill = { title: "The leader is killed, twenty times", run: showLeader };
+export const leaderDrill: Drill = { title: "Kill the leader 20 times", run: runLeaderDrill };
 
-async function showLeader(cluster: Cluster, progress: Progress): Promise<Shown> {
-  const figures = await killLeader(cluster, 20, progress);
-  const row = (what: string, values: readonly number[]) => [
-    what,
-    ...[Math.min(...values), quantile(values), Math.max(...values)].map(seconds),
+async function runLeaderDrill(cluster: Cluster, progress: Progress): Promise<DrillResult> {
+  const result = await killLeader(cluster, 20, progress);
+  const { gaps, returns, lookups } = result;
+
+  const row = (label: string, values: readonly number[]) => [
+    label,
+    ...[Math.min(...values), quantile(values), Math.max(...values)].map(formatSeconds),
   ];
   return {
-    figures,
+    figures: result,
     table: [
       ["", "best", "median", "worst"],
-      row("until a write succeeds", figures.gaps),
-      row("from the killed server's start to three healthy voters", figures.returns),
-      ...ways.map((way) => [`lookups at the agents, ${way}`, failed(figures.lookups[way]), "", ""]),
+      row("kill to first successful write", gaps),
+      row("restart to three healthy voters", returns),
+      ...lookupProtocols.map((protocol) => [
+        `${protocol} lookups via agents`,
+        formatRequestStats(lookups[protocol]),
+        "",
+        "",
+      ]),
     ],
-    broken: above([
-      ["median of the write gaps", quantile(figures.gaps), 2.5],
-      ["worst of the write gaps", Math.max(...figures.gaps), 5],
-      ...lookupLimits("leader killed", figures.lookups, 0.025),
+    broken: findViolations([
+      ["median write gap in seconds", quantile(gaps), 2.5],
+      ["longest write gap in seconds", Math.max(...gaps), 5],
+      ...buildLookupLimits("leader killed", lookups, 0.025),
     ]),
     plots: [
-      await times("The leader killed: each time", {
-        "until a write succeeds": figures.gaps,
-        "until three healthy voters": figures.returns,
+      await times("Recovery time after each leader kill", {
+        "until a write succeeds": gaps,
+        "until three healthy voters": returns,
       }),
     ],
   };

@@ -1,127 +1,161 @@
+// Service registration and client load, shared by all drills.
+
 import assert from "assert/strict";
 import { Resolver } from "../../local/dns";
 import type { Cluster } from "../../local/supervisor";
-import { eventually, first, names, Observed } from "../healthy";
-import { lookUp, reason, Stream, Tally } from "../load";
+import { elementAt, eventually, listNodeNames, ObservableCluster } from "../healthy";
+import { formatErrorWithCause, LoadGenerator, lookUpWithRetry, RequestStats } from "../load";
 
-// Services and the clients that look them up, for every experiment.
+export const lookupProtocols = ["DNS", "HTTP"] as const;
+export type LookupProtocol = (typeof lookupProtocols)[number];
 
-/** How services are looked up. */
-export const ways = ["DNS", "HTTP"] as const;
-export type Way = (typeof ways)[number];
-
-/** What came of lookups in one way; a lookup that finds nothing has failed. */
-interface Lookup extends Tally {
-  /** Why a lookup failed that was asked again, and again; "" where each was answered in the end. */
+/** A lookup that returns no instances counts as failed. */
+interface LookupStats extends RequestStats {
+  /** The error of the first lookup that still failed after all retries. Empty if every lookup eventually succeeded. */
   readonly unanswered: string;
 }
 
-export type Lookups = Readonly<Record<Way, Lookup>>;
+export type LookupResults = Readonly<Record<LookupProtocol, LookupStats>>;
 
-/** Looks up services in each way. */
-export class Lookers {
+/** A service, and the node at which it is registered or looked up. */
+export interface ServiceTarget {
+  readonly service: string;
+  readonly node: string;
+}
+
+/** A TTL check that the application keeps passing, like Spring Cloud's `heartbeat.enabled`. */
+export const ttlCheck = { TTL: "30s", Status: "passing" };
+
+/** Looks up services over DNS and HTTP. */
+export class LookupClient {
   private readonly resolver = new Resolver();
-  private streams: readonly Stream[] = [];
-  private readonly repeated: Promise<unknown>[] = [];
+  private generators: readonly LoadGenerator[] = [];
+  private readonly retries: Promise<unknown>[] = [];
   private readonly unanswered = { DNS: "", HTTP: "" };
 
   constructor(private readonly cluster: Cluster) {}
 
-  /** Looks up a service in each way every so many milliseconds, until stopped. */
-  begin(milliseconds: number, next: (turn: number) => Application): void {
-    this.streams = ways.map((way) => new Stream(milliseconds, async (turn) => this.look(way, next(turn))));
+  /** Sends one lookup per protocol at each interval, until stopped. */
+  start(intervalMs: number, pickTarget: (sequence: number) => ServiceTarget): void {
+    this.generators = lookupProtocols.map(
+      (protocol) => new LoadGenerator(intervalMs, async (sequence) => this.probe(protocol, pickTarget(sequence))),
+    );
   }
 
-  /** A failure counts, whatever comes of asking again. */
-  private async look(way: Way, application: Application): Promise<void> {
-    await this.find(way, application).catch((error: unknown) => {
-      const again = this.insist(way, application).catch((last: unknown) => (this.unanswered[way] ||= reason(last)));
-      this.repeated.push(again);
-      throw error;
-    });
-  }
-
-  /** Asks again where the lookup fails. */
-  insist(way: Way, application: Application): Promise<unknown> {
-    return lookUp(() => this.instances(way, application));
-  }
-
-  /** @throws where the lookup fails, or finds nothing */
-  async find(way: Way, application: Application): Promise<void> {
-    const found = await this.instances(way, application);
-    assert(found.length > 0, `${application.service} is not found at ${application.at}`);
-  }
-
-  private instances(way: Way, { service, at }: Application): Promise<unknown[]> {
-    return way === "DNS"
-      ? this.resolver.addresses(this.cluster.node(at).address, `${service}.service.consul`)
-      : this.cluster.api(at, null).get<unknown[]>(`health/service/${service}?passing`);
-  }
-
-  async stop(): Promise<Lookups> {
-    const tallies = await Promise.all(this.streams.map((stream) => stream.stop()));
-    await Promise.all(this.repeated);
+  async stop(): Promise<LookupResults> {
+    const stats = await Promise.all(this.generators.map((generator) => generator.stop()));
+    await Promise.all(this.retries);
     this.resolver.close();
-    return Object.fromEntries(
-      ways.map((way, i) => [way, { ...tallies[i], unanswered: this.unanswered[way] }]),
-    ) as Lookups;
+
+    const entries = lookupProtocols.map((protocol, index) => [
+      protocol,
+      { ...stats[index], unanswered: this.unanswered[protocol] },
+    ]);
+    return Object.fromEntries(entries) as LookupResults;
+  }
+
+  /** Looks up a service once. @throws if the lookup fails or returns no instances */
+  async find(protocol: LookupProtocol, target: ServiceTarget): Promise<void> {
+    const instances = await this.query(protocol, target);
+    assert(instances.length > 0, `service ${target.service} not found via ${target.node}`);
+  }
+
+  findWithRetry(protocol: LookupProtocol, target: ServiceTarget): Promise<unknown> {
+    return lookUpWithRetry(() => this.query(protocol, target));
+  }
+
+  /** A failed lookup is retried in the background, but counts as failed whatever the retry's result. */
+  private async probe(protocol: LookupProtocol, target: ServiceTarget): Promise<void> {
+    try {
+      await this.find(protocol, target);
+    } catch (error) {
+      const retry = this.findWithRetry(protocol, target).catch((retryError: unknown) => {
+        this.unanswered[protocol] ||= formatErrorWithCause(retryError);
+      });
+      this.retries.push(retry);
+      throw error;
+    }
+  }
+
+  private query(protocol: LookupProtocol, { service, node }: ServiceTarget): Promise<unknown[]> {
+    return protocol === "DNS"
+      ? this.resolver.addresses(this.cluster.node(node).address, `${service}.service.consul`)
+      : this.cluster.api(node, null).get<unknown[]>(`health/service/${service}?passing`);
   }
 }
 
-/** A service, and the node where it is registered, or looked up. */
-export interface Application {
-  readonly service: string;
-  readonly at: string;
+/** Registers services, optionally with a health check, and waits until they are in the catalog. */
+export async function registerServices(
+  cluster: Cluster,
+  targets: readonly ServiceTarget[],
+  check?: object,
+): Promise<void> {
+  const register = ({ service, node }: ServiceTarget) =>
+    cluster.api(node).put("agent/service/register", { ID: service, Name: service, Port: 8080, Check: check });
+  await Promise.all(targets.map(register));
+  await waitForCatalog(cluster, targets, "present");
 }
 
-/** A check that an application feeds, as Spring Cloud's `heartbeat.enabled` does. */
-export const heartbeat = { TTL: "30s", Status: "passing" };
-
-/** Registers services, each with a check where one is given, and waits until they are in the catalog. */
-export async function register(cluster: Cluster, applications: readonly Application[], Check?: object): Promise<void> {
-  const one = ({ service, at }: Application) =>
-    cluster.api(at).put("agent/service/register", { ID: service, Name: service, Port: 8080, Check });
-  await Promise.all(applications.map(one));
-  await known(cluster, applications, true);
+/** Deregisters services and waits until they have left the catalog. */
+export async function deregisterServices(cluster: Cluster, targets: readonly ServiceTarget[]): Promise<void> {
+  const deregister = ({ service, node }: ServiceTarget) => cluster.api(node).put(`agent/service/deregister/${service}`);
+  await Promise.all(targets.map(deregister));
+  await waitForCatalog(cluster, targets, "absent");
 }
 
-export async function deregister(cluster: Cluster, applications: readonly Application[]): Promise<void> {
-  const one = ({ service, at }: Application) => cluster.api(at).put(`agent/service/deregister/${service}`);
-  await Promise.all(applications.map(one));
-  await known(cluster, applications, false);
-}
+/** Waits until all of the services are present in the catalog, or all are absent. */
+export async function waitForCatalog(
+  cluster: Cluster,
+  targets: readonly ServiceTarget[],
+  state: "present" | "absent",
+): Promise<void> {
+  const shouldExist = state === "present";
+  const problem = shouldExist ? "services are missing from the catalog" : "services are still in the catalog";
 
-/** Waits until services are in the catalog, or are not. */
-export async function known(cluster: Cluster, applications: readonly Application[], wanted: boolean): Promise<void> {
-  await eventually(`services are ${wanted ? "not " : "still "}in the catalog`, async () => {
-    const services = await cluster.api(await cluster.leaderName()).get<Record<string, unknown>>("catalog/services");
-    const wrong = applications.filter(({ service }) => service in services !== wanted);
-    assert.equal(wrong.length, 0, `${wrong.length}, the first is ${wrong[0]?.service ?? ""}`);
+  await eventually(problem, async () => {
+    const catalog = await cluster.api(await cluster.leaderName()).get<Record<string, unknown>>("catalog/services");
+    const pending = targets.filter(({ service }) => (shouldExist ? !(service in catalog) : service in catalog));
+    assert.equal(pending.length, 0, `${pending.length} in total, including ${pending[0]?.service ?? ""}`);
   });
 }
 
-/** Registers a service at each agent, waits until every agent finds it, and begins to look it up at all of them. */
-export async function watched(cluster: Cluster) {
-  const agents = names(cluster, "agent");
-  const applications = agents.map((at) => ({ service: `drill-${at}`, at }));
-  await register(cluster, applications);
-  const lookers = new Lookers(cluster);
-  // An agent that could not reach a server four times in a row asks again after 2 s, 4 s, 8 s and so on: after another
-  // experiment it may take an agent a while to learn of new services.
-  for (const at of agents) {
-    for (const { service } of applications) {
-      for (const way of ways) await eventually("a service is not found", () => lookers.find(way, { service, at }), 120);
-    }
-  }
-  lookers.begin(50, (turn) => ({
-    at: first(agents, turn % agents.length),
-    service: first(applications, Math.floor(turn / agents.length) % applications.length).service,
-  }));
-  return { agents, applications, lookers };
+interface LookupLoad {
+  readonly agents: string[];
+  readonly services: ServiceTarget[];
+  readonly lookupClient: LookupClient;
 }
 
-/** Writes at the servers in turn, 40 times a second. */
-export function writers(cluster: Observed): Stream {
-  const servers = names(cluster, "server");
-  return new Stream(25, (turn) => cluster.api(first(servers, turn % servers.length)).put("kv/drill/write", `${turn}`));
+/** Registers one service per agent, waits until every agent resolves all of them, and starts continuous lookups. */
+export async function startLookupLoad(cluster: Cluster): Promise<LookupLoad> {
+  const agents = listNodeNames(cluster, "agent");
+  const services = agents.map((node) => ({ service: `drill-${node}`, node }));
+  await registerServices(cluster, services);
+
+  // After four consecutive failures to reach a server, an agent backs off for 2 s, 4 s, 8 s and so on. After an earlier
+  // drill it can therefore be slow to learn about new services.
+  const lookupClient = new LookupClient(cluster);
+  for (const node of agents) {
+    for (const { service } of services) {
+      for (const protocol of lookupProtocols) {
+        await eventually(`${protocol} lookups still fail`, () => lookupClient.find(protocol, { service, node }));
+      }
+    }
+  }
+
+  lookupClient.start(50, (sequence) => ({
+    node: elementAt(agents, sequence % agents.length),
+    service: elementAt(services, Math.floor(sequence / agents.length) % services.length).service,
+  }));
+  return { agents, services, lookupClient };
 }
+
+/** Starts 40 KV writes per second, round-robin across the servers. */
+export function startWriteLoad(cluster: ObservableCluster): LoadGenerator {
+  const servers = listNodeNames(cluster, "server");
+  return new LoadGenerator(25, (sequence) => {
+    const server = elementAt(servers, sequence % servers.length);
+    return cluster.api(server).put("kv/drill/write", `${sequence}`);
+  });
+}
+
+export { startWriteLoad as writers }; // ALIAS

@@ -1,45 +1,59 @@
 import type { Cluster } from "../../local/supervisor";
 import type { Progress } from "../../tools/progress";
-import type { Tally } from "../load";
+import type { RequestStats } from "../load";
 import type { Plotted } from "../pictures/plots";
-import { Lookups, ways } from "./lookups";
+import { LookupResults, lookupProtocols } from "./lookups";
 
-/** What a drill shows: a table, and which of its promises were not kept. */
-export interface Shown {
+export interface DrillResult {
+  /** The raw measurements, printed by `--json`. */
   readonly figures: unknown;
   readonly table: readonly (readonly string[])[];
+  /** One line for each guarantee that was violated. */
   readonly broken: readonly string[];
-  /** For the report that people look at. */
+  /** Plots for the HTML report. */
   readonly plots?: readonly Plotted[];
 }
 
-/** One experiment of `npm run drill`. It takes a healthy cluster, and leaves it healthy. */
+/** One experiment of `npm run drill`. It starts with a healthy cluster and leaves it healthy. */
 export interface Drill {
   readonly title: string;
-  run(cluster: Cluster, progress: Progress): Promise<Shown>;
+  run(cluster: Cluster, progress: Progress): Promise<DrillResult>;
 }
 
-export const seconds = (value: number) => `${value.toFixed(1)} s`;
-
-export function failed({ failed: count, total, slowest }: Tally): string {
-  return `${count} of ${total} failed, slowest ${seconds(slowest)}`;
+export function formatSeconds(value: number): string {
+  return `${value.toFixed(1)} s`;
 }
 
-/** A figure, and the most that it may be. */
-export type Limit = readonly [what: string, value: number, limit: number];
+export function formatRequestStats({ failed, total, slowest }: RequestStats): string {
+  return `${failed} of ${total} failed, slowest ${formatSeconds(slowest)}`;
+}
 
-/** One line for each figure that is above its limit, or is no number. */
-export function above(limits: readonly Limit[]): string[] {
-  const wrong = limits.filter(([, value, limit]) => !(value <= limit));
-  return wrong.map(([what, value, limit]) => `${what}: ${Math.round(value * 100) / 100}, at most ${limit}`);
+export function formatKeysKept(keysKept: boolean): string {
+  return keysKept ? "intact on every server" : "CHANGED";
+}
+
+/** A measurement and its maximum allowed value. */
+export type Limit = readonly [label: string, value: number, max: number];
+
+/** Returns one line for each measurement that exceeds its limit or is NaN. */
+export function findViolations(limits: readonly Limit[]): string[] {
+  return limits
+    .filter(([, value, max]) => Number.isNaN(value) || value > max)
+    .map(([label, value, max]) => `${label}: ${Math.round(value * 100) / 100} (limit ${max})`);
 }
 
 /**
- * No lookup may fail over DNS, for the agent answers from its cache. A lookup over HTTP goes to a server, and Consul does
- * not repeat it where that server has just died or has just come back: some may fail then.
- * @param http the share of lookups over HTTP that may fail
+ * DNS lookups must never fail, because the agent answers from its cache. HTTP lookups are forwarded to a server, and
+ * Consul does not retry them if that server has just failed or restarted, so some may fail.
+ * @param httpFailureRatio the fraction of HTTP lookups that may fail
  */
-export function lookupLimits(what: string, of: Lookups, http: number): Limit[] {
-  const limits = { DNS: 0, HTTP: Math.floor(of.HTTP.total * http) };
-  return ways.map((way) => [`${what}: failed lookups, ${way}`, of[way].failed, limits[way]]);
+export function buildLookupLimits(scenario: string, results: LookupResults, httpFailureRatio: number): Limit[] {
+  const maxFailures = { DNS: 0, HTTP: Math.floor(results.HTTP.total * httpFailureRatio) };
+  return lookupProtocols.map((protocol) => [
+    `${scenario}: failed ${protocol} lookups`,
+    results[protocol].failed,
+    maxFailures[protocol],
+  ]);
 }
+
+export type { DrillResult as Shown }; // ALIAS

@@ -1,149 +1,197 @@
 import { setTimeout as sleep } from "timers/promises";
 import type { Cluster } from "../../local/supervisor";
 import type { Progress } from "../../tools/progress";
-import { first, healthy, names, noticed } from "../healthy";
-import { reason, Stream, Tally } from "../load";
-import { checksum, fill } from "./keys";
-import { deregister, Lookups, register, watched, Way, ways, writers } from "./lookups";
-import { above, Drill, failed, lookupLimits, seconds, Shown } from "./report";
+import { elementAt, listNodeNames, waitUntilHealthy, waitUntilNodeFailed } from "../healthy";
+import { formatErrorWithCause, LoadGenerator, RequestStats } from "../load";
+import { checksumKeys, seedKeys } from "./keys";
+import {
+  deregisterServices,
+  LookupProtocol,
+  lookupProtocols,
+  LookupResults,
+  registerServices,
+  startLookupLoad,
+  startWriteLoad,
+} from "./lookups";
+import {
+  buildLookupLimits,
+  Drill,
+  DrillResult,
+  findViolations,
+  formatKeysKept,
+  formatRequestStats,
+  formatSeconds,
+  Limit,
+} from "./report";
 
-export interface Outage {
-  /** Lookups at the agents while the outage lasted. */
-  readonly lookups: Lookups;
-  /** Reads of a key with ?stale, through the agents, while the outage lasted. */
-  readonly staleReads: Tally;
-  /** Writes that began while the outage lasted: from its third second on, when nothing from before is under way. */
-  readonly writes: Tally;
-  /** Seconds from the beginning of the outage until a write succeeded. */
+export interface OutageResult {
+  /** Lookups through the agents during the outage. */
+  readonly lookups: LookupResults;
+  /** KV reads with ?stale through the agents during the outage. */
+  readonly staleReads: RequestStats;
+  /** Writes during the outage, except in its first 2 s, while earlier requests may still be in flight. */
+  readonly writes: RequestStats;
+  /** Seconds from the start of the outage until a write succeeded. */
   readonly writeAfter: number;
-  /** What went wrong with the first lookup ever of a service at an agent, at the end of the outage; "" for nothing. */
-  readonly firstLookup: Readonly<Record<Way, string>>;
+  /** The error from looking up, at the end of the outage, a service that the agent had not cached. Empty on success. */
+  readonly firstLookup: Readonly<Record<LookupProtocol, string>>;
   /** Seconds from the end of the outage until all servers were healthy voters. */
   readonly returned: number;
   readonly keysKept: boolean;
 }
 
-/** Does something bad for some seconds, then undoes it. */
-async function outage(cluster: Cluster, seconds: number, bad: () => unknown, undo: () => void): Promise<Outage> {
-  const before = await fill(cluster);
-  const { agents, applications, lookers } = await watched(cluster);
-  const fresh = { service: `drill-fresh-${Date.now()}`, at: first(agents) };
-  await register(cluster, [fresh]);
-  await sleep(1000); // every agent has looked up every service once
-  const writes = writers(cluster);
-  const reads = new Stream(50, (turn) =>
-    cluster.api(first(agents, turn % agents.length)).get(`kv/drill/keys/${turn}?stale`),
+interface Outage {
+  readonly seconds: number;
+  readonly inject: () => unknown;
+  readonly recover: () => void;
+}
+
+/** Causes an outage under load, and measures its impact and the recovery. */
+async function measureOutage(cluster: Cluster, { seconds, inject, recover }: Outage): Promise<OutageResult> {
+  const checksumBefore = await seedKeys(cluster);
+  const { agents, services, lookupClient } = await startLookupLoad(cluster);
+  const uncached = { service: `drill-fresh-${Date.now()}`, node: elementAt(agents) };
+  await registerServices(cluster, [uncached]);
+  await sleep(1000); // Let every agent look up each of the other services once.
+
+  const writes = startWriteLoad(cluster);
+  const reads = new LoadGenerator(50, (sequence) =>
+    cluster.api(elementAt(agents, sequence % agents.length)).get(`kv/drill/keys/${sequence}?stale`),
   );
-  const began = Date.now();
-  await bad();
-  await sleep(began + seconds * 1000 - Date.now());
-  const ask = (way: Way) => lookers.insist(way, { ...fresh, at: first(agents, 1) }).then(() => "", reason);
-  const [DNS, HTTP] = await Promise.all([ask("DNS"), ask("HTTP")]);
-  const over = Date.now();
+
+  const startedAt = Date.now();
+  await inject();
+  await sleep(startedAt + seconds * 1000 - Date.now());
+
+  const lookUpUncached = (protocol: LookupProtocol) =>
+    lookupClient
+      .findWithRetry(protocol, { ...uncached, node: elementAt(agents, 1) })
+      .then(() => "", formatErrorWithCause);
+  const [dnsError, httpError] = await Promise.all([lookUpUncached("DNS"), lookUpUncached("HTTP")]);
+
+  const endedAt = Date.now();
   const staleReads = reads.stop();
-  const lookups = lookers.stop();
-  undo();
-  const writeAfter = await writes.succeeds(began);
-  const written = Date.now();
-  const returned = (written - over) / 1000 + (await healthy(cluster));
+  const lookups = lookupClient.stop();
+  recover();
+
+  const writeAfter = await writes.succeeds(startedAt);
+  const secondsSinceEnd = (Date.now() - endedAt) / 1000;
+  const returned = secondsSinceEnd + (await waitUntilHealthy(cluster));
   await writes.stop();
-  const keysKept = (await checksum(cluster)) === before;
-  await deregister(cluster, [...applications, fresh]);
+
+  const keysKept = (await checksumKeys(cluster)) === checksumBefore;
+  await deregisterServices(cluster, [...services, uncached]);
   return {
     lookups: await lookups,
     staleReads: await staleReads,
-    writes: writes.tally(began + 2000, over),
+    writes: writes.stats(startedAt + 2000, endedAt),
     writeAfter,
-    firstLookup: { DNS, HTTP },
+    firstLookup: { DNS: dnsError, HTTP: httpError },
     returned,
     keysKept,
   };
 }
 
-/** Freezes the leader: its connections stay open and nothing answers. */
-export async function pauseLeader(cluster: Cluster, seconds = 6): Promise<Outage> {
+/** Pauses the leader, so that its connections stay open but it does not respond. */
+export async function pauseLeader(cluster: Cluster, seconds = 6): Promise<OutageResult> {
   const leader = await cluster.leaderName();
-  return outage(
-    cluster,
+  return measureOutage(cluster, {
     seconds,
-    () => cluster.pause(leader),
-    () => cluster.resume(leader),
-  );
+    inject: () => cluster.pause(leader),
+    recover: () => cluster.resume(leader),
+  });
 }
 
-/** Kills the leader and another server, and starts them again. */
-export async function killTwo(cluster: Cluster, seconds = 8): Promise<Outage> {
+/** Kills the leader and one follower, then restarts both. */
+export async function killTwoServers(cluster: Cluster, seconds = 8): Promise<OutageResult> {
   const leader = await cluster.leaderName();
-  const other = first(names(cluster, "server").filter((name) => name !== leader));
-  return outage(
-    cluster,
+  const targets = [leader, pickFollower(cluster, leader)];
+  return measureOutage(cluster, {
     seconds,
-    () => Promise.all([cluster.kill(leader), cluster.kill(other)]),
-    () => [leader, other].forEach((name) => cluster.start(name)),
-  );
+    inject: () => Promise.all(targets.map((name) => cluster.kill(name))),
+    recover: () => targets.forEach((name) => cluster.start(name)),
+  });
 }
 
-export interface DataLoss {
-  /** Seconds from the start with an empty disk until the server was a healthy voter with every key. */
+export interface DataLossResult {
+  /** Seconds from starting with an empty disk until the server was a healthy voter with all keys. */
   readonly returned: number;
   readonly keysKept: boolean;
 }
 
-/** Kills a server, deletes its data, and starts it once the others have noticed: in reality a new disk takes longer. */
-export async function loseData(cluster: Cluster): Promise<DataLoss> {
-  const before = await fill(cluster);
-  const leader = await cluster.leaderName();
-  const victim = first(names(cluster, "server").filter((name) => name !== leader));
-  await cluster.kill(victim);
-  cluster.wipe(victim);
-  await noticed(cluster, victim);
-  cluster.start(victim);
-  const returned = await healthy(cluster);
-  return { returned, keysKept: (await checksum(cluster)) === before };
+/** Kills a follower, deletes its data and restarts it. */
+export async function wipeFollower(cluster: Cluster): Promise<DataLossResult> {
+  const checksumBefore = await seedKeys(cluster);
+  const follower = pickFollower(cluster, await cluster.leaderName());
+
+  await cluster.kill(follower);
+  cluster.wipe(follower);
+  // Replacing a real disk takes longer than failure detection.
+  await waitUntilNodeFailed(cluster, follower);
+
+  cluster.start(follower);
+  const returned = await waitUntilHealthy(cluster);
+  return { returned, keysKept: (await checksumKeys(cluster)) === checksumBefore };
+}
+
+function pickFollower(cluster: Cluster, leader: string): string {
+  return elementAt(listNodeNames(cluster, "server").filter((name) => name !== leader));
 }
 
 export const serversDrill: Drill = {
-  title: "A leader freezes, two of three servers are down, a server's data is gone",
-  run: showServers,
+  title: "Pause the leader, kill two of three servers, delete a server's data",
+  run: runServersDrill,
 };
 
-async function showServers(cluster: Cluster, progress: Progress): Promise<Shown> {
-  progress("10,000 keys, then the leader is frozen");
+async function runServersDrill(cluster: Cluster, progress: Progress): Promise<DrillResult> {
+  progress("writing 10,000 keys, then pausing the leader");
   const paused = await pauseLeader(cluster);
-  progress("two of three servers are killed");
-  const two = await killTwo(cluster);
-  progress("a server's data is deleted");
-  const loss = await loseData(cluster);
-  const row = (what: string, of: (outage: Outage) => string, lost = "") => [what, of(paused), of(two), lost];
-  const kept = (yes: boolean) => (yes ? "the same at each server" : "NOT the same");
-  const promises = (what: string, outage: Outage) => [
-    ...lookupLimits(what, outage.lookups, 0.1),
-    [`${what}: keys that changed`, outage.keysKept ? 0 : 1, 0] as const,
+  progress("killing two of three servers");
+  const twoDown = await killTwoServers(cluster);
+  progress("deleting a server's data");
+  const dataLoss = await wipeFollower(cluster);
+
+  const row = (label: string, format: (result: OutageResult) => string, dataLossColumn = "") => [
+    label,
+    format(paused),
+    format(twoDown),
+    dataLossColumn,
   ];
-  const notFound = ways.filter((way) => two.firstLookup[way] !== "").length;
   return {
-    figures: { paused, two, loss },
+    figures: { paused, two: twoDown, loss: dataLoss },
     table: [
-      ["", "leader frozen, 6 s", "two of three down, 8 s", "data deleted"],
-      ...ways.map((way) => row(`lookups at the agents, ${way}`, ({ lookups: of }) => failed(of[way]))),
-      row("first lookup ever of a service", ({ firstLookup }) =>
-        ways.every((way) => firstLookup[way] === "") ? "found" : "NOT found",
+      ["", "leader paused, 6 s", "two of three down, 8 s", "data deleted"],
+      ...lookupProtocols.map((protocol) =>
+        row(`${protocol} lookups via agents`, ({ lookups }) => formatRequestStats(lookups[protocol])),
       ),
-      row("reads of a key, ?stale, at the agents", ({ staleReads }) => failed(staleReads)),
-      row("writes, from the third second on", ({ writes }) => failed(writes)),
-      row("a write succeeds after", ({ writeAfter }) => seconds(writeAfter)),
-      row("three healthy voters, from the undoing on", ({ returned }) => seconds(returned), seconds(loss.returned)),
-      row("10,000 keys", ({ keysKept }) => kept(keysKept), kept(loss.keysKept)),
+      row("lookup of an uncached service", (result) => (countUncachedFailures(result) === 0 ? "found" : "NOT found")),
+      row("stale KV reads via agents", ({ staleReads }) => formatRequestStats(staleReads)),
+      row("writes after the first 2 s", ({ writes }) => formatRequestStats(writes)),
+      row("first successful write after", ({ writeAfter }) => formatSeconds(writeAfter)),
+      row(
+        "restart to three healthy voters",
+        ({ returned }) => formatSeconds(returned),
+        formatSeconds(dataLoss.returned),
+      ),
+      row("10,000 keys", ({ keysKept }) => formatKeysKept(keysKept), formatKeysKept(dataLoss.keysKept)),
     ],
-    broken: above([
-      ...promises("leader frozen", paused),
-      ["leader frozen: seconds until a write succeeds", paused.writeAfter, 5],
-      ...promises("two servers down", two),
-      ["two servers down: ways in which a service is not found that was never looked up before", notFound, 0],
-      ["two servers down: writes that were accepted by less than a majority", two.writes.total - two.writes.failed, 0],
-      ["two servers back: seconds until there are three healthy voters", two.returned, 15],
-      ["data deleted: keys that changed", loss.keysKept ? 0 : 1, 0],
-      ["data deleted: seconds until there are three healthy voters", loss.returned, 40],
+    broken: findViolations([
+      ...buildOutageLimits("leader paused", paused),
+      ["leader paused: seconds until a write succeeded", paused.writeAfter, 5],
+      ...buildOutageLimits("two servers down", twoDown),
+      ["two servers down: failed lookups of an uncached service", countUncachedFailures(twoDown), 0],
+      ["two servers down: writes accepted without quorum", twoDown.writes.total - twoDown.writes.failed, 0],
+      ["two servers restarted: seconds until three healthy voters", twoDown.returned, 15],
+      ["data deleted: KV checksum mismatches", dataLoss.keysKept ? 0 : 1, 0],
+      ["data deleted: seconds until three healthy voters", dataLoss.returned, 40],
     ]),
   };
+}
+
+function countUncachedFailures({ firstLookup }: OutageResult): number {
+  return lookupProtocols.filter((protocol) => firstLookup[protocol] !== "").length;
+}
+
+function buildOutageLimits(scenario: string, { lookups, keysKept }: OutageResult): Limit[] {
+  return [...buildLookupLimits(scenario, lookups, 0.1), [`${scenario}: KV checksum mismatches`, keysKept ? 0 : 1, 0]];
 }

@@ -8,76 +8,85 @@ import { lookup } from "../../local/dns";
 import { programDir } from "../../local/program";
 import type { Cluster } from "../../local/supervisor";
 
-/**
- * One command of the tour: as a person types it, and what runs it here.
- * `run` gives the answer, and throws where the answer is not what it should be.
- */
-export interface Command {
+export interface TourCommand {
+  /** The command line as a user would type it. */
   readonly shown: string | (() => string);
+  /** Performs the equivalent of the command and returns its output. @throws if the output is not as expected */
   readonly run: () => Promise<string>;
 }
 
-/** Makes the commands of the tour, all for the cluster's one client. */
-export class Shell {
-  /** URL of the client's API. */
-  readonly client: string;
-  private readonly address: string;
+/**
+ * Builds the tour's commands, all addressed to the cluster's only client agent.
+ * A command with an `expected` pattern is retried until its output matches.
+ */
+export class TourShell {
+  /** URL of the agent's HTTP API. */
+  readonly agentUrl: string;
+  private readonly agentAddress: string;
 
   constructor(private readonly cluster: Cluster) {
-    this.address = cluster.node("agent-1").address;
-    this.client = `http://${this.address}:${ports.http}`;
+    this.agentAddress = cluster.node("agent-1").address;
+    this.agentUrl = `http://${this.agentAddress}:${ports.http}`;
   }
 
-  /** `consul …`, with the management token. @param wanted is tried until the answer matches it */
-  consul(wanted: RegExp, ...args: string[]): Command {
-    const shown = ["consul", ...args.map((arg) => (/\s/.test(arg) ? `'${arg}'` : arg))].join(" ");
-    const tokens = { CONSUL_HTTP_ADDR: this.client, CONSUL_HTTP_TOKEN_FILE: this.cluster.tokenFile };
-    const env = { PATH: process.env.PATH, ...tokens };
-    return this.command(shown, wanted, async () => {
+  /** `consul …`, with the management token. */
+  consul(expected: RegExp, ...args: string[]): TourCommand {
+    const quotedArgs = args.map((arg) => (/\s/.test(arg) ? `'${arg}'` : arg));
+    const env = {
+      PATH: process.env.PATH,
+      CONSUL_HTTP_ADDR: this.agentUrl,
+      CONSUL_HTTP_TOKEN_FILE: this.cluster.tokenFile,
+    };
+
+    return this.withRetry(["consul", ...quotedArgs].join(" "), expected, async () => {
       const { stdout } = await promisify(execFile)(this.cluster.consul, args, { env, cwd: programDir });
       return stdout.trimEnd();
     });
   }
 
-  /** `curl …/v1/path`, without a token. @param fields the fields of each entry that `jq` shows; all unless given */
-  get(wanted: RegExp, path: string, ...fields: string[]): Command {
+  /** `curl …/v1/path`, without a token. @param fields the fields of each entry to select with `jq` */
+  get(expected: RegExp, path: string, ...fields: string[]): TourCommand {
     const filter = fields.length > 0 ? ` | jq '.[] | {${fields.join(", ")}}'` : "";
-    return this.command(`curl -s ${this.client}/v1/${path}${filter}`, wanted, async () => {
-      const answer = await this.cluster.api("agent-1", null).get<string | Record<string, unknown>[]>(path);
-      if (typeof answer === "string") return JSON.stringify(answer);
-      return answer.map((entry) => JSON.stringify(entry, fields, 2)).join("\n");
+
+    return this.withRetry(`curl -s ${this.agentUrl}/v1/${path}${filter}`, expected, async () => {
+      const response = await this.cluster.api("agent-1", null).get<string | Record<string, unknown>[]>(path);
+      if (typeof response === "string") return JSON.stringify(response);
+      return response.map((entry) => JSON.stringify(entry, fields, 2)).join("\n");
     });
   }
 
   /** `curl -X PUT …/v1/path`, with the management token. */
-  put(path: string, body?: unknown): Command {
-    // The token comes from a file: an argument list is no place for a token.
-    const header = relative(process.cwd(), join(this.cluster.dir, "header")) || "header";
+  put(path: string, body?: unknown): TourCommand {
+    // Read the token from a file to keep it out of the argument list.
+    const headerFile = relative(process.cwd(), join(this.cluster.dir, "header")) || "header";
     const data = body ? ` -d '${JSON.stringify(body)}'` : "";
+
     return {
-      shown: `curl -s -X PUT -H @${header}${data} ${this.client}/v1/${path}`,
-      run: async () => (await this.cluster.api("agent-1").put<string>(path, body)) || "(200, and nothing more to say)",
+      shown: `curl -s -X PUT -H @${headerFile}${data} ${this.agentUrl}/v1/${path}`,
+      run: async () => (await this.cluster.api("agent-1").put<string>(path, body)) || "(200 OK, empty response)",
     };
   }
 
-  /** `dig …` at the client's DNS. */
-  dig(wanted: RegExp, name: string, type: "A" | "SRV" = "A"): Command {
-    const line = (answer: Answer) => {
-      if (answer.type === "SRV") return `1 1 ${answer.data.port} ${answer.data.target}.`;
-      return answer.type === "A" ? answer.data : answer.type;
-    };
-    return this.command(`dig @${this.address} -p ${ports.dns} ${name} ${type} +short`, wanted, async () =>
-      (await lookup(this.address, name, type)).map(line).join("\n"),
-    );
+  /** `dig …`, against the agent's DNS interface. */
+  dig(expected: RegExp, name: string, type: "A" | "SRV" = "A"): TourCommand {
+    return this.withRetry(`dig @${this.agentAddress} -p ${ports.dns} ${name} ${type} +short`, expected, async () => {
+      const records = await lookup(this.agentAddress, name, type);
+      return records.map(formatDnsRecord).join("\n");
+    });
   }
 
-  /** A command whose answer may take a moment to be what it should be. */
-  private command(shown: string, wanted: RegExp, answer: () => Promise<string>): Command {
+  private withRetry(commandLine: string, expected: RegExp, execute: () => Promise<string>): TourCommand {
     const attempt = async () => {
-      const text = await answer();
-      assert.match(text, wanted);
-      return text;
+      const output = await execute();
+      assert.match(output, expected);
+      return output;
     };
-    return { shown, run: () => this.cluster.until(shown, attempt) };
+    return { shown: commandLine, run: () => this.cluster.until(commandLine, attempt) };
   }
+}
+
+/** Formats a record like `dig +short`. */
+function formatDnsRecord(record: Answer): string {
+  if (record.type === "SRV") return `1 1 ${record.data.port} ${record.data.target}.`;
+  return record.type === "A" ? record.data : record.type;
 }
