@@ -1,134 +1,173 @@
 import { setTimeout as sleep } from "timers/promises";
 import type { Cluster } from "../../local/supervisor";
-import { healthy } from "../healthy";
-import { reason } from "../load";
+import { waitUntilHealthy } from "../healthy";
+import { formatErrorWithCause } from "../load";
+import type { WorkloadResult } from "./clients";
 import { Fault, faults } from "./faults";
 import { Operation, operations } from "./operations";
-import { Subject } from "./subject";
+import { Testbed } from "./subject";
 
-/** What came of one operation with one fault. */
-export interface Cell {
+/** A cell of the matrix: one operation combined with one fault. */
+export interface CellId {
   readonly operation: string;
   readonly fault: string;
+}
+
+export interface CellResult extends CellId {
   /**
-   * done: in spite of the fault. stopped: before anything was lost, with a message that names the remedy, and done
-   * after that. unfit: it makes no sense. failed: none of these. not run: it cannot run here, or was not yet.
+   * - done: the operation completed despite the fault.
+   * - stopped: it stopped without data loss, its error message gave the fix, and it completed after that fix.
+   * - unfit: the fault does not apply to the operation.
+   * - failed: anything else.
+   * - not run: the cell cannot run on this host, or has not run yet.
    */
   readonly outcome: "done" | "stopped" | "unfit" | "failed" | "not run";
-  /** The message or the warning, why it makes no sense, or what failed. */
+  /** The operation's error or warning, or why the cell failed or does not apply. */
   readonly said: string;
-  /** From the fault to the end, without the start of the cluster. */
+  /** The duration, excluding cluster startup. */
   readonly seconds?: number;
-  /** Seconds, the longest time without an acknowledged write. */
+  /** The longest time without an acknowledged write, in seconds. */
   readonly writeGap?: number;
-  /** Operations in the history of reads and writes. */
+  /** How many reads and writes were checked for linearizability. */
   readonly history?: number;
-  /** Lookups over DNS, and how many of them failed. */
+  /** How many DNS lookups were sent. */
   readonly lookups?: number;
   readonly lookupsFailed?: number;
 }
 
-/** Minutes that the gate waits (consul:gate.waitMinutes), where a fault does not say otherwise. */
-const patience = 2;
-/** Seconds after which an operation that says nothing has failed. */
-const limit = 240;
+type CellStatus = Pick<CellResult, "outcome" | "said">;
 
-/** The reason why a cell makes no sense; undefined where it does. */
-export function unfit(operation: string, fault: string): string | undefined {
-  return operations[operation]?.unfit?.[fault];
+/** consul:gate.waitMinutes, unless the fault overrides it. */
+const defaultWaitMinutes = 2;
+const stepTimeoutSeconds = 240;
+
+/** Returns why a fault does not apply to an operation, or undefined if it does. */
+export function findSkipReason({ operation, fault }: CellId): string | undefined {
+  return operations[operation]?.notApplicable?.[fault];
 }
 
 /**
- * Starts a cluster, has the fault happen and the operation done, and the remedy where the operation stops.
- * @param dir directory of the cluster
- * @param prefix three numbers of its addresses
- * @param made is told of the cluster before its first process
+ * Starts a cluster, injects the fault and runs the operation. If the operation stops, repairs the fault and retries.
+ * @param dir the cluster's directory
+ * @param prefix the first three octets of the nodes' addresses
+ * @param onCreate called with the cluster before any process starts
  */
 export async function runCell(
-  names: Pick<Cell, "operation" | "fault">,
+  id: CellId,
   dir: string,
   prefix: string,
   progress: (line: string) => void,
-  made: (cluster: Cluster) => void,
-): Promise<Cell> {
-  const operation = operations[names.operation];
-  const fault = faults[names.fault];
-  if (!operation || !fault) throw new Error(`there is no cell ${names.operation}/${names.fault}`);
-  const said = unfit(names.operation, names.fault);
-  if (said !== undefined) return { ...names, outcome: "unfit", said };
-  progress("the cluster starts");
-  const subject = await Subject.start(dir, prefix, { ...operation.beginning, ...fault.beginning }, made);
-  const began = Date.now();
-  let end: Pick<Cell, "outcome" | "said">;
+  onCreate: (cluster: Cluster) => void,
+): Promise<CellResult> {
+  const operation = operations[id.operation];
+  const fault = faults[id.fault];
+  if (!operation || !fault) throw new Error(`unknown cell ${id.operation}/${id.fault}`);
+
+  const skipReason = findSkipReason(id);
+  if (skipReason !== undefined) return { ...id, outcome: "unfit", said: skipReason };
+
+  progress("starting the cluster");
+  const testbed = await Testbed.start(dir, prefix, { ...operation.beginning, ...fault.testbedOptions }, onCreate);
+  const startedAt = Date.now();
+
+  let status: CellStatus;
   try {
-    if (operation.prepare) await within(operation.prepare(subject));
-    end = await under(subject, operation, fault, progress);
+    if (operation.prepare) await withTimeout(operation.prepare(testbed));
+    status = await runWithFault(testbed, operation, fault, progress);
   } catch (error) {
-    end = { outcome: "failed", said: oneLine(reason(error)) };
+    status = { outcome: "failed", said: formatError(error) };
   }
-  progress("the history is checked");
-  const stopped = subject.clients.stop();
-  const seen = await within(stopped).catch((error: unknown) => oneLine(reason(error)));
-  if (typeof seen === "string") return { ...names, ...end, outcome: "failed", said: [end.said, seen].join("; ") };
-  const { total, failed, error } = seen.lookups;
-  const problems = [seen.broken, failed > 0 ? `${failed} lookups over DNS failed: ${error}` : ""];
-  const found = problems.filter((problem) => problem !== "");
+
+  progress("checking linearizability");
+  let workload: WorkloadResult;
+  try {
+    workload = await withTimeout(testbed.workload.stop());
+  } catch (error) {
+    return { ...id, ...markFailed(status, [formatError(error)]) };
+  }
+
+  const problems = findWorkloadProblems(workload);
+  if (problems.length > 0) status = markFailed(status, problems);
   return {
-    ...names,
-    ...(found.length > 0 ? { outcome: "failed", said: [end.said, ...found].join("; ") } : end),
-    seconds: Math.round((Date.now() - began) / 1000),
-    writeGap: Math.round(seen.writeGap * 100) / 100,
-    history: seen.operations,
-    lookups: total,
-    lookupsFailed: failed,
+    ...id,
+    ...status,
+    seconds: Math.round((Date.now() - startedAt) / 1000),
+    writeGap: Math.round(workload.writeGap * 100) / 100,
+    history: workload.operations,
+    lookups: workload.lookups.total,
+    lookupsFailed: workload.lookups.failed,
   };
 }
 
-async function under(
-  subject: Subject,
+async function runWithFault(
+  testbed: Testbed,
   operation: Operation,
   fault: Fault,
   progress: (line: string) => void,
-): Promise<Pick<Cell, "outcome" | "said">> {
-  progress("the fault happens");
-  await within(Promise.resolve(fault.inflict(subject)));
-  progress("the operation is done");
-  subject.warnings.length = 0;
-  subject.rollout.waitMinutes = fault.waitMinutes ?? patience;
-  const message = await within(operation.run(subject)).then(
-    () => undefined,
-    (error: unknown) => oneLine(reason(error)),
-  );
-  subject.rollout.resting = "";
-  const warned = oneLine(subject.warnings.at(-1) ?? "");
-  if (message !== undefined) {
-    if (!fault.names.test(message)) throw new Error(`the message names no remedy: ${message}`);
-    const kept = operation.takesQuorum === true || (await subject.writes());
-    if (!kept) throw new Error(`stopped, and no write is acknowledged: ${message}`);
+): Promise<CellStatus> {
+  const { rollout } = testbed;
+
+  progress("injecting the fault");
+  await withTimeout(Promise.resolve(fault.inject(testbed)));
+
+  progress("running the operation");
+  testbed.warnings.length = 0;
+  rollout.waitMinutes = fault.waitMinutes ?? defaultWaitMinutes;
+  const errorMessage = await withTimeout(operation.run(testbed)).then(() => undefined, formatError);
+  rollout.resting = "";
+  const lastWarning = toSingleLine(testbed.warnings.at(-1) ?? "");
+
+  if (errorMessage !== undefined) {
+    if (!fault.expectedHint.test(errorMessage)) {
+      throw new Error(`the error message does not give the expected fix: ${errorMessage}`);
+    }
+    const stoppedSafely = operation.mayLoseQuorum === true || (await testbed.acceptsWrites());
+    if (!stoppedSafely) throw new Error(`the operation stopped and the cluster rejects writes: ${errorMessage}`);
   }
-  progress("the remedy is done");
-  await sleep(200); // what fails unheard belongs to this attempt
-  subject.rollout.waitMinutes = patience;
-  await fault.remedy(subject);
-  if (message !== undefined) await within(operation.run(subject));
-  progress("all is to be well");
+
+  progress("repairing the fault");
+  await sleep(200); // Let the unhandled rejections of the first attempt settle.
+  rollout.waitMinutes = defaultWaitMinutes;
+  await fault.repair(testbed);
+  if (errorMessage !== undefined) await withTimeout(operation.run(testbed));
+
+  progress("verifying the result");
   if (operation.finish) {
-    await within(subject.rollout.up({})); // a stack that was left behind comes up to the present step first
-    await within(operation.finish(subject));
+    await withTimeout(rollout.up({})); // An outdated stack must catch up with the current step first.
+    await withTimeout(operation.finish(testbed));
   }
-  await within(subject.rollout.up({}));
-  await healthy(subject.cluster);
-  await operation.check(subject);
-  return message === undefined ? { outcome: "done", said: warned } : { outcome: "stopped", said: message };
+  await withTimeout(rollout.up({}));
+  await waitUntilHealthy(testbed.cluster);
+  await operation.verify(testbed);
+
+  if (errorMessage !== undefined) return { outcome: "stopped", said: errorMessage };
+  return { outcome: "done", said: lastWarning };
 }
 
-async function within<T>(work: Promise<T>): Promise<T> {
-  const late = sleep(limit * 1000, undefined, { ref: false }).then(() => {
-    throw new Error(`nothing has come of it in ${limit} s`);
+function findWorkloadProblems({ violation, lookups }: WorkloadResult): string[] {
+  const problems: string[] = [];
+  if (violation !== "") problems.push(violation);
+  if (lookups.failed > 0) problems.push(`${lookups.failed} DNS lookups failed: ${lookups.error}`);
+  return problems;
+}
+
+function markFailed(status: CellStatus, problems: readonly string[]): CellStatus {
+  return { outcome: "failed", said: [status.said, ...problems].join("; ") };
+}
+
+async function withTimeout<T>(step: Promise<T>): Promise<T> {
+  const timeout = sleep(stepTimeoutSeconds * 1000, undefined, { ref: false }).then(() => {
+    throw new Error(`timed out after ${stepTimeoutSeconds} s`);
   });
-  return Promise.race([work, late]);
+  return Promise.race([step, timeout]);
 }
 
-function oneLine(text: string): string {
+function formatError(error: unknown): string {
+  return toSingleLine(formatErrorWithCause(error));
+}
+
+function toSingleLine(text: string): string {
   return text.replace(/\s+/g, " ").trim();
 }
+
+export type { CellResult as Cell }; // ALIAS

@@ -1,135 +1,145 @@
 import assert from "assert/strict";
 import { setTimeout as sleep } from "timers/promises";
+import type { ConsulNode } from "../../consul/node";
 import { ApiError } from "../../local/api";
 import { Resolver } from "../../local/dns";
 import type { Cluster } from "../../local/supervisor";
-import { eventually, first } from "../healthy";
-import { Stream, Tally } from "../load";
-import { History, linearizable } from "./history";
+import { elementAt, eventually } from "../healthy";
+import { LoadGenerator, RequestStats } from "../load";
+import { checkLinearizability, History } from "./history";
 
-/** Clients of keys, each one request after another, on keys that they share. */
-const writers = 3;
-const keys = 4;
-/** Milliseconds that a client rests between two requests. */
-const rest = 20;
+/** The KV clients share the same keys. Each sends one request at a time. */
+const clientCount = 3;
+const keyCount = 4;
+const requestDelayMs = 20;
 
-/** What clients saw. */
-export interface Seen {
-  /** Operations in the history that was checked: writes, and reads that ask for consistency. */
+export interface WorkloadResult {
+  /** How many writes and consistent reads were checked for linearizability. */
   readonly operations: number;
-  /** Seconds, the longest time without an acknowledged write. */
+  /** The longest time without an acknowledged write, in seconds. */
   readonly writeGap: number;
-  /** Lookups of a service over DNS. */
-  readonly lookups: Tally;
-  /** What is wrong with the history, "" for nothing. */
-  readonly broken: string;
+  /** DNS lookups of the service. */
+  readonly lookups: RequestStats;
+  /** Why the linearizability check failed. Empty if it passed. */
+  readonly violation: string;
 }
 
-/** Clients that write and read keys and look up a service, through the agents, while something is done to the cluster. */
-export class Clients {
+/** Writes and reads keys and looks up a service through the agents while an operation runs. */
+export class Workload {
   private history = new History();
-  /** Keys of their own for each generation: a restored snapshot takes those of before back in time, as it must. */
+  /** Each generation uses fresh keys, because restoring a snapshot legitimately rolls back the earlier ones. */
   private generation = 0;
-  private checked = { operations: 0, broken: "" };
-  private readonly acknowledged: number[] = [Date.now()];
-  private loops: readonly Promise<void>[] = [];
+  private checkedOperations = 0;
+  private violation = "";
+  private readonly writeTimes: number[] = [Date.now()];
+  private clientLoops: readonly Promise<void>[] = [];
   private running = false;
-  private turn = 0;
+  private nextAgent = 0;
+
   private readonly resolver = new Resolver();
-  private readonly lookups: Stream;
-  /** Lookups without an answer yet, each with the agent that was asked. */
-  private readonly asked = new Map<Promise<unknown>, string>();
+  private readonly lookups: LoadGenerator;
+  /** Lookups in flight, and the agent that each was sent to. */
+  private readonly pendingLookups = new Map<Promise<unknown>, string>();
 
   /**
-   * @param service that two agents have
-   * @param resting names the agent that is being restarted, if any: its own clients have to wait
+   * @param service the service to look up
+   * @param getRestartingAgent returns the agent that is being restarted, if any. It receives no requests.
    */
   constructor(
     private readonly cluster: Cluster,
     service: string,
-    private readonly resting: () => string,
+    private readonly getRestartingAgent: () => string,
   ) {
-    this.lookups = new Stream(50, async () => {
-      const { name, address } = this.agent();
-      const answer = this.resolver.addresses(address, `${service}.service.consul`);
-      this.asked.set(answer, name);
-      const when = new Date().toISOString();
-      try {
-        assert((await answer).length > 0, "not found");
-      } catch (error) {
-        throw new Error(`asked at ${when}`, { cause: error }); // the nodes' logs have times
-      } finally {
-        this.asked.delete(answer);
-      }
-    });
+    this.lookups = new LoadGenerator(50, () => this.lookUp(service));
     this.resume();
   }
 
-  /** Waits until an agent has answered every lookup that it was asked for. */
-  async answered(agent: string): Promise<void> {
-    const waiting = [...this.asked].filter(([, name]) => name === agent);
-    await Promise.allSettled(waiting.map(([answer]) => answer));
+  /** Waits until the lookups in flight to an agent have completed. */
+  async drainLookups(agent: string): Promise<void> {
+    const pending = [...this.pendingLookups].filter(([, name]) => name === agent);
+    await Promise.allSettled(pending.map(([lookup]) => lookup));
   }
 
-  /** Clients of keys begin, with keys that nobody has used before. */
+  /** Starts the KV clients on fresh keys. */
   resume(): void {
     this.generation += 1;
     this.history = new History();
     this.running = true;
-    this.loops = Array.from({ length: writers }, (_, client) => this.work(client));
+    this.clientLoops = Array.from({ length: clientCount }, (_, client) => this.runClient(client));
   }
 
-  /** Clients of keys end, and what they saw is checked. */
+  /** Stops the KV clients and checks their history. */
   async pause(): Promise<void> {
     this.running = false;
-    await Promise.all(this.loops);
-    // What is there in the end is read by one more: a write that was acknowledged and is lost would be missed then.
-    for (let key = 0; key < keys; key++) {
-      await eventually("a key cannot be read", () => this.read(writers, this.key(key)));
+    await Promise.all(this.clientLoops);
+
+    // One extra client reads every key at the end, which exposes any acknowledged write that was lost.
+    const finalReader = clientCount;
+    for (let index = 0; index < keyCount; index++) {
+      await eventually("the final KV read still fails", () => this.read(finalReader, this.getKey(index)));
     }
-    const { result, operations, keys: wrong } = await linearizable(this.history.operations);
-    this.checked = {
-      operations: this.checked.operations + operations,
-      broken: this.checked.broken || (result === "ok" ? "" : `history ${result}: ${wrong.join(", ")}`),
-    };
+
+    const { result, operations, keys } = await checkLinearizability(this.history.operations);
+    this.checkedOperations += operations;
+    if (result !== "ok") this.violation ||= `linearizability check returned "${result}": ${keys.join(", ")}`;
   }
 
-  /** Ends all of it. */
-  async stop(): Promise<Seen> {
+  /** Stops the KV clients and the lookups. */
+  async stop(): Promise<WorkloadResult> {
     await this.pause();
-    this.acknowledged.push(Date.now());
+    this.writeTimes.push(Date.now()); // Count the gap after the last write too.
     const lookups = await this.lookups.stop();
     this.resolver.close();
-    const gaps = this.acknowledged.map((time, i) => time - (this.acknowledged[i - 1] ?? time));
-    return { ...this.checked, writeGap: Math.max(...gaps) / 1000, lookups };
+
+    const gaps = this.writeTimes.map((time, index) => time - (this.writeTimes[index - 1] ?? time));
+    const writeGap = Math.max(...gaps) / 1000;
+    return { operations: this.checkedOperations, violation: this.violation, writeGap, lookups };
   }
 
-  private key(number: number): string {
-    return `matrix/${this.generation}/${number}`;
+  private getKey(index: number): string {
+    return `matrix/${this.generation}/${index}`;
   }
 
-  private agent() {
-    const agents = this.cluster.runningNodes.filter(({ role, name }) => role === "agent" && name !== this.resting());
-    return first(agents, this.turn++ % agents.length);
+  /** Picks the available agents round-robin. */
+  private pickAgent(): ConsulNode {
+    const restarting = this.getRestartingAgent();
+    const agents = this.cluster.runningNodes.filter(({ role, name }) => role === "agent" && name !== restarting);
+    return elementAt(agents, this.nextAgent++ % agents.length);
   }
 
-  private async work(client: number): Promise<void> {
+  private async lookUp(service: string): Promise<void> {
+    const { name, address } = this.pickAgent();
+    const lookup = this.resolver.addresses(address, `${service}.service.consul`);
+    this.pendingLookups.set(lookup, name);
+    const sentAt = new Date().toISOString();
+
+    try {
+      assert((await lookup).length > 0, "service not found");
+    } catch (error) {
+      // The timestamp helps to find the failure in the nodes' logs.
+      throw new Error(`query sent at ${sentAt}`, { cause: error });
+    } finally {
+      this.pendingLookups.delete(lookup);
+    }
+  }
+
+  private async runClient(client: number): Promise<void> {
     for (let count = 0; this.running; count++) {
-      const key = this.key((client + count) % keys);
-      const one = count % 2 === 0 ? this.write(client, key, `${client}-${count}`) : this.read(client, key);
-      await one.catch(() => sleep(100));
-      await sleep(rest);
+      const key = this.getKey((client + count) % keyCount);
+      const request = count % 2 === 0 ? this.write(client, key, `${client}-${count}`) : this.read(client, key);
+      await request.catch(() => sleep(100));
+      await sleep(requestDelayMs);
     }
   }
 
   private async write(client: number, key: string, value: string): Promise<void> {
-    const api = this.cluster.api(this.agent().name);
-    await this.history.write(client, key, value, () => api.put(`kv/${key}`, value), isRefused);
-    this.acknowledged.push(Date.now());
+    const api = this.cluster.api(this.pickAgent().name);
+    await this.history.write(client, key, value, () => api.put(`kv/${key}`, value), isConnectionRefused);
+    this.writeTimes.push(Date.now());
   }
 
   private read(client: number, key: string): Promise<void> {
-    const api = this.cluster.api(this.agent().name);
+    const api = this.cluster.api(this.pickAgent().name);
     return this.history.read(client, key, () =>
       api.get<string>(`kv/${key}?raw&consistent`).catch((error: unknown) => {
         if (error instanceof ApiError && error.status === 404) return null;
@@ -139,7 +149,7 @@ export class Clients {
   }
 }
 
-/** Nobody listened: the request was never sent. */
-function isRefused(error: unknown): boolean {
+/** If the connection was refused, the request was never sent. */
+function isConnectionRefused(error: unknown): boolean {
   return ((error as Error).cause as NodeJS.ErrnoException | undefined)?.code === "ECONNREFUSED";
 }

@@ -1,259 +1,290 @@
 import { execFileSync } from "child_process";
+import { once } from "events";
 import { createWriteStream, rmSync } from "fs";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { once } from "events";
 import type { Cloud } from "../../components/ecs/cloud";
 import { ports } from "../../consul/config";
 import { loadSettings } from "../../settings";
-import { eventually, names } from "../healthy";
-import { Beginning, leftBehind, Subject, victim, victimUser } from "./subject";
+import { eventually, listNodeNames } from "../healthy";
+import { outdatedAgent, targetServer, targetServerUid, Testbed, TestbedOptions } from "./subject";
 
-/** Something that is wrong when an operation begins, or goes wrong in its middle. */
+/** A failure that is present when an operation starts, or that occurs while it runs. */
 export interface Fault {
+  /** Also identifies the fault's rows when results.md is parsed. */
   readonly title: string;
-  /** What exactly is done, for the document. */
+  /** Exactly what is injected, for the documentation. */
   readonly means: string;
-  readonly beginning?: Beginning;
-  /** Whether it takes root on Linux. */
-  readonly root?: boolean;
-  /** Minutes that the gate waits while the fault is there (consul:gate.waitMinutes); 2 unless given. */
+  readonly testbedOptions?: TestbedOptions;
+  /** Whether it needs root on Linux. */
+  readonly requiresRoot?: boolean;
+  /** consul:gate.waitMinutes while the fault is present. Defaults to 2. */
   readonly waitMinutes?: number;
-  inflict(subject: Subject): Promise<void> | void;
-  /** What the message must name. */
-  readonly names: RegExp;
-  /** What a person then does; also done where the operation was not stopped by the fault. */
-  remedy(subject: Subject): Promise<void> | void;
+  inject(testbed: Testbed): Promise<void> | void;
+  /** If the operation stops, its error message must match this. */
+  readonly expectedHint: RegExp;
+  /** The operator's fix. It runs even if the fault did not stop the operation. */
+  repair(testbed: Testbed): Promise<void> | void;
 }
 
-const nothing = () => undefined;
-const day = 86_400_000;
+const noop = () => undefined;
+const dayMs = 86_400_000;
 
-async function startAgain({ cluster }: Subject): Promise<void> {
-  await cluster.kill(victim); // it may be frozen
-  cluster.start(victim);
-}
-
-/** Every fault, in the order of the table. */
+/** All faults, in table order. */
 export const faults: Readonly<Record<string, Fault>> = {
   killed: {
-    title: "a server killed",
-    means: "the leader's process is killed (`SIGKILL`) and stays away; its machine is `Stopped`",
-    inflict: async (subject) => {
-      await subject.lead(victim);
-      await subject.cluster.kill(victim);
-    },
-    names: /StartInstance/,
-    remedy: startAgain,
+    title: "server killed",
+    means: "the leader is killed (`SIGKILL`) and not restarted; its instance is `Stopped`",
+    inject: killAsLeader,
+    expectedHint: /StartInstance/,
+    repair: restartTargetServer,
   },
   paused: {
-    title: "a server paused",
-    means: "the leader's process is frozen (`SIGSTOP`): connections stay open, nothing answers",
+    title: "server paused",
+    means: "the leader is paused (`SIGSTOP`): its connections stay open, but it does not respond",
     waitMinutes: 0.5,
-    inflict: async (subject) => {
-      await subject.lead(victim);
-      subject.cluster.pause(victim);
+    inject: async (testbed) => {
+      await testbed.transferLeadership(targetServer);
+      testbed.cluster.pause(targetServer);
     },
-    names: /RebootInstance/,
-    remedy: startAgain,
+    expectedHint: /RebootInstance/,
+    repair: restartTargetServer,
   },
   partitioned: {
-    title: "a server partitioned",
-    means: "the leader's packets to other nodes and theirs to it are dropped; its own API answers on its machine",
-    beginning: { ownUser: true },
-    root: true,
+    title: "server partitioned",
+    means: "traffic between the leader and all other nodes is dropped; its API still responds locally",
+    testbedOptions: { separateUser: true },
+    requiresRoot: true,
     waitMinutes: 0.5,
-    inflict: async (subject) => {
-      await subject.lead(victim);
-      partition(subject);
+    inject: async (testbed) => {
+      await testbed.transferLeadership(targetServer);
+      partitionTargetServer(testbed);
     },
-    names: /port 8300|network|security group/i,
-    remedy: reunite,
+    expectedHint: /port 8300|network|security group/i,
+    repair: healPartition,
   },
   wiped: {
-    title: "a server wiped",
-    means: "the leader is killed and its data deleted; it starts at once with an empty disk",
-    inflict: async (subject) => {
-      await subject.lead(victim);
-      await subject.cluster.kill(victim);
-      subject.cluster.wipe(victim);
-      subject.cluster.start(victim);
+    title: "server wiped",
+    means: "the leader is killed, its data is deleted, and it restarts immediately with an empty disk",
+    inject: async (testbed) => {
+      await killAsLeader(testbed);
+      testbed.cluster.wipe(targetServer);
+      testbed.cluster.start(targetServer);
     },
-    names: /where that stays so for a minute/,
-    remedy: nothing,
+    expectedHint: /where that stays so for a minute/,
+    repair: noop,
   },
   missing: {
-    title: "a server missing",
-    means: "the leader's machine and disk are deleted",
-    inflict: async (subject) => {
-      await subject.lead(victim);
-      await subject.cluster.kill(victim);
-      subject.cluster.wipe(victim);
+    title: "server deleted",
+    means: "the leader's instance and disk are deleted",
+    inject: async (testbed) => {
+      await killAsLeader(testbed);
+      testbed.cluster.wipe(targetServer);
     },
-    names: /pulumi up --refresh/,
-    remedy: (subject) => subject.refresh(),
+    expectedHint: /pulumi up --refresh/,
+    repair: (testbed) => testbed.refreshAndUp(),
   },
   full: {
     title: "disk full",
-    means: "the disk with the leader's data has no byte left",
-    beginning: { smallDisk: true },
-    root: true,
+    means: "the leader's data disk has no space left",
+    testbedOptions: { smallDisk: true },
+    requiresRoot: true,
     waitMinutes: 0.5,
-    inflict: async (subject) => {
-      await subject.lead(victim);
-      await fill(subject);
+    inject: async (testbed) => {
+      await testbed.transferLeadership(targetServer);
+      await fillDisk(testbed);
     },
-    names: /disk|no space left/,
-    remedy: (subject) => rmSync(filler(subject), { force: true }),
+    expectedHint: /disk|no space left/,
+    repair: (testbed) => rmSync(getFillerPath(testbed), { force: true }),
   },
   clock: {
-    title: "clock off by a day",
-    means: "the clock where `up` runs is a day ahead: certificates that it makes are not valid yet",
-    inflict: ({ clock }) => void (clock.ahead = day),
-    names: /clock/,
-    remedy: async ({ clock, rollout }) => {
-      clock.ahead = 0;
+    title: "clock skew",
+    means: "the clock of the host that runs `up` is a day ahead, so new certificates are not yet valid",
+    inject: ({ clock }) => {
+      clock.skewMs = dayMs;
+    },
+    expectedHint: /clock/,
+    repair: async ({ clock, rollout }) => {
+      clock.skewMs = 0;
+      // Changing the validity period reissues the certificates.
       const { certificates } = loadSettings();
-      const anew = { ...certificates, serverDays: certificates.serverDays + 1 };
-      await rollout.up({ "consul:certificates": JSON.stringify(anew) });
+      const reissued = { ...certificates, serverDays: certificates.serverDays + 1 };
+      await rollout.up({ "consul:certificates": JSON.stringify(reissued) });
     },
   },
   expired: {
-    title: "certificate expired",
-    means: "the certificates of all servers expired a day ago, and Consul has loaded them since",
-    inflict: async (subject) => {
+    title: "certificates expired",
+    means: "all servers have loaded certificates that expired a day ago",
+    inject: async ({ clock, rollout }) => {
       const { certificates } = loadSettings();
-      const short = { ...certificates, serverDays: 2, renewDays: 1 };
-      subject.clock.ahead = -3 * day;
-      await subject.rollout.up({ "consul:certificates": JSON.stringify(short) });
-      subject.clock.ahead = 0;
+      const shortLived = { ...certificates, serverDays: 2, renewDays: 1 };
+      clock.skewMs = -3 * dayMs;
+      await rollout.up({ "consul:certificates": JSON.stringify(shortLived) });
+      clock.skewMs = 0;
     },
-    names: /certificate/,
-    remedy: nothing,
+    expectedHint: /certificate/,
+    repair: noop,
   },
   interrupted: {
-    title: "`up` killed in the middle",
-    means: "`up` is killed twice, when a command has just been sent to a machine; what was sent is carried out",
-    inflict: (subject) => void (subject.how = (up) => killed(subject, up)),
-    names: /killed/,
-    remedy: (subject) => void (subject.how = (up) => up()),
+    title: "`up` interrupted",
+    means: "`up` is killed twice, each time right after it sends a command to an instance; the command still runs",
+    inject: (testbed) => {
+      testbed.wrapUp = (up) => runInterrupted(testbed, up);
+    },
+    expectedHint: /killed/,
+    repair: restoreNormalUp,
   },
   twice: {
-    title: "two `up` at once",
-    means: "two `up` of the same settings from the same state, without the lock of Pulumi's backend",
-    inflict: (subject) => void (subject.how = (up) => both(subject, up)),
-    names: /run `pulumi up` again/,
-    remedy: (subject) => void (subject.how = (up) => up()),
+    title: "concurrent `up`",
+    means: "two `up` runs start from the same state with the same settings, without Pulumi's state lock",
+    inject: (testbed) => {
+      testbed.wrapUp = (up) => runConcurrently(testbed, up);
+    },
+    expectedHint: /run `pulumi up` again/i,
+    repair: restoreNormalUp,
   },
   mirror: {
-    title: "the mirror gone",
-    means: "nobody listens where `consul:downloadMirror` points to",
-    inflict: ({ cluster, rollout }) => {
-      // What runs was installed when it came.
-      for (const name of names(cluster, "server")) rollout.cloud.brings(name, loadSettings().version);
-      rollout.cloud.fetches = true;
+    title: "mirror unreachable",
+    means: "nothing listens at `consul:downloadMirror`",
+    inject: ({ cluster, rollout }) => {
+      // The running version was installed before the mirror went down.
+      for (const name of listNodeNames(cluster, "server")) rollout.cloud.preinstall(name, loadSettings().version);
+      rollout.cloud.downloadsFromMirror = true;
     },
-    names: /check consul:downloadMirror/,
-    remedy: ({ rollout }) => void (rollout.cloud.fetches = false),
+    expectedHint: /check consul:downloadMirror/i,
+    repair: ({ rollout }) => {
+      rollout.cloud.downloadsFromMirror = false;
+    },
   },
   behind: {
-    title: "an agents' stack left behind",
-    means: "one agent belongs to a stack that nobody updates",
+    title: "agents stack outdated",
+    means: "one agent belongs to a stack that is not updated",
     waitMinutes: 0.5,
-    inflict: ({ rollout }) => void (rollout.elsewhere = [leftBehind]),
-    names: /stack|trust the new authority yet/,
-    remedy: ({ rollout }) => void (rollout.elsewhere = []),
+    inject: ({ rollout }) => {
+      rollout.elsewhere = [outdatedAgent];
+    },
+    expectedHint: /stack|trust the new authority yet/,
+    repair: ({ rollout }) => {
+      rollout.elsewhere = [];
+    },
   },
 };
 
-/** Rules of this network namespace, which is the cell's own. Consul's API alone, and the server itself, still reach it. */
-function partition({ cluster, prefix }: Subject): void {
-  const { address } = cluster.node(victim);
-  const ip = (...args: (string | number)[]) => execFileSync("ip", args.map(String));
-  ip("rule", "add", "pref", 100, "lookup", "local");
-  ip("rule", "del", "pref", 0);
-  ip("rule", "add", "pref", 10, "ipproto", "tcp", "sport", ports.http, "uidrange", user, "lookup", "local");
-  ip("rule", "add", "pref", 15, "uidrange", user, "to", address, "lookup", "local");
-  ip("rule", "add", "pref", 20, "uidrange", user, "to", `${prefix}.0/24`, "prohibit");
-  ip("rule", "add", "pref", 21, "to", address, "ipproto", "udp", "prohibit");
-  ip("rule", "add", "pref", 22, "to", address, "ipproto", "tcp", "dport", `${ports.rpc}-${ports.rpc + 2}`, "prohibit");
+/** Makes the target server the leader, then kills it. */
+async function killAsLeader(testbed: Testbed): Promise<void> {
+  await testbed.transferLeadership(targetServer);
+  await testbed.cluster.kill(targetServer);
 }
 
-const user = `${victimUser}-${victimUser}`;
+async function restartTargetServer({ cluster }: Testbed): Promise<void> {
+  await cluster.kill(targetServer); // It may only be paused.
+  cluster.start(targetServer);
+}
 
-function reunite(): void {
+function restoreNormalUp(testbed: Testbed): void {
+  testbed.wrapUp = (up) => up();
+}
+
+/** Isolates the target server with routing rules, which apply only to this cell's network namespace. */
+function partitionTargetServer({ cluster, prefix }: Testbed): void {
+  const { address } = cluster.node(targetServer);
+  const uidRange = `${targetServerUid}-${targetServerUid}`;
+  const clusterPorts = `${ports.rpc}-${ports.rpc + 2}`;
+  const ip = (...args: (string | number)[]) => execFileSync("ip", args.map(String));
+
+  // Move the lookup in the local table behind the rules below.
+  ip("rule", "add", "pref", 100, "lookup", "local");
+  ip("rule", "del", "pref", 0);
+
+  // Allow its HTTP API responses and its traffic to itself.
+  ip("rule", "add", "pref", 10, "ipproto", "tcp", "sport", ports.http, "uidrange", uidRange, "lookup", "local");
+  ip("rule", "add", "pref", 15, "uidrange", uidRange, "to", address, "lookup", "local");
+
+  // Block its other outbound traffic, and inbound RPC and gossip.
+  ip("rule", "add", "pref", 20, "uidrange", uidRange, "to", `${prefix}.0/24`, "prohibit");
+  ip("rule", "add", "pref", 21, "to", address, "ipproto", "udp", "prohibit");
+  ip("rule", "add", "pref", 22, "to", address, "ipproto", "tcp", "dport", clusterPorts, "prohibit");
+}
+
+function healPartition(): void {
   for (const pref of [20, 21, 22]) {
     try {
       execFileSync("ip", ["rule", "del", "pref", String(pref)], { stdio: "ignore" });
     } catch {
-      // It is gone already.
+      // The rule was already deleted.
     }
   }
 }
 
-function filler(subject: Subject): string {
-  return join(subject.dataOf(victim), "filler");
+function getFillerPath(testbed: Testbed): string {
+  return join(testbed.getDataDir(targetServer), "filler");
 }
 
-/** Writes until nothing more fits, and so do all others on the disk. */
-async function fill(subject: Subject): Promise<void> {
-  const file = createWriteStream(filler(subject));
-  const full = once(file, "error");
+/** Writes to the target server's data disk until it is full. */
+async function fillDisk(testbed: Testbed): Promise<void> {
+  const file = createWriteStream(getFillerPath(testbed));
+  const diskFull = once(file, "error");
   const block = Buffer.alloc(64 * 1024);
+
   const write = () => {
     while (!file.destroyed && file.write(block));
     if (!file.destroyed) file.once("drain", write);
   };
   write();
-  await full;
+  await diskFull;
 }
 
-/** The `up` is gone when it has sent its n-th command, and nobody reads the answer. */
-async function killed(subject: Subject, up: () => Promise<void>): Promise<void> {
-  const { rollout } = subject;
-  for (const after of [3, 8]) {
-    let count = 0;
-    let kill: () => void = nothing;
-    const dead = new Promise<"killed">((resolve) => (kill = () => resolve("killed")));
-    const never = () => new Promise<never>(() => undefined);
-    rollout.way = (cloud) => doomed(cloud, () => ++count < after, kill, never);
-    const ended = await Promise.race([up().then(() => "done"), dead]);
+/** Kills `up` at its third cloud call, reruns it and kills it at its eighth, then lets it finish. */
+async function runInterrupted({ rollout }: Testbed, up: () => Promise<void>): Promise<void> {
+  for (const fatalCall of [3, 8]) {
+    let calls = 0;
+    const shouldKill = () => ++calls >= fatalCall;
+    const killed = new Promise<"killed">((resolve) => {
+      rollout.way = (cloud) => interceptCalls(cloud, shouldKill, () => resolve("killed"));
+    });
+
+    const result = await Promise.race([up().then(() => "done"), killed]);
     rollout.way = (cloud) => cloud;
-    if (ended === "done") return;
+    if (result === "done") return;
+
     rollout.resting = "";
-    await sleep(500 + Math.random() * 1500); // a person, or a pipeline, starts it again
+    await sleep(500 + Math.random() * 1500); // The time until an operator or a pipeline reruns it.
   }
   return up();
 }
 
-function doomed(cloud: Cloud, lives: () => boolean, kill: () => void, never: () => Promise<never>): Cloud {
-  const through =
-    <A extends unknown[], T>(call: (...args: A) => Promise<T>) =>
-    (...args: A): Promise<T> => {
-      if (lives()) return call(...args);
-      void call(...args).catch(nothing);
-      kill();
-      return never();
-    };
+/** Simulates a killed caller: if `shouldKill` returns true, the call is still sent but never returns. */
+function interceptCalls(cloud: Cloud, shouldKill: () => boolean, onKill: () => void): Cloud {
+  function intercept<T>(call: () => Promise<T>): Promise<T> {
+    if (!shouldKill()) return call();
+
+    void call().catch(noop);
+    onKill();
+    return new Promise<never>(noop);
+  }
+
   return {
     machines: (...args) => cloud.machines(...args),
-    run: through((...args: Parameters<Cloud["run"]>) => cloud.run(...args)),
-    storeUserData: through((...args: Parameters<Cloud["storeUserData"]>) => cloud.storeUserData(...args)),
-    power: through((...args: Parameters<Cloud["power"]>) => cloud.power(...args)),
+    run: (...args) => intercept(() => cloud.run(...args)),
+    storeUserData: (...args) => intercept(() => cloud.storeUserData(...args)),
+    power: (...args) => intercept(() => cloud.power(...args)),
   };
 }
 
-/** A second `up` begins once the first one has read its settings. */
-async function both({ rollout, cluster }: Subject, up: () => Promise<void>): Promise<void> {
-  const twin = rollout.twin();
-  const before = cluster.acl;
-  const first = up();
-  const second = (async () => {
-    await eventually("the first `up` has not read its settings", () =>
-      cluster.acl === before ? Promise.reject(new Error("not yet")) : Promise.resolve(),
+/** Runs `up`, and starts a second one as soon as the first has loaded its settings. */
+async function runConcurrently({ rollout, cluster }: Testbed, up: () => Promise<void>): Promise<void> {
+  const secondRollout = rollout.fork();
+  const aclBefore = cluster.acl;
+  const runSecondUp = async () => {
+    // Loading the settings replaces the `acl` array.
+    await eventually("the first `up` has not loaded its settings", () =>
+      cluster.acl === aclBefore ? Promise.reject(new Error("still loading")) : Promise.resolve(),
     );
-    await twin.serversAgain();
-  })();
-  const outcomes = await Promise.allSettled([first, second]);
-  for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
+    await secondRollout.upServersOnly();
+  };
+
+  const results = await Promise.allSettled([up(), runSecondUp()]);
+  for (const result of results) {
+    if (result.status === "rejected") throw result.reason;
+  }
 }

@@ -2,85 +2,86 @@ import { execFile } from "child_process";
 import { performance } from "perf_hooks";
 import { buildTool } from "../../tools/build";
 
-/** One request of a client of keys, as tools/porcupine reads it. Times are microseconds since this process began. */
-export interface Operation {
+/** One KV request, in the format that tools/porcupine reads. Times are microseconds since this process started. */
+export interface KvOperation {
   readonly client: number;
   readonly kind: "write" | "read";
   readonly key: string;
-  /** Written, which nobody writes a second time, or read; null where there was no such key. */
+  /** The value written (unique for each write) or read. Null if the key did not exist. */
   readonly value: string | null;
   readonly call: number;
-  /** Null where nobody knows whether the write took effect: it may have, at any time after the call. */
+  /** Null if the outcome of a write is unknown: it may take effect at any time after the call, or never. */
   readonly return: number | null;
 }
 
-/** What the checker makes of a history. */
-export interface Linearizability {
-  /** "unknown": the checker's time was over. */
+export interface LinearizabilityResult {
+  /** "unknown" means that the checker timed out. */
   readonly result: "ok" | "broken" | "unknown";
-  /** Operations that were checked; a write of unknown outcome counts where somebody read its value. */
+  /** How many operations were checked. A write with an unknown outcome counts only if its value was read. */
   readonly operations: number;
-  /** Keys whose operations no order explains. */
+  /** The keys whose history is not linearizable. */
   readonly keys: readonly string[];
 }
 
-/** What clients of keys did and saw. A read that failed says nothing, and is not in it. */
+/** Records KV requests for a linearizability check. Failed reads carry no information and are left out. */
 export class History {
-  readonly operations: Operation[] = [];
+  readonly operations: KvOperation[] = [];
 
   /**
-   * Writes a value that was never written before.
-   * @param request ends once the write is acknowledged
-   * @param never whether such a failure means that the write cannot have taken effect, now or later
-   * @throws what the request throws
+   * Performs and records a write. The value must not have been written before.
+   * @param request resolves once the write is acknowledged
+   * @param isDefiniteFailure whether an error proves that the write did not take effect and never will
+   * @throws the error of `request`
    */
   async write(
     client: number,
     key: string,
     value: string,
     request: () => Promise<unknown>,
-    never: (error: unknown) => boolean = () => false,
+    isDefiniteFailure: (error: unknown) => boolean = () => false,
   ): Promise<void> {
-    const call = now();
-    const note = (end: number | null) => this.operations.push({ client, kind: "write", key, value, call, return: end });
+    const operation = { client, kind: "write", key, value, call: nowMicroseconds() } as const;
     try {
       await request();
     } catch (error) {
-      if (!never(error)) note(null);
+      if (!isDefiniteFailure(error)) this.operations.push({ ...operation, return: null });
       throw error;
     }
-    note(now());
+    this.operations.push({ ...operation, return: nowMicroseconds() });
   }
 
   /**
-   * Reads a key.
-   * @param request gives the value, null where there is no such key
-   * @throws what the request throws
+   * Performs and records a read.
+   * @param request resolves to the value, or to null if the key does not exist
+   * @throws the error of `request`
    */
   async read(client: number, key: string, request: () => Promise<string | null>): Promise<void> {
-    const call = now();
+    const call = nowMicroseconds();
     const value = await request();
-    this.operations.push({ client, kind: "read", key, value, call, return: now() });
+    this.operations.push({ client, kind: "read", key, value, call, return: nowMicroseconds() });
   }
 }
 
-function now(): number {
+function nowMicroseconds(): number {
   return Math.round(performance.now() * 1000);
 }
 
 /**
- * Whether some order of the operations, each taking effect at one moment between its call and its return, explains all
- * that clients saw. Then no acknowledged write is lost, and no read goes back in time.
- * @throws where the checker cannot be built, or the history has not its form
+ * Checks that the results are consistent with each operation taking effect atomically between its call and its return.
+ * This rules out lost writes and stale reads.
+ * @throws if the checker cannot be built or the history is malformed
  */
-export async function linearizable(history: readonly Operation[]): Promise<Linearizability> {
+export async function checkLinearizability(history: readonly KvOperation[]): Promise<LinearizabilityResult> {
   const checker = await buildTool("porcupine");
   return new Promise((resolve, reject) => {
     const child = execFile(checker, { maxBuffer: 10 * 1024 * 1024 }, (error, stdout, stderr) => {
       if (error) reject(new Error(stderr.trim() || error.message, { cause: error }));
-      else resolve(JSON.parse(stdout) as Linearizability);
+      else resolve(JSON.parse(stdout) as LinearizabilityResult);
     });
-    child.stdin?.on("error", () => undefined); // the checker's own end says what was wrong
+    child.stdin?.on("error", () => undefined); // If the checker exits early, the callback reports why.
     child.stdin?.end(JSON.stringify(history));
   });
 }
+
+export type { KvOperation as Operation }; // ALIAS
+export { checkLinearizability as linearizable }; // ALIAS

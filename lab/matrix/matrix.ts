@@ -1,35 +1,36 @@
-import { spawn } from "child_process";
+import { ChildProcess, spawn } from "child_process";
 import { once } from "events";
 import { rmSync } from "fs";
 import { join } from "path";
 import { createInterface } from "readline";
 import { end as endProcess } from "../../local/processes";
 import { programDir } from "../../local/program";
-import { Cell, unfit } from "./cell";
+import { CellId, CellResult, findSkipReason } from "./cell";
 import { faults } from "./faults";
 import { operations } from "./operations";
 
-/** The place of a cell in the table. */
-export type Place = Pick<Cell, "operation" | "fault">;
-
-/** Every place, row by row. */
-export const places: readonly Place[] = Object.keys(operations).flatMap((operation) =>
+/** Every combination of an operation and a fault, grouped by operation. */
+export const allCells: readonly CellId[] = Object.keys(operations).flatMap((operation) =>
   Object.keys(faults).map((fault) => ({ operation, fault })),
 );
 
-export const nameOf = ({ operation, fault }: Place): string => `${operation}/${fault}`;
+export function formatCellId({ operation, fault }: CellId): string {
+  return `${operation}/${fault}`;
+}
 
-/** Network and mounts of their own take root, which a process on Linux has or has not. */
-const root = process.platform === "linux" && process.getuid?.() === 0;
+/** Network and mount namespaces require root on Linux. */
+const canUnshare = process.platform === "linux" && process.getuid?.() === 0;
+const unsharePrefix = ["unshare", "--net", "--mount", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"];
 
-/** Cells that run side by side, each with a cluster in a process of its own. */
-export class Matrix {
-  private readonly running = new Map<ReturnType<typeof spawn>, Promise<unknown>>();
+/** Runs cells in parallel, each in its own process with its own cluster. */
+export class MatrixRunner {
+  /** Each running process, and a promise for its exit. */
+  private readonly running = new Map<ChildProcess, Promise<unknown>>();
   private stopped = false;
 
   /**
-   * @param dir where clusters are kept while they run, and after a cell failed
-   * @param network two numbers of all addresses
+   * @param dir holds the clusters' files. Those of a failed cell are kept.
+   * @param network the first two octets of all addresses
    */
   constructor(
     private readonly dir: string,
@@ -37,52 +38,73 @@ export class Matrix {
     private readonly progress: (line: string) => void,
   ) {}
 
-  /** Runs cells, so many at a time. @param ended is told of each as soon as it has ended */
-  async run(wanted: readonly Place[], jobs: number, ended: (cell: Cell) => void): Promise<readonly Cell[]> {
-    const cells: Cell[] = [];
-    const left = [...wanted];
-    const worker = async (slot: number) => {
-      for (let place = left.shift(); place && !this.stopped; place = left.shift()) {
-        const cell = await this.cell(place, `${this.network}.${slot}`);
-        cells.push(cell);
-        ended(cell);
+  /** Runs the cells, `jobs` at a time. @param onResult called as soon as each cell finishes */
+  async run(
+    cells: readonly CellId[],
+    jobs: number,
+    onResult: (result: CellResult) => void,
+  ): Promise<readonly CellResult[]> {
+    const results: CellResult[] = [];
+    const queue = [...cells];
+
+    const runWorker = async (slot: number) => {
+      for (let id = queue.shift(); id && !this.stopped; id = queue.shift()) {
+        const result = await this.runCell(id, `${this.network}.${slot}`);
+        results.push(result);
+        onResult(result);
       }
     };
-    await Promise.all(Array.from({ length: jobs }, (_, i) => worker(i + 1)));
-    return cells;
+    await Promise.all(Array.from({ length: jobs }, (_, index) => runWorker(index + 1)));
+    return results;
   }
 
-  /** Ends every cell, with its cluster. */
+  /** Stops all running cells and their clusters. */
   async stop(): Promise<void> {
     this.stopped = true;
-    await Promise.all([...this.running].map(([child, ended]) => endProcess(child, ended, "SIGTERM")));
+    await Promise.all([...this.running].map(([child, closed]) => endProcess(child, closed, "SIGTERM")));
   }
 
-  private async cell(place: Place, prefix: string): Promise<Cell> {
-    const { operation, fault } = place;
-    const said = unfit(operation, fault);
-    if (said !== undefined) return { ...place, outcome: "unfit", said };
-    if (faults[fault]?.root === true && !root) return { ...place, outcome: "not run", said: "needs root on Linux" };
-    const dir = join(this.dir, `${operation}-${fault}`);
+  private async runCell(id: CellId, prefix: string): Promise<CellResult> {
+    const skipReason = findSkipReason(id);
+    if (skipReason !== undefined) return { ...id, outcome: "unfit", said: skipReason };
+    if (faults[id.fault]?.requiresRoot === true && !canUnshare) {
+      return { ...id, outcome: "not run", said: "needs root on Linux" };
+    }
+
+    const dir = join(this.dir, `${id.operation}-${id.fault}`);
     rmSync(dir, { recursive: true, force: true });
-    const command = [process.execPath, "--require", "sucrase/register/ts", join(__dirname, "run-cell.ts")];
-    const args = [...command, operation, fault, dir, prefix];
-    const own = ["unshare", "--net", "--mount", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"];
-    const [program = "", ...rest] = root ? [...own, ...args] : args;
-    const child = spawn(program, rest, { cwd: programDir, stdio: ["ignore", "pipe", "pipe"] });
+    const result = await this.spawnCell(id, dir, prefix);
+    if (result.outcome !== "failed") rmSync(dir, { recursive: true, force: true });
+
+    // The message is committed to results.md, so strip local paths.
+    return { ...result, said: result.said.replaceAll(`${dir}/`, "") };
+  }
+
+  private async spawnCell(id: CellId, dir: string, prefix: string): Promise<CellResult> {
+    const script = join(__dirname, "run-cell.ts");
+    const command = [process.execPath, "--require", "sucrase/register/ts", script, id.operation, id.fault, dir, prefix];
+    const [program = "", ...args] = canUnshare ? [...unsharePrefix, ...command] : command;
+
+    const child = spawn(program, args, { cwd: programDir, stdio: ["ignore", "pipe", "pipe"] });
     const closed = once(child, "close");
     this.running.set(child, closed);
-    let [printed, last] = ["", ""];
-    child.stdout.on("data", (data) => (printed += String(data)));
+
+    let stdout = "";
+    let lastStderrLine = "";
+    child.stdout.on("data", (data) => (stdout += String(data)));
     createInterface(child.stderr).on("line", (line) => {
-      if (line.trim() !== "") last = line.trim();
-      this.progress(`${nameOf(place)}: ${line}`);
+      if (line.trim() !== "") lastStderrLine = line.trim();
+      this.progress(`${formatCellId(id)}: ${line}`);
     });
-    const [status] = (await closed) as [number | null];
+
+    const [exitCode] = (await closed) as [number | null];
     this.running.delete(child);
-    const cell = status === 0 ? (JSON.parse(printed) as Cell) : { ...place, outcome: "failed" as const, said: last };
-    if (cell.outcome !== "failed") rmSync(dir, { recursive: true, force: true });
-    // What is said goes into a document: no path of this machine.
-    return { ...cell, said: cell.said.replaceAll(`${dir}/`, "") };
+    if (exitCode !== 0) return { ...id, outcome: "failed", said: lastStderrLine };
+    return JSON.parse(stdout) as CellResult;
   }
 }
+
+export { MatrixRunner as Matrix }; // ALIAS
+export { formatCellId as nameOf }; // ALIAS
+export { allCells as places }; // ALIAS
+export type { CellId as Place } from "./cell"; // ALIAS

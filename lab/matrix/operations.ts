@@ -2,54 +2,58 @@ import { deepEqual, equal, notEqual, ok, rejects } from "assert/strict";
 import { existsSync, readdirSync } from "fs";
 import { join } from "path";
 import { appRules, grantObjects, grantOwner } from "../../consul/applications";
-import { eventually, names } from "../healthy";
-import { certificateOf, keyring } from "../trust";
-import { Beginning, Subject } from "./subject";
+import { eventually, listNodeNames } from "../healthy";
+import { fetchKeyring, fetchServerCertificate } from "../trust";
+import { Testbed, TestbedOptions } from "./subject";
 
-/** Something that people do to a running cluster. */
+/** A maintenance operation on a running cluster. */
 export interface Operation {
+  /** Also identifies the operation's section when results.md is parsed. */
   readonly title: string;
-  /** What exactly is done, for the document. */
-  readonly means: string;
-  readonly beginning?: Beginning;
-  /** What comes before the step that the fault happens to. */
-  prepare?(subject: Subject): Promise<void>;
-  /** The step that the fault happens to. It is done again after the remedy. */
-  run(subject: Subject): Promise<void>;
-  /** What comes after it. */
-  finish?(subject: Subject): Promise<void>;
-  /** @throws where it is not done */
-  check(subject: Subject): Promise<void> | void;
-  /** Whether the fault together with the operation may take the quorum. */
-  readonly takesQuorum?: boolean;
-  /** Faults that it cannot meet on this level, with the reason. */
-  readonly unfit?: Readonly<Record<string, string>>;
+  /** Exactly what is done, for the documentation. */
+  readonly description: string;
+  readonly beginning?: TestbedOptions;
+  /** The steps before the fault is injected. */
+  prepare?(testbed: Testbed): Promise<void>;
+  /** The step that runs with the fault. If it stops, it runs again after the repair. */
+  run(testbed: Testbed): Promise<void>;
+  /** The remaining steps, after the repair. */
+  finish?(testbed: Testbed): Promise<void>;
+  /** @throws if the operation did not take effect */
+  verify(testbed: Testbed): Promise<void> | void;
+  /** Whether the operation and a fault together are allowed to cause a loss of quorum. */
+  readonly mayLoseQuorum?: boolean;
+  /** The faults that do not apply to it on a local cluster, each with the reason. */
+  readonly notApplicable?: Readonly<Record<string, string>>;
 }
 
-const json = (key: string, value: object) => ({ [`consul:${key}`]: JSON.stringify(value) });
-const serversOf = ({ cluster }: Subject) => names(cluster, "server");
-const noUp = {
-  interrupted: "one request, which Consul carries out whole or not at all: no `up` is there to be killed",
-  twice: "no `up`: Consul does one such request after another",
-  behind: "no agent takes part",
+const runsWithoutUp = {
+  interrupted: "a single atomic Consul request; there is no `up` to interrupt",
+  twice: "there is no `up`; Consul serializes these requests",
+  behind: "no agent is involved",
 };
-const noDownload = { mirror: "nothing is fetched" };
-const atBoot = { mirror: "a new machine, or system disk, fetches at its first boot, which a process does not have" };
+const downloadsNothing = { mirror: "nothing is downloaded" };
+const downloadsAtBoot = { mirror: "a new instance or system disk downloads at first boot, which is not simulated" };
 
-async function serials(subject: Subject): Promise<string[]> {
-  const shown = serversOf(subject).map(async (name) => (await certificateOf(subject.cluster, name)).serialNumber);
-  return Promise.all(shown);
-}
+// State that an operation keeps between its steps.
+const testbedsWithDeletedServer = new WeakSet<Testbed>();
+const originalAgentTokens = new WeakMap<Testbed, string>();
+const originalSerialNumbers = new WeakMap<Testbed, string[]>();
 
-/** Every operation, in the order of the table. */
+const applicationTokens = {
+  old: "f1c70e5a-0000-4000-8000-000000000001",
+  new: "f1c70e5a-0000-4000-8000-000000000002",
+};
+
+/** All operations, in table order. */
 export const operations: Readonly<Record<string, Operation>> = {
   setting: {
     title: "setting",
-    means: "`telemetryRetention`, for which Consul restarts on every node",
-    run: (subject) => subject.up({ "consul:telemetryRetention": "400s" }),
-    check: async ({ cluster }) => {
-      for (const name of names(cluster, "server")) {
-        type Self = { DebugConfig: { Telemetry: { PrometheusOpts: { Expiration: string } } } };
+    description: "change `telemetryRetention`, which restarts Consul on every node",
+    run: (testbed) => testbed.up({ "consul:telemetryRetention": "400s" }),
+    verify: async ({ cluster }) => {
+      type Self = { DebugConfig: { Telemetry: { PrometheusOpts: { Expiration: string } } } };
+      for (const name of listNodeNames(cluster, "server")) {
         const { DebugConfig } = await cluster.api(name).get<Self>("agent/self");
         equal(DebugConfig.Telemetry.PrometheusOpts.Expiration, "6m40s", name);
       }
@@ -57,226 +61,259 @@ export const operations: Readonly<Record<string, Operation>> = {
   },
   version: {
     title: "version",
-    means: "from the minor version before to the one in the settings",
+    description: "upgrade from the previous minor version to the configured one",
     beginning: { earlierVersion: true },
-    run: (subject) => {
-      subject.cluster.consul = subject.consul.binary;
-      return subject.up({ "consul:version": subject.consul.version });
+    run: (testbed) => {
+      testbed.cluster.consul = testbed.consul.binary;
+      return testbed.up({ "consul:version": testbed.consul.version });
     },
-    check: async ({ cluster, consul }) => {
+    verify: async ({ cluster, consul }) => {
       const members = await cluster.api("server-1").get<{ Tags: { build: string }; Status: number }[]>("agent/members");
-      const builds = members.filter(({ Status }) => Status === 1).map(({ Tags }) => Tags.build.replace(/:.*/, ""));
-      deepEqual(new Set(builds), new Set([consul.version]));
+      const aliveMembers = members.filter(({ Status }) => Status === 1);
+      const versions = aliveMembers.map(({ Tags }) => Tags.build.replace(/:.*/, ""));
+      deepEqual(new Set(versions), new Set([consul.version]));
     },
   },
   image: {
     title: "image",
-    means:
-      "`servers.imageId`: each machine stops and starts. The provider's part is played by a stop and a start of the process",
-    run: async (subject) => {
-      subject.rollout.image = "image-2";
-      await subject.up();
+    description: "change `servers.imageId`, which stops and starts each instance (simulated by restarting the process)",
+    run: async (testbed) => {
+      testbed.rollout.image = "image-2";
+      await testbed.up();
     },
-    check: ({ rollout }) => {
-      deepEqual(new Set(rollout.imagesOfServers), new Set(["image-2"]));
+    verify: ({ rollout }) => {
+      deepEqual(new Set(rollout.serverImages), new Set(["image-2"]));
     },
-    unfit: atBoot,
+    notApplicable: downloadsAtBoot,
   },
   gossip: {
     title: "gossip",
-    means: "a new gossip key; the fault comes before the second of three steps, which switches",
-    prepare: (subject) => subject.up(json("gossip", { generation: 1, alsoAccepted: [2] })),
-    run: (subject) => subject.up(json("gossip", { generation: 2, alsoAccepted: [1] })),
-    finish: (subject) => subject.up(json("gossip", { generation: 2 })),
-    check: async ({ cluster }) => {
-      const { Keys, PrimaryKeys, NumNodes } = await keyring(cluster);
+    description: "rotate the gossip key; the fault is injected before step 2 of 3, which switches the primary key",
+    prepare: (testbed) => testbed.up(toSetting("gossip", { generation: 1, alsoAccepted: [2] })),
+    run: (testbed) => testbed.up(toSetting("gossip", { generation: 2, alsoAccepted: [1] })),
+    finish: (testbed) => testbed.up(toSetting("gossip", { generation: 2 })),
+    verify: async ({ cluster }) => {
+      const { Keys, PrimaryKeys, NumNodes } = await fetchKeyring(cluster);
       deepEqual([Object.values(Keys), NumNodes], [[5], 5]);
       deepEqual(PrimaryKeys, Keys);
     },
-    unfit: noDownload,
+    notApplicable: downloadsNothing,
   },
   tokens: {
     title: "tokens",
-    means: "a new token for the agents; the old one is revoked",
-    run: (subject) => {
-      tokenBefore.set(subject, tokenBefore.get(subject) ?? subject.cluster.agentToken);
-      return subject.up(json("tokens", { agentGeneration: 2 }));
+    description: "rotate the agent token and revoke the old one",
+    run: (testbed) => {
+      if (!originalAgentTokens.has(testbed)) originalAgentTokens.set(testbed, testbed.cluster.agentToken);
+      return testbed.up(toSetting("tokens", { agentGeneration: 2 }));
     },
-    check: async (subject) => {
-      const { cluster } = subject;
-      notEqual(cluster.agentToken, tokenBefore.get(subject));
-      await rejects(cluster.api("server-1", tokenBefore.get(subject) ?? "").get("catalog/nodes"), /403/);
+    verify: async (testbed) => {
+      const { cluster } = testbed;
+      const oldToken = originalAgentTokens.get(testbed) ?? "";
+      notEqual(cluster.agentToken, oldToken);
+      await rejects(cluster.api("server-1", oldToken).get("catalog/nodes"), /403/);
     },
-    unfit: noDownload,
+    notApplicable: downloadsNothing,
   },
   certificates: {
     title: "certificates",
-    means: "every server's certificate is made anew",
-    prepare: async (subject) => void serialsBefore.set(subject, await serials(subject)),
-    run: (subject) => subject.up(json("certificates", { serverDays: 366 })),
-    check: async (subject) => {
-      const before = serialsBefore.get(subject) ?? [];
-      for (const [i, now] of (await serials(subject)).entries()) notEqual(now, before[i]);
+    description: "reissue every server certificate",
+    prepare: async (testbed) => {
+      originalSerialNumbers.set(testbed, await fetchSerialNumbers(testbed));
     },
-    unfit: noDownload,
+    run: (testbed) => testbed.up(toSetting("certificates", { serverDays: 366 })),
+    verify: async (testbed) => {
+      const before = originalSerialNumbers.get(testbed) ?? [];
+      const after = await fetchSerialNumbers(testbed);
+      for (const [index, serialNumber] of after.entries()) notEqual(serialNumber, before[index]);
+    },
+    notApplicable: downloadsNothing,
   },
   authority: {
     title: "authority",
-    means: "a new certificate authority; the fault comes before the second of three steps, which switches",
-    prepare: (subject) => subject.up(json("certificates", { caGeneration: 1, caAlsoTrusted: [2] })),
-    run: (subject) => subject.up(json("certificates", { caGeneration: 2, caAlsoTrusted: [1] })),
-    finish: (subject) => subject.up(json("certificates", { caGeneration: 2 })),
-    check: async (subject) => {
-      const issuers = serversOf(subject).map(async (name) => (await certificateOf(subject.cluster, name)).issuer.CN);
-      deepEqual(new Set(await Promise.all(issuers)), new Set(["Consul CA 2 local"]));
+    description: "rotate the CA; the fault is injected before step 2 of 3, which switches the signing CA",
+    prepare: (testbed) => testbed.up(toSetting("certificates", { caGeneration: 1, caAlsoTrusted: [2] })),
+    run: (testbed) => testbed.up(toSetting("certificates", { caGeneration: 2, caAlsoTrusted: [1] })),
+    finish: (testbed) => testbed.up(toSetting("certificates", { caGeneration: 2 })),
+    verify: async (testbed) => {
+      const issuers = (await fetchServerCertificates(testbed)).map(({ issuer }) => issuer.CN);
+      deepEqual(new Set(issuers), new Set(["Consul CA 2 local"]));
     },
-    unfit: noDownload,
+    notApplicable: downloadsNothing,
   },
   more: {
     title: "3→5",
-    means: "two more servers",
-    run: (subject) => subject.up(subject.servers(5)),
-    check: async (subject) => deepEqual(await subject.voters(), ["server-1", "server-2", "server-3", "server-4", "server-5"]), // prettier-ignore
-    unfit: atBoot,
+    description: "add two servers",
+    run: (testbed) => testbed.up(testbed.buildServersSetting(5)),
+    verify: (testbed) => assertVoters(testbed, ["server-1", "server-2", "server-3", "server-4", "server-5"]),
+    notApplicable: downloadsAtBoot,
   },
   fewer: {
     title: "5→3",
-    means:
-      "an `up` finds all servers well, autopilot is told, two servers leave, then the settings follow, as docs/servers.md has it",
+    description:
+      "remove two servers as in docs/servers.md: check health with `up`, lower autopilot's `MinQuorum`, " +
+      "make both servers leave, then update the settings",
     beginning: { servers: 5 },
-    run: async (subject) => {
-      const gone = ["server-4", "server-5"];
-      // Servers leave a cluster that is well: one that is away already would be missed twice.
-      if (gone.every((name) => subject.cluster.pid(name) !== undefined)) await subject.up();
-      await leave(subject, gone);
-      await subject.up(subject.servers(3));
+    run: async (testbed) => {
+      const leaving = ["server-4", "server-5"];
+      // Check health before the first server leaves. Removing servers while another is down could lose quorum.
+      const noneHasLeft = leaving.every((name) => testbed.cluster.pid(name) !== undefined);
+      if (noneHasLeft) await testbed.up();
+
+      await removeServers(testbed, leaving);
+      await testbed.up(testbed.buildServersSetting(3));
     },
-    check: async (subject) => deepEqual(await subject.voters(), ["server-1", "server-2", "server-3"]),
-    unfit: { mirror: "no server restarts" },
+    verify: (testbed) => assertVoters(testbed, ["server-1", "server-2", "server-3"]),
+    notApplicable: { mirror: "no server restarts" },
   },
   move: {
     title: "zone move",
-    means: "a server's place is taken by one of another name: two are added, it and the other new one leave",
-    run: async (subject) => {
-      if (serversOf(subject).length === 3) await subject.up(subject.servers(5));
-      await leave(subject, ["server-3", "server-5"]);
-      await subject.up(without(subject.servers(5), ["server-3", "server-5"]));
+    description: "replace a server with one of another name: add two, then remove the old one and one of the new ones",
+    run: async (testbed) => {
+      const fiveServers = testbed.buildServersSetting(5);
+      if (listNodeNames(testbed.cluster, "server").length === 3) await testbed.up(fiveServers);
+
+      const leaving = ["server-3", "server-5"];
+      await removeServers(testbed, leaving);
+      await testbed.up(omitServers(fiveServers, leaving));
     },
-    check: async (subject) => deepEqual(await subject.voters(), ["server-1", "server-2", "server-4"]),
-    unfit: atBoot,
+    verify: (testbed) => assertVoters(testbed, ["server-1", "server-2", "server-4"]),
+    notApplicable: downloadsAtBoot,
   },
   disk: {
     title: "disk",
-    means: "another server's machine and disk are lost as well, and made anew by `up --refresh`",
-    run: async (subject) => {
-      await lose(subject, "server-3");
-      subject.rollout.refresh();
-      await subject.up();
+    description: "delete a second server's instance and disk, and recreate them with `up --refresh`",
+    run: async (testbed) => {
+      await deleteServerOnce(testbed, "server-3");
+      testbed.rollout.refresh();
+      await testbed.up();
     },
-    check: async (subject) => deepEqual(await subject.voters(), ["server-1", "server-2", "server-3"]),
-    takesQuorum: true,
-    unfit: atBoot,
+    verify: (testbed) => assertVoters(testbed, ["server-1", "server-2", "server-3"]),
+    mayLoseQuorum: true,
+    notApplicable: downloadsAtBoot,
   },
   restore: {
     title: "restore",
-    means:
-      "`consul snapshot restore` at the first server, after an `up` where certificates have expired; writers are held while it runs, for it takes keys back in time",
-    prepare: async (subject) => {
-      await subject.cluster.api("server-1").put("kv/matrix/restored", "before");
-      await subject.command("server-1", "snapshot", "save", snapshotFile(subject));
-      await subject.cluster.api("server-1").put("kv/matrix/restored", "after");
+    description:
+      "run `consul snapshot restore` on the first server, after an `up` if the certificates have expired; " +
+      "writers are paused meanwhile, because a restore rolls keys back",
+    prepare: async (testbed) => {
+      await testbed.cluster.api("server-1").put("kv/matrix/restored", "before");
+      await testbed.runConsul("server-1", "snapshot", "save", getSnapshotPath(testbed));
+      await testbed.cluster.api("server-1").put("kv/matrix/restored", "after");
     },
-    run: async (subject) => {
-      if (await expired(subject)) await subject.up();
-      await subject.clients.pause();
+    run: async (testbed) => {
+      if (await hasExpiredCertificate(testbed, "server-1")) await testbed.up();
+
+      await testbed.workload.pause();
       try {
-        await subject.command("server-1", "snapshot", "restore", snapshotFile(subject));
+        await testbed.runConsul("server-1", "snapshot", "restore", getSnapshotPath(testbed));
       } finally {
-        subject.clients.resume();
+        testbed.workload.resume();
       }
     },
-    check: async ({ cluster }) => {
-      for (const name of names(cluster, "server")) {
-        await eventually(`${name} has not the restored key`, async () => {
+    verify: async ({ cluster }) => {
+      for (const name of listNodeNames(cluster, "server")) {
+        await eventually(`${name} does not have the restored value`, async () => {
           equal(await cluster.api(name).get<string>("kv/matrix/restored?raw&stale"), "before");
         });
       }
     },
-    unfit: { ...noUp, ...noDownload },
+    notApplicable: { ...runsWithoutUp, ...downloadsNothing },
   },
   applications: {
     title: "applications",
-    means: "an application's token is made and another one's is revoked, by the script of the Job",
-    prepare: (subject) => subject.applications(grantObjects(stackName, [grant("old")]), grantOwner(stackName)),
-    run: (subject) => subject.applications(grantObjects(stackName, [grant("new")]), grantOwner(stackName)),
-    check: async ({ cluster }) => {
-      await eventually("the new token is not known", () =>
-        cluster.api("agent-1", secretOf("new")).get("agent/services"),
+    description: "create one application's token and revoke another's, with the script of the Kubernetes Job",
+    prepare: (testbed) => grantOnly(testbed, "old"),
+    run: (testbed) => grantOnly(testbed, "new"),
+    verify: async ({ cluster }) => {
+      await eventually("the new token is still rejected", () =>
+        cluster.api("agent-1", applicationTokens.new).get("agent/services"),
       );
-      await rejects(cluster.api("server-1", secretOf("old")).get("catalog/nodes"), /403/);
+      await rejects(cluster.api("server-1", applicationTokens.old).get("catalog/nodes"), /403/);
     },
-    unfit: { ...noDownload, behind: noUp.behind, interrupted: "Kubernetes carries the Job on, whatever became of the `up` that made it", twice: "Kubernetes runs one Job for both" }, // prettier-ignore
+    notApplicable: {
+      ...downloadsNothing,
+      behind: runsWithoutUp.behind,
+      interrupted: "Kubernetes completes the Job even if the `up` that created it is killed",
+      twice: "Kubernetes runs one Job for both",
+    },
   },
   snapshot: {
     title: "snapshot",
-    means: "`consul-snapshot.service` runs on every server; the one that leads takes a snapshot",
-    run: (subject) => subject.snapshot(),
-    check: ({ snapshots }) => {
-      const taken = snapshots.filter(existsSync).flatMap((directory) => readdirSync(directory));
-      ok(
-        taken.some((name) => name.endsWith(".snap")),
-        "no snapshot was taken",
-      );
+    description: "run `consul-snapshot.service` on every server; the leader takes the snapshot",
+    run: (testbed) => testbed.takeSnapshot(),
+    verify: ({ snapshotDirs }) => {
+      const files = snapshotDirs.filter(existsSync).flatMap((directory) => readdirSync(directory));
+      const hasSnapshot = files.some((name) => name.endsWith(".snap"));
+      ok(hasSnapshot, "no snapshot was taken");
     },
-    unfit: { ...noUp, ...noDownload },
+    notApplicable: { ...runsWithoutUp, ...downloadsNothing },
   },
 };
 
-const lost = new WeakSet<Subject>();
-const tokenBefore = new WeakMap<Subject, string>();
-const serialsBefore = new WeakMap<Subject, string[]>();
-const stackName = { project: "matrix", stack: "local" };
-const secretOf = (name: string) => `f1c70e5a-0000-4000-8000-0000000000${name === "old" ? "01" : "02"}`;
-const grant = (name: string) => ({
-  name,
-  rules: appRules({ services: [name], kv: { read: [], write: [] } }),
-  secrets: [secretOf(name)],
-});
-const snapshotFile = ({ cluster }: Subject) => join(cluster.dir, "matrix.snap");
+function toSetting(key: string, value: object): Record<string, string> {
+  return { [`consul:${key}`]: JSON.stringify(value) };
+}
 
-/** Settings of servers without some of them. */
-function without(settings: Readonly<Record<string, string>>, gone: readonly string[]): Record<string, string> {
+/** Returns the `consul:servers` setting without the named servers. */
+function omitServers(settings: Readonly<Record<string, string>>, names: readonly string[]): Record<string, string> {
   const servers = JSON.parse(settings["consul:servers"] ?? "") as { nodes: { name: string }[] };
-  return json("servers", { ...servers, nodes: servers.nodes.filter(({ name }) => !gone.includes(name)) });
+  return toSetting("servers", { ...servers, nodes: servers.nodes.filter(({ name }) => !names.includes(name)) });
 }
 
-/** Once in a cell: the run after the remedy finds what came of the first. */
-async function lose(subject: Subject, server: string): Promise<void> {
-  if (lost.has(subject)) return;
-  lost.add(subject);
-  await subject.cluster.kill(server);
-  subject.cluster.wipe(server);
+async function assertVoters(testbed: Testbed, expected: readonly string[]): Promise<void> {
+  deepEqual(await testbed.listRaftPeers(), expected);
 }
 
-/** Whether the first server shows a certificate that has expired. */
-function expired({ cluster }: Subject): Promise<boolean> {
-  return certificateOf(cluster, "server-1").then(
+function fetchServerCertificates({ cluster }: Testbed) {
+  return Promise.all(listNodeNames(cluster, "server").map((name) => fetchServerCertificate(cluster, name)));
+}
+
+async function fetchSerialNumbers(testbed: Testbed): Promise<string[]> {
+  return (await fetchServerCertificates(testbed)).map(({ serialNumber }) => serialNumber);
+}
+
+function hasExpiredCertificate({ cluster }: Testbed, server: string): Promise<boolean> {
+  return fetchServerCertificate(cluster, server).then(
     () => false,
     (error: unknown) => (error as NodeJS.ErrnoException).code === "CERT_HAS_EXPIRED",
   );
 }
 
-/** As docs/servers.md has it: autopilot first, then the servers that are to go. */
-async function leave({ cluster }: Subject, gone: readonly string[]): Promise<void> {
-  await eventually("autopilot is not told", async () => {
+/** Syncs the ACLs so that only the named application has a token. */
+function grantOnly(testbed: Testbed, name: keyof typeof applicationTokens): Promise<void> {
+  const stack = { project: "matrix", stack: "local" };
+  const rules = appRules({ services: [name], kv: { read: [], write: [] } });
+  const grant = { name, rules, secrets: [applicationTokens[name]] };
+  return testbed.syncApplicationAcls(grantObjects(stack, [grant]), grantOwner(stack));
+}
+
+function getSnapshotPath({ cluster }: Testbed): string {
+  return join(cluster.dir, "matrix.snap");
+}
+
+/** Deletes a server only on the first call, so that the retry after the repair resumes instead of starting over. */
+async function deleteServerOnce(testbed: Testbed, server: string): Promise<void> {
+  if (testbedsWithDeletedServer.has(testbed)) return;
+  testbedsWithDeletedServer.add(testbed);
+
+  await testbed.cluster.kill(server);
+  testbed.cluster.wipe(server);
+}
+
+/** Follows docs/servers.md: lower autopilot's `MinQuorum` first, then make each server leave. */
+async function removeServers({ cluster }: Testbed, servers: readonly string[]): Promise<void> {
+  await eventually("could not update the autopilot configuration", async () => {
     const api = cluster.api(await cluster.leaderName());
-    const settings = await api.get<object>("operator/autopilot/configuration");
-    await api.put("operator/autopilot/configuration", { ...settings, MinQuorum: 3 });
+    const configuration = await api.get<object>("operator/autopilot/configuration");
+    await api.put("operator/autopilot/configuration", { ...configuration, MinQuorum: 3 });
   });
-  for (const name of gone.filter((server) => cluster.pid(server) !== undefined)) {
+
+  const isRunning = (name: string) => cluster.pid(name) !== undefined;
+  for (const name of servers.filter(isRunning)) {
     await cluster.api(name).leave();
-    await eventually(`${name} has not ended`, () =>
-      cluster.pid(name) === undefined ? Promise.resolve() : Promise.reject(new Error("it runs")),
+    await eventually(`${name} did not exit`, () =>
+      isRunning(name) ? Promise.reject(new Error("still running")) : Promise.resolve(),
     );
   }
 }

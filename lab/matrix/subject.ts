@@ -11,259 +11,297 @@ import { findConsul, Found, wantedConsul } from "../../local/consul-binary";
 import { lookup } from "../../local/dns";
 import { stackConfig } from "../../local/program";
 import { Cluster, onLoopback } from "../../local/supervisor";
-import { eventually, healthy } from "../healthy";
-import { consulBefore } from "../consul-before";
-import { Rollout } from "../rollout";
-import { Clients } from "./clients";
+import { findPreviousConsul } from "../consul-before";
+import { eventually, listNodeNames, waitUntilHealthy } from "../healthy";
+import { SimulatedRollout } from "../rollout";
+import { Workload } from "./clients";
 
-/** What a cluster is before anything happens to it. */
-export interface Beginning {
-  /** 3 unless given. */
+/** The initial state of a test cluster. */
+export interface TestbedOptions {
+  /** Defaults to 3. */
   readonly servers?: number;
-  /** Begins with the version of Consul before the one in the settings. */
+  /** Start on the Consul minor version before the configured one. */
   readonly earlierVersion?: boolean;
-  /** The victim's data lies on a small disk of its own. Takes root. */
+  /** Put the target server's data on a small file system of its own. Requires root. */
   readonly smallDisk?: boolean;
-  /** The victim runs as a user of its own, so that its traffic can be told from that of others. Takes root. */
-  readonly ownUser?: boolean;
+  /** Run the target server as a separate user, so that routing rules can match its traffic. Requires root. */
+  readonly separateUser?: boolean;
 }
 
-/** The server that faults happen to; it leads when they do. */
-export const victim = "server-2";
-/** The agent whose stack is left behind. */
-export const leftBehind = "agent-2";
-/** User that the victim runs as where it has one of its own. */
-export const victimUser = 5002;
+interface RaftConfiguration {
+  readonly Servers: readonly { readonly ID: string; readonly Node: string; readonly Voter: boolean }[];
+}
+
+/** The server that faults are injected into. It is made the leader first. */
+export const targetServer = "server-2";
+/** The user that the target server runs as with `separateUser`. */
+export const targetServerUid = 5002;
+/** The agent whose stack is not updated in the `behind` fault. */
+export const outdatedAgent = "agent-2";
+
 /** `RestartSec=` of consul.service. */
 const unitRestartSeconds = 5;
-/** Consul keeps 64 MiB for each part of its log. */
-const diskMegabytes = 256;
+/** Consul preallocates 64 MiB for each segment of its Raft log. */
+const smallDiskMegabytes = 256;
 
-/** A cluster that an operation and a fault happen to, with clients at its agents. */
-export class Subject {
-  /** Warnings of the program. */
+/** A cluster under client load, on which one operation runs with one fault. */
+export class Testbed {
+  /** Warnings that the Pulumi program logged. */
   readonly warnings: string[] = [];
-  readonly rollout: Rollout;
-  readonly clients: Clients;
-  /** How `up` goes: as one command that nobody disturbs, unless a fault says otherwise. */
-  how: (up: () => Promise<void>) => Promise<void> = (up) => up();
+  readonly rollout: SimulatedRollout;
+  readonly workload: Workload;
+  /** Runs each `up`. A fault can replace this to interrupt or duplicate the update. */
+  wrapUp: (up: () => Promise<void>) => Promise<void> = (up) => up();
 
   private constructor(
     readonly cluster: Cluster,
-    /** Three numbers of its addresses. */
+    /** The first three octets of the nodes' addresses. */
     readonly prefix: string,
-    /** Milliseconds by which the clock of whoever runs `up` is ahead. */
-    readonly clock: { ahead: number },
-    /** The consul that the nodes run in the end. */
+    /** The clock skew of the host that runs `up`. Positive if it is ahead. */
+    readonly clock: { skewMs: number },
+    /** The Consul binary that the nodes run at the end. */
     readonly consul: Found,
   ) {
-    this.rollout = new Rollout(cluster);
-    this.clients = new Clients(cluster, "web", () => this.rollout.resting);
-    this.rollout.answered = (agent) => this.clients.answered(agent);
-    const note = (line: string) => Promise.resolve(void this.warnings.push(line));
-    Object.assign(pulumi.log, { warn: note, info: () => Promise.resolve() });
+    this.rollout = new SimulatedRollout(cluster);
+    this.workload = new Workload(cluster, "web", () => this.rollout.resting);
+    this.rollout.drainAgent = (agent) => this.workload.drainLookups(agent);
+
+    const recordWarning = (message: string) => {
+      this.warnings.push(message);
+      return Promise.resolve();
+    };
+    Object.assign(pulumi.log, { warn: recordWarning, info: () => Promise.resolve() });
   }
 
   /**
-   * Starts it, with a service at two agents.
-   * @param made is told of the cluster before its first process
+   * Starts a cluster with one service registered on two agents.
+   * @param onCreate called with the cluster before any process starts
    */
   static async start(
     dir: string,
     prefix: string,
-    { servers = 3, earlierVersion = false, smallDisk = false, ownUser = false }: Beginning,
-    made: (cluster: Cluster) => void = () => undefined,
-  ): Promise<Subject> {
-    const wanted = await findConsul(wantedConsul(stackConfig("local")));
-    const begun = earlierVersion ? await consulBefore(wanted.version) : wanted;
-    const wrap = ({ version, binary }: Found) => (ownUser ? wrapped(dir, version, binary) : binary);
-    if (smallDisk) mountDisk(dataOf(dir));
-    const clock = { ahead: 0 };
-    const config = { ...onLoopback(prefix, servers, 2), "consul:version": begun.version };
+    { servers = 3, earlierVersion = false, smallDisk = false, separateUser = false }: TestbedOptions,
+    onCreate: (cluster: Cluster) => void = () => undefined,
+  ): Promise<Testbed> {
+    const finalConsul = await findConsul(wantedConsul(stackConfig("local")));
+    const initialConsul = earlierVersion ? await findPreviousConsul(finalConsul.version) : finalConsul;
+    const prepareBinary = (consul: Found) => (separateUser ? writeUserWrapper(dir, consul) : consul.binary);
+    if (smallDisk) mountSmallDisk(getDataDir(dir, targetServer));
+
+    const clock = { skewMs: 0 };
     const cluster: Cluster = new Cluster({
       dir,
-      binary: wrap(begun),
-      config,
-      now: () => new Date(Date.now() + clock.ahead),
-      onCrash: (reason) => restarted(cluster, reason),
+      binary: prepareBinary(initialConsul),
+      config: { ...onLoopback(prefix, servers, 2), "consul:version": initialConsul.version },
+      now: () => new Date(Date.now() + clock.skewMs),
+      onCrash: (message) => scheduleRestart(cluster, message),
     });
-    made(cluster);
+    onCreate(cluster);
     for (const step of cluster.steps()) await step.run(() => undefined);
-    for (const name of ["agent-1", "agent-2"]) {
-      await cluster.api(name).put("agent/service/register", { ID: `web-${name}`, Name: "web", Port: 80 });
-    }
-    // Over DNS, as clients do from now on: what an agent was never asked for it does not know when servers are gone.
-    for (const name of ["agent-1", "agent-2"]) {
-      await eventually("the service is not found", async () => {
-        const found = await lookup(cluster.node(name).address, "web.service.consul", "A");
-        if (found.length < 2) throw new Error(`${name} finds ${found.length}`);
-      });
-    }
-    await healthy(cluster);
-    return new Subject(cluster, prefix, clock, { ...wanted, binary: wrap(wanted) });
+
+    await registerWebService(cluster);
+    await waitUntilHealthy(cluster);
+    return new Testbed(cluster, prefix, clock, { ...finalConsul, binary: prepareBinary(finalConsul) });
   }
 
   /** `pulumi up` with changed settings. */
   async up(change: Readonly<Record<string, string | undefined>> = {}): Promise<void> {
-    await this.how(() => this.rollout.up(change));
+    await this.wrapUp(() => this.rollout.up(change));
   }
 
-  /** `pulumi up --refresh`: it makes the machines that are missing before it changes any other server. */
-  async refresh(): Promise<void> {
+  /** `pulumi up --refresh`, which recreates missing instances before it changes any other server. */
+  async refreshAndUp(): Promise<void> {
     this.rollout.refresh();
     await this.rollout.up({});
   }
 
-  servers(count: number): Record<string, string> {
+  /** The `consul:servers` setting for a cluster of `count` servers. */
+  buildServersSetting(count: number): Record<string, string> {
     return { "consul:servers": onLoopback(this.prefix, count)["consul:servers"] ?? "" };
   }
 
-  /** Servers that raft has, each with whether it has a vote, by the leader's account. */
-  async voters(): Promise<string[]> {
-    type Raft = { Servers: { Node: string; Voter: boolean }[] };
+  /** The names of the leader's Raft peers, with non-voters marked as such. */
+  async listRaftPeers(): Promise<string[]> {
     const api = this.cluster.api(await this.cluster.leaderName());
-    const { Servers } = await api.get<Raft>("operator/raft/configuration");
-    return Servers.map(({ Node, Voter }) => `${Node}${Voter ? "" : " without a vote"}`).sort();
+    const { Servers } = await api.get<RaftConfiguration>("operator/raft/configuration");
+    return Servers.map(({ Node, Voter }) => (Voter ? Node : `${Node} (non-voter)`)).sort();
   }
 
-  /** Hands the leadership to a server. */
-  async lead(server: string): Promise<void> {
+  async transferLeadership(server: string): Promise<void> {
     const { cluster } = this;
-    await eventually(`${server} does not lead`, async () => {
+    // Each attempt that changes something throws, so that the next one checks the result.
+    await eventually(`${server} is not the leader`, async () => {
       const leader = await cluster.leaderName();
       if (leader === server) return;
+
       if (!handsOver(this.consul.version)) {
         await cluster.end(leader);
         await cluster.leaderName();
         cluster.start(leader);
-        // Raft keeps no promise where a disk is lost beside a server that lags.
-        await healthy(cluster);
-        throw new Error(`${leader} was restarted, so that another server leads`);
+        // Let it catch up: Raft can lose committed writes if one server loses its disk while another is lagging.
+        await waitUntilHealthy(cluster);
+        throw new Error(`restarted ${leader} to force an election`);
       }
-      type Raft = { Servers: { ID: string; Node: string }[] };
-      const { Servers } = await cluster.api(leader).get<Raft>("operator/raft/configuration");
+
+      const { Servers } = await cluster.api(leader).get<RaftConfiguration>("operator/raft/configuration");
       const id = Servers.find(({ Node }) => Node === server)?.ID ?? "";
       await cluster.api(leader).request("POST", `operator/raft/transfer-leader?id=${id}`);
-      throw new Error("it was asked to");
+      throw new Error("requested a leadership transfer");
     });
   }
 
-  /** Runs consul's command as people do on a server. @throws what it says */
-  async command(server: string, ...args: readonly string[]): Promise<string> {
+  /** Runs the Consul CLI against a server, as an operator would. @throws with its error output */
+  async runConsul(server: string, ...args: readonly string[]): Promise<string> {
     const { cluster } = this;
-    const env = {
+    return runCommand(this.consul.binary, args, {
       CONSUL_HTTP_ADDR: `http://${cluster.node(server).address}:${ports.http}`,
       CONSUL_HTTP_TOKEN_FILE: cluster.tokenFile,
-    };
-    return said(promisify(execFile)(this.consul.binary, args, { env }));
+    });
   }
 
-  /** Policies and tokens of applications, as the Job in Kubernetes keeps them: it knows the servers and no leader. */
-  async applications(objects: readonly AclObject[], owner: string): Promise<void> {
+  /** Syncs application policies and tokens like the Kubernetes Job, which knows the servers but not the leader. */
+  async syncApplicationAcls(objects: readonly AclObject[], owner: string): Promise<void> {
     const { cluster } = this;
     const dir = join(cluster.dir, "applications");
     rmSync(dir, { recursive: true, force: true });
     mkdirSync(dir);
     for (const { file, content } of objects) writeFileSync(join(dir, file), content, { mode: 0o600 });
+
     const servers = cluster.nodes.filter(({ role }) => role === "server");
-    const env = {
+    await runCommand("sh", ["-c", withApi("scripts/acl.sh"), "acl.sh", dir], {
       PATH: process.env.PATH,
       CONSUL_HTTP_ADDR: servers.map(({ address }) => `http://${address}:${ports.http}`).join(" "),
       CONSUL_HTTP_TOKEN_FILE: cluster.tokenFile,
       ACL_OWNER: owner,
       ACL_DEADLINE: String(this.rollout.waitMinutes * 60),
-    };
-    await said(promisify(execFile)("sh", ["-c", withApi("scripts/acl.sh"), "acl.sh", dir], { env }));
-  }
-
-  /** Where servers keep snapshots: on the data disk, as on a machine. */
-  get snapshots(): readonly string[] {
-    const servers = this.cluster.nodes.filter(({ role }) => role === "server");
-    return servers.map(({ name }) => this.snapshotsOf(name));
-  }
-
-  private snapshotsOf(server: string): string {
-    return join(this.dataOf(server), "snapshots");
+    });
   }
 
   /**
-   * consul-snapshot.service on each server that runs, at once, as its timer has it. It fails at a server that knows no leader
-   * or has no room, which matters where no other server takes a snapshot.
-   * @throws what it says where it fails, unless a snapshot was taken
+   * Runs consul-snapshot.service on all running servers at once, as its timer does. It fails on a server that has no
+   * leader or no disk space, which only matters if no other server takes a snapshot.
+   * @throws the first failure, unless a snapshot was taken
    */
-  async snapshot(): Promise<void> {
+  async takeSnapshot(): Promise<void> {
     const { cluster } = this;
     const bin = join(cluster.dir, "snapshot");
+    const script = join(bin, "snapshot.sh");
     mkdirSync(bin, { recursive: true });
-    writeFileSync(join(bin, "snapshot.sh"), readScript("snapshots/snapshot.sh"));
+    writeFileSync(script, readScript("snapshots/snapshot.sh"));
     rmSync(join(bin, "consul"), { force: true });
     symlinkSync(this.consul.binary, join(bin, "consul"));
-    await eventually("the servers have no leader", () => cluster.leaderName()); // no timer runs at the very moment
+
+    // The timer would not fire at the exact moment of the fault, so let the election finish.
+    await eventually("no cluster leader", () => cluster.leaderName());
+
     const servers = cluster.runningNodes.filter(({ role }) => role === "server");
-    const runs = servers.map(({ name, address }) => {
-      const env = {
+    const runs = servers.map(({ name, address }) =>
+      runCommand("sh", [script, this.getSnapshotDir(name), "3", "6"], {
         PATH: [bin, process.env.PATH].join(delimiter),
         CONSUL_HTTP_ADDR: `http://${address}:${ports.http}`,
         CONSUL_HTTP_TOKEN_FILE: cluster.tokenFile,
         SNAPSHOT_SERVER: address,
-      };
-      return said(promisify(execFile)("sh", [join(bin, "snapshot.sh"), this.snapshotsOf(name), "3", "6"], { env }));
-    });
-    const outcomes = await Promise.allSettled(runs);
-    if (outcomes.some((outcome) => outcome.status === "fulfilled" && outcome.value.includes("raft index"))) return;
-    for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
+      }),
+    );
+    const results = await Promise.allSettled(runs);
+
+    const wasTaken = results.some((result) => result.status === "fulfilled" && /raft index/i.test(result.value));
+    if (wasTaken) return;
+    for (const result of results) {
+      if (result.status === "rejected") throw result.reason;
+    }
   }
 
-  /** Whether a write is acknowledged within some seconds. */
-  async writes(seconds = 20): Promise<boolean> {
+  /** Whether a write is acknowledged within the timeout. */
+  async acceptsWrites(timeoutSeconds = 20): Promise<boolean> {
     const write = () => this.cluster.api("agent-1").put("kv/matrix/one-more", "x");
-    return eventually("no write", write, seconds).then(
+    return eventually("writes still fail", write, timeoutSeconds).then(
       () => true,
       () => false,
     );
   }
 
-  dataOf(server: string): string {
-    return dataOf(this.cluster.dir, server);
+  /** Each server's snapshot directory. It is on the data disk, as on an instance. */
+  get snapshotDirs(): readonly string[] {
+    return listNodeNames(this.cluster, "server").map((name) => this.getSnapshotDir(name));
+  }
+
+  getDataDir(server: string): string {
+    return getDataDir(this.cluster.dir, server);
+  }
+
+  private getSnapshotDir(server: string): string {
+    return join(this.getDataDir(server), "snapshots");
   }
 }
 
-/** As the unit's `Restart=` does. A server that has left ends well, and its unit was stopped at once. */
-function restarted(cluster: Cluster, how: string): void {
-  const [name = ""] = how.split(" ");
-  if (how.includes("ended with status 0")) return;
+async function registerWebService(cluster: Cluster): Promise<void> {
+  const agents = ["agent-1", "agent-2"];
+  for (const name of agents) {
+    await cluster.api(name).put("agent/service/register", { ID: `web-${name}`, Name: "web", Port: 80 });
+  }
+
+  // Warm each agent's DNS cache. With the servers down, an agent can only answer queries that it has seen before.
+  for (const name of agents) {
+    await eventually("the web service does not resolve", async () => {
+      const records = await lookup(cluster.node(name).address, "web.service.consul", "A");
+      if (records.length < 2) throw new Error(`${name} returns ${records.length} of 2 instances`);
+    });
+  }
+}
+
+/** Simulates the systemd unit's `Restart=`. */
+function scheduleRestart(cluster: Cluster, exitMessage: string): void {
+  // A server that left the cluster exits cleanly, and its unit is stopped right away.
+  if (exitMessage.includes("ended with status 0")) return;
+
+  const [name = ""] = exitMessage.split(" ");
   setTimeout(() => {
-    // It may be started already, or its machine be gone.
+    // By now the node may be running again, or its instance may have been deleted.
     if (cluster.pid(name) === undefined && existsSync(join(cluster.dir, name))) cluster.start(name);
   }, unitRestartSeconds * 1000).unref();
 }
 
-function dataOf(dir: string, server = victim): string {
-  return join(dir, server, "data");
+function getDataDir(clusterDir: string, server: string): string {
+  return join(clusterDir, server, "data");
 }
 
-/** In the mount namespace of this process alone: it goes with the process. */
-function mountDisk(path: string): void {
+/** The mount exists only in this process's mount namespace, so it needs no cleanup. */
+function mountSmallDisk(path: string): void {
   mkdirSync(path, { recursive: true, mode: 0o700 });
-  execFileSync("mount", ["-t", "tmpfs", "-o", `size=${diskMegabytes}m`, "tmpfs", path]);
+  execFileSync("mount", ["-t", "tmpfs", "-o", `size=${smallDiskMegabytes}m`, "tmpfs", path]);
 }
 
-/** A consul that the victim runs as its own user; it may read and write the files of this one. */
-function wrapped(dir: string, version: string, consul: string): string {
-  mkdirSync(join(dir, "bin"), { recursive: true });
+/**
+ * Writes a Consul wrapper that runs the target server as a separate user, with access to the current user's files.
+ * @returns the path of the wrapper
+ */
+function writeUserWrapper(dir: string, { version, binary }: Found): string {
+  const capabilities = "--inh-caps=+dac_override --ambient-caps=+dac_override";
+  const setpriv = `setpriv --reuid=${targetServerUid} --clear-groups ${capabilities}`;
+  const script = [
+    "#!/bin/sh",
+    `case "$*" in *${targetServer}/*) exec ${setpriv} ${binary} "$@" ;; esac`,
+    `exec ${binary} "$@"`,
+  ];
+
   const path = join(dir, "bin", `consul-${version}`);
-  const as = `setpriv --reuid=${victimUser} --clear-groups --inh-caps=+dac_override --ambient-caps=+dac_override`;
-  const script = ["#!/bin/sh", `case "$*" in *${victim}/*) exec ${as} ${consul} "$@" ;; esac`, `exec ${consul} "$@"`];
+  mkdirSync(join(dir, "bin"), { recursive: true });
   writeFileSync(path, `${script.join("\n")}\n`, { mode: 0o755 });
   return path;
 }
 
-/** @returns what a script printed @throws with the last lines of what it said, in place of its whole command line */
-async function said(script: Promise<{ readonly stdout: string }>): Promise<string> {
-  const { stdout } = await script.catch((error: unknown) => {
-    const { stderr, message } = error as Error & { stderr?: string };
-    const lines = (stderr ?? "").trim().split("\n").slice(-3).join("; ");
-    throw new Error(lines === "" ? message : lines, { cause: error });
-  });
-  return stdout;
+/**
+ * Runs a command and returns its stdout.
+ * @throws with the last lines of stderr instead of Node's message, which contains the whole command line
+ */
+async function runCommand(file: string, args: readonly string[], env: NodeJS.ProcessEnv): Promise<string> {
+  try {
+    const { stdout } = await promisify(execFile)(file, args, { env });
+    return stdout;
+  } catch (error) {
+    const { stderr = "", message } = error as Error & { stderr?: string };
+    const lastLines = stderr.trim().split("\n").slice(-3).join("; ");
+    throw new Error(lastLines === "" ? message : lastLines, { cause: error });
+  }
 }

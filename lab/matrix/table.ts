@@ -1,15 +1,16 @@
-import type { Cell } from "./cell";
+// Renders matrix results as Markdown. lab/matrix/results.md has the details of each cell, and is parsed back so that a
+// subset of the cells can be rerun. docs/faults.md has a summary table between two markers.
+
+import type { CellId, CellResult } from "./cell";
 import { faults } from "./faults";
-import { nameOf, places, Place } from "./matrix";
+import { allCells, formatCellId } from "./matrix";
 import { operations } from "./operations";
 
-// lab/matrix/results.md has a record of each cell. The command writes it, and reads it again, so that some cells can be
-// run alone. docs/faults.md has the outcomes, between two marks.
+const startMarker = "<!-- `npm run drill -- matrix` writes from here -->";
+const endMarker = "<!-- to here -->";
 
-const marks = ["<!-- `npm run drill -- matrix` writes from here -->", "<!-- to here -->"] as const;
-
-/** The outcomes as both files have them. */
-const words: Readonly<Record<Cell["outcome"], string>> = {
+/** How both documents show each outcome. */
+const outcomeLabels: Readonly<Record<CellResult["outcome"], string>> = {
   done: "done",
   stopped: "stopped",
   unfit: "–",
@@ -17,92 +18,115 @@ const words: Readonly<Record<Cell["outcome"], string>> = {
   "not run": "not run yet",
 };
 
-const columns = ["fault", "outcome", "took", "longest time without a write", "history", "lookups failed", "what was said"]; // prettier-ignore
+const columns = ["fault", "outcome", "duration", "longest write gap", "KV operations", "failed lookups", "message"];
 
-/** The cells that the records have. A place without a cell was not run. */
-export function readCells(records: string): ReadonlyMap<string, Cell> {
-  const cells = new Map<string, Cell>();
+/** Parses results.md into results by cell name. Cells that have not run are left out. */
+export function parseResults(markdown: string): ReadonlyMap<string, CellResult> {
+  const results = new Map<string, CellResult>();
   for (const [operation, { title }] of Object.entries(operations)) {
-    const section = records.split(`\n## ${title}\n`)[1]?.split("\n## ")[0] ?? "";
-    for (const line of section.split("\n").filter((row) => row.startsWith("| "))) {
-      const cell = readRow(operation, line);
-      if (cell) cells.set(nameOf(cell), cell);
+    const section = markdown.split(`\n## ${title}\n`)[1]?.split("\n## ")[0] ?? "";
+    for (const row of section.split("\n").filter((line) => line.startsWith("| "))) {
+      const result = parseRow(operation, row);
+      if (result) results.set(formatCellId(result), result);
     }
   }
-  return cells;
+  return results;
 }
 
-function readRow(operation: string, line: string): Cell | undefined {
-  const [title, word, took = "", gap = "", history = "", lookups = "", said = ""] = line
+function parseRow(operation: string, row: string): CellResult | undefined {
+  const [faultTitle, outcomeLabel, duration = "", writeGap = "", history = "", lookups = "", message = ""] = row
     .slice(1, -1)
     .split(/(?<!\\)\|/)
-    .map((part) => part.trim());
-  const fault = Object.entries(faults).find(([, one]) => one.title === title)?.[0];
-  const outcome = Object.entries(words).find(([, one]) => one === word)?.[0] as Cell["outcome"] | undefined;
+    .map((column) => column.trim());
+
+  const fault = Object.keys(faults).find((name) => faults[name]?.title === faultTitle);
+  const outcomes = Object.keys(outcomeLabels) as CellResult["outcome"][];
+  const outcome = outcomes.find((name) => outcomeLabels[name] === outcomeLabel);
   if (fault === undefined || outcome === undefined || outcome === "not run") return undefined;
-  const place = { operation, fault, outcome, said: said.replaceAll("\\|", "|") };
-  if (took === "") return place;
+
+  const result = { operation, fault, outcome, said: message.replaceAll("\\|", "|") };
+  if (duration === "") return result;
+
   const [failed, total] = lookups.split(" of ").map(Number);
   return {
-    ...place,
-    seconds: parseFloat(took),
-    writeGap: parseFloat(gap),
+    ...result,
+    seconds: parseFloat(duration),
+    writeGap: parseFloat(writeGap),
     history: Number(history),
     lookups: total ?? 0,
     lookupsFailed: failed ?? 0,
   };
 }
 
-/** The records with these cells in the place of those that they have. */
-export function writeRecords(records: string, cells: readonly Cell[]): string {
-  const at = cellAt(new Map([...readCells(records), ...cells.map((cell) => [nameOf(cell), cell] as const)]));
-  const sections = Object.entries(operations).map(([operation, { title, means }]) => {
-    const row = places.filter((place) => place.operation === operation).map(at);
-    return [`## ${title}`, `${sentence(means)}.`, table([columns, ...row.map(details)])].join("\n\n");
+/** Returns the content of results.md with `updates` replacing the earlier results of the same cells. */
+export function mergeResults(markdown: string, updates: readonly CellResult[]): string {
+  const results = new Map(parseResults(markdown));
+  for (const result of updates) results.set(formatCellId(result), result);
+
+  const sections = Object.entries(operations).map(([operation, { title, description }]) => {
+    const rows = allCells.filter((id) => id.operation === operation).map((id) => formatRow(getResult(results, id)));
+    return [`## ${title}`, `${capitalize(description)}.`, renderTable([columns, ...rows])].join("\n\n");
   });
-  const head = "# Operations with faults: a record of each cell";
-  const about =
-    "Written by `npm run drill -- matrix`. [docs/faults.md](../../docs/faults.md) says how to read the records.";
-  return `${[head, about, ...sections].join("\n\n")}\n`;
+
+  const heading = "# Fault matrix results";
+  const intro = "Generated by `npm run drill -- matrix`. [docs/faults.md](../../docs/faults.md) explains the outcomes.";
+  return `${[heading, intro, ...sections].join("\n\n")}\n`;
 }
 
-/** A document with the outcomes of these records between its marks. @throws where it has none */
-export function writeOutcomes(document: string, records: string): string {
-  const [from, to] = marks.map((mark) => document.indexOf(mark));
-  if (from === undefined || to === undefined || from < 0 || to < from) {
-    throw new Error(`docs/faults.md has no place for the table: it needs the lines ${marks.join(" and ")}`);
+/**
+ * Returns the content of docs/faults.md with its summary table regenerated from the content of results.md.
+ * @throws if the markers are missing
+ */
+export function updateSummaryTable(document: string, resultsMarkdown: string): string {
+  const start = document.indexOf(startMarker);
+  const end = document.indexOf(endMarker);
+  if (start < 0 || end < start) {
+    throw new Error(`docs/faults.md is missing the table markers. Add the lines ${startMarker} and ${endMarker}`);
   }
-  const at = cellAt(readCells(records));
+
+  const results = parseResults(resultsMarkdown);
+  const header = ["", ...Object.values(operations).map(({ title }) => title)];
   const rows = Object.entries(faults).map(([fault, { title }]) => [
     title,
-    ...Object.keys(operations).map((operation) => words[at({ operation, fault }).outcome]),
+    ...Object.keys(operations).map((operation) => outcomeLabels[getResult(results, { operation, fault }).outcome]),
   ]);
-  const outcomes = table([["", ...Object.values(operations).map(({ title }) => title)], ...rows]);
-  return `${document.slice(0, from)}${marks[0]}\n\n${outcomes}\n\n${document.slice(to)}`;
+  return `${document.slice(0, start)}${startMarker}\n\n${renderTable([header, ...rows])}\n\n${document.slice(end)}`;
 }
 
-const cellAt =
-  (cells: ReadonlyMap<string, Cell>) =>
-  (place: Place): Cell =>
-    cells.get(nameOf(place)) ?? { ...place, outcome: "not run", said: "" };
-
-/** One line for a cell. */
-export function details(cell: Cell): string[] {
-  const { seconds, writeGap, history, lookups, lookupsFailed } = cell;
-  const figure = (value: number | undefined, unit = "") => (value === undefined ? "" : `${value}${unit}`);
-  const failed = lookups === undefined ? "" : `${lookupsFailed ?? 0} of ${lookups}`;
-  const figures = [figure(seconds, " s"), figure(writeGap, " s"), figure(history), failed];
-  return [faults[cell.fault]?.title ?? cell.fault, words[cell.outcome], ...figures, cell.said.replaceAll("|", "\\|")];
+function getResult(results: ReadonlyMap<string, CellResult>, id: CellId): CellResult {
+  return results.get(formatCellId(id)) ?? { ...id, outcome: "not run", said: "" };
 }
 
-/** As Prettier has it. */
-function table(rows: readonly (readonly string[])[]): string {
-  const widths = (rows[0] ?? []).map((_, i) => Math.max(3, ...rows.map((row) => (row[i] ?? "").length)));
-  const line = (row: readonly string[]) => `| ${row.map((cell, i) => cell.padEnd(widths[i] ?? 0)).join(" | ")} |`;
-  const [head = [], ...others] = rows;
-  return [line(head), line(widths.map((width) => "-".repeat(width))), ...others.map(line)].join("\n");
+/** Formats a result as the columns of one row of results.md. */
+export function formatRow(result: CellResult): string[] {
+  const formatNumber = (value: number | undefined, unit = "") => (value === undefined ? "" : `${value}${unit}`);
+  return [
+    faults[result.fault]?.title ?? result.fault,
+    outcomeLabels[result.outcome],
+    formatNumber(result.seconds, " s"),
+    formatNumber(result.writeGap, " s"),
+    formatNumber(result.history),
+    result.lookups === undefined ? "" : `${result.lookupsFailed ?? 0} of ${result.lookups}`,
+    result.said.replaceAll("|", "\\|"),
+  ];
 }
 
-function sentence(text: string): string {
-  return text.startsWith("`") ? text : text.charAt(0).toUpperCase() + text.slice(1);
+/** Renders a Markdown table, padded as Prettier would. */
+function renderTable(rows: readonly (readonly string[])[]): string {
+  const [header = [], ...body] = rows;
+  const widths = header.map((_, column) => Math.max(3, ...rows.map((row) => (row[column] ?? "").length)));
+  const delimiters = widths.map((width) => "-".repeat(width));
+
+  const renderLine = (row: readonly string[]) =>
+    `| ${row.map((text, column) => text.padEnd(widths[column] ?? 0)).join(" | ")} |`;
+  return [header, delimiters, ...body].map(renderLine).join("\n");
 }
+
+function capitalize(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}
+
+export { parseResults as readCells }; // ALIAS
+export { mergeResults as writeRecords }; // ALIAS
+export { updateSummaryTable as writeOutcomes }; // ALIAS
+export { formatRow as details }; // ALIAS
