@@ -1,8 +1,8 @@
-import { Agent, request as send } from "http";
+import { Agent, request as httpRequest } from "http";
 import { ports } from "../consul/config";
 import type { ConsulNode } from "../consul/node";
 
-/** An answer of Consul's HTTP API that is not a success. */
+/** A response from Consul's HTTP API with a status other than 2xx. */
 export class ApiError extends Error {
   constructor(
     request: string,
@@ -14,7 +14,7 @@ export class ApiError extends Error {
   }
 }
 
-/** A member of the gossip pool as the API gives it; status 1 is alive. */
+/** A member of the gossip pool, as returned by /v1/agent/members. Status 1 means alive. */
 export interface Member {
   readonly Name: string;
   readonly Addr: string;
@@ -22,21 +22,30 @@ export interface Member {
   readonly Tags: Readonly<Record<string, string>>;
 }
 
-/** One node's HTTP API, with one token or none. */
+interface HttpResponse {
+  readonly status: number;
+  /** Empty if the header is missing. */
+  readonly contentType: string;
+  readonly text: string;
+}
+
+/** Connections are reused, because opening one takes longer than a request does. */
+const keepAliveAgent = new Agent({ keepAlive: true });
+
+/** A client for one node's HTTP API. */
 export class Api {
   constructor(
     readonly address: string,
     private readonly token?: string,
-    /** Milliseconds until a request is given up. */
-    private readonly timeout = 10_000,
+    private readonly timeoutMs = 10_000,
   ) {}
 
-  /** @param path what follows /v1/ */
+  /** @param path relative to /v1/ */
   get<T = unknown>(path: string): Promise<T> {
     return this.request("GET", path);
   }
 
-  /** @param body an object, sent as JSON, or text as it is */
+  /** @param body an object is sent as JSON, a string unchanged */
   put<T = unknown>(path: string, body?: unknown): Promise<T> {
     return this.request("PUT", path, typeof body === "object" ? JSON.stringify(body) : (body as string | undefined));
   }
@@ -46,80 +55,83 @@ export class Api {
   }
 
   /**
-   * As `consul leave`; the process ends by itself soon after. A server answers once it is out of raft, 10 s later and more by
-   * design: 5 s for requests that are under way, up to 5 s each for gossip and raft.
+   * Equivalent to `consul leave`; the process exits soon afterwards. A server responds only once it has left Raft,
+   * which takes 10 s or more by design: 5 s to drain requests, then up to 5 s each for gossip and Raft.
    */
   async leave(): Promise<void> {
     await new Api(this.address, this.token, 60_000).put("agent/leave");
   }
 
   /**
-   * @returns the answer, parsed where it is JSON
-   * @throws ApiError where it is not a success; an Error with the cause where there is none in time
+   * @returns the response body, parsed if it is JSON
+   * @throws ApiError if the status is not 2xx; an Error with a `cause` if the request fails or times out
    */
   async request<T>(method: string, path: string, body?: string): Promise<T> {
     const url = `${this.address}/v1/${path}`;
-    const { status, type, text } = await this.exchange(method, url, body).catch((cause: unknown) => {
-      throw new Error(`${method} ${url}: no answer`, { cause });
+    const { status, contentType, text } = await this.send(method, url, body).catch((cause: unknown) => {
+      throw new Error(`${method} ${url}: no response`, { cause });
     });
     if (status < 200 || status > 299) throw new ApiError(`${method} ${url}`, status, text);
-    // Consul calls an empty answer JSON as well.
-    const json = text !== "" && type.startsWith("application/json");
-    return (json ? JSON.parse(text) : text) as T;
+
+    // Consul also labels an empty body as JSON.
+    const isJson = text !== "" && contentType.startsWith("application/json");
+    return (isJson ? JSON.parse(text) : text) as T;
   }
 
-  /** Sends a request and takes the whole answer. `fetch` would take more than twice the processor's time for it. */
-  private exchange(method: string, url: string, body?: string): Promise<Answer> {
+  /** Sends a request and buffers the response. `fetch` would use more than twice the CPU time. */
+  private send(method: string, url: string, body?: string): Promise<HttpResponse> {
     return new Promise((resolve, reject) => {
       const headers = this.token === undefined ? {} : { "X-Consul-Token": this.token };
-      const request = send(url, { method, headers, agent: connections }, (response) => {
-        const { statusCode: status = 0, headers: said } = response;
+      const request = httpRequest(url, { method, headers, agent: keepAliveAgent }, (response) => {
+        const status = response.statusCode ?? 0;
+        const contentType = response.headers["content-type"] ?? "";
         let text = "";
-        response.setEncoding("utf8").on("data", (part: string) => void (text += part));
-        response.once("error", reject).once("end", () => resolve({ status, type: said["content-type"] ?? "", text }));
+
+        response.setEncoding("utf8");
+        response.on("data", (chunk: string) => {
+          text += chunk;
+        });
+        response.once("error", reject);
+        response.once("end", () => resolve({ status, contentType, text }));
       });
-      const tooLate = () => request.destroy(new Error(`nothing came within ${this.timeout / 1000} s`));
-      const timer = setTimeout(tooLate, this.timeout);
-      request
-        .once("error", reject)
-        .once("close", () => clearTimeout(timer))
-        .end(body);
+
+      const timer = setTimeout(() => {
+        request.destroy(new Error(`timed out after ${this.timeoutMs / 1000} s`));
+      }, this.timeoutMs);
+
+      request.once("error", reject);
+      request.once("close", () => clearTimeout(timer));
+      request.end(body);
     });
   }
 }
 
-interface Answer {
-  readonly status: number;
-  /** The type of its content, "" where it has none. */
-  readonly type: string;
-  readonly text: string;
-}
-
-/** Connections are used again: a new one for each request would take longer than the request. */
-const connections = new Agent({ keepAlive: true });
-
 /**
- * The name of the server that calls itself the leader. What a follower says is not enough: for a while it names a
- * leader that has just died.
- * @throws AggregateError where no server leads
+ * Returns the name of the server that reports itself as the leader. A follower's report is not reliable: for a while it
+ * still names a leader that has just died.
+ * @throws AggregateError if there is no leader
  */
-export function leaderAmong(servers: readonly ConsulNode[]): Promise<string> {
-  const claims = servers.map(async ({ name, address }) => {
+export function findLeaderName(servers: readonly ConsulNode[]): Promise<string> {
+  const probes = servers.map(async ({ name, address }) => {
     const leader = await new Api(`http://${address}:${ports.http}`, undefined, 1000).get<string>("status/leader");
-    if (leader !== `${address}:${ports.rpc}`) throw new Error(`${name} does not lead, it says "${leader}" does`);
+    if (leader !== `${address}:${ports.rpc}`) {
+      throw new Error(`${name} is not the leader; it reports the leader as "${leader}"`);
+    }
     return name;
   });
-  return Promise.any(claims);
+  return Promise.any(probes);
 }
 
-/** Names of the nodes that have added what is their own to the catalog: their services and tagged addresses. */
-export async function registeredNodes(api: Api): Promise<ReadonlySet<string>> {
+/** Returns the names of the nodes that have synced their services and tagged addresses to the catalog. */
+export async function listSyncedNodes(api: Api): Promise<ReadonlySet<string>> {
   const entries = await api.get<{ Node: string; TaggedAddresses: object | null }[]>("catalog/nodes");
   return new Set(entries.filter((entry) => entry.TaggedAddresses !== null).map(({ Node }) => Node));
 }
 
-/** Names of the nodes that the catalog has as alive. */
-export async function aliveNodes(api: Api): Promise<ReadonlySet<string>> {
+/** Returns the names of the nodes whose serfHealth check is passing. */
+export async function listAliveNodes(api: Api): Promise<ReadonlySet<string>> {
   const passing = await api.get<{ Node: string; CheckID: string }[]>("health/state/passing");
   return new Set(passing.filter(({ CheckID }) => CheckID === "serfHealth").map(({ Node }) => Node));
 }
+
+export { findLeaderName as leaderAmong }; // ALIAS

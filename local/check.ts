@@ -3,16 +3,22 @@ import { ApiError } from "./api";
 import { lookup } from "./dns";
 import type { Cluster, Step } from "./supervisor";
 
-/** What `npm start -- --check` asks of a running cluster. Each step throws where the cluster is not as it should be. */
-export function checks(cluster: Cluster): Step[] {
+interface ServiceHealth {
+  readonly Service: { readonly Port: number };
+  readonly Node: { readonly Address: string };
+}
+
+/** The smoke tests that `npm start -- --check` runs against a running cluster. A step throws if its test fails. */
+export function createSmokeTests(cluster: Cluster): Step[] {
   const agents = cluster.nodes.filter(({ role }) => role === "agent");
-  const here = agents[0]?.name ?? "";
-  const there = agents[1] ?? agents[0];
-  const elsewhere = agents.at(-1);
-  assert(there && elsewhere, "a cluster without agents cannot be checked");
+  const registeringAgent = agents[0];
+  const httpAgent = agents[1] ?? agents[0];
+  const dnsAgent = agents.at(-1);
+  assert(registeringAgent && httpAgent && dnsAgent, "--check requires a cluster with at least one agent");
+
   const service = `check-${process.pid}`;
-  // A change at one node takes a moment to reach the others.
-  const eventually = <T>(problem: string, attempt: () => Promise<T>) => cluster.until(problem, attempt, 90);
+  // A change on one node takes a moment to reach the others.
+  const eventually = <T>(failure: string, attempt: () => Promise<T>) => cluster.until(failure, attempt, 90);
 
   return [
     {
@@ -25,50 +31,55 @@ export function checks(cluster: Cluster): Step[] {
     {
       title: "There is one leader, as every node sees it",
       run: () =>
-        eventually("there is not one leader", async () => {
+        eventually("the nodes do not agree on a leader", async () => {
           const apis = cluster.nodes.map(({ name }) => cluster.api(name, null));
           const leaders = new Set(await Promise.all(apis.map((api) => api.get<string>("status/leader"))));
-          assert.equal(leaders.size, 1, `several leaders: ${[...leaders].join(", ")}`);
+          assert.equal(leaders.size, 1, `multiple leaders: ${[...leaders].join(", ")}`);
+
           const [leader = ""] = leaders;
           assert.notEqual(leader, "", "no leader");
           return leader;
         }),
     },
     {
-      title: `A service registered at ${here} is found at ${there.name} over HTTP`,
+      title: `A service registered at ${registeringAgent.name} is found at ${httpAgent.name} over HTTP`,
       run: async () => {
-        await cluster.api(here).put("agent/service/register", { Name: service, Port: 8080 });
-        return eventually(`${service} is not found`, async () => {
-          type Entry = { Service: { Port: number }; Node: { Address: string } };
+        await cluster.api(registeringAgent.name).put("agent/service/register", { Name: service, Port: 8080 });
+
+        return eventually(`service ${service} was not found`, async () => {
           const path = `health/service/${service}?passing`;
-          const [found] = await cluster.api(there.name, null).get<Entry[]>(path);
-          assert(found, "no such service yet");
-          assert.equal(found.Service.Port, 8080);
-          assert.equal(found.Node.Address, cluster.node(here).address);
-          return `${found.Node.Address}:${found.Service.Port}`;
+          const [instance] = await cluster.api(httpAgent.name, null).get<ServiceHealth[]>(path);
+          assert(instance, "no passing instance");
+          assert.equal(instance.Service.Port, 8080);
+          assert.equal(instance.Node.Address, cluster.node(registeringAgent.name).address);
+          return `${instance.Node.Address}:${instance.Service.Port}`;
         });
       },
     },
     {
-      title: `The service is found at ${elsewhere.name} over DNS`,
+      title: `The service is found at ${dnsAgent.name} over DNS`,
       run: () =>
-        eventually(`${service} has no address`, async () => {
-          const [answer] = await lookup(elsewhere.address, `${service}.service.consul`, "A");
-          assert(answer?.type === "A", "no address yet");
-          assert.equal(answer.data, cluster.node(here).address);
-          await cluster.api(here).put(`agent/service/deregister/${service}`);
-          return `${answer.name} is ${answer.data}`;
+        eventually(`service ${service} does not resolve`, async () => {
+          const [record] = await lookup(dnsAgent.address, `${service}.service.consul`, "A");
+          assert(record?.type === "A", "no A record");
+          assert.equal(record.data, cluster.node(registeringAgent.name).address);
+
+          await cluster.api(registeringAgent.name).put(`agent/service/deregister/${service}`);
+          return `${record.name} is ${record.data}`;
         }),
     },
     {
       title: "A write without a token is refused",
       run: async () => {
-        const api = cluster.api(here, null);
-        const refused = (error: unknown) => error instanceof ApiError && error.status === 403;
-        await assert.rejects(api.put("kv/check", "x"), refused);
-        await assert.rejects(api.put("agent/service/register", { Name: service }), refused);
+        const anonymous = cluster.api(registeringAgent.name, null);
+        const isDenied = (error: unknown) => error instanceof ApiError && error.status === 403;
+
+        await assert.rejects(anonymous.put("kv/check", "x"), isDenied);
+        await assert.rejects(anonymous.put("agent/service/register", { Name: service }), isDenied);
         return "403";
       },
     },
   ];
 }
+
+export { createSmokeTests as checks }; // ALIAS

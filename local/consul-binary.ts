@@ -8,166 +8,224 @@ import { promisify } from "util";
 import { isNewer, oldestDeployed, pinnedVersion, refusedRelease } from "../consul/releases";
 import { buildTool, cacheHome, toolVersion } from "../tools/build";
 import type { Progress } from "../tools/progress";
-import { fetched, releaseFiles, sha256, sumIn } from "./release";
+import { downloadFile, findChecksum, releaseFiles, sha256 } from "./release";
 
-/** Which Consul is wanted: the settings of the same names. */
-export interface Wanted {
+/** The settings that select a Consul release. */
+export interface ReleaseSettings {
   readonly version: string;
   readonly downloadMirror: string;
   readonly downloadSha256: string;
 }
 
-/** The Consul that a stack's settings ask for. @param config every setting: key to text */
-export function wantedConsul(config: Readonly<Record<string, string>>): Wanted {
-  const setting = (key: keyof Wanted) => config[`consul:${key}`] ?? "";
-  return {
-    version: setting("version"),
-    downloadMirror: setting("downloadMirror"),
-    downloadSha256: setting("downloadSha256"),
-  };
-}
-
-/** A Consul of this machine. */
-export interface Found {
-  /** Absolute path of the binary. */
+/** A Consul binary on this machine. */
+export interface ConsulBinary {
+  /** An absolute path. */
   readonly binary: string;
   readonly version: string;
 }
 
-/** What finding a binary depends on besides what is wanted; tests have other surroundings. */
-export interface Surroundings {
+export interface FindConsulOptions {
   readonly env: NodeJS.ProcessEnv;
   readonly progress: Progress;
-  /** Builds Consul and returns the path of the binary. */
+  /** Builds Consul from source and returns the path of the binary. */
   readonly build: () => Promise<string>;
-  /** Milliseconds until a mirror that does not answer is given up. */
+  /** Milliseconds to wait for an unresponsive mirror. */
   readonly timeout: number;
 }
 
+const unknownVersion = "(unknown version)";
+
+const installHint =
+  "download a release from a reachable mirror with npm start -- --config downloadMirror=URL, " +
+  "or use an installed binary with CONSUL_BIN=FILE";
+
+/** Extracts the release settings from a stack's configuration. */
+export function getReleaseSettings(config: Readonly<Record<string, string>>): ReleaseSettings {
+  const getSetting = (key: keyof ReleaseSettings) => config[`consul:${key}`] ?? "";
+  return {
+    version: getSetting("version"),
+    downloadMirror: getSetting("downloadMirror"),
+    downloadSha256: getSetting("downloadSha256"),
+  };
+}
+
 /**
- * Finds a Consul of the wanted version: CONSUL_BIN, else PATH, else the one that an earlier start kept, else the official
- * release, else a build with Go of the version that tools/consul pins. Where the settings have the default version, which
- * nobody chose, CONSUL_BIN, PATH's and the build may be of another one.
+ * Finds a Consul binary of the configured version. Tries, in order: CONSUL_BIN, PATH, the download cache, the official
+ * release, and a source build of the version pinned in tools/consul.
  *
- * @throws one line, where CONSUL_BIN is not that version, a download has another checksum, or nothing is left to try
+ * If the configured version is the default, the user did not choose it, so a different supported version from
+ * CONSUL_BIN, PATH or the source build is accepted.
+ *
+ * @throws if CONSUL_BIN has the wrong version, a download has the wrong checksum, or every source fails
  */
-export async function findConsul(wanted: Wanted, given: Partial<Surroundings> = {}): Promise<Found> {
-  const progress = given.progress ?? (() => undefined);
-  const { env = process.env, build = () => buildTool("consul", progress), timeout = 3000 } = given;
-  const { version } = wanted;
-  if (env.CONSUL_BIN) {
-    const binary = resolve(env.CONSUL_BIN);
-    return { binary, version: await accepted(binary, `CONSUL_BIN=${env.CONSUL_BIN}`, version) };
+export async function findConsul(
+  release: ReleaseSettings,
+  options: Partial<FindConsulOptions> = {},
+): Promise<ConsulBinary> {
+  const progress = options.progress ?? (() => undefined);
+  const { env = process.env, build = () => buildTool("consul", progress), timeout = 3000 } = options;
+  const { version } = release;
+
+  if (env.CONSUL_BIN) return validateConsulBin(env.CONSUL_BIN, version);
+
+  const installed = await findInstalledConsul(env.PATH ?? "");
+  if (installed?.version === version) return installed;
+
+  let mismatch = "";
+  if (installed) {
+    mismatch = `${installed.binary} is Consul ${installed.version}, but consul:version is ${version}; `;
+    progress(`${mismatch}trying other sources`);
   }
 
-  const onPath = findOnPath("consul", env.PATH ?? "");
-  const found = onPath === undefined ? undefined : await versionOf(onPath).catch(() => "of no version");
-  if (onPath !== undefined && found === version) return { binary: onPath, version };
-  const wrong = onPath === undefined ? "" : `${onPath} is Consul ${found ?? ""}, the settings want ${version}; `;
-  if (wrong) progress(`${wrong}looking elsewhere`);
+  const cached = join(cacheHome(env, homedir()), "consul-alicloud", "consul", version, "consul");
+  if (existsSync(cached)) return { binary: cached, version };
 
-  const kept = join(cacheHome(env, homedir()), "consul-alicloud", "consul", version, "consul");
-  if (existsSync(kept)) return { binary: kept, version };
-  const released = await download(wanted, timeout, progress);
-  if (released) {
-    await mkdir(dirname(kept), { recursive: true });
-    await writeFile(`${kept}.${process.pid}`, released);
-    await chmod(`${kept}.${process.pid}`, 0o755);
-    await rename(`${kept}.${process.pid}`, kept);
-    return { binary: kept, version };
+  const downloaded = await downloadRelease(release, timeout, progress);
+  if (downloaded) {
+    await writeExecutable(cached, downloaded);
+    return { binary: cached, version };
   }
-  // Nobody chose the default version: another one that is here does as well.
-  if (onPath !== undefined && found !== undefined && version === pinnedVersion && isSupported(found)) {
-    progress(`Consul ${found} of ${onPath} runs in place of ${version}`);
-    return { binary: onPath, version: found };
+
+  if (installed && canSubstitute(installed.version, version)) {
+    progress(`Using Consul ${installed.version} from ${installed.binary} instead of ${version}`);
+    return installed;
   }
-  const buildable = toolVersion("consul");
-  const instead =
-    version === buildable
-      ? ""
-      : `Consul ${buildable} runs in place of ${version}: later ones cannot be built of open source alone. `;
-  if (version !== buildable && version !== pinnedVersion) {
+
+  const buildableVersion = toolVersion("consul");
+  if (version !== buildableVersion && version !== pinnedVersion) {
     throw new Error(
-      `${wrong}no release of Consul ${version} is to be had here, and ${buildable} alone is built; ${elsewhere}`,
+      `${mismatch}cannot download Consul ${version}, and only ${buildableVersion} can be built from source; ` +
+        installHint,
     );
   }
-  progress(`${instead}A release needs no build: ${elsewhere}`);
+
+  const substitution =
+    version === buildableVersion
+      ? ""
+      : `Using Consul ${buildableVersion} instead of ${version}: later versions need closed-source modules. `;
+  progress(`${substitution}To skip the build, ${installHint}`);
+
   const binary = await build().catch((error: unknown) => {
-    throw new Error(`${wrong}${(error as Error).message}; ${elsewhere}`, { cause: error });
+    throw new Error(`${mismatch}${(error as Error).message}; ${installHint}`, { cause: error });
   });
-  return { binary, version: buildable };
+  return { binary, version: buildableVersion };
 }
 
-/** What else there is where the releases are not reached. */
-const elsewhere =
-  "npm start -- --config downloadMirror=URL takes a release from a mirror that this machine reaches, " +
-  "CONSUL_BIN=FILE names a Consul that is here";
-
-/** The version a binary says it is, such as 2.0.1. */
-export async function versionOf(binary: string): Promise<string> {
+/** Returns the version that a binary reports, such as 2.0.1. */
+export async function getBinaryVersion(binary: string): Promise<string> {
   const { stdout } = await promisify(execFile)(binary, ["version"], { timeout: 20_000 });
-  return /^Consul v(\S+)/.exec(stdout)?.[1] ?? "of no version";
+  return /^Consul v(\S+)/.exec(stdout)?.[1] ?? unknownVersion;
 }
 
-/** @returns the version of a binary @throws where the settings want another one by name, or the binary cannot be run */
-async function accepted(binary: string, what: string, version: string): Promise<string> {
-  const found = await versionOf(binary).catch((error: unknown) => {
-    const { code, message } = error as NodeJS.ErrnoException;
-    const why = code === "ENOENT" ? "there is no such file" : code === "EACCES" ? "it is not executable" : message;
-    throw new Error(`${what} cannot be run (${why.split("\n")[0] ?? ""}): set CONSUL_BIN to a Consul ${version}`, {
-      cause: error,
-    });
+/** Returns the first executable with this name on PATH. */
+export function findOnPath(name: string, path = process.env.PATH ?? ""): string | undefined {
+  const candidates = path.split(delimiter).map((directory) => join(directory, name));
+  return candidates.find(isExecutable);
+}
+
+function isExecutable(file: string): boolean {
+  try {
+    accessSync(file, constants.X_OK);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+async function findInstalledConsul(path: string): Promise<ConsulBinary | undefined> {
+  const binary = findOnPath("consul", path);
+  if (binary === undefined) return undefined;
+
+  return { binary, version: await getBinaryVersion(binary).catch(() => unknownVersion) };
+}
+
+/** @throws if the binary that CONSUL_BIN names cannot be run or has the wrong version */
+async function validateConsulBin(consulBin: string, configuredVersion: string): Promise<ConsulBinary> {
+  const binary = resolve(consulBin);
+  const version = await getBinaryVersion(binary).catch((error: unknown) => {
+    throw new Error(
+      `CONSUL_BIN=${consulBin} cannot be run (${describeExecError(error as NodeJS.ErrnoException)}): ` +
+        `set CONSUL_BIN to a Consul ${configuredVersion} binary`,
+      { cause: error },
+    );
   });
-  if (found === version || (version === pinnedVersion && isSupported(found))) return found;
-  throw new Error(`${what} is Consul ${found}, the settings want ${version} (consul:version): set CONSUL_BIN to that`);
+
+  if (version === configuredVersion || canSubstitute(version, configuredVersion)) return { binary, version };
+  throw new Error(
+    `CONSUL_BIN=${consulBin} is Consul ${version}, but consul:version is ${configuredVersion}: ` +
+      "set CONSUL_BIN to a binary of that version",
+  );
 }
 
-/** Whether the program can have its nodes run a version. */
-function isSupported(version: string): boolean {
+function describeExecError({ code, message }: NodeJS.ErrnoException): string {
+  if (code === "ENOENT") return "no such file";
+  if (code === "EACCES") return "not executable";
+  return message.split("\n")[0] ?? "";
+}
+
+/** Any supported version may replace the default version, but not one that the user chose. */
+function canSubstitute(version: string, configuredVersion: string): boolean {
+  return configuredVersion === pinnedVersion && isSupportedVersion(version);
+}
+
+function isSupportedVersion(version: string): boolean {
   return /^\d/.test(version) && !isNewer(oldestDeployed, version) && refusedRelease(version) === undefined;
 }
 
-/** The first executable file of that name in the directories of PATH. */
-export function findOnPath(name: string, path = process.env.PATH ?? ""): string | undefined {
-  const candidates = path.split(delimiter).map((directory) => join(directory, name));
-  return candidates.find((file) => {
-    try {
-      accessSync(file, constants.X_OK);
-      return true;
-    } catch {
-      return false;
-    }
-  });
+/** Writes through a temporary file, so that a concurrent start never runs a partial binary. */
+async function writeExecutable(path: string, content: Uint8Array): Promise<void> {
+  const temporary = `${path}.${process.pid}`;
+  await mkdir(dirname(path), { recursive: true });
+  await writeFile(temporary, content);
+  await chmod(temporary, 0o755);
+  await rename(temporary, path);
 }
 
-/** The binary of the official release, or undefined where it cannot be fetched from here. */
-async function download(
-  { version, downloadMirror, downloadSha256 }: Wanted,
+/**
+ * Downloads the official release and extracts the binary.
+ * @returns undefined if the release cannot be downloaded
+ * @throws if the checksum does not match or the archive has no binary
+ */
+async function downloadRelease(
+  { version, downloadMirror, downloadSha256 }: ReleaseSettings,
   timeout: number,
   progress: Progress,
 ): Promise<Uint8Array | undefined> {
-  const architecture = { x64: "amd64", arm64: "arm64" }[process.arch as string] ?? process.arch;
-  const zip = releaseFiles.zip(version, `${process.platform}_${architecture}`);
-  const base = `${downloadMirror.replace(/\/$/, "")}/${version}`;
-  let body: Uint8Array;
-  let wantedSum: string | undefined;
+  const architecture = process.arch === "x64" ? "amd64" : process.arch;
+  const platform = `${process.platform}_${architecture}`;
+  const zipName = releaseFiles.zip(version, platform);
+  const baseUrl = `${downloadMirror.replace(/\/$/, "")}/${version}`;
+  const zipUrl = `${baseUrl}/${zipName}`;
+  // consul:downloadSha256 is the checksum of the archive that deployed servers use.
+  const useConfiguredChecksum = platform === "linux_amd64" && downloadSha256 !== "";
+
+  let archive: Uint8Array;
+  let expectedChecksum: string | undefined;
   try {
-    const sums = await fetched(`${base}/${releaseFiles.sums(version)}`, timeout);
-    // The setting has the checksum of the servers' zip: for Linux on amd64.
-    const own = process.platform === "linux" && architecture === "amd64" ? downloadSha256 : "";
-    wantedSum = own || sumIn(Buffer.from(sums).toString(), zip);
-    if (wantedSum === undefined) throw new Error(`its SHA256SUMS has no line for ${zip}`);
-    body = await fetched(`${base}/${zip}`, timeout, (share) => progress(`${zip} ${share}`, true));
+    const sums = await downloadFile(`${baseUrl}/${releaseFiles.sums(version)}`, timeout);
+    expectedChecksum = useConfiguredChecksum ? downloadSha256 : findChecksum(Buffer.from(sums).toString(), zipName);
+    if (expectedChecksum === undefined) throw new Error(`SHA256SUMS has no entry for ${zipName}`);
+
+    archive = await downloadFile(zipUrl, timeout, (percentage) => progress(`${zipName} ${percentage}`, true));
   } catch (error) {
     const { message, cause } = error as Error & { cause?: Error };
-    progress(`no release from ${base} (${cause?.message ?? message})`);
+    progress(`cannot download Consul from ${baseUrl} (${cause?.message ?? message})`);
     return undefined;
   }
-  const sum = sha256(body);
-  if (sum !== wantedSum) {
-    throw new Error(`wrong checksum of ${base}/${zip}: ${sum}, wanted ${wantedSum}; not used (consul:downloadMirror)`);
+
+  const checksum = sha256(archive);
+  if (checksum !== expectedChecksum) {
+    throw new Error(
+      `checksum mismatch for ${zipUrl}: got ${checksum}, expected ${expectedChecksum}. ` +
+        "The download was discarded; check consul:downloadMirror",
+    );
   }
-  const binary = unzipSync(body, { filter: ({ name }) => name === "consul" }).consul;
-  if (!binary) throw new Error(`${base}/${zip} has no file "consul" in it (consul:downloadMirror)`);
+
+  const binary = unzipSync(archive, { filter: ({ name }) => name === "consul" }).consul;
+  if (!binary) throw new Error(`${zipUrl} does not contain a file named "consul"; check consul:downloadMirror`);
   return binary;
 }
+
+export { getReleaseSettings as wantedConsul }; // ALIAS
+export { getBinaryVersion as versionOf }; // ALIAS
+export type { ConsulBinary as Found }; // ALIAS

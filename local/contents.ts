@@ -11,7 +11,7 @@ import { ownerOf } from "../lib/contents/ledger";
 import { sync } from "../lib/contents/sync";
 import { loadSettings } from "../settings";
 import { asCalled } from "./command";
-import { runAt } from "./server-commands";
+import { createLocalRunner } from "./server-commands";
 import { readProject } from "./stack-file";
 import type { Cluster, Step } from "./supervisor";
 
@@ -24,23 +24,23 @@ export interface LocalServers {
   readonly managementToken: string;
 }
 
-export function serversIn({ runningNodes, tokenFile, managementToken }: Cluster): LocalServers {
+export function getLocalServers({ runningNodes, tokenFile, managementToken }: Cluster): LocalServers {
   const servers = runningNodes.filter(({ role }) => role === "server");
   return { servers: servers.map(({ name, address }) => ({ name, address })), tokenFile, managementToken };
 }
 
-export function localTransport({ servers, tokenFile }: LocalServers): ExchangeArgs["transport"] {
+export function createLocalTransport({ servers, tokenFile }: LocalServers): ExchangeArgs["transport"] {
   return {
     list: () => Promise.resolve(servers.map(({ name }) => ({ id: name, name, status: "Running" }))),
-    run: runAt(servers, tokenFile),
+    run: createLocalRunner(servers, tokenFile),
   };
 }
 
 /** A client for local servers. It runs the same scripts as for remote ones. */
-export function localClient(servers: LocalServers, overrides: Partial<ExchangeArgs> = {}): ConsulClient {
+export function createLocalClient(servers: LocalServers, overrides: Partial<ExchangeArgs> = {}): ConsulClient {
   const { managementToken } = servers;
   return createRemoteClient({
-    transport: localTransport(servers),
+    transport: createLocalTransport(servers),
     limits: execLimits,
     token: managementToken,
     managementToken,
@@ -48,8 +48,15 @@ export function localClient(servers: LocalServers, overrides: Partial<ExchangeAr
   });
 }
 
-/** The step of `npm start` that syncs consul:contents. It follows the step that runs the program and loads its settings. */
-export function contentsSteps(cluster: Cluster, config: Readonly<Record<string, string>>, isCheck: boolean): Step[] {
+/**
+ * Returns the step of `npm start` that syncs consul:contents, if it is set. The step must run after the Pulumi program,
+ * which loads the settings.
+ */
+export function createContentsSteps(
+  cluster: Cluster,
+  config: Readonly<Record<string, string>>,
+  isCheck: boolean,
+): Step[] {
   const folder = config["consul:contents"];
   if (folder === undefined) return [];
 
@@ -66,7 +73,7 @@ export function contentsSteps(cluster: Cluster, config: Readonly<Record<string, 
     });
     if (desired.warnings.length > 0) progress(`Check these files:\n${formatList(desired.warnings)}`);
 
-    const client = localClient(serversIn(cluster));
+    const client = createLocalClient(getLocalServers(cluster));
     const legacyFile = join(cluster.dir, "contents.json");
     if (existsSync(legacyFile)) {
       const legacy = legacyItems(JSON.parse(readFileSync(legacyFile, "utf8")) as LegacyState, mainFolder);
@@ -87,3 +94,8 @@ export function contentsSteps(cluster: Cluster, config: Readonly<Record<string, 
   };
   return [{ title: `Sync ${folder}`, run }];
 }
+
+export { getLocalServers as serversIn }; // ALIAS
+export { createLocalTransport as localTransport }; // ALIAS
+export { createLocalClient as localClient }; // ALIAS
+export { createContentsSteps as contentsSteps }; // ALIAS

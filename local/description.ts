@@ -4,45 +4,56 @@ import type { ConsulNode } from "../consul/node";
 import { runProgram } from "./program";
 import type { LocalProviders } from "./providers";
 
-/** A cluster as the program describes it for this machine. */
-export interface Description {
+/** The desired state of a local cluster, as declared by the Pulumi program. */
+export interface ClusterSpec {
   readonly datacenter: string;
-  /** Servers, then agents, each in the order of the settings' names. */
+  /** Servers first, then agents. */
   readonly nodes: readonly ConsulNode[];
-  /** The policies and tokens that belong into the cluster, each once. */
+  /** The cluster's ACL policies and tokens, without duplicates. */
   readonly acl: readonly AclObject[];
-  /** The token that may do everything. */
   readonly managementToken: string;
-  /** The token that the agents share. */
+  /** The token that all agents share. */
   readonly agentToken: string;
-  /** PEM of the certificate authority. */
+  /** PEM-encoded. */
   readonly caCertificate: string;
 }
 
+interface LocalNodeInputs {
+  readonly node: ConsulNode;
+  readonly acl: readonly AclObject[];
+}
+
 /**
- * Runs the program with real keys and certificates, and saves these for the next run.
- * @param config every setting of the stack: key to text or JSON
- * @throws what the program throws: wrong settings, or resources that no node of this machine needs
+ * Runs the Pulumi program with real keys and certificates, and saves them for the next run.
+ * @param config the stack's full configuration; structured values are JSON-encoded
+ * @throws if the settings are invalid or the program declares a resource that has no local provider
  */
-export async function describeCluster(
+export async function buildClusterSpec(
   stack: string,
   config: Readonly<Record<string, string>>,
   providers: LocalProviders,
-): Promise<Description> {
+): Promise<ClusterSpec> {
   const { resources, outputs } = await runProgram(stack, config, providers);
   providers.save();
-  const described = resources
+
+  const nodeInputs = resources
     .filter(({ type }) => type === LocalNode.type)
-    .map(({ inputs }) => inputs as unknown as { readonly node: ConsulNode; readonly acl: readonly AclObject[] });
-  const nodes = described.map(({ node }) => node);
-  const acl = described.flatMap((one) => one.acl);
-  const output = (name: string) => String(outputs[name]?.value);
+    .map(({ inputs }) => inputs as unknown as LocalNodeInputs);
+  const nodes = nodeInputs.map(({ node }) => node);
+  const servers = nodes.filter(({ role }) => role === "server");
+  const agents = nodes.filter(({ role }) => role === "agent");
+  const aclByFile = new Map(nodeInputs.flatMap(({ acl }) => acl).map((object) => [object.file, object]));
+
+  const getOutput = (name: string) => String(outputs[name]?.value);
   return {
-    datacenter: output("datacenter"),
-    nodes: [...nodes.filter(({ role }) => role === "server"), ...nodes.filter(({ role }) => role === "agent")],
-    acl: [...new Map(acl.map((object) => [object.file, object])).values()],
-    managementToken: output("managementToken"),
-    agentToken: output("agentToken"),
-    caCertificate: output("caCertificate"),
+    datacenter: getOutput("datacenter"),
+    nodes: [...servers, ...agents],
+    acl: [...aclByFile.values()],
+    managementToken: getOutput("managementToken"),
+    agentToken: getOutput("agentToken"),
+    caCertificate: getOutput("caCertificate"),
   };
 }
+
+export { buildClusterSpec as describeCluster }; // ALIAS
+export type { ClusterSpec as Description }; // ALIAS

@@ -7,40 +7,52 @@ import { keyringPaths } from "../consul/gossip";
 import { knows } from "../consul/known-keys";
 import { ConsulNode, stableJson } from "../consul/node";
 import { ignoreClusterFiles, ignoreInGit, isNodeDirectory } from "./git-ignore";
-import { identity, ProcessId } from "./processes";
+import { getProcessIdentity, ProcessId } from "./processes";
 
-/** The processes that run in a directory: the next supervisor there looks whether any of them is left. */
+/** The contents of run.json. It acts as a lock, and lets the next supervisor find orphaned node processes. */
 interface RunFile {
   readonly supervisor: ProcessId;
   readonly nodes: Readonly<Record<string, ProcessId>>;
-  /** Version of the Consul that they run. */
+  /** The Consul version that the nodes run. */
   readonly version?: string | undefined;
 }
 
-/**
- * The nodes whose processes run in a cluster's directory, by name, and the version of Consul that they run.
- * @returns undefined where no supervisor runs there
- */
-export function runningIn(path: string): { nodes: ReadonlySet<string>; version: string | undefined } | undefined {
-  const file = join(path, "run.json");
-  if (!existsSync(file)) return undefined;
-  const { supervisor, nodes, version } = JSON.parse(readFileSync(file, "utf8")) as RunFile;
-  if (!lives(supervisor)) return undefined;
-  return { nodes: new Set(Object.entries(nodes).flatMap(([name, id]) => (lives(id) ? [name] : []))), version };
+export interface RunState {
+  /** The names of the running nodes. */
+  readonly nodes: ReadonlySet<string>;
+  /** The Consul version that the nodes run. */
+  readonly version: string | undefined;
 }
 
-const lives = ({ pid, identity: known }: ProcessId) => identity(pid) === known;
+const resetHint = "delete the cluster's keys and data with npm start -- --reset";
 
-/** The directory of one cluster: keys, files, data and logs, and a note of the processes that run in it. */
-export class RunDirectory {
+/** Reports what is running in a cluster's directory. Returns undefined if no supervisor is running there. */
+export function readRunState(directory: string): RunState | undefined {
+  const runFile = readRunFile(join(directory, "run.json"));
+  if (!runFile || !isAlive(runFile.supervisor)) return undefined;
+
+  const running = Object.entries(runFile.nodes).filter(([, id]) => isAlive(id));
+  return { nodes: new Set(running.map(([name]) => name)), version: runFile.version };
+}
+
+function readRunFile(file: string): RunFile | undefined {
+  return existsSync(file) ? (JSON.parse(readFileSync(file, "utf8")) as RunFile) : undefined;
+}
+
+function isAlive({ pid, identity }: ProcessId): boolean {
+  return getProcessIdentity(pid) === identity;
+}
+
+/** The directory of a local cluster: its keys, each node's config, data and log, and the list of running processes. */
+export class ClusterDirectory {
   readonly stateFile: string;
-  /** Has the management token; mode 0600. */
+  /** Holds the management token. Mode 0600. */
   readonly tokenFile: string;
   readonly caFile: string;
   private readonly aclDirectory: string;
   private readonly runFile: string;
-  private claimed = false;
-  private version: string | undefined;
+  private locked = false;
+  private consulVersion: string | undefined;
 
   constructor(readonly path: string) {
     this.stateFile = join(path, "state.json");
@@ -55,48 +67,52 @@ export class RunDirectory {
   }
 
   /**
-   * Makes the directory this process's own, and ends nodes that are left of a supervisor which was killed.
-   * @returns how many there were
-   * @throws where another supervisor runs in it
+   * Locks the directory for this process, and kills any nodes orphaned by a supervisor that was killed.
+   * @returns the number of orphaned nodes
+   * @throws if another supervisor is running in the directory
    */
-  async claim(): Promise<number> {
+  async lock(): Promise<number> {
     mkdirSync(this.path, { recursive: true, mode: 0o700 });
     ignoreClusterFiles(this.path);
 
-    const left = existsSync(this.runFile) ? (JSON.parse(readFileSync(this.runFile, "utf8")) as RunFile) : undefined;
-    if (left && lives(left.supervisor)) {
+    const previousRun = readRunFile(this.runFile);
+    if (previousRun && isAlive(previousRun.supervisor)) {
       throw new Error(
-        `a cluster runs in ${this.path} already (process ${left.supervisor.pid}): end that one, or use --dir`,
+        `a cluster is already running in ${this.path} (PID ${previousRun.supervisor.pid}): ` +
+          "stop it, or choose another directory with --dir",
       );
     }
-    this.claimed = true;
-    const orphans = Object.values(left?.nodes ?? {}).filter(lives);
+    this.locked = true;
+
+    const orphans = Object.values(previousRun?.nodes ?? {}).filter(isAlive);
     for (const { pid } of orphans) process.kill(pid, "SIGKILL");
-    while (orphans.some(lives)) await sleep(20);
-    this.note({});
+    while (orphans.some(isAlive)) await sleep(20);
+
+    this.recordProcesses({});
     return orphans.length;
   }
 
-  /** Notes which processes run for whoever comes after this one. */
-  note(nodes: Readonly<Record<string, ProcessId>>): void {
-    if (!this.claimed) return;
-    const supervisor = { pid: process.pid, identity: identity(process.pid) ?? "" };
-    const content: RunFile = { supervisor, nodes, version: this.version };
+  unlock(): void {
+    if (this.locked) rmSync(this.runFile, { force: true });
+    this.locked = false;
+  }
+
+  /** Writes the running node processes to run.json. */
+  recordProcesses(nodes: Readonly<Record<string, ProcessId>>): void {
+    if (!this.locked) return;
+
+    const supervisor = { pid: process.pid, identity: getProcessIdentity(process.pid) ?? "" };
+    const content: RunFile = { supervisor, nodes, version: this.consulVersion };
     writeFileSync(this.runFile, stableJson(content), { mode: 0o600 });
   }
 
-  /** Gives the directory up: nothing runs in it any more. */
-  release(): void {
-    if (this.claimed) rmSync(this.runFile, { force: true });
-    this.claimed = false;
-  }
-
-  /** Deletes what starts in this directory have made, and nothing else that may be in it. */
-  forget(): void {
-    const contents = join(this.path, "contents.json");
-    for (const path of [this.stateFile, this.tokenFile, this.caFile, this.aclDirectory, contents]) {
+  /** Deletes the cluster's keys and data. Leaves any other files in the directory alone. */
+  reset(): void {
+    const contentsFile = join(this.path, "contents.json");
+    for (const path of [this.stateFile, this.tokenFile, this.caFile, this.aclDirectory, contentsFile]) {
       rmSync(path, { recursive: true, force: true });
     }
+
     for (const name of readdirSync(this.path)) {
       if (isNodeDirectory(join(this.path, name))) rmSync(join(this.path, name), { recursive: true });
     }
@@ -104,65 +120,79 @@ export class RunDirectory {
 
   /** Deletes the cluster's files, and the directory too unless the user has files in it. */
   remove(): void {
-    this.forget();
+    this.reset();
     if (readdirSync(this.path).every((name) => name === ".gitignore")) rmSync(this.path, { recursive: true });
   }
 
   /**
-   * Notes which Consul the nodes run. Consul reads no data of a later version; servers have `server_metadata.json` since
-   * Consul has a setting for the age of that file.
-   * @throws where a server's data here is of a later Consul than the given version
+   * Sets the Consul version that the nodes will run.
+   *
+   * Consul cannot read data written by a newer version. Newer data is recognized by `server_metadata.json`, which was
+   * introduced together with the `server_rejoin_age_max` option.
+   * @throws if a server's data was written by a newer version
    */
-  runs(version: string): void {
-    this.version = version;
+  setConsulVersion(version: string): void {
+    this.consulVersion = version;
     if (knows(version, "server_rejoin_age_max")) return;
-    const later = readdirSync(this.path).find((node) => existsSync(join(this.path, node, "data/server_metadata.json")));
-    if (later === undefined) return;
+
+    const hasNewerData = (node: string) => existsSync(join(this.path, node, "data/server_metadata.json"));
+    const newerNode = readdirSync(this.path).find(hasNewerData);
+    if (newerNode === undefined) return;
+
     throw new Error(
-      `${join(this.path, later, "data")} is of a later Consul than ${version}, which cannot read it: name the later one ` +
-        "with CONSUL_BIN=FILE, or forget keys and data with npm start -- --reset",
+      `${join(this.path, newerNode, "data")} was written by a newer Consul version, and ${version} cannot read it: ` +
+        `select the newer version with CONSUL_BIN=FILE, or ${resetHint}`,
     );
   }
 
   /**
-   * Writes the files of a node in place of those that it had.
-   * @param keys names the keys in them
-   * @throws where the node's data was written with other keys
+   * Replaces a node's configuration files.
+   * @param keySetId identifies the state file that the node's keys come from
+   * @throws if the node's data was written with keys from a different state file
    */
-  write(node: ConsulNode, keys: string): void {
-    const data = join(this.path, node.name, "data");
-    const keysFile = join(this.path, node.name, "keys");
-    const before = existsSync(keysFile) ? readFileSync(keysFile, "utf8") : undefined;
-    // Data without a note of its keys is somebody's own, such as that of a hand-made agent which is taken over.
-    if (before !== undefined && before !== keys && existsSync(data) && readdirSync(data).length > 0) {
+  writeNodeFiles(node: ConsulNode, keySetId: string): void {
+    const dataDirectory = join(this.path, node.name, "data");
+    const keySetFile = join(this.path, node.name, "keys");
+
+    // Data without a recorded key set belongs to the user, for example that of a legacy agent being adopted.
+    const keysChanged = existsSync(keySetFile) && readFileSync(keySetFile, "utf8") !== keySetId;
+    if (keysChanged && existsSync(dataDirectory) && readdirSync(dataDirectory).length > 0) {
       throw new Error(
-        `${data} was written with other keys than those in ${this.stateFile}: ` +
-          "put that file back as it was, or forget keys and data with npm start -- --reset",
+        `${dataDirectory} was written with different keys than those in ${this.stateFile}: ` +
+          `restore the original file, or ${resetHint}`,
       );
     }
 
     ignoreInGit(this.path, [`${node.name}/`]);
-    for (const directory of new Set(node.files.map(({ path }) => dirname(join(this.path, path))))) {
+    const directories = new Set(node.files.map(({ path }) => dirname(join(this.path, path))));
+    for (const directory of directories) {
       rmSync(directory, { recursive: true, force: true });
       mkdirSync(directory, { recursive: true, mode: 0o700 });
     }
-    writeFileSync(keysFile, keys);
+
+    writeFileSync(keySetFile, keySetId);
     for (const { path, mode, content } of node.files) {
       writeFileSync(join(this.path, path), content, { mode: 0o600 });
       chmodSync(join(this.path, path), parseInt(mode, 8));
     }
   }
 
-  /** Puts the keys that a node is given in the place of those that it remembers; before each start. */
+  /** Overwrites the gossip keyring that a node has persisted with the configured one. Call this before every start. */
   installKeyring({ name, files }: ConsulNode): void {
-    const { given, own } = keyringPaths(localLayout(name));
-    const keyring = files.find(({ path }) => path === given);
-    if (keyring === undefined) return; // a node of another program's making
-    mkdirSync(dirname(join(this.path, own)), { recursive: true, mode: 0o700 });
-    writeFileSync(join(this.path, own), keyring.content, { mode: 0o600 });
+    const paths = keyringPaths(localLayout(name));
+    const keyring = files.find(({ path }) => path === paths.given);
+    // A node that this program did not configure has no keyring file.
+    if (keyring === undefined) return;
+
+    const destination = join(this.path, paths.own);
+    mkdirSync(dirname(destination), { recursive: true, mode: 0o700 });
+    writeFileSync(destination, keyring.content, { mode: 0o600 });
   }
 
-  /** Writes policies and tokens in place of those of last time; for this user alone, since tokens are secret. @returns where */
+  /**
+   * Replaces the files that define ACL policies and tokens. Only the owner can read them, because tokens are secret.
+   * @returns the directory that contains the files
+   */
   writeAcl(objects: readonly AclObject[]): string {
     rmSync(this.aclDirectory, { recursive: true, force: true });
     mkdirSync(this.aclDirectory, { mode: 0o700 });
@@ -170,8 +200,11 @@ export class RunDirectory {
     return this.aclDirectory;
   }
 
-  /** Deletes a node's data, files and log. */
+  /** Deletes a node's data, configuration and log. */
   wipe(node: string): void {
     rmSync(join(this.path, node), { recursive: true, force: true });
   }
 }
+
+export { readRunState as runningIn }; // ALIAS
+export { ClusterDirectory as RunDirectory }; // ALIAS

@@ -2,62 +2,71 @@ import { createSocket, Socket } from "dgram";
 import { Answer, decode, encode } from "dns-packet";
 import { ports } from "../consul/config";
 
-/** Milliseconds until a question that got no answer is asked once more, and until it is given up then. */
-const patience = 2000;
+const queryTimeoutMs = 2000;
 
-/** A stub resolver for Consul's DNS: one UDP socket for all questions; each is asked twice at most, as by a libc. */
+const responseCodes = { noError: 0, nxDomain: 3 };
+
+/** A stub resolver for Consul DNS. It sends all queries from one UDP socket and, like libc, retries each one once. */
 export class Resolver {
   private readonly socket: Socket = createSocket("udp4");
-  private readonly waiting = new Map<number, (answer: Buffer) => void>();
-  private id = 0;
+  /** Response handlers by query ID. */
+  private readonly pending = new Map<number, (response: Buffer) => void>();
+  private lastQueryId = 0;
 
   constructor() {
-    // The machine of a dead server says that its port is closed. That is an error of the socket, and of no question.
+    // A dead server causes an ICMP "port unreachable". It is reported on the socket and cannot be matched to a query.
     this.socket.on("error", () => undefined);
-    this.socket.on("message", (message) => this.waiting.get(message.readUInt16BE(0))?.(message));
+    this.socket.on("message", (message) => this.pending.get(message.readUInt16BE(0))?.(message));
   }
 
   /**
-   * @param server address of the node that is asked
-   * @returns the records of a name, none where the name does not exist
-   * @throws where the answer is an error (SERVFAIL), or there is none within 4 s
+   * @param server the address of the node to query
+   * @returns the records for the name; empty if the name does not exist
+   * @throws on an error response such as SERVFAIL, or if there is no response within 4 s
    */
   async records(server: string, name: string, type: "A" | "SRV"): Promise<Answer[]> {
-    const message = (await this.ask(server, name, type)) ?? (await this.ask(server, name, type));
-    if (!message) throw new Error(`no answer of ${server}:${ports.dns} for ${name}`);
-    const answer = decode(message);
-    const code = (answer.flags ?? 0) & 0xf;
-    if (code !== 0 && code !== 3) throw new Error(`${server} answers ${name} with DNS error ${code}`);
-    return answer.answers ?? [];
+    const message = (await this.query(server, name, type)) ?? (await this.query(server, name, type));
+    if (!message) throw new Error(`DNS query for ${name} to ${server}:${ports.dns} timed out`);
+
+    const response = decode(message);
+    const code = (response.flags ?? 0) & 0xf;
+    if (code !== responseCodes.noError && code !== responseCodes.nxDomain) {
+      throw new Error(`DNS query for ${name} to ${server} failed with response code ${code}`);
+    }
+    return response.answers ?? [];
   }
 
-  /** The addresses of a name. As `records` in all else. */
+  /** Resolves a name to its IPv4 addresses. Fails like `records`. */
   async addresses(server: string, name: string): Promise<string[]> {
-    return (await this.records(server, name, "A")).flatMap((record) => (record.type === "A" ? record.data : []));
+    const records = await this.records(server, name, "A");
+    return records.flatMap((record) => (record.type === "A" ? record.data : []));
   }
 
   close(): void {
     this.socket.close();
   }
 
-  private async ask(server: string, name: string, type: "A" | "SRV"): Promise<Buffer | undefined> {
-    const id = (this.id = (this.id + 1) % 0x10000);
-    const query = encode({ type: "query", id, questions: [{ type, name }] });
+  /** Sends one query. Returns undefined on timeout. */
+  private async query(server: string, name: string, type: "A" | "SRV"): Promise<Buffer | undefined> {
+    const id = (this.lastQueryId + 1) % 0x10000;
+    this.lastQueryId = id;
+    const packet = encode({ type: "query", id, questions: [{ type, name }] });
+
     let timer: NodeJS.Timeout | undefined;
     try {
-      return await new Promise<Buffer | undefined>((answered) => {
-        timer = setTimeout(() => answered(undefined), patience);
-        this.waiting.set(id, answered);
-        this.socket.send(query, ports.dns, server);
+      return await new Promise<Buffer | undefined>((resolve) => {
+        timer = setTimeout(() => resolve(undefined), queryTimeoutMs);
+        this.pending.set(id, resolve);
+        this.socket.send(packet, ports.dns, server);
       });
     } finally {
       clearTimeout(timer);
-      this.waiting.delete(id);
+      this.pending.delete(id);
     }
   }
 }
 
-/** Asks a node's DNS one question. As `Resolver.records` in all else. */
+/** Performs a single lookup with a temporary resolver. See `Resolver.records`. */
 export async function lookup(server: string, name: string, type: "A" | "SRV"): Promise<Answer[]> {
   const resolver = new Resolver();
   try {

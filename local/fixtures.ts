@@ -3,96 +3,101 @@ import { pinnedVersion } from "../consul/releases";
 import { tokenUuid } from "../consul/secrets";
 import { secretOutputs } from "../stacks/outputs";
 import { checkInputs } from "./fake-cloud";
-import { plain } from "./marks";
-import { ProgramRun, Providers, runProgram, stackConfig } from "./program";
+import { unwrapSecrets } from "./marks";
+import { MockProviders, MockResourceResult, ProgramRun, runProgram, stackConfig } from "./program";
 
-// The program without any provider: for `npm run preview`, `npm run expected` and the tests.
+// Runs the Pulumi program offline with deterministic fake values, for `npm run preview`, `npm run expected` and tests.
 
 /**
- * Providers that answer with made-up values, the same at each run. `secrets` has every secret that was handed out. A
- * resource or function that is not listed here is an error, so that nothing new goes unnoticed.
+ * Mock providers that return the same fake values in every run. A resource type or function without a fixture is an
+ * error, so that a new one cannot go unnoticed.
  */
-export class FixtureProviders implements Providers {
-  /** Every secret handed out, raw and in the forms the program makes of it. */
+export class FixtureProviders implements MockProviders {
+  /** Every secret returned so far, both raw and in each encoding that the program derives from it. */
   readonly secrets = new Set<string>();
 
-  /** @param stackOutputs the outputs of every stack that the program refers to */
+  /** @param stackOutputs the outputs returned for every StackReference */
   constructor(private readonly stackOutputs: Readonly<Record<string, unknown>> = {}) {}
 
-  resource({ type, name, inputs }: Parameters<Providers["resource"]>[0]) {
-    const given = inputs as Record<string, unknown>;
-    if (type.startsWith("alicloud:")) checkInputs(name, plain(given) as Record<string, unknown>);
+  resource(args: Parameters<MockProviders["resource"]>[0]): MockResourceResult {
+    const { type, name } = args;
+    const inputs = args.inputs as Record<string, unknown>;
+    if (type.startsWith("alicloud:")) checkInputs(name, unwrapSecrets(inputs) as Record<string, unknown>);
+
     switch (type) {
       case "random:index/randomPassword:RandomPassword": {
-        const length = Number(given.length);
+        const length = Number(inputs.length);
         const result = createHash("sha512").update(name).digest("hex").slice(0, length);
-        this.secrets.add(result).add(Buffer.from(result, "hex").toString("base64")).add(tokenUuid(result));
-        return { id: "none", state: { ...given, result } };
+        this.secrets.add(result);
+        this.secrets.add(Buffer.from(result, "hex").toString("base64"));
+        this.secrets.add(tokenUuid(result));
+        return { id: "none", state: { ...inputs, result } };
       }
       case "random:index/randomUuid7:RandomUuid7":
-        return { id: `${name}-id`, state: { ...given, result: "047a33a8-7800-7000-8000-000000000000" } };
+        return { id: `${name}-id`, state: { ...inputs, result: "047a33a8-7800-7000-8000-000000000000" } };
       case "tls:index/privateKey:PrivateKey": {
         const privateKeyPem = `-----BEGIN FIXTURE KEY-----\n${name}\n-----END FIXTURE KEY-----\n`;
         this.secrets.add(privateKeyPem);
-        return { id: `${name}-id`, state: { ...given, privateKeyPem } };
+        return { id: `${name}-id`, state: { ...inputs, privateKeyPem } };
       }
       case "tls:index/certRequest:CertRequest":
-        return { id: `${name}-id`, state: { ...given, certRequestPem: pem("REQUEST", name) } };
+        return { id: `${name}-id`, state: { ...inputs, certRequestPem: fakePem("REQUEST", name) } };
       case "tls:index/selfSignedCert:SelfSignedCert":
       case "tls:index/locallySignedCert:LocallySignedCert": {
         const dates = { validityStartTime: "2026-11-21T00:00:00Z", validityEndTime: "2126-11-19T00:00:00Z" };
-        return { id: `${name}-id`, state: { ...given, certPem: pem("CERTIFICATE", name), ...dates } };
+        return { id: `${name}-id`, state: { ...inputs, certPem: fakePem("CERTIFICATE", name), ...dates } };
       }
       case "pulumi:pulumi:StackReference": {
         const secretOutputNames = [...secretOutputs];
         return { id: name, state: { name, outputs: this.stackOutputs, secretOutputNames } };
       }
       case "pulumi:index:Stash":
-        return { id: `${name}-id`, state: given };
+        return { id: `${name}-id`, state: inputs };
       case "alicloud:ecs/ecsDisk:EcsDisk":
-        return { id: `d-${createHash("sha256").update(name).digest("hex").slice(0, 20)}`, state: given };
+        return { id: `d-${createHash("sha256").update(name).digest("hex").slice(0, 20)}`, state: inputs };
       case "alicloud:ram/role:Role":
         return {
           id: `${name}-id`,
-          state: { ...given, arn: `acs:ram::1234567890123456:role/${String(given.roleName)}` },
+          state: { ...inputs, arn: `acs:ram::1234567890123456:role/${String(inputs.roleName)}` },
         };
       case "kubernetes:core/v1:Service": {
-        const spec = { clusterIP: "10.96.0.53", ...(given.spec as object) };
-        return { id: `${name}-id`, state: { ...given, spec } };
+        const spec = { clusterIP: "10.96.0.53", ...(inputs.spec as object) };
+        return { id: `${name}-id`, state: { ...inputs, spec } };
       }
       case "kubernetes:core/v1:Secret": {
-        if (given.type !== "kubernetes.io/service-account-token") break;
+        if (inputs.type !== "kubernetes.io/service-account-token") break;
         const token = `fixture token of ${name}`;
         this.secrets.add(token);
-        return { id: `${name}-id`, state: { ...given, data: serviceAccountToken(token) } };
+        return { id: `${name}-id`, state: { ...inputs, data: fakeServiceAccountData(token) } };
       }
     }
-    if (/^(alicloud|kubernetes|pulumi:providers):/.test(type)) return { id: `${name}-id`, state: given };
-    throw new Error(`the fixtures have no answer for a ${type} (${name})`);
+
+    if (/^(alicloud|kubernetes|pulumi:providers):/.test(type)) return { id: `${name}-id`, state: inputs };
+    throw new Error(`no fixture for resource type ${type} (${name})`);
   }
 
-  call({ token }: Parameters<Providers["call"]>[0]): Record<string, unknown> {
+  call({ token }: Parameters<MockProviders["call"]>[0]): Record<string, unknown> {
     if (token === "alicloud:cs/getClusterCredential:getClusterCredential") {
       this.secrets.add("fixture kubeconfig");
       return { kubeConfig: "fixture kubeconfig" };
     }
-    throw new Error(`the fixtures have no answer for the function ${token}`);
+    throw new Error(`no fixture for the function ${token}`);
   }
 }
 
-/** What Kubernetes fills in. */
-export function serviceAccountToken(token: string): Record<string, string> {
+/** Returns the data that Kubernetes adds to a service account token Secret. */
+export function fakeServiceAccountData(token: string): Record<string, string> {
   return {
     token: Buffer.from(token).toString("base64"),
-    "ca.crt": Buffer.from(pem("CERTIFICATE", "cluster")).toString("base64"),
+    "ca.crt": Buffer.from(fakePem("CERTIFICATE", "cluster")).toString("base64"),
   };
 }
 
-function pem(what: string, name: string): string {
-  return `-----BEGIN ${what}-----\n${name}\n-----END ${what}-----\n`;
+function fakePem(label: string, name: string): string {
+  return `-----BEGIN ${label}-----\n${name}\n-----END ${label}-----\n`;
 }
 
-/** Made-up outputs of the stack prod. */
+/** Fake outputs of the prod stack. */
 export const prodOutputs: Readonly<Record<string, unknown>> = {
   outputsVersion: 1,
   environment: "prod",
@@ -102,7 +107,7 @@ export const prodOutputs: Readonly<Record<string, unknown>> = {
   retryJoin: ["10.16.190.28", "10.16.190.40", "10.16.190.70"],
   serverNames: ["consul-1", "consul-2", "consul-3"],
   serverUrls: ["https://10.16.190.28:8501", "https://10.16.190.40:8501", "https://10.16.190.70:8501"],
-  caCertificate: pem("CERTIFICATE", "ca"),
+  caCertificate: fakePem("CERTIFICATE", "ca"),
   gossipKey: "Zml4dHVyZSBnb3NzaXAga2V5IG9mIHRoZSBwcm9kIHM=",
   gossipKeys: ["Zml4dHVyZSBnb3NzaXAga2V5IG9mIHRoZSBwcm9kIHM="],
   agentToken: "f1c70e5a-0000-4000-8000-00000000a9e7",
@@ -114,7 +119,7 @@ export const prodOutputs: Readonly<Record<string, unknown>> = {
   daysLeft: { ca: 36_500, serverCertificate: 36_500, gossipKey: 36_500 },
 };
 
-/** Made-up outputs of the stack prod-servers, for every stack of agents. */
+/** Fake outputs of the prod-servers stack. Every agents-only stack uses them. */
 export const prodServersOutputs: Readonly<Record<string, unknown>> = {
   ...prodOutputs,
   datacenter: "aly-consul-sh",
@@ -122,31 +127,38 @@ export const prodServersOutputs: Readonly<Record<string, unknown>> = {
   serverUrls: ["https://10.18.190.28:8501", "https://10.18.190.40:8501", "https://10.18.190.70:8501"],
 };
 
-/** A run with its configuration and every secret in it. */
+/** A program run, with its configuration and the fake secrets that it used. */
 export interface FixtureRun extends ProgramRun {
   readonly config: Readonly<Record<string, string>>;
   readonly secrets: ReadonlySet<string>;
 }
 
-/** The environments whose resources are committed in test/expected. */
+/** The stacks that have a snapshot in test/expected. */
 export const environments = [
-  ...["dev", "staging", "prod"],
-  ...["staging-servers", "staging-agents", "prod-servers", "prod-agents"],
+  "dev",
+  "staging",
+  "prod",
+  "staging-servers",
+  "staging-agents",
+  "prod-servers",
+  "prod-agents",
   "local",
 ] as const;
 
 /**
- * Runs the program for a committed stack file with made-up providers.
- * @param change edits the configuration first
- * @param config every setting, in place of those of the stack's file
+ * Runs the program for a committed stack file with `FixtureProviders`.
+ * @param editConfig modifies the configuration before the run
+ * @param config replaces the configuration in the stack file
  */
 export async function runFixture(
   environment: string,
-  change: (config: Record<string, string>) => void = () => undefined,
+  editConfig: (config: Record<string, string>) => void = () => undefined,
   providers = new FixtureProviders(prodServersOutputs),
   config = stackConfig(environment),
 ): Promise<FixtureRun> {
-  change(config);
+  editConfig(config);
   const run = await runProgram(environment, config, providers);
   return { ...run, config, secrets: providers.secrets };
 }
+
+export { fakeServiceAccountData as serviceAccountToken }; // ALIAS

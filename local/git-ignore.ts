@@ -16,9 +16,9 @@ export function ignoreInGit(directory: string, patterns: readonly string[]): voi
   const exists = existsSync(file);
   const current = exists ? readFileSync(file, "utf8") : "";
 
-  const wanted = !exists && isDedicated(directory) ? [".gitignore", ...patterns] : patterns;
+  const entries = !exists && isDedicated(directory) ? [".gitignore", ...patterns] : patterns;
   const present = new Set(current.split(/\r?\n/));
-  const missing = [header, ...wanted.map((pattern) => `/${pattern}`)].filter((line) => !present.has(line));
+  const missing = [header, ...entries.map((pattern) => `/${pattern}`)].filter((line) => !present.has(line));
   if (missing.length === 0) return;
 
   const separator = current === "" || current.endsWith("\n") ? "" : "\n";

@@ -1,21 +1,23 @@
 import { specialSigKey } from "@pulumi/pulumi/runtime/rpc";
 
-// In a request, a secret is wrapped in an object with a key of Pulumi's.
+// In requests to the Pulumi engine, a secret is wrapped in an object that has Pulumi's signature key.
 
-function isWrapped(value: unknown): value is { value: unknown } {
+function isSecretWrapper(value: unknown): value is { value: unknown } {
   return value !== null && typeof value === "object" && specialSigKey in value && "value" in value;
 }
 
-/** Whether anything in a value is marked as secret. */
-export function holdsSecret(value: unknown): boolean {
+/** Whether a value is a secret or has one nested in it. */
+export function containsSecret(value: unknown): boolean {
   if (value === null || typeof value !== "object") return false;
-  return isWrapped(value) || Object.values(value).some(holdsSecret);
+  return isSecretWrapper(value) || Object.values(value).some(containsSecret);
 }
 
-/** A value without the marks of secrets. */
-export function plain(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(plain);
+/** Recursively replaces secrets with their plaintext values. */
+export function unwrapSecrets(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(unwrapSecrets);
   if (value === null || typeof value !== "object") return value;
-  if (isWrapped(value)) return plain(value.value);
-  return Object.fromEntries(Object.entries(value).map(([key, entry]) => [key, plain(entry)]));
+  if (isSecretWrapper(value)) return unwrapSecrets(value.value);
+  return Object.fromEntries(Object.entries(value).map(([key, entry]) => [key, unwrapSecrets(entry)]));
 }
+
+export { unwrapSecrets as plain }; // ALIAS

@@ -1,162 +1,210 @@
 import { styleText } from "util";
 import { stringify } from "yaml";
-import { expectedFile } from "./expected-text";
 import type { Violation } from "../policy/rules";
-import type { Registered } from "./program";
+import { expectedFile } from "./expected-text";
+import type { RegisteredResource } from "./resource-recorder";
 
-/** A resource as test/expected has it. */
-export interface Shown {
+/** A resource in the format of the snapshots in test/expected. */
+export interface PreviewResource {
   readonly urn: string;
   readonly type: string;
   readonly name: string;
-  /** The options of local/program.ts that are set. */
-  readonly options: Partial<Registered["options"]>;
+  /** Only the options that are set. */
+  readonly options: Partial<RegisteredResource["options"]>;
   readonly inputs: Readonly<Record<string, unknown>>;
 }
 
-export interface Difference {
+/** How a resource differs from the committed snapshot. */
+export interface ResourceDiff {
   readonly urn: string;
   readonly change: "added" | "removed" | "changed";
-  /** The change as lines with + and -, for a changed resource. */
+  /** The lines of a unified diff. Empty unless the resource changed. */
   readonly lines: readonly string[];
 }
 
+/** The result of `npm run preview`, and its `--json` output. */
 export interface Preview {
   readonly stack: string;
-  /** Settings that only Pulumi can read: made-up text stands in their place, or they count as not set. */
+  /** The settings that only the Pulumi CLI can resolve. They were replaced by placeholders or treated as unset. */
   readonly unread: readonly string[];
-  readonly resources: readonly Shown[];
-  /** Undefined where nothing is committed for this stack. */
-  readonly differences: readonly Difference[] | undefined;
+  readonly resources: readonly PreviewResource[];
+  /** Undefined if the stack has no committed snapshot. */
+  readonly differences: readonly ResourceDiff[] | undefined;
   readonly violations: readonly Violation[];
 }
 
-export interface Style {
-  /** With the inputs of every resource: its files. */
+export interface PreviewFormatOptions {
+  /** Includes every resource's inputs, such as generated files. */
   readonly full?: boolean;
-  /** With colours, for a terminal. */
+  /** Uses ANSI colours. */
   readonly colours?: boolean;
 }
 
-type Paint = (style: "red" | "green" | "yellow" | "dim", text: string) => string;
+type Colour = "red" | "green" | "yellow" | "dim";
+type Paint = (colour: Colour, text: string) => string;
 
-/** The preview for a person: the verdict, every resource in the tree that they form, and the verdict with its reasons. */
-export function render(preview: Preview, { full = false, colours = false }: Style = {}): string {
-  const paint: Paint = (style, text) => (colours ? styleText(style, text, { validateStream: false }) : text);
-  const parts = [
-    verdict(preview, paint),
-    tree(preview.resources, full, paint),
-    differences(preview, paint),
-    violations(preview, paint),
-    verdict(preview, paint),
+const changeStyles = {
+  added: { symbol: "+", colour: "green" },
+  removed: { symbol: "-", colour: "red" },
+  changed: { symbol: "~", colour: "yellow" },
+} as const;
+
+/** Formats a preview for the terminal. The summary comes both first and last, because the rest can be long. */
+export function formatPreview(preview: Preview, { full = false, colours = false }: PreviewFormatOptions = {}): string {
+  const paint: Paint = (colour, text) => (colours ? styleText(colour, text, { validateStream: false }) : text);
+
+  const summary = formatSummary(preview, paint);
+  const sections = [
+    summary,
+    formatResourceTree(preview.resources, full, paint),
+    formatDiffs(preview, paint),
+    formatViolations(preview.violations, paint),
+    summary,
   ];
-  return parts
+  return sections
     .filter((lines) => lines.length > 0)
     .map((lines) => `${lines.join("\n")}\n`)
     .join("\n");
 }
 
-/** What matters of all in three lines. */
-function verdict(
-  { stack, unread, resources, differences: found, violations: refused }: Preview,
-  paint: Paint,
-): string[] {
-  const changes = (["added", "removed", "changed"] as const)
-    .map((change) => ({ change, count: found?.filter((one) => one.change === change).length ?? 0 }))
-    .filter(({ count }) => count > 0)
-    .map(({ change, count }) => `${count} ${change}`);
-  const committed =
-    found === undefined
-      ? paint("yellow", `Nothing is committed for ${stack} to compare with.`)
-      : changes.length === 0
-        ? paint("green", `No difference to ${expectedFile(stack)}.`)
-        : paint("yellow", `Differences to ${expectedFile(stack)}: ${changes.join(", ")}.`);
-  const policy =
-    refused.length === 0
-      ? paint("green", "The policy pack has no objection.")
-      : paint("red", `The policy pack refuses this, for ${refused.length} reason${refused.length > 1 ? "s" : ""}.`);
-  const unknown = unread.length === 0 ? [] : [paint("yellow", unreadText(unread))];
-  return [`${stack}: ${resources.length} resources`, committed, policy, ...unknown];
+/** Lists the settings that a preview could not resolve. */
+export function formatUnresolvedSettings(paths: readonly string[]): string {
+  return `Not resolved in this preview, because only the Pulumi CLI can read them: ${paths.join(", ")}.`;
 }
 
-/** Says which settings a preview does without. */
-export function unreadText(unread: readonly string[]): string {
-  return `Not known here, since only Pulumi's CLI can read it: ${unread.join(", ")}.`;
-}
-
-/** A line for each resource below its parent, and the inputs where `full` says so. */
-function tree(resources: readonly Shown[], full: boolean, paint: Paint): string[] {
-  const urns = new Set(resources.map(({ urn }) => urn));
-  const children = (parent: string | undefined) =>
-    resources.filter(({ options }) => (urns.has(options.parent ?? "") ? options.parent : undefined) === parent);
-  const list = (parent: string | undefined, indent: string): string[] =>
-    children(parent).flatMap((resource) => {
-      const { urn, type, name, options, inputs } = resource;
-      const notes = [...(options.protect ? ["protected"] : []), ...waitsFor(resource, resources)];
-      return [
-        `${indent}${name} ${paint("dim", `(${[shortType(type), ...notes].join(", ")})`)}`,
-        ...(full && Object.keys(inputs).length > 0 ? [yaml(inputs).replace(/^(?=.)/gm, `${indent}    | `)] : []),
-        ...list(urn, `${indent}  `),
-      ];
-    });
-  return list(undefined, "");
-}
-
-/**
- * What a resource waits for without taking anything from it: the chain of servers, for one. Where the resource waits for
- * everything in a component, the component stands for all of it, and for whatever that in turn waits for.
- */
-function waitsFor({ options }: Shown, resources: readonly Shown[]): string[] {
-  const { dependsOn = [], inputDependencies = {} } = options;
-  const whole = resources.flatMap(({ urn, name, type }) => {
-    const below = resources.filter((one) => one.options.parent === urn).map((one) => one.urn);
-    return below.length > 1 && below.every((one) => dependsOn.includes(one))
-      ? [{ name: type.endsWith("Servers") ? "the servers" : `all of ${name}`, below }]
-      : [];
-  });
-  const members = new Set(whole.flatMap(({ below }) => below));
-  const behind = resources.filter(({ urn }) => members.has(urn)).flatMap((one) => one.options.dependsOn ?? []);
-  const named = new Set([...Object.values(inputDependencies).flat(), ...members, ...behind]);
-  const others = dependsOn.filter((urn) => !named.has(urn)).map((urn) => urn.split("::").at(-1));
-  const all = [...whole.map(({ name }) => name), ...others];
-  const first = all.slice(0, -1).join(", ");
-  return all.length > 0 ? [`after ${first === "" ? "" : `${first} and `}${all.at(-1) ?? ""}`] : [];
-}
-
-function differences({ stack, differences: found = [] }: Preview, paint: Paint): string[] {
-  if (found.length === 0) return [];
-  return [
-    `Differences to ${expectedFile(stack)} (accept them with: npm run expected):`,
-    ...found.flatMap(({ urn, change, lines }) => [
-      paint(colourOf[change], `  ${signOf[change]} ${urnName(urn)} ${change}`),
-      ...lines.map((line) => {
-        const colour = line.startsWith("+") ? "green" : line.startsWith("-") ? "red" : "dim";
-        return paint(colour, `      ${line}`);
-      }),
-    ]),
-  ];
-}
-const signOf: Readonly<Record<Difference["change"], string>> = { added: "+", removed: "-", changed: "~" };
-const colourOf = { added: "green", removed: "red", changed: "yellow" } as const;
-
-function violations({ violations: refused }: Preview, paint: Paint): string[] {
-  if (refused.length === 0) return [];
-  return [
-    "The policy pack refuses this:",
-    ...refused.map(({ rule, urn, message }) => paint("red", `  ${rule}: ${urn ? `${urnName(urn)} ` : ""}${message}`)),
-  ];
-}
-
-/** A value as YAML without line breaks of its own. */
-export function yaml(value: unknown): string {
+/** Formats a value as YAML without wrapping long lines. */
+export function formatYaml(value: unknown): string {
   return stringify(value, { lineWidth: 0, aliasDuplicateObjects: false }).trimEnd();
 }
 
-function shortType(type: string): string {
+function formatSummary(preview: Preview, paint: Paint): string[] {
+  const lines = [
+    `${preview.stack}: ${preview.resources.length} resources`,
+    summarizeDiffs(preview, paint),
+    summarizeViolations(preview.violations, paint),
+  ];
+  if (preview.unread.length > 0) lines.push(paint("yellow", formatUnresolvedSettings(preview.unread)));
+  return lines;
+}
+
+function summarizeDiffs({ stack, differences }: Preview, paint: Paint): string {
+  if (differences === undefined) return paint("yellow", `No committed snapshot of ${stack} to compare with.`);
+  if (differences.length === 0) return paint("green", `No differences from ${expectedFile(stack)}.`);
+
+  const counts: string[] = [];
+  for (const change of ["added", "removed", "changed"]) {
+    const count = differences.filter((diff) => diff.change === change).length;
+    if (count > 0) counts.push(`${count} ${change}`);
+  }
+  return paint("yellow", `Differences from ${expectedFile(stack)}: ${counts.join(", ")}.`);
+}
+
+function summarizeViolations(violations: readonly Violation[], paint: Paint): string {
+  if (violations.length === 0) return paint("green", "No policy violations.");
+  return paint("red", `${violations.length} policy ${violations.length === 1 ? "violation" : "violations"}.`);
+}
+
+/** Formats one line per resource, indented under its parent. With `full`, each is followed by its inputs. */
+function formatResourceTree(resources: readonly PreviewResource[], full: boolean, paint: Paint): string[] {
+  function formatSubtree(resource: PreviewResource, indent: string): string[] {
+    const { urn, type, name, options, inputs } = resource;
+
+    const details = [shortenType(type)];
+    if (options.protect) details.push("protected");
+    const dependencies = listExplicitDependencies(resource, resources);
+    if (dependencies.length > 0) details.push(`after ${joinWithAnd(dependencies)}`);
+
+    const lines = [`${indent}${name} ${paint("dim", `(${details.join(", ")})`)}`];
+    if (full && Object.keys(inputs).length > 0) lines.push(formatYaml(inputs).replace(/^(?=.)/gm, `${indent}    | `));
+
+    const children = listChildren(urn, resources);
+    return [...lines, ...children.flatMap((child) => formatSubtree(child, `${indent}  `))];
+  }
+
+  const urns = new Set(resources.map(({ urn }) => urn));
+  const roots = resources.filter(({ options }) => !urns.has(options.parent ?? ""));
+  return roots.flatMap((root) => formatSubtree(root, ""));
+}
+
+function listChildren(parentUrn: string, resources: readonly PreviewResource[]): PreviewResource[] {
+  return resources.filter(({ options }) => options.parent === parentUrn);
+}
+
+/**
+ * Names the dependencies that do not come from a resource's inputs, such as the previous server in a rollout. If the
+ * resource depends on every child of a component, the component is listed instead of its children and their
+ * dependencies.
+ */
+function listExplicitDependencies({ options }: PreviewResource, resources: readonly PreviewResource[]): string[] {
+  const { dependsOn = [], inputDependencies = {} } = options;
+  const names: string[] = [];
+  const impliedUrns = new Set(Object.values(inputDependencies).flat());
+
+  for (const component of resources) {
+    const children = listChildren(component.urn, resources);
+    const dependsOnAllChildren = children.length > 1 && children.every(({ urn }) => dependsOn.includes(urn));
+    if (!dependsOnAllChildren) continue;
+
+    names.push(component.type.endsWith("Servers") ? "the servers" : `all of ${component.name}`);
+    for (const child of children) {
+      impliedUrns.add(child.urn);
+      for (const urn of child.options.dependsOn ?? []) impliedUrns.add(urn);
+    }
+  }
+
+  for (const urn of dependsOn) {
+    if (!impliedUrns.has(urn)) names.push(urn.split("::").at(-1) ?? "");
+  }
+  return names;
+}
+
+/** Joins names as "a, b and c". */
+function joinWithAnd(names: readonly string[]): string {
+  const last = names.at(-1) ?? "";
+  return names.length > 1 ? `${names.slice(0, -1).join(", ")} and ${last}` : last;
+}
+
+function formatDiffs({ stack, differences = [] }: Preview, paint: Paint): string[] {
+  if (differences.length === 0) return [];
+
+  const output = [`Differences from ${expectedFile(stack)} (accept them with: npm run expected):`];
+  for (const { urn, change, lines } of differences) {
+    const { symbol, colour } = changeStyles[change];
+    output.push(paint(colour, `  ${symbol} ${formatUrn(urn)} ${change}`));
+    for (const line of lines) output.push(paint(getDiffLineColour(line), `      ${line}`));
+  }
+  return output;
+}
+
+function getDiffLineColour(line: string): Colour {
+  if (line.startsWith("+")) return "green";
+  if (line.startsWith("-")) return "red";
+  return "dim";
+}
+
+function formatViolations(violations: readonly Violation[], paint: Paint): string[] {
+  if (violations.length === 0) return [];
+
+  const lines = violations.map(({ rule, urn, message }) => {
+    const resource = urn ? `${formatUrn(urn)} ` : "";
+    return paint("red", `  ${rule}: ${resource}${message}`);
+  });
+  return ["Policy violations:", ...lines];
+}
+
+/** Shortens a type token such as alicloud:ecs/instance:Instance to "alicloud Instance". */
+function shortenType(type: string): string {
   return type.replace(/^([^:]+):(?:.*[:/])?([^:/]+)$/, "$1 $2");
 }
 
-function urnName(urn: string): string {
-  const [, , types = "", name = urn] = urn.split("::");
-  return `${name} (${shortType(types.split("$").at(-1) ?? "")})`;
+/** Formats a URN as "NAME (SHORT TYPE)". */
+function formatUrn(urn: string): string {
+  const [, , qualifiedType = "", name = urn] = urn.split("::");
+  return `${name} (${shortenType(qualifiedType.split("$").at(-1) ?? "")})`;
 }
+
+export { formatPreview as render }; // ALIAS
+export { formatUnresolvedSettings as unreadText }; // ALIAS
+export { formatYaml as yaml }; // ALIAS
+export type { PreviewResource as Shown }; // ALIAS
+export type { ResourceDiff as Difference }; // ALIAS

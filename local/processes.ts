@@ -7,135 +7,171 @@ import { setTimeout as sleep } from "timers/promises";
 import { ports } from "../consul/config";
 import type { ConsulNode } from "../consul/node";
 
-/** A process, and what distinguishes it from a later process with the same number. */
+/** Identifies a process even if its PID is reused later. Stored in run.json. */
 export interface ProcessId {
   readonly pid: number;
+  /** See `getProcessIdentity`. */
   readonly identity: string;
 }
 
+const gracePeriodMs = 10_000;
+const retryIntervalMs = 50;
+
 /**
- * When a process was started; undefined where there is no such process any more. Its command line says nothing: a process
- * that is being started has none yet.
+ * Returns the start time of a process, which distinguishes it from a later process with the same PID. The command line
+ * would not work, because it is empty while a process is starting.
+ * @returns undefined if the process has exited
  */
-export function identity(pid: number): string | undefined {
+export function getProcessIdentity(pid: number): string | undefined {
   if (process.platform !== "linux") {
     const { stdout } = spawnSync("ps", ["-o", "lstart=", "-p", String(pid)], { encoding: "utf8" });
     return stdout.trim() || undefined;
   }
+
   try {
-    // The name in parentheses may hold anything. The state follows it and, as the 22nd field, the start time.
-    const fields = readFileSync(`/proc/${pid}/stat`, "utf8")
-      .replace(/^.*\) /s, "")
-      .split(" ");
-    if (fields[0] === "Z") return undefined;
-    // Ticks since the boot, and which boot that was.
-    return `${fields[19] ?? ""} ${readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim()}`;
+    // Skip past the command name, which is in parentheses and can contain any character. What remains starts with field
+    // 3, the state. Field 22 is the start time in clock ticks since boot.
+    const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
+    const fields = stat.replace(/^.*\) /s, "").split(" ");
+    const isZombie = fields[0] === "Z";
+    if (isZombie) return undefined;
+
+    const startTicks = fields[19] ?? "";
+    const bootId = readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();
+    return `${startTicks} ${bootId}`;
   } catch {
     return undefined;
   }
 }
 
-/** The process of a node. */
+/** The process that runs a Consul node. */
 export class NodeProcess {
   readonly id: ProcessId;
-  /** How the process ended, such as "status 1" or "SIGKILL"; never rejected. */
+  /** Resolves with the exit status or signal, such as "status 1" or "SIGKILL". Never rejects. */
   readonly ended: Promise<string>;
+  private readonly child: ChildProcess;
 
-  /** @throws where the process cannot be started */
+  /** @throws if the process cannot be started */
   constructor(binary: string, args: readonly string[], directory: string, logFile: string) {
     const log = openSync(logFile, "a", 0o600);
-    // A group of its own: the terminal's Ctrl-C reaches the supervisor alone, which then stops the nodes.
+    // In a separate process group, so that Ctrl-C reaches only the supervisor, which then stops the nodes.
     this.child = spawn(binary, args, { cwd: directory, stdio: ["ignore", log, log], detached: true });
     closeSync(log);
-    const { pid = 0 } = this.child;
-    this.ended = new Promise((ended) => {
-      this.child.once("exit", (status, signal) => {
-        endGroup(pid);
-        ended(signal ?? `status ${status ?? "unknown"}`);
-      });
-      this.child.once("error", (error) => ended(error.message));
-    });
-    this.id = { pid, identity: identity(pid) ?? "" };
-  }
 
-  private readonly child: ChildProcess;
+    const { pid = 0 } = this.child;
+    this.ended = new Promise((resolve) => {
+      this.child.once("exit", (status, signal) => {
+        killProcessGroup(pid);
+        resolve(signal ?? `status ${status ?? "unknown"}`);
+      });
+      this.child.once("error", (error) => resolve(error.message));
+    });
+    this.id = { pid, identity: getProcessIdentity(pid) ?? "" };
+  }
 
   signal(signal: NodeJS.Signals): void {
     this.child.kill(signal);
   }
 
+  /** See `terminateProcess`. */
   end(signal: NodeJS.Signals): Promise<void> {
-    return end(this.child, this.ended, signal);
+    return terminateProcess(this.child, this.ended, signal);
   }
 }
 
-/** Ends what a process that is gone has left in its group, as a container or a unit does. */
-function endGroup(pid: number): void {
+/** Kills the children that an exited process left behind, as a container runtime or systemd would. */
+function killProcessGroup(pid: number): void {
   try {
     process.kill(-pid, "SIGKILL");
   } catch {
-    // Nothing is left.
+    // The group is already empty.
   }
 }
 
-/** Sends a signal, wakes the process in case it is frozen, and waits until the process is gone; after 10 s it is killed. */
-export async function end(child: ChildProcess, ended: Promise<unknown>, signal: NodeJS.Signals): Promise<void> {
+/** Sends a signal, resumes the process in case it is paused, and waits for it to exit. Sends SIGKILL after 10 s. */
+export async function terminateProcess(
+  child: ChildProcess,
+  exited: Promise<unknown>,
+  signal: NodeJS.Signals,
+): Promise<void> {
   child.kill(signal);
   child.kill("SIGCONT");
-  const late = setTimeout(() => child.kill("SIGKILL"), 10_000);
-  await ended;
-  clearTimeout(late);
+
+  const killTimer = setTimeout(() => child.kill("SIGKILL"), gracePeriodMs);
+  await exited;
+  clearTimeout(killTimer);
 }
 
-/** @throws one line, where a node's address is none of this machine, or one of the node's ports is taken */
-export async function assertFree(nodes: readonly ConsulNode[]): Promise<void> {
-  const addresses = nodes.map(({ address }) => address).join(" ");
-  await Promise.all(nodes.flatMap(attempts));
+/** @throws if a node's address is not assigned to this machine, or one of its ports is in use */
+export async function assertPortsAvailable(nodes: readonly ConsulNode[]): Promise<void> {
+  type Listener = NodeJS.EventEmitter & { close(): unknown };
 
-  function attempts(node: ConsulNode): Promise<void>[] {
-    const tcp = node.role === "server" ? Object.values(ports) : [ports.gossip, ports.http, ports.dns];
-    return [
-      ...tcp.map((port) => bound(createServer().listen(port, node.address), node, port)),
-      ...[ports.gossip, ports.dns].map((port) => bound(createSocket("udp4").bind(port, node.address), node, port)),
-    ];
-  }
-
-  type Endpoint = NodeJS.EventEmitter & { close(): unknown };
-  async function bound(endpoint: Endpoint, { name, address }: ConsulNode, port: number): Promise<void> {
+  async function probe(listener: Listener, node: ConsulNode, port: number): Promise<void> {
     try {
-      await once(endpoint, "listening");
+      await once(listener, "listening");
     } catch (cause) {
-      const { code, message } = cause as NodeJS.ErrnoException;
-      const known: Record<string, string> = {
-        EADDRINUSE: `${address}:${port} of ${name} is taken: is another cluster running? End it, or change the address`,
-        // Linux has all of 127.0.0.0/8, macOS 127.0.0.1 alone.
-        EADDRNOTAVAIL: `${address} of ${name} is no address of this machine: for a in ${addresses}; do sudo ifconfig lo0 alias $a; done`,
-      };
-      throw new Error(known[code ?? ""] ?? `${address}:${port} of ${name} cannot be used: ${message}`, { cause });
+      throw new Error(describeBindError(cause as NodeJS.ErrnoException, node, port, nodes), { cause });
     }
-    const closed = once(endpoint, "close");
-    endpoint.close();
+
+    const closed = once(listener, "close");
+    listener.close();
     await closed;
   }
+
+  const probes = nodes.flatMap((node) => {
+    const tcpPorts = node.role === "server" ? Object.values(ports) : [ports.gossip, ports.http, ports.dns];
+    const udpPorts = [ports.gossip, ports.dns];
+    return [
+      ...tcpPorts.map((port) => probe(createServer().listen(port, node.address), node, port)),
+      ...udpPorts.map((port) => probe(createSocket("udp4").bind(port, node.address), node, port)),
+    ];
+  });
+  await Promise.all(probes);
+}
+
+function describeBindError(
+  { code, message }: NodeJS.ErrnoException,
+  { name, address }: ConsulNode,
+  port: number,
+  allNodes: readonly ConsulNode[],
+): string {
+  const prefix = `${name} cannot bind to ${address}:${port}`;
+
+  if (code === "EADDRINUSE") {
+    return `${prefix}: address already in use. If another cluster is running, stop it or change the node's address`;
+  }
+  if (code === "EADDRNOTAVAIL") {
+    // Linux assigns all of 127.0.0.0/8 to the loopback interface; macOS assigns only 127.0.0.1.
+    const addresses = allNodes.map((node) => node.address).join(" ");
+    return (
+      `${prefix}: the address is not assigned to this machine. ` +
+      `Add loopback aliases with: for a in ${addresses}; do sudo ifconfig lo0 alias $a; done`
+    );
+  }
+  return `${prefix}: ${message}`;
 }
 
 /**
- * Tries until an attempt works, every 50 ms.
- * @param failed is asked after each failure: gives an error where there is no point in trying again
- * @throws that error
+ * Retries an operation every 50 ms until it succeeds.
+ * @param getFatalError called after each failure; returns an error to throw, or undefined to keep retrying
  */
-export async function untilDone<T>(
+export async function retryUntilSuccess<T>(
   attempt: () => Promise<T>,
-  failed: (problem: Error) => Error | undefined,
+  getFatalError: (lastError: Error) => Error | undefined,
 ): Promise<T> {
   for (;;) {
     try {
       return await attempt();
-    } catch (problem) {
-      const first = problem instanceof AggregateError ? (problem.errors[0] as Error) : (problem as Error);
-      const failure = failed(first);
-      if (failure) throw failure;
+    } catch (error) {
+      const lastError = error instanceof AggregateError ? (error.errors[0] as Error) : (error as Error);
+      const fatalError = getFatalError(lastError);
+      if (fatalError) throw fatalError;
     }
-    await sleep(50);
+    await sleep(retryIntervalMs);
   }
 }
+
+export { getProcessIdentity as identity }; // ALIAS
+export { terminateProcess as end }; // ALIAS
+export { assertPortsAvailable as assertFree }; // ALIAS
+export { retryUntilSuccess as untilDone }; // ALIAS

@@ -3,45 +3,47 @@ import { chmodSync, existsSync, readFileSync, renameSync, writeFileSync } from "
 import { stableJson } from "../consul/node";
 import { uuid } from "../consul/secrets";
 import {
-  certRequest,
-  Inputs,
-  locallySignedCert,
-  Made,
+  createCertRequest,
+  CreatedResource,
+  generatePrivateKey,
+  issueLocallySignedCert,
+  issueSelfSignedCert,
   millisecondsPerHour,
-  privateKey,
-  selfSignedCert,
+  ResourceInputs,
 } from "./certificates";
-import type { Provided, Providers } from "./program";
+import type { MockProviders, MockResourceResult } from "./program";
 
-/** One type of resource: the inputs that it heeds, and how it is made from them. */
-interface Kind {
-  readonly inputs: readonly string[];
-  readonly make: (inputs: Inputs, now: Date) => Made | Promise<Made>;
+/** The local implementation of one resource type. */
+interface ResourceHandler {
+  readonly supportedInputs: readonly string[];
+  readonly create: (inputs: ResourceInputs, now: Date) => CreatedResource | Promise<CreatedResource>;
 }
 
-/** What is remembered of one resource: a fingerprint of its inputs, and what was made for them. */
-interface Remembered extends Made {
+interface StoredResource extends CreatedResource {
+  /** The SHA-256 digest of the inputs that the resource was created from. */
   readonly inputs: string;
 }
 
+/** The contents of state.json. */
 interface StateFile {
-  /** Names these keys: data that was written with them has the same id beside it. */
+  /** Identifies this set of keys. Each node's directory records the ID that its data was written with. */
   readonly id: string;
-  readonly resources: Record<string, Remembered>;
+  readonly resources: Record<string, StoredResource>;
 }
 
 /**
- * Answers for the random and tls resources of this program as their providers would: with real passwords, keys and
- * certificates. They are kept in a file, so the same inputs give the same result at the next start. A resource whose
- * inputs have changed is made anew, as is a certificate within its `earlyRenewalHours`.
+ * Implements the random and tls resources that the program uses, with real passwords, keys and certificates.
+ *
+ * Results are stored in a state file, so the same inputs give the same result in the next run. A resource is replaced
+ * if its inputs change, and a certificate also when it is within `earlyRenewalHours` of expiry.
  */
-export class LocalProviders implements Providers {
+export class LocalProviders implements MockProviders {
   private readonly state: StateFile;
 
   /**
-   * @param file where results are kept, mode 0600: it holds private keys
-   * @param now the clock that certificates go by
-   * @throws where the file is there and cannot be read
+   * @param file the state file; written with mode 0600 because it holds private keys
+   * @param now the clock used to issue and renew certificates
+   * @throws if the state file exists but is invalid
    */
   constructor(
     private readonly file: string,
@@ -50,33 +52,38 @@ export class LocalProviders implements Providers {
     this.state = existsSync(file) ? readState(file) : { id: randomBytes(8).toString("hex"), resources: {} };
   }
 
-  /** Names the keys in the file; made with the file and never changed. */
+  /** Identifies the set of keys in the state file. Generated with the file and never changed. */
   get id(): string {
     return this.state.id;
   }
 
-  async resource({ type, name, inputs }: Parameters<Providers["resource"]>[0]): Promise<Provided> {
-    const given = inputs as Inputs;
-    const kind = Object.hasOwn(kinds, type) ? kinds[type] : undefined;
-    if (!kind) throw new Error(`${name}: there is no local provider for a ${type}, see local/providers.ts`);
-    const unknown = Object.keys(given).filter((key) => !kind.inputs.includes(key));
-    if (unknown.length > 0) throw new Error(`${name}: the local ${type} does not know ${unknown.join(", ")}`);
+  async resource(args: Parameters<MockProviders["resource"]>[0]): Promise<MockResourceResult> {
+    const { type, name } = args;
+    const inputs = args.inputs as ResourceInputs;
+
+    const handler = Object.hasOwn(handlers, type) ? handlers[type] : undefined;
+    if (!handler) throw new Error(`${name}: there is no local provider for resource type ${type}; ${platformHint}`);
+
+    const unsupported = Object.keys(inputs).filter((key) => !handler.supportedInputs.includes(key));
+    if (unsupported.length > 0) {
+      throw new Error(`${name}: the local provider for ${type} does not support ${unsupported.join(", ")}`);
+    }
 
     const key = `${type}::${name}`;
-    const fingerprint = createHash("sha256").update(stableJson(given)).digest("hex");
-    let known = this.state.resources[key];
-    if (known?.inputs !== fingerprint || this.isDue(known, given)) {
-      known = { inputs: fingerprint, ...(await kind.make(given, this.now())) };
-      this.state.resources[key] = known;
+    const inputsDigest = createHash("sha256").update(stableJson(inputs)).digest("hex");
+    let stored = this.state.resources[key];
+    if (stored?.inputs !== inputsDigest || this.needsRenewal(stored, inputs)) {
+      stored = { inputs: inputsDigest, ...(await handler.create(inputs, this.now())) };
+      this.state.resources[key] = stored;
     }
-    return { id: known.id, state: { ...given, ...known.outputs } };
+    return { id: stored.id, state: { ...inputs, ...stored.outputs } };
   }
 
-  call({ token }: Parameters<Providers["call"]>[0]): never {
-    throw new Error(`there is no local provider for the function ${token}, see local/providers.ts`);
+  call({ token }: Parameters<MockProviders["call"]>[0]): never {
+    throw new Error(`there is no local provider for the function ${token}; ${platformHint}`);
   }
 
-  /** Writes what is remembered, all of it or nothing. */
+  /** Writes the state file atomically. */
   save(): void {
     const temporary = `${this.file}.${process.pid}.tmp`;
     writeFileSync(temporary, stableJson(this.state), { mode: 0o600 });
@@ -84,35 +91,41 @@ export class LocalProviders implements Providers {
     renameSync(temporary, this.file);
   }
 
-  private isDue({ outputs }: Remembered, inputs: Inputs): boolean {
+  private needsRenewal({ outputs }: StoredResource, inputs: ResourceInputs): boolean {
     if (typeof outputs.validityEndTime !== "string") return false;
-    const early = Number(inputs.earlyRenewalHours ?? 0) * millisecondsPerHour;
-    return this.now().getTime() + early >= Date.parse(outputs.validityEndTime);
+
+    const earlyRenewalMs = Number(inputs.earlyRenewalHours ?? 0) * millisecondsPerHour;
+    return this.now().getTime() + earlyRenewalMs >= Date.parse(outputs.validityEndTime);
   }
 }
+
+const platformHint = "a local cluster needs a stack whose servers and agents use `platform: local`";
 
 function readState(file: string): StateFile {
   try {
     const state = JSON.parse(readFileSync(file, "utf8")) as Partial<StateFile>;
-    if (typeof state.id !== "string" || typeof state.resources !== "object") throw new Error("it has no keys in it");
+    if (typeof state.id !== "string" || typeof state.resources !== "object") {
+      throw new Error("missing `id` or `resources`");
+    }
     return state as StateFile;
   } catch (error) {
-    const [why = ""] = (error as Error).message.split("\n");
-    throw new Error(`${file} cannot be read (${why}): put a copy of it back, or forget keys and data with --reset`, {
-      cause: error,
-    });
+    const [reason = ""] = (error as Error).message.split("\n");
+    throw new Error(
+      `${file} cannot be read (${reason}): restore it from a backup, or delete all keys and data with --reset`,
+      { cause: error },
+    );
   }
 }
 
-const kinds: Readonly<Record<string, Kind>> = {
+const handlers: Readonly<Record<string, ResourceHandler>> = {
   "random:index/randomPassword:RandomPassword": {
-    inputs: ["length", "lower", "upper", "numeric", "special", "overrideSpecial"],
-    make: randomPassword,
+    supportedInputs: ["length", "lower", "upper", "numeric", "special", "overrideSpecial"],
+    create: generatePassword,
   },
-  "random:index/randomUuid7:RandomUuid7": { inputs: [], make: randomUuid7 },
-  "tls:index/privateKey:PrivateKey": { inputs: ["algorithm", "ecdsaCurve"], make: privateKey },
+  "random:index/randomUuid7:RandomUuid7": { supportedInputs: [], create: generateUuid7 },
+  "tls:index/privateKey:PrivateKey": { supportedInputs: ["algorithm", "ecdsaCurve"], create: generatePrivateKey },
   "tls:index/selfSignedCert:SelfSignedCert": {
-    inputs: [
+    supportedInputs: [
       "allowedUses",
       "dnsNames",
       "earlyRenewalHours",
@@ -124,14 +137,14 @@ const kinds: Readonly<Record<string, Kind>> = {
       "subject",
       "validityPeriodHours",
     ],
-    make: selfSignedCert,
+    create: issueSelfSignedCert,
   },
   "tls:index/certRequest:CertRequest": {
-    inputs: ["privateKeyPem", "subject", "dnsNames", "ipAddresses"],
-    make: certRequest,
+    supportedInputs: ["privateKeyPem", "subject", "dnsNames", "ipAddresses"],
+    create: createCertRequest,
   },
   "tls:index/locallySignedCert:LocallySignedCert": {
-    inputs: [
+    supportedInputs: [
       "allowedUses",
       "caCertPem",
       "caPrivateKeyPem",
@@ -141,26 +154,28 @@ const kinds: Readonly<Record<string, Kind>> = {
       "setSubjectKeyId",
       "validityPeriodHours",
     ],
-    make: locallySignedCert,
+    create: issueLocallySignedCert,
   },
 };
 
-function randomPassword(inputs: Inputs): Made {
-  const alphabet = [
-    inputs.lower === false ? "" : "abcdefghijklmnopqrstuvwxyz",
-    inputs.upper === false ? "" : "ABCDEFGHIJKLMNOPQRSTUVWXYZ",
-    inputs.numeric === false ? "" : "0123456789",
-    inputs.special === false ? "" : ((inputs.overrideSpecial as string | undefined) ?? "!@#$%&*()-_=+[]{}<>:?"),
-  ].join("");
-  const result = Array.from({ length: Number(inputs.length) }, () => alphabet.charAt(randomInt(alphabet.length)));
-  return { id: "none", outputs: { result: result.join("") } };
+/** Implements random.RandomPassword. */
+function generatePassword(inputs: ResourceInputs): CreatedResource {
+  let alphabet = "";
+  if (inputs.lower !== false) alphabet += "abcdefghijklmnopqrstuvwxyz";
+  if (inputs.upper !== false) alphabet += "ABCDEFGHIJKLMNOPQRSTUVWXYZ";
+  if (inputs.numeric !== false) alphabet += "0123456789";
+  if (inputs.special !== false) alphabet += (inputs.overrideSpecial as string | undefined) ?? "!@#$%&*()-_=+[]{}<>:?";
+
+  const characters = Array.from({ length: Number(inputs.length) }, () => alphabet.charAt(randomInt(alphabet.length)));
+  return { id: "none", outputs: { result: characters.join("") } };
 }
 
-function randomUuid7(_: Inputs, now: Date): Made {
-  const time = now.getTime().toString(16).padStart(12, "0");
+/** Implements random.RandomUuid7: a 48-bit timestamp, the version and variant bits, and random data. */
+function generateUuid7(_inputs: ResourceInputs, now: Date): CreatedResource {
+  const timestamp = now.getTime().toString(16).padStart(12, "0");
   const random = randomBytes(10).toString("hex");
   const variant = ((parseInt(random.charAt(3), 16) & 0x3) | 0x8).toString(16);
-  const digits = `${time}7${random.slice(0, 3)}${variant}${random.slice(4, 19)}`;
-  const result = uuid(digits);
+
+  const result = uuid(`${timestamp}7${random.slice(0, 3)}${variant}${random.slice(4, 19)}`);
   return { id: result, outputs: { result } };
 }

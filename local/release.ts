@@ -1,55 +1,66 @@
 import { createHash } from "crypto";
 
-/** A release of Consul as its maker publishes it: one directory for each version, below it zips and their checksums. */
+// HashiCorp publishes each Consul version as a directory of zip archives, their checksums and a signature.
 
-/** The file names of one version. @param system such as linux_amd64 */
+/** The file names in a release directory. `platform` is, for example, linux_amd64. */
 export const releaseFiles = {
-  zip: (version: string, system: string) => `consul_${version}_${system}.zip`,
-  sums: (version: string) => `consul_${version}_SHA256SUMS`,
-  signature: (version: string) => `consul_${version}_SHA256SUMS.sig`,
+  zip: (version: string, platform: string): string => `consul_${version}_${platform}.zip`,
+  sums: (version: string): string => `consul_${version}_SHA256SUMS`,
+  signature: (version: string): string => `consul_${version}_SHA256SUMS.sig`,
 };
 
-/** The checksum of a file in the text of SHA256SUMS. */
-export function sumIn(sums: string, file: string): string | undefined {
-  return sums
-    .split("\n")
-    .map((line) => line.trim().split(/\s+/))
-    .find(([, name]) => name === file)?.[0];
+/** Looks up a file's checksum in the contents of a SHA256SUMS file. */
+export function findChecksum(sums: string, file: string): string | undefined {
+  for (const line of sums.split("\n")) {
+    const [checksum, name] = line.trim().split(/\s+/);
+    if (name === file) return checksum;
+  }
+  return undefined;
 }
 
-/** SHA-256 in hex. */
+/** Returns the hex-encoded SHA-256 digest. */
 export function sha256(body: Uint8Array): string {
   return createHash("sha256").update(body).digest("hex");
 }
 
 /**
- * The body of an answer.
- * @param timeout milliseconds for the first piece and between two pieces, not for the whole
- * @param progress takes how much of it is there, such as "40 %"
+ * Downloads a file into memory.
+ * @param idleTimeoutMs limits the wait for each chunk, not the whole download
+ * @param onProgress called about every 5 % with the amount downloaded, such as "40 %"
  */
-export async function fetched(
+export async function downloadFile(
   url: string,
-  timeout: number,
-  progress: (share: string) => void = () => undefined,
+  idleTimeoutMs: number,
+  onProgress: (percentage: string) => void = () => undefined,
 ): Promise<Uint8Array> {
   const controller = new AbortController();
-  const abort = () => controller.abort(new Error(`no answer within ${timeout / 1000} s`));
-  const timer = setTimeout(abort, timeout);
+  const timer = setTimeout(() => {
+    controller.abort(new Error(`no response within ${idleTimeoutMs / 1000} s`));
+  }, idleTimeoutMs);
+
   try {
     const response = await fetch(url, { signal: controller.signal });
     if (!response.ok || !response.body) throw new Error(`HTTP status ${response.status}`);
-    const total = Number(response.headers.get("content-length") ?? 0);
-    const pieces: Uint8Array[] = [];
-    let size = 0;
-    let said = 0;
-    for await (const piece of response.body as AsyncIterable<Uint8Array>) {
+
+    const totalBytes = Number(response.headers.get("content-length") ?? 0);
+    const chunks: Uint8Array[] = [];
+    let receivedBytes = 0;
+    let reportedBytes = 0;
+    for await (const chunk of response.body as AsyncIterable<Uint8Array>) {
       timer.refresh();
-      pieces.push(piece);
-      size += piece.length;
-      if (total > 0 && size - said > total / 20) progress(`${Math.floor((100 * (said = size)) / total)} %`);
+      chunks.push(chunk);
+      receivedBytes += chunk.length;
+
+      if (totalBytes > 0 && receivedBytes - reportedBytes > totalBytes / 20) {
+        reportedBytes = receivedBytes;
+        onProgress(`${Math.floor((100 * receivedBytes) / totalBytes)} %`);
+      }
     }
-    return Buffer.concat(pieces);
+    return Buffer.concat(chunks);
   } finally {
     clearTimeout(timer);
   }
 }
+
+export { downloadFile as fetched }; // ALIAS
+export { findChecksum as sumIn }; // ALIAS

@@ -1,34 +1,42 @@
 import { existsSync, readFileSync } from "fs";
 import type { ConsulNode } from "../consul/node";
 import { runner } from "../consul/sweep";
-import type { RunDirectory } from "./directory";
+import type { ClusterDirectory } from "./directory";
 import { NodeProcess } from "./processes";
 
-/** The processes of a cluster's nodes, by the nodes' names. */
-export class RunningNodes {
+/** Matches an error in Consul's log. Startup errors begin with "==>", as do two lines of the startup banner. */
+const errorLine = /^==> (?!Starting|Log data)|\[ERROR\]/;
+
+/** Starts, tracks and stops the node processes of a local cluster. */
+export class ProcessManager {
   private readonly processes = new Map<string, NodeProcess>();
   private stopped = false;
-  /** The last resort, where this process ends without `stop`. */
+
+  /** A last resort in case the supervisor exits without calling `stopAll`. */
   private readonly killAll = () => this.processes.forEach((node) => node.signal("SIGKILL"));
 
-  /** @param onCrash is told when a node ends that nobody here ended, with the reason in one line */
+  /** @param onCrash called with a one-line reason when a node exits unexpectedly */
   constructor(
-    private readonly directory: RunDirectory,
+    private readonly directory: ClusterDirectory,
     private readonly onCrash: (reason: string) => void,
   ) {}
 
-  /** Makes the directory this process's own. @returns how many nodes of an earlier start were left there and killed */
-  async claim(): Promise<number> {
-    const orphans = await this.directory.claim();
+  /**
+   * Locks the cluster's directory until `stopAll` is called.
+   * @returns the number of orphaned nodes that were killed
+   */
+  async lockDirectory(): Promise<number> {
+    const orphanCount = await this.directory.lock();
     process.once("exit", this.killAll);
-    return orphans;
+    return orphanCount;
   }
 
+  /** The names of the running nodes. */
   get names(): string[] {
     return [...this.processes.keys()];
   }
 
-  has(name: string): boolean {
+  isRunning(name: string): boolean {
     return this.processes.has(name);
   }
 
@@ -36,64 +44,79 @@ export class RunningNodes {
     return this.processes.get(name)?.id.pid;
   }
 
-  /** Starts a node's process. @param keys names the keys in the node's files */
-  start(node: ConsulNode, consul: string, keys: string): void {
+  /**
+   * Writes a node's files and starts its process.
+   * @param keySetId identifies the state file that the node's keys come from
+   */
+  start(node: ConsulNode, consulBinary: string, keySetId: string): void {
     const { name } = node;
-    if (this.has(name)) throw new Error(`${name} runs already`);
-    if (this.stopped) throw new Error(`${name} is not started: this cluster has been stopped`);
-    this.directory.write(node, keys);
+    if (this.isRunning(name)) throw new Error(`${name} is already running`);
+    if (this.stopped) throw new Error(`cannot start ${name}: the cluster has been stopped`);
+
+    this.directory.writeNodeFiles(node, keySetId);
     this.directory.installKeyring(node);
-    const [program = "", ...args] = [...runner(node), consul, ...node.command.slice(1)];
-    const started = new NodeProcess(program, args, this.directory.path, this.directory.logFile(name));
-    this.processes.set(name, started);
-    this.note();
-    void started.ended.then((how) => {
-      if (this.processes.get(name) !== started) return; // `end` ended the process
+
+    const [program = "", ...args] = [...runner(node), consulBinary, ...node.command.slice(1)];
+    const nodeProcess = new NodeProcess(program, args, this.directory.path, this.directory.logFile(name));
+    this.processes.set(name, nodeProcess);
+    this.recordProcesses();
+
+    void nodeProcess.ended.then((exitStatus) => {
+      const wasStopped = this.processes.get(name) !== nodeProcess;
+      if (wasStopped) return;
+
       this.processes.delete(name);
-      this.onCrash(this.lastWords(name, ` with ${how}`));
+      this.onCrash(this.describeExit(name, exitStatus));
     });
   }
 
-  /** Sends a signal where the node runs. */
+  /** Sends a signal to a node if it is running. */
   signal(name: string, signal: NodeJS.Signals): void {
     this.processes.get(name)?.signal(signal);
   }
 
-  /** Ends a node where it runs, and waits until the process is gone: 10 s, then it is killed. */
-  async end(name: string, signal: NodeJS.Signals): Promise<void> {
-    const node = this.processes.get(name);
-    if (!node) return;
+  /** Stops a node if it is running, and waits for it to exit. Sends SIGKILL after 10 s. */
+  async stop(name: string, signal: NodeJS.Signals): Promise<void> {
+    const nodeProcess = this.processes.get(name);
+    if (!nodeProcess) return;
+
     this.processes.delete(name);
-    await node.end(signal);
-    this.note();
+    await nodeProcess.end(signal);
+    this.recordProcesses();
   }
 
-  /** Ends every node for good. May be called at any time, and again. */
-  async stop(): Promise<void> {
+  /** Stops every node permanently and unlocks the directory. Safe to call at any time and more than once. */
+  async stopAll(): Promise<void> {
     this.stopped = true;
-    await Promise.all(this.names.map((name) => this.end(name, "SIGTERM")));
+    await Promise.all(this.names.map((name) => this.stop(name, "SIGTERM")));
+
     process.off("exit", this.killAll);
-    this.directory.release();
+    this.directory.unlock();
   }
 
-  /** All that a node has logged in this directory. */
+  /** Returns a node's whole log, including earlier runs. */
   logs(name: string): string {
     const file = this.directory.logFile(name);
     return existsSync(file) ? readFileSync(file, "utf8") : "";
   }
 
-  /** That a node has ended, and the last error in its log. */
-  lastWords(name: string, how = ""): string {
-    const lines = this.logs(name).split("\n");
-    // Whoever is killed by SIGKILL has no time for a word.
-    const said = how.endsWith("SIGKILL")
-      ? undefined
-      : lines.findLast((line) => /^==> (?!Starting|Log data)|\[ERROR\]/.test(line));
-    return `${name} ended${how}${said === undefined ? "" : `: ${said}`} (log: ${this.directory.logFile(name)})`;
+  /** Describes a node's exit in one line, with the last error in its log. Callers parse "NAME ended with STATUS". */
+  describeExit(name: string, exitStatus?: string): string {
+    let message = `${name} ended`;
+    if (exitStatus !== undefined) message += ` with ${exitStatus}`;
+
+    // A process cannot log anything on SIGKILL, so any error in its log is unrelated.
+    if (exitStatus !== "SIGKILL") {
+      const lines = this.logs(name).split("\n");
+      const lastError = lines.findLast((line) => errorLine.test(line));
+      if (lastError !== undefined) message += `: ${lastError}`;
+    }
+
+    return `${message} (log: ${this.directory.logFile(name)})`;
   }
 
-  private note(): void {
+  private recordProcesses(): void {
     const ids = [...this.processes].map(([name, { id }]) => [name, id] as const);
-    this.directory.note(Object.fromEntries(ids));
+    this.directory.recordProcesses(Object.fromEntries(ids));
   }
 }

@@ -2,68 +2,26 @@ import { existsSync, readdirSync, readFileSync } from "fs";
 import { join } from "path";
 import { jsonSchema } from "../settings";
 import type { Json } from "../settings/json-schema";
+import { parseGoYaml, YamlMap, YamlValue } from "./go-yaml";
 import { packaged, programDir, projectDir } from "./project-dir";
-import { standIn } from "./stand-in";
-import { parseGoYaml, Value, ValueMap } from "./go-yaml";
+import { createPlaceholder } from "./stand-in";
 
-// The one reader of Pulumi.yaml and of stack files. Every task has its settings from here, as `pulumi up` would have them:
-// docs/facts/pulumi.md#stack-files.
+// The only reader of Pulumi.yaml and the stack files. It gives every command the same configuration that `pulumi up`
+// would see: docs/facts/pulumi.md#stack-files.
 
-/** Where a file of Pulumi's is. The package brings those of the cluster on this machine. */
-function place(directory: string, name: string): string {
-  const own = join(directory, name);
-  return packaged && !existsSync(own) ? join(programDir, name) : own;
-}
-
-/** Whether a stack has a file. */
-export const hasStackFile = (stack: string) => existsSync(place(projectDir, `Pulumi.${stack}.yaml`));
-
-/** What a stack's file and Pulumi.yaml give to the program. */
+/** A stack's configuration, merged from its stack file and Pulumi.yaml. */
 export interface StackFile {
-  /** Key to text or JSON, as the engine hands them over. */
+  /** In the form that the Pulumi engine passes to a program: structured values are JSON-encoded. */
   readonly config: Readonly<Record<string, string>>;
-  /** What only Pulumi can read: paths of encrypted values, and `environment` where settings come from Pulumi ESC. */
+  /** What only the Pulumi CLI can resolve: the paths of encrypted values, and `environment` if the stack uses ESC. */
   readonly unread: readonly string[];
 }
 
-/** The stacks that have a file, by name. */
-export function stackNames(directory = projectDir): string[] {
-  return readdirSync(directory)
-    .flatMap((entry) => /^Pulumi\.(.+)\.yaml$/.exec(entry)?.[1] ?? [])
-    .sort();
-}
-
-/**
- * Reads a stack's file. An encrypted value counts as one that nobody set; within a block a text of the right form stands
- * in its place.
- * @throws one line: no such file, or the file with the place and the remedy
- */
-export function readStackFile(stack: string, directory = projectDir): StackFile {
-  const name = `Pulumi.${stack}.yaml`;
-  if (!existsSync(place(directory, name))) {
-    throw new Error(`there is no ${name}; stacks with a file are ${stackNames(directory).join(", ") || "none"}`);
-  }
-  const project = readProject(directory);
-  const unread: string[] = [];
-  const own = read(directory, name, (file) => {
-    if (isSet(file.get("environment"))) unread.push("environment");
-    return configOf(file, project.name).flatMap(([key, value]): [string, string][] => {
-      if (!isEncrypted(value)) return [[key, handed(value, key, unread)]];
-      unread.push(key);
-      return [];
-    });
-  });
-  const config = { ...project.config, ...Object.fromEntries(own) };
-  return { config, unread };
-}
-
-/**
- * The infrastructure settings of a stack, with defaults. Encrypted settings and the contents settings are omitted, so
- * tests and generated files never depend on a user's data. `readStackFile` and `knownConfig` include the contents.
- * @throws as `readStackFile`
- */
-export function stackConfig(stack: string, directory = projectDir): Record<string, string> {
-  return { ...defaults(), ...withoutContents(readStackFile(stack, directory).config) };
+/** The contents of Pulumi.yaml. */
+export interface ProjectFile {
+  readonly name: string;
+  /** Project-level configuration, which a stack file can override. */
+  readonly config: Record<string, string>;
 }
 
 /** The top-level settings that describe a user's data in Consul. */
@@ -74,11 +32,90 @@ export const contentsSettings: readonly string[] = [
   "consul:contentsAllowDeletions",
 ];
 
+export function hasStackFile(stack: string): boolean {
+  return existsSync(resolvePulumiFile(projectDir, `Pulumi.${stack}.yaml`));
+}
+
+/** Returns the sorted names of the stacks that have a stack file. */
+export function listStackNames(directory = projectDir): string[] {
+  return readdirSync(directory)
+    .flatMap((entry) => /^Pulumi\.(.+)\.yaml$/.exec(entry)?.[1] ?? [])
+    .sort();
+}
+
+/**
+ * Reads a stack file. An encrypted top-level value is treated as unset. An encrypted value nested in a structured
+ * setting is replaced by a placeholder in the right format.
+ * @throws if the file is missing or invalid
+ */
+export function readStackFile(stack: string, directory = projectDir): StackFile {
+  const fileName = `Pulumi.${stack}.yaml`;
+  if (!existsSync(resolvePulumiFile(directory, fileName))) {
+    const available = listStackNames(directory).join(", ") || "none";
+    throw new Error(`stack file ${fileName} not found; available stacks: ${available}`);
+  }
+
+  const project = readProject(directory);
+  return parsePulumiFile(directory, fileName, (file) => {
+    const config = { ...project.config };
+    const unresolved: string[] = [];
+
+    const usesEsc = (file.get("environment") ?? null) !== null;
+    if (usesEsc) unresolved.push("environment");
+
+    for (const [key, value] of getConfigEntries(file, project.name)) {
+      if (isEncrypted(value)) unresolved.push(key);
+      else config[key] = encodeConfigValue(value, key, unresolved);
+    }
+    return { config, unread: unresolved };
+  });
+}
+
+/** Reads Pulumi.yaml. */
+export function readProject(directory = projectDir): ProjectFile {
+  return parsePulumiFile(directory, "Pulumi.yaml", (file) => {
+    const name = file.get("name");
+    if (typeof name !== "string") throw new Error("name: the project name is missing");
+
+    const config: Record<string, string> = {};
+    for (const [key, entry] of getConfigEntries(file, name)) {
+      const value = isMap(entry) ? (entry.get("value") ?? entry.get("default") ?? null) : entry;
+      if (value !== null) config[key] = encodeConfigValue(value, key, []);
+    }
+    return { name, config };
+  });
+}
+
+/**
+ * The infrastructure settings of a stack, with defaults. Encrypted settings and the contents settings are omitted, so
+ * tests and generated files never depend on a user's data. `readStackFile` and `loadPlaintextConfig` include the
+ * contents.
+ * @throws if the file is missing or invalid
+ */
+export function stackConfig(stack: string, directory = projectDir): Record<string, string> {
+  return { ...getScalarDefaults(), ...withoutContents(readStackFile(stack, directory).config) };
+}
+
+/**
+ * Loads a stack's settings, with defaults, for a cluster that will actually run and so cannot use placeholders.
+ * @throws if the file is missing or invalid, has encrypted values, or uses Pulumi ESC
+ */
+export function loadPlaintextConfig(stack: string): Record<string, string> {
+  const { config, unread } = readStackFile(stack);
+  if (unread.length > 0) {
+    throw new Error(
+      `Pulumi.${stack}.yaml: ${unread.join(", ")}: only the Pulumi CLI can read encrypted values and ESC ` +
+        "environments. Use plaintext values for a local cluster",
+    );
+  }
+  return { ...getScalarDefaults(), ...config };
+}
+
 /** Returns a configuration without `contentsSettings` and `consul:apps[].contents`. */
 export function withoutContents(config: Readonly<Record<string, string>>): Record<string, string> {
   const result = Object.fromEntries(Object.entries(config).filter(([key]) => !contentsSettings.includes(key)));
 
-  const apps = blockOf(config, "consul:apps");
+  const apps = parseConfigValue(config, "consul:apps");
   if (Array.isArray(apps)) {
     for (const app of apps as ({ contents?: unknown } | null)[]) delete app?.contents;
     result["consul:apps"] = JSON.stringify(apps);
@@ -87,106 +124,116 @@ export function withoutContents(config: Readonly<Record<string, string>>): Recor
   return result;
 }
 
-/** What the program itself takes for settings that are no blocks and that nobody set, as text. */
-function defaults(): Record<string, string> {
+/** Parses a setting as JSON. Returns the raw string if it is not JSON, and undefined if the setting is not set. */
+export function parseConfigValue(config: Readonly<Record<string, string>>, key: string): unknown {
+  const text = config[key];
+  if (text === undefined) return undefined;
+
+  try {
+    return JSON.parse(text) as unknown;
+  } catch {
+    return text;
+  }
+}
+
+/** Returns the defaults of the top-level string and number settings. */
+function getScalarDefaults(): Record<string, string> {
   const settings = Object.entries(jsonSchema().properties ?? {}) as [string, Json][];
-  return Object.fromEntries(
-    settings.flatMap(([key, { default: value }]) =>
-      ["string", "number"].includes(typeof value) ? [[`consul:${key}`, String(value)]] : [],
-    ),
-  );
+
+  const defaults: Record<string, string> = {};
+  for (const [key, { default: value }] of settings) {
+    if (typeof value === "string" || typeof value === "number") defaults[`consul:${key}`] = String(value);
+  }
+  return defaults;
 }
 
 /**
- * The settings of a stack for a cluster that really runs.
- * @throws as `readStackFile`, and where one is encrypted
+ * Returns the path of a project or stack file. The npm package falls back to its bundled files for the local cluster.
  */
-export function knownConfig(stack: string): Record<string, string> {
-  const { config, unread } = readStackFile(stack);
-  if (unread.length === 0) return { ...defaults(), ...config };
-  throw new Error(
-    `Pulumi.${stack}.yaml: ${unread.join(", ")}: only \`pulumi up\` can read this. Put plain values there for a cluster on this machine`,
-  );
+function resolvePulumiFile(directory: string, fileName: string): string {
+  const path = join(directory, fileName);
+  return packaged && !existsSync(path) ? join(programDir, fileName) : path;
 }
 
-/** A setting that is no plain text, of a configuration as the program gets it; undefined where nobody set it. */
-export function blockOf(config: Readonly<Record<string, string>>, key: string): unknown {
-  const given = config[key];
+/** Parses a project or stack file and passes it to `interpret`. Prefixes any error with the file name. */
+function parsePulumiFile<T>(directory: string, fileName: string, interpret: (file: YamlMap) => T): T {
   try {
-    return given === undefined ? undefined : (JSON.parse(given) as unknown);
-  } catch {
-    return given;
-  }
-}
-
-/** What Pulumi.yaml says: the project's name, and the settings that every stack has unless its file has others. */
-export function readProject(directory = projectDir): {
-  readonly name: string;
-  readonly config: Record<string, string>;
-} {
-  return read(directory, "Pulumi.yaml", (file) => {
-    const name = file.get("name");
-    if (typeof name !== "string") throw new Error("name: the project's name is missing");
-    const entries = configOf(file, name).flatMap(([key, entry]): [string, string][] => {
-      const value = isMap(entry) ? (entry.get("value") ?? entry.get("default") ?? null) : entry;
-      return value === null ? [] : [[key, handed(value, key, [])]];
-    });
-    return { name, config: Object.fromEntries(entries) };
-  });
-}
-
-/** Reads one of Pulumi's files. @throws with the file's name in front */
-function read<T>(directory: string, name: string, use: (file: ValueMap) => T): T {
-  try {
-    const file = parseGoYaml(readFileSync(place(directory, name))) ?? new Map<string, Value>();
-    if (!isMap(file)) throw new Error("`config:` and the settings below it are wanted");
-    return use(file);
+    const file = parseGoYaml(readFileSync(resolvePulumiFile(directory, fileName))) ?? new Map<string, YamlValue>();
+    if (!isMap(file)) throw new Error("expected a YAML map with the settings under `config:`");
+    return interpret(file);
   } catch (error) {
-    throw new Error(`${name}: ${(error as Error).message}`, { cause: error });
+    throw new Error(`${fileName}: ${(error as Error).message}`, { cause: error });
   }
 }
 
-/** The entries of `config`, with the project's name in front of keys that have none. */
-function configOf(file: ValueMap, project: string): [string, Value][] {
-  const config = file.get("config") ?? new Map<string, Value>();
-  // In Pulumi.yaml, the directory of the stack files may stand there.
+/** Returns the entries under `config`. Keys without a namespace get the project name as their namespace. */
+function getConfigEntries(file: YamlMap, project: string): [string, YamlValue][] {
+  const config = file.get("config") ?? new Map<string, YamlValue>();
+  // In Pulumi.yaml, `config` can instead name the directory that holds the stack files.
   if (typeof config === "string" && file.has("name")) return [];
-  if (!isMap(config)) throw new Error("config: settings are wanted, each as `key: value`");
-  const entries = Array.from(config, ([given, value]): [string, Value] => {
-    const [, namespace = project, key] = /^(?:([^:]*):(?:config:)?)?([^:]+)$/.exec(given) ?? [];
-    if (key === undefined) throw new Error(`config: ${given} is no key: ${project}:datacenter is one`);
-    return [`${namespace}:${key}`, value];
-  });
-  const twice = entries.find(([key], i) => entries.slice(0, i).some(([other]) => other === key));
-  // Pulumi takes any of the two.
-  if (twice) throw new Error(`config: ${twice[0]} is there twice, with \`${project}:\` and without: drop one of them`);
+  if (!isMap(config)) throw new Error("config: expected a map of `key: value` settings");
+
+  const entries = Array.from(config, ([key, value]): [string, YamlValue] => [qualifyKey(key, project), value]);
+
+  // Pulumi would pick either of two duplicates.
+  const seen = new Set<string>();
+  for (const [key] of entries) {
+    if (seen.has(key)) {
+      throw new Error(`config: duplicate key ${key}, set with and without the \`${project}:\` prefix; remove one`);
+    }
+    seen.add(key);
+  }
   return entries;
 }
 
-const isMap = (value: Value | undefined): value is ValueMap => value instanceof Map;
-const isSet = (value: Value | undefined) => value !== undefined && value !== null;
-const isEncrypted = (value: Value) => isMap(value) && value.size === 1 && typeof value.get("secure") === "string";
-
-/** A setting as the program gets it: text as it is, nothing as no text, and all else as JSON. */
-function handed(value: Value, key: string, unread: string[]): string {
-  if (value === null) return "";
-  return typeof value === "string" ? value : json(value, key, unread);
+/** Normalizes KEY, NAMESPACE:KEY and NAMESPACE:config:KEY to NAMESPACE:KEY. */
+function qualifyKey(rawKey: string, project: string): string {
+  const [, namespace = project, key] = /^(?:([^:]*):(?:config:)?)?([^:]+)$/.exec(rawKey) ?? [];
+  if (key === undefined) throw new Error(`config: invalid key ${rawKey}; expected a key such as ${project}:datacenter`);
+  return `${namespace}:${key}`;
 }
 
-/** JSON with sorted keys and every digit of a number. */
-function json(value: Value, path: string, unread: string[]): string {
+function isMap(value: YamlValue | undefined): value is YamlMap {
+  return value instanceof Map;
+}
+
+function isEncrypted(value: YamlValue): boolean {
+  return isMap(value) && value.size === 1 && typeof value.get("secure") === "string";
+}
+
+/**
+ * Encodes a value as the Pulumi engine does: a string unchanged, null as an empty string, anything else as JSON.
+ * @param encryptedPaths receives the path of each nested encrypted value
+ */
+function encodeConfigValue(value: YamlValue, key: string, encryptedPaths: string[]): string {
+  if (value === null) return "";
+  return typeof value === "string" ? value : encodeJson(value, key, encryptedPaths);
+}
+
+/** Encodes JSON with sorted keys and without rounding large integers. */
+function encodeJson(value: YamlValue, path: string, encryptedPaths: string[]): string {
   if (typeof value === "number" && !Number.isFinite(value)) {
-    throw new Error(`${path}: ${value} is no number that a setting can have`);
+    throw new Error(`${path}: expected a finite number, got ${value}`);
   }
   if (typeof value === "bigint") return String(value);
+
   if (Array.isArray(value)) {
-    return `[${(value as readonly Value[]).map((entry, i) => json(entry, `${path}[${i}]`, unread)).join(",")}]`;
+    const items = (value as readonly YamlValue[]).map((item, i) => encodeJson(item, `${path}[${i}]`, encryptedPaths));
+    return `[${items.join(",")}]`;
   }
   if (!isMap(value)) return JSON.stringify(value);
+
   if (isEncrypted(value)) {
-    unread.push(path);
-    return JSON.stringify(standIn(path, unread.length));
+    encryptedPaths.push(path);
+    return JSON.stringify(createPlaceholder(path, encryptedPaths.length));
   }
-  const entries = [...value].sort(([a], [b]) => (a < b ? -1 : 1));
-  return `{${entries.map(([key, entry]) => `${JSON.stringify(key)}:${json(entry, `${path}.${key}`, unread)}`).join(",")}}`;
+
+  const properties = [...value]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([key, entry]) => `${JSON.stringify(key)}:${encodeJson(entry, `${path}.${key}`, encryptedPaths)}`);
+  return `{${properties.join(",")}}`;
 }
+
+export { listStackNames as stackNames }; // ALIAS
+export { loadPlaintextConfig as knownConfig }; // ALIAS
+export { parseConfigValue as blockOf }; // ALIAS

@@ -4,54 +4,59 @@ import { resolve } from "path";
 import type { AclObject } from "../consul/acl";
 import { ports } from "../consul/config";
 import type { ConsulNode } from "../consul/node";
-import { assertAclTools, runAclScript } from "./acl-script";
-import { aliveNodes, Api, leaderAmong, Member, registeredNodes } from "./api";
-import { findConsul, wantedConsul } from "./consul-binary";
-import { describeCluster, Description } from "./description";
-import { RunDirectory } from "./directory";
-import { assertFree, untilDone } from "./processes";
-import { knownConfig } from "./stack-file";
-import { LocalProviders } from "./providers";
 import type { Progress } from "../tools/progress";
-import { RunningNodes } from "./running-nodes";
+import { assertAclTools, runAclScript } from "./acl-script";
+import { Api, findLeaderName, listAliveNodes, listSyncedNodes, Member } from "./api";
+import { findConsul, getReleaseSettings } from "./consul-binary";
+import { buildClusterSpec, ClusterSpec } from "./description";
+import { ClusterDirectory } from "./directory";
+import { assertPortsAvailable, retryUntilSuccess } from "./processes";
+import { LocalProviders } from "./providers";
+import { ProcessManager } from "./running-nodes";
+import { loadPlaintextConfig } from "./stack-file";
 
 export interface ClusterOptions {
-  /** Where keys, data, logs and the management token are kept; made where it is missing. */
+  /** The directory for keys, data, logs and the management token. Created if it does not exist. */
   readonly dir: string;
-  /** The stack whose settings are used; `local` unless given. */
+  /** The stack whose settings are used. Defaults to `local`. */
   readonly stack?: string;
-  /** Settings that differ from the stack's file, as `pulumi up --config` would have them: key to text or JSON. */
+  /** Overrides for the stack file, like `pulumi up --config`. Structured values are JSON-encoded. */
   readonly config?: Readonly<Record<string, string>>;
-  /** The consul to run; looked for unless given. */
+  /** The Consul binary to run. By default, `findConsul` locates one. */
   readonly binary?: string;
-  /** Forget keys and data of earlier starts in this directory. */
+  /** Deletes the keys and data of earlier runs before starting. */
   readonly reset?: boolean;
-  /** The clock that certificates go by when they are made; this machine's unless given. */
+  /** The clock used to issue certificates. Defaults to the system clock. */
   readonly now?: () => Date;
-  /** Told when a node ends that nobody here ended, with the reason in one line. */
+  /** Called with a one-line reason when a node exits unexpectedly. */
   readonly onCrash?: (reason: string) => void;
 }
 
-/** One part of a start, for whoever shows progress. */
+/** One step of starting or checking a cluster, shown as a line of progress. */
 export interface Step {
   readonly title: string;
-  /** @returns what there is to say of it afterwards */
+  /** @returns a summary to show after the title; may be empty */
   run(progress: Progress): Promise<string>;
 }
 
-/** Settings that put a stack's local nodes on other loopback addresses: servers at <prefix>.11…, agents at <prefix>.21…. */
-export function onLoopback(prefix: string, servers = 3, agents = 3): Record<string, string> {
-  const nodes = (role: string, count: number, first: number) =>
-    Array.from({ length: count }, (_, i) => ({ name: `${role}-${i + 1}`, address: `${prefix}.${first + i}` }));
+/**
+ * Returns settings that move a stack's local nodes to other loopback addresses. Servers start at PREFIX.11 and agents
+ * at PREFIX.21.
+ */
+export function loopbackConfig(prefix: string, servers = 3, agents = 3): Record<string, string> {
+  const listNodes = (role: string, count: number, firstOctet: number) =>
+    Array.from({ length: count }, (_, i) => ({ name: `${role}-${i + 1}`, address: `${prefix}.${firstOctet + i}` }));
+
   return {
-    "consul:servers": JSON.stringify({ platform: "local", nodes: nodes("server", servers, 11) }),
-    "consul:agents": JSON.stringify({ platform: "local", nodes: nodes("agent", agents, 21) }),
+    "consul:servers": JSON.stringify({ platform: "local", nodes: listNodes("server", servers, 11) }),
+    "consul:agents": JSON.stringify({ platform: "local", nodes: listNodes("agent", agents, 21) }),
   };
 }
 
 /**
- * Starts a cluster and waits until every node is in the catalog, with its token and certificate, and knows all others.
- * @throws one line that says what is wrong; nothing is left running then
+ * Starts a cluster and waits until every node is in the catalog, has its token and certificate, and sees all the
+ * others.
+ * @throws if the cluster fails to start; no process is left running
  */
 export async function startCluster(options: ClusterOptions, progress: Progress = () => undefined): Promise<Cluster> {
   const cluster = new Cluster(options);
@@ -65,145 +70,109 @@ export async function startCluster(options: ClusterOptions, progress: Progress =
   }
 }
 
-/** The nodes that the program describes for a stack, as processes of this machine. */
+/** Runs the nodes that the Pulumi program declares for a stack as local processes. */
 export class Cluster {
-  /** Absolute path of the directory. */
+  /** The absolute path of the cluster's directory. */
   readonly dir: string;
   readonly stack: string;
-  /** Path of the consul that the nodes run; empty until it is found. */
+  /** The path of the Consul binary. Empty until one has been found. */
   consul: string;
-  /** Seconds from the first process to the last node in the catalog. */
+  /** Seconds from starting the first process until the last node was in the catalog. */
   startSeconds = 0;
 
-  private readonly directory: RunDirectory;
-  private config: Readonly<Record<string, string>>;
+  private readonly directory: ClusterDirectory;
+  private readonly processes: ProcessManager;
+  private configOverrides: Readonly<Record<string, string>>;
   private providers: LocalProviders | undefined;
-  private described: Description | undefined;
-  private readonly running: RunningNodes;
+  private currentSpec: ClusterSpec | undefined;
+  private startedAt = 0;
 
   constructor(private readonly options: ClusterOptions) {
     this.dir = resolve(options.dir);
-    this.directory = new RunDirectory(this.dir);
-    this.running = new RunningNodes(this.directory, options.onCrash ?? (() => undefined));
+    this.directory = new ClusterDirectory(this.dir);
+    this.processes = new ProcessManager(this.directory, options.onCrash ?? (() => undefined));
     this.stack = options.stack ?? "local";
-    this.config = options.config ?? {};
+    this.configOverrides = options.config ?? {};
     this.consul = options.binary ?? "";
   }
 
-  /** Everything that a start does, in order. */
+  /** The steps that start the cluster, in order. */
   steps(): Step[] {
-    let began = 0;
-    const startAll = (role: ConsulNode["role"]) =>
-      this.nodes.filter((node) => node.role === role).forEach(({ name }) => this.start(name));
-    const step = (title: string, run: Step["run"]): Step => ({ title, run });
     return [
-      step(`Run the program for stack ${this.stack}`, async (progress) => {
-        assertAclTools();
-        const orphans = await this.running.claim();
-        if (orphans > 0) progress(`ended ${orphans} nodes that an earlier start had left behind`);
-        if (this.options.reset) this.directory.forget();
-        await this.update({});
-        return `${this.nodes.length} nodes, keys in ${this.directory.stateFile}`;
-      }),
-      step("Find Consul", async (progress) => {
-        const env = this.consul === "" ? process.env : { CONSUL_BIN: this.consul };
-        const { binary, version } = await findConsul(wantedConsul(this.settings()), { progress, env });
-        this.consul = binary;
-        this.directory.runs(version);
-        // The nodes' files are those of the version that was found, where nobody asked for another one.
-        if (version !== this.version) await this.update({ "consul:version": version });
-        return `${version}, ${binary}`;
-      }),
-      step("Start the servers", async () => {
-        await assertFree(this.nodes);
-        began = Date.now();
-        startAll("server");
-        return `leader ${await this.leaderName()}`;
-      }),
-      step("Put policies and tokens in place", async () => {
-        await this.applyAcl();
-        return "";
-      }),
-      step("Start the agents", async () => {
-        startAll("agent");
-        await this.ready();
-        this.startSeconds = (Date.now() - began) / 1000;
-        return `all ${this.nodes.length} nodes in the catalog, ${this.startSeconds.toFixed(1)} s after the first process`;
-      }),
-      step("Wait for what the agents register", async () => {
-        await this.registered();
-        return "";
-      }),
+      { title: `Run the program for stack ${this.stack}`, run: (progress) => this.initialize(progress) },
+      { title: "Find Consul", run: (progress) => this.selectBinary(progress) },
+      { title: "Start the servers", run: () => this.startServers() },
+      { title: "Apply ACL policies and tokens", run: () => this.applyAcl().then(() => "") },
+      { title: "Start the agents", run: () => this.startAgents() },
+      { title: "Wait for the agents to sync with the catalog", run: () => this.registered().then(() => "") },
     ];
   }
 
-  /** What the program describes now. @throws before the first run of the program */
-  private get description(): Description {
-    if (!this.described) throw new Error("the program has not been run yet");
-    return this.described;
-  }
-
-  /** The nodes as the program describes them now: servers, then agents, in the order of the settings' names. */
+  /** The nodes declared by the latest run of the program: servers first, then agents. */
   get nodes(): readonly ConsulNode[] {
-    return this.described?.nodes ?? [];
+    return this.currentSpec?.nodes ?? [];
   }
 
-  /** The version of Consul that the settings have for the nodes. */
+  get runningNodes(): readonly ConsulNode[] {
+    return this.nodes.filter(({ name }) => this.processes.isRunning(name));
+  }
+
+  /** The value of consul:version. */
   get version(): string {
-    return wantedConsul(this.settings()).version;
+    return getReleaseSettings(this.loadConfig()).version;
   }
 
   get datacenter(): string {
-    return this.description.datacenter;
+    return this.spec.datacenter;
   }
 
-  /** The token that may do everything. */
   get managementToken(): string {
-    return this.description.managementToken;
+    return this.spec.managementToken;
   }
 
-  /** The token that the agents share. */
+  /** The token that all agents share. */
   get agentToken(): string {
-    return this.description.agentToken;
+    return this.spec.agentToken;
   }
 
-  /** PEM of the certificate authority. */
+  /** PEM-encoded. */
   get caCertificate(): string {
-    return this.description.caCertificate;
+    return this.spec.caCertificate;
   }
 
-  /** The policies and tokens as the program describes them now. */
+  /** The ACL policies and tokens declared by the latest run of the program. */
   get acl(): readonly AclObject[] {
-    return this.description.acl;
+    return this.spec.acl;
   }
 
-  /** The nodes whose process runs. */
-  get runningNodes(): readonly ConsulNode[] {
-    return this.nodes.filter(({ name }) => this.running.has(name));
-  }
-
-  /** The file that has the management token; mode 0600. */
+  /** The file that holds the management token. Mode 0600. */
   get tokenFile(): string {
     return this.directory.tokenFile;
   }
 
-  /** The file that has the certificate authority's certificate. */
+  /** The file that holds the CA certificate. */
   get caFile(): string {
     return this.directory.caFile;
   }
 
+  /** @throws if there is no node with this name */
   node(name: string): ConsulNode {
-    const found = this.nodes.find((node) => node.name === name);
-    if (!found) throw new Error(`there is no node ${name}: ${this.nodes.map((node) => node.name).join(", ")}`);
-    return found;
+    const node = this.nodes.find((candidate) => candidate.name === name);
+    if (node) return node;
+
+    const names = this.nodes.map((candidate) => candidate.name).join(", ");
+    throw new Error(`node ${name} not found; available nodes: ${names}`);
   }
 
-  /** The process of a node, where it runs. */
+  /** Returns a node's PID, or undefined if it is not running. */
   pid(name: string): number | undefined {
-    return this.running.pid(name);
+    return this.processes.pid(name);
   }
 
-  /** A node's HTTP API; with the management token, unless another one or none (null) is given. */
+  /**
+   * Returns a client for a node's HTTP API.
+   * @param token defaults to the management token; null sends anonymous requests
+   */
   api(name: string, token: string | null = this.managementToken): Api {
     return new Api(`http://${this.node(name).address}:${ports.http}`, token ?? undefined);
   }
@@ -212,117 +181,128 @@ export class Cluster {
     return this.directory.logFile(name);
   }
 
-  /** All that a node has logged in this directory. */
+  /** Returns a node's whole log, including earlier runs. */
   logs(name: string): string {
-    return this.running.logs(name);
+    return this.processes.logs(name);
   }
 
   /**
-   * Runs the program again with changed settings, as `pulumi up` would: new keys, new configuration, added nodes. A
-   * change takes effect where a node is (re)started; a node that the program no longer describes is stopped.
-   * @param config the settings that change; undefined takes a setting away
+   * Runs the program again with changed settings, as `pulumi up` would. New keys, configuration and nodes take effect
+   * when a node is started or restarted. Nodes that the program no longer declares are stopped.
+   * @param changes the settings to override; undefined removes an override
    */
-  async update(config: Readonly<Record<string, string | undefined>>): Promise<void> {
-    const defined = Object.entries({ ...this.config, ...config }).flatMap(([key, value]) =>
-      value === undefined ? [] : [[key, value] as const],
-    );
-    this.config = Object.fromEntries(defined);
+  async update(changes: Readonly<Record<string, string | undefined>>): Promise<void> {
+    const overrides: Record<string, string> = {};
+    for (const [key, value] of Object.entries({ ...this.configOverrides, ...changes })) {
+      if (value !== undefined) overrides[key] = value;
+    }
+    this.configOverrides = overrides;
+
     this.providers ??= new LocalProviders(this.directory.stateFile, this.options.now);
-    this.described = await describeCluster(this.stack, this.settings(), this.providers);
+    this.currentSpec = await buildClusterSpec(this.stack, this.loadConfig(), this.providers);
     writeFileSync(this.tokenFile, this.managementToken, { mode: 0o600 });
     writeFileSync(this.caFile, this.caCertificate);
-    const described = new Set(this.nodes.map(({ name }) => name));
-    for (const name of this.running.names) if (!described.has(name)) await this.end(name);
+
+    const declaredNames = new Set(this.nodes.map(({ name }) => name));
+    for (const name of this.processes.names) {
+      if (!declaredNames.has(name)) await this.end(name);
+    }
   }
 
-  /** Writes a node's files as the program describes them now. */
+  /** Writes a node's current configuration files without starting it. */
   write(name: string): void {
-    this.directory.write(this.node(name), this.providers?.id ?? "");
+    this.directory.writeNodeFiles(this.node(name), this.providers?.id ?? "");
   }
 
-  /** Writes a node's files and starts its process. @param node another description, as of a stack that was left behind */
+  /**
+   * Writes a node's files and starts its process.
+   * @param node a definition to use instead of the current one, for example from an outdated stack
+   */
   start(name: string, node: ConsulNode = this.node(name)): void {
-    this.running.start(node, this.consul, this.providers?.id ?? "");
+    this.processes.start(node, this.consul, this.providers?.id ?? "");
   }
 
-  /** Stops one node as a service manager does, and waits until it is gone. */
+  /** Stops a node as a service manager would, and waits for it to exit. */
   end(name: string, signal: NodeJS.Signals = "SIGTERM"): Promise<void> {
-    return this.running.end(name, signal);
+    return this.processes.stop(name, signal);
   }
 
-  /** Ends a node without a warning, as a power cut does. */
+  /** Kills a node, simulating a power failure. */
   kill(name: string): Promise<void> {
     return this.end(name, "SIGKILL");
   }
 
-  /** Stops a node and starts it again, with the files that the program describes now. */
+  /** Restarts a node with its current configuration. */
   async restart(name: string): Promise<void> {
     await this.end(name);
     this.start(name);
   }
 
-  /** Freezes a node: it answers nothing and does not know it. */
+  /** Freezes a node's process, simulating a hang. */
   pause(name: string): void {
-    this.running.signal(name, "SIGSTOP");
+    this.processes.signal(name, "SIGSTOP");
   }
 
   resume(name: string): void {
-    this.running.signal(name, "SIGCONT");
+    this.processes.signal(name, "SIGCONT");
   }
 
-  /** Forgets the data of a node that does not run, as a new disk does. */
+  /** Deletes a stopped node's data, simulating a replaced disk. */
   wipe(name: string): void {
-    if (this.running.has(name)) throw new Error(`${name} runs: end it before its data is deleted`);
+    if (this.processes.isRunning(name)) throw new Error(`${name} is running: stop it before deleting its data`);
     this.directory.wipe(name);
   }
 
-  /** Brings policies and tokens to what the program describes now, or to other ones. */
+  /** Applies ACL policies and tokens, by default those that the program declares. */
   async applyAcl(objects: readonly AclObject[] = this.acl): Promise<void> {
     const directory = this.directory.writeAcl(objects);
-    await this.until("policies and tokens are not in place", async () => {
-      // Through the leader: a follower may not have heard of the first tokens yet.
-      await runAclScript(this.api(await this.leaderName()).address, this.tokenFile, directory);
+
+    await this.until("could not apply ACL policies and tokens", async () => {
+      // Use the leader, because the first tokens may not have replicated to the followers yet.
+      const leader = this.api(await this.leaderName());
+      await runAclScript(leader.address, this.tokenFile, directory);
     });
   }
 
-  /** Waits for a server that calls itself the leader. @returns its name */
+  /** Waits until a server reports itself as the leader, and returns its name. */
   leaderName(): Promise<string> {
-    return this.until("the servers have no leader", () =>
-      leaderAmong(this.runningNodes.filter(({ role }) => role === "server")),
+    return this.until("no cluster leader", () =>
+      findLeaderName(this.runningNodes.filter(({ role }) => role === "server")),
     );
   }
 
   /**
-   * Waits until every node that runs is in the catalog and healthy, and answers: an agent opens its ports once the
-   * servers have accepted its token and given it a certificate.
+   * Waits until every running node is healthy in the catalog and serves its API. An agent opens its ports only after
+   * the servers have accepted its token and issued its certificate.
    */
   async ready(): Promise<void> {
     await this.until("not every node is in the catalog", async () => {
-      const alive = await aliveNodes(this.api(await this.leaderName()));
-      assertNone(this.runningNodes.filter(({ name }) => !alive.has(name)));
-      const asked = this.runningNodes.map(async (node) => ({
-        node,
-        leader: await this.api(node.name, null).get<string>("status/leader"),
-      }));
-      assertNone((await Promise.all(asked)).filter(({ leader }) => leader === "").map(({ node }) => node));
+      const alive = await listAliveNodes(this.api(await this.leaderName()));
+      assertNoneMissing(this.runningNodes.filter(({ name }) => !alive.has(name)));
+
+      const nodes = this.runningNodes;
+      const leaders = await Promise.all(nodes.map(({ name }) => this.api(name, null).get<string>("status/leader")));
+      assertNoneMissing(nodes.filter((_, index) => leaders[index] === ""));
     });
   }
 
   /**
-   * Waits until every agent that runs has added what is its own to the catalog: its services and tagged addresses.
-   * That takes up to 3 s after it has joined, by Consul's own design. Servers are not waited for: a server that asked
-   * before its token was there asks again after 15 to 30 s, and nobody needs what it adds.
+   * Waits until every running agent has synced its services and tagged addresses to the catalog. Consul delays this by
+   * up to 3 s after the agent joins.
+   *
+   * Does not wait for servers: one that tried to sync before its token existed retries only after 15 to 30 s, and
+   * nothing depends on what it registers.
    */
   async registered(): Promise<void> {
-    await this.until("not every agent has registered itself", async () => {
-      const registered = await registeredNodes(this.api(await this.leaderName()));
-      assertNone(this.runningNodes.filter(({ name, role }) => role === "agent" && !registered.has(name)));
+    await this.until("not every agent has synced with the catalog", async () => {
+      const synced = await listSyncedNodes(this.api(await this.leaderName()));
+      assertNoneMissing(this.runningNodes.filter(({ name, role }) => role === "agent" && !synced.has(name)));
     });
   }
 
   /**
-   * Waits until every node sees all nodes as alive. A node that misses a gossip message learns of it only in its next full
-   * state exchange, up to 60 s later (docs/facts/consul.md).
+   * Waits until every node sees all nodes as alive. A node that misses a gossip message learns of it only in its next
+   * full state exchange, up to 60 s later (docs/facts/consul.md).
    */
   async waitForGossip(): Promise<void> {
     const names = this.nodes.map(({ name }) => name).sort();
@@ -330,37 +310,93 @@ export class Cluster {
       for (const name of names) {
         const members = await this.api(name).get<Member[]>("agent/members");
         const alive = members.filter(({ Status }) => Status === 1).map(({ Name }) => Name);
-        deepEqual(alive.sort(), names, `as ${name} sees it`);
+        deepEqual(alive.sort(), names, `as seen by ${name}`);
       }
     };
     await this.until("not every member is alive", assertAllAlive, 90);
   }
 
-  /** Stops every node for good and waits until they are gone. May be called at any time, and again. */
+  /** Stops every node permanently and waits for them to exit. Safe to call at any time and more than once. */
   stop(): Promise<void> {
-    return this.running.stop();
+    return this.processes.stopAll();
   }
 
   /**
-   * Tries until it works.
-   * @throws where a node ended meanwhile, or the time is over: what was waited for, and the last problem
+   * Retries an operation until it succeeds.
+   * @param timeoutMessage starts the error message on timeout
+   * @throws on timeout, or as soon as a node that was running exits
    */
-  until<T>(problem: string, attempt: () => Promise<T>, seconds = 120): Promise<T> {
+  until<T>(timeoutMessage: string, attempt: () => Promise<T>, seconds = 120): Promise<T> {
     const deadline = Date.now() + seconds * 1000;
-    const before = this.running.names;
-    return untilDone(attempt, (last) => {
-      const ended = before.find((name) => !this.running.has(name));
-      if (ended !== undefined) return new Error(this.running.lastWords(ended), { cause: last });
+    const initiallyRunning = this.processes.names;
+
+    return retryUntilSuccess(attempt, (cause) => {
+      const exitedNode = initiallyRunning.find((name) => !this.processes.isRunning(name));
+      if (exitedNode !== undefined) return new Error(this.processes.describeExit(exitedNode), { cause });
+
       if (Date.now() < deadline) return undefined;
-      return new Error(`${problem} after ${seconds} s (${last.message}); logs: ${this.logFile("*")}`, { cause: last });
+      const message = `${timeoutMessage} after ${seconds} s (${cause.message}); logs: ${this.logFile("*")}`;
+      return new Error(message, { cause });
     });
   }
 
-  private settings(): Record<string, string> {
-    return { ...knownConfig(this.stack), ...this.config };
+  /** @throws before the first run of the program */
+  private get spec(): ClusterSpec {
+    if (!this.currentSpec) throw new Error("the Pulumi program has not been run yet");
+    return this.currentSpec;
+  }
+
+  private loadConfig(): Record<string, string> {
+    return { ...loadPlaintextConfig(this.stack), ...this.configOverrides };
+  }
+
+  private async initialize(progress: Progress): Promise<string> {
+    assertAclTools();
+
+    const orphanCount = await this.processes.lockDirectory();
+    if (orphanCount > 0) progress(`killed ${orphanCount} orphaned nodes from an earlier run`);
+    if (this.options.reset) this.directory.reset();
+
+    await this.update({});
+    return `${this.nodes.length} nodes, keys in ${this.directory.stateFile}`;
+  }
+
+  private async selectBinary(progress: Progress): Promise<string> {
+    const env = this.consul === "" ? process.env : { CONSUL_BIN: this.consul };
+    const { binary, version } = await findConsul(getReleaseSettings(this.loadConfig()), { progress, env });
+    this.consul = binary;
+    this.directory.setConsulVersion(version);
+
+    // If another version was substituted for the default, regenerate the nodes' configuration for it.
+    if (version !== this.version) await this.update({ "consul:version": version });
+    return `${version}, ${binary}`;
+  }
+
+  private async startServers(): Promise<string> {
+    await assertPortsAvailable(this.nodes);
+
+    this.startedAt = Date.now();
+    this.startNodes("server");
+    return `leader ${await this.leaderName()}`;
+  }
+
+  private async startAgents(): Promise<string> {
+    this.startNodes("agent");
+    await this.ready();
+
+    this.startSeconds = (Date.now() - this.startedAt) / 1000;
+    return `all ${this.nodes.length} nodes in the catalog, ${this.startSeconds.toFixed(1)} s after the first process`;
+  }
+
+  private startNodes(role: ConsulNode["role"]): void {
+    for (const node of this.nodes) {
+      if (node.role === role) this.start(node.name);
+    }
   }
 }
 
-function assertNone(missing: readonly ConsulNode[]): void {
+function assertNoneMissing(missing: readonly ConsulNode[]): void {
   if (missing.length > 0) throw new Error(`missing: ${missing.map(({ name }) => name).join(", ")}`);
 }
+
+export { loopbackConfig as onLoopback }; // ALIAS

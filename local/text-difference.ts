@@ -1,10 +1,10 @@
 import { diffArrays } from "diff";
 
 /**
- * What makes another text of one: lines with - and +, and between them how many lines both have. There are no line
- * numbers, so that a line more in both texts changes one count.
+ * Returns a line diff. Removed lines start with "-", added lines with "+", and each unchanged run is written as
+ * " N lines". There are no line numbers, so adding a line to both texts changes only one count.
  */
-export function differenceOf(from: string, to: string): string {
+export function createLineDiff(from: string, to: string): string {
   const entries = diffArrays(from.split("\n"), to.split("\n")).flatMap(({ added, removed, value }) => {
     if (!added && !removed) return [` ${value.length} lines`];
     return value.map((line) => `${added ? "+" : "-"}${line}`);
@@ -12,16 +12,33 @@ export function differenceOf(from: string, to: string): string {
   return `${entries.join("\n")}\n`;
 }
 
-/** The text that `differenceOf` was given as `to`. A line of `from` that is another one by now stays in the text. */
-export function withDifference(from: string, difference: string): string {
+/**
+ * Applies a diff from `createLineDiff`. A line marked for removal is kept if it has changed since the diff was made.
+ */
+export function applyLineDiff(from: string, diff: string): string {
   const lines = from.split("\n");
-  let next = 0;
-  const entries = difference.split("\n").slice(0, -1);
-  const made = entries.flatMap((entry) => {
-    const [kind, text] = [entry.charAt(0), entry.slice(1)];
-    if (kind === "+") return [text];
-    const passed = lines.slice(next, (next += kind === "-" ? 1 : Number.parseInt(text)));
-    return kind === "-" ? passed.filter((line) => line !== text) : passed;
-  });
-  return [...made, ...lines.slice(next)].join("\n");
+  const result: string[] = [];
+  let position = 0;
+
+  for (const entry of diff.split("\n").slice(0, -1)) {
+    const marker = entry.charAt(0);
+    const text = entry.slice(1);
+
+    if (marker === "+") {
+      result.push(text);
+    } else if (marker === "-") {
+      const line = lines[position];
+      if (line !== undefined && line !== text) result.push(line);
+      position += 1;
+    } else {
+      const unchangedCount = Number.parseInt(text);
+      result.push(...lines.slice(position, position + unchangedCount));
+      position += unchangedCount;
+    }
+  }
+
+  return [...result, ...lines.slice(position)].join("\n");
 }
+
+export { createLineDiff as differenceOf }; // ALIAS
+export { applyLineDiff as withDifference }; // ALIAS

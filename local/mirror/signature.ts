@@ -1,48 +1,62 @@
 import { readFileSync } from "fs";
 import { join } from "path";
 
-/** A public key, and the fingerprint that says whose it is. */
+/** A PGP public key and the fingerprint that it is expected to have. */
 export interface SigningKey {
-  /** ASCII-armoured. */
+  /** The ASCII-armored key. */
   readonly armored: string;
-  /** Of the primary key, as hexadecimal digits with or without spaces. */
+  /** The fingerprint of the primary key, in hex. Spaces are ignored. */
   readonly fingerprint: string;
 }
 
-/** HashiCorp's key for releases; docs/facts/consul.md says where it comes from. */
+/** HashiCorp's release signing key. Its source is documented in docs/facts/consul.md. */
 export const hashicorpKey: SigningKey = {
   armored: readFileSync(join(__dirname, "hashicorp.asc"), "utf8"),
   fingerprint: "C874 011F 0AB4 0511 0D02 1055 3436 5D94 72D7 468F",
 };
 
 /**
- * Checks a detached signature.
- * @throws one line, where the key is not the one of the fingerprint, or the signature is not of that key, made while it was
- * valid, and for these bytes
+ * Verifies a detached PGP signature.
+ * @throws if the key does not match its fingerprint, or the data was not signed with this key while it was valid
  */
-export async function checkSignature(signed: Uint8Array, signature: Uint8Array, key: SigningKey): Promise<void> {
-  // Loaded here and not above: nothing else needs it.
+export async function verifySignature(data: Uint8Array, signature: Uint8Array, key: SigningKey): Promise<void> {
+  // Imported lazily, because only this function needs the package.
   const openpgp = await import("openpgp");
-  const verificationKeys = (await openpgp.readKey({ armoredKey: key.armored })).toPublic();
-  const wanted = key.fingerprint.replace(/\s/g, "").toLowerCase();
-  if (verificationKeys.getFingerprint() !== wanted) {
-    throw new Error(`the committed key has the fingerprint ${verificationKeys.getFingerprint()}, not ${wanted}`);
+
+  const publicKey = (await openpgp.readKey({ armoredKey: key.armored })).toPublic();
+  const fingerprint = publicKey.getFingerprint();
+  const expectedFingerprint = key.fingerprint.replace(/\s/g, "").toLowerCase();
+  if (fingerprint !== expectedFingerprint) {
+    throw new Error(`the bundled signing key has fingerprint ${fingerprint}, expected ${expectedFingerprint}`);
   }
+
+  const message = await openpgp.createMessage({ binary: data });
+  const parsedSignature = await openpgp.readSignature({ binarySignature: signature }).catch((cause: unknown) => {
+    throw new Error(`the signature file is not a valid PGP signature (${(cause as Error).message})`, { cause });
+  });
   const { signatures } = await openpgp.verify({
-    message: await openpgp.createMessage({ binary: signed }),
-    signature: await openpgp.readSignature({ binarySignature: signature }).catch((cause: unknown) => {
-      throw new Error(`what should be a signature is none (${(cause as Error).message})`, { cause });
-    }),
-    verificationKeys,
+    message,
+    signature: parsedSignature,
+    verificationKeys: publicKey,
     format: "binary",
   });
-  const [first] = signatures;
-  if (first === undefined) throw new Error("there is no signature in it");
-  await first.verified.catch(async (cause: unknown) => {
-    const end = await verificationKeys.getExpirationTime();
-    if (!(end instanceof Date) || end.getTime() > Date.now()) throw cause;
-    const day = end.toISOString().slice(0, 10);
-    const remedy = "take its newer copy, docs/facts/consul.md#versions";
-    throw new Error(`${(cause as Error).message}; the committed key ran out on ${day}: ${remedy}`, { cause });
-  });
+
+  const [result] = signatures;
+  if (result === undefined) throw new Error("the signature file contains no signature");
+
+  try {
+    await result.verified;
+  } catch (cause) {
+    const expiry = await publicKey.getExpirationTime();
+    const isExpired = expiry instanceof Date && expiry.getTime() <= Date.now();
+    if (!isExpired) throw cause;
+
+    throw new Error(
+      `${(cause as Error).message}; the bundled signing key expired on ${expiry.toISOString().slice(0, 10)}: ` +
+        "replace it with the renewed key, see docs/facts/consul.md#versions",
+      { cause },
+    );
+  }
 }
+
+export { verifySignature as checkSignature }; // ALIAS
