@@ -1,110 +1,105 @@
 import { z } from "zod";
 import { extraConfig } from "./extra-config";
+import { image, podMetadata, resources, tolerations } from "./kubernetes-values";
 import { localAgents } from "./local";
-import {
-  cloudId,
-  duration,
-  flag,
-  image,
-  ipv4,
-  list,
-  loopback,
-  podMetadata,
-  resources,
-  seconds,
-  text,
-  tolerations,
-  whole,
-} from "./values";
+import { cloudId, duration, flag, integer, ipv4, list, loopback, parseDuration, text } from "./values";
 
-const ownDirectory = "/var/lib/consul-agent";
+const defaultDataPath = "/var/lib/consul-agent";
 
-/** Trees of the node's system, of kubelet and of containerd, and trees that are emptied at boot. */
+/** Directory trees that belong to the operating system, kubelet or containerd, or that are cleared at boot. */
 const systemTree =
   /^\/(bin|boot|dev|etc|lib(32|64|x32)?|opt\/cni|proc|run|sbin|sys|tmp|usr|var\/(run|tmp|lib\/((container\/)?(containerd|kubelet)|cni|docker|etcd)))(\/|$)/;
-/** Directories that belong to many; a directory below them may be the agent's own. */
+/** Directories shared with other software. Their subdirectories are allowed. */
 const sharedDirectory = /^\/(home|media|mnt|opt|root|srv|var(\/(cache|log|spool|lib(\/container)?))?)\/?$/;
 
-const nodeDirectory = text(
-  `a directory of the agent's own on the nodes, such as ${ownDirectory}, without .. in the path: not a directory of the system, kubelet or containerd`,
+const hostDataPath = text(
+  `an absolute path to a dedicated directory, such as ${defaultDataPath}; system, kubelet and containerd directories and ".." are not allowed`,
   /^(\/(?!\.{1,2}(\/|$))[^\s/]+)+\/?$/,
   (value) => systemTree.test(value) || sharedDirectory.test(value),
 );
 
-const share = /^[1-9]\d?%$/;
-const maxUnavailable = "a number from 1, or a share such as 10%";
+const percentage = /^[1-9]\d?%$/;
+const positiveInteger = /^[1-9]\d*$/;
+const expectedMaxUnavailable = "a positive integer or a percentage such as 10%";
 
-const reconnectTimeout = "a duration of at least 1m, such as 15m: an agent that restarts is not to be taken for gone";
+const maxUnavailable = z
+  .union([z.number(), z.string()], { error: `must be ${expectedMaxUnavailable}` })
+  .refine((value) => (typeof value === "string" ? percentage.test(value) : positiveInteger.test(String(value))), {
+    error: `must be ${expectedMaxUnavailable}`,
+  })
+  .meta({ title: expectedMaxUnavailable, minimum: 1, pattern: percentage.source });
+
+const expectedReconnectTimeout =
+  "a duration of at least 1m, such as 15m, so that a restarting agent is not removed from the catalog";
 
 const kubernetesAgents = z.strictObject({
-  // Optional inside the default: only then a block without a platform is known to be one of these.
+  // `.optional()` before `.default()` makes the discriminated union pick this schema if `platform` is omitted.
   platform: z
     .literal("kubernetes")
     .optional()
     .default("kubernetes")
-    .describe("where the agents run: here as a pod on every node"),
-  image: image.optional().describe("image with Consul; without a value `imageRegistry` decides"),
+    .describe("Where the agents run. `kubernetes` runs them as a DaemonSet, one pod per node."),
+  image: image.optional().describe("Consul container image. If not set, it is derived from `imageRegistry`."),
   resources: resources({ cpu: "100m", memory: "128Mi", memoryLimit: "512Mi" }),
   tolerations: tolerations
     .default([{ operator: "Exists" }])
-    .describe("taints that the agents tolerate; all of them, since an agent belongs on every node"),
-  priorityClassName: text("a PriorityClass")
+    .describe("Tolerations of the agent pods. The default tolerates all taints, because every node needs an agent."),
+  priorityClassName: text("a PriorityClass name")
     .default("system-node-critical")
-    .describe("PriorityClass that keeps the agents when a node is full"),
+    .describe("PriorityClass of the agent pods. Protects them from eviction if a node runs out of resources."),
   updatePace: z
     .strictObject({
-      maxUnavailable: z
-        .union([z.number(), z.string()], { error: maxUnavailable })
-        .refine((value) => (typeof value === "string" ? share : /^[1-9]\d*$/).test(String(value)), {
-          error: maxUnavailable,
-        })
-        .meta({ title: maxUnavailable, minimum: 1, pattern: share.source })
+      maxUnavailable: maxUnavailable
         .default(1)
-        .describe("agents that may be down at once: a number, or a share of the nodes"),
-      minReadySeconds: whole(0, 3600, "seconds")
+        .describe("Maximum number or percentage of agents that can be unavailable during an update."),
+      minReadySeconds: integer(0, 3600, "seconds")
         .default(10)
         .describe(
-          "how long an agent must be ready before the next one goes: time for the first run of its services' HTTP checks",
+          "How long an updated agent must be ready before the rollout continues. Allows time for the first run of its services' HTTP checks.",
         ),
     })
     .prefault({})
-    .describe("how fast a change goes from node to node"),
-  hostDataPath: nodeDirectory
-    .default(ownDirectory)
-    .describe("directory of each node for the agent's data: a restarted pod is then the same Consul node"),
+    .describe("Rolling update settings of the agent DaemonSet."),
+  hostDataPath: hostDataPath
+    .default(defaultDataPath)
+    .describe("Host directory for the agent's data. It lets a restarted pod keep its Consul node identity."),
   leaveOnStop: flag
     .default(false)
-    .describe("leave the cluster before stopping: the node's services go missing for 6 to 8 s at each restart"),
-  reconnectTimeout: duration(reconnectTimeout)
-    .refine((value) => seconds(value) >= 60, { error: reconnectTimeout })
+    .describe(
+      "Whether an agent leaves the cluster before it stops. If true, the node's services are not discoverable for 6 to 8 s on every restart.",
+    ),
+  reconnectTimeout: duration(expectedReconnectTimeout)
+    .refine((value) => parseDuration(value) >= 60, { error: `must be ${expectedReconnectTimeout}` })
     .default("15m")
-    .describe("how long a node that is gone stays in the catalog, at least 1m"),
-  registerMember: flag.default(true).describe("register `consul-members` on each node, for monitoring"),
+    .describe("How long a failed node stays in the catalog. Must be at least 1m."),
+  registerMember: flag.default(true).describe("Registers the `consul-members` service on each node, for monitoring."),
   recursors: list(ipv4, "a list of IPv4 addresses")
     .default([])
-    .describe("resolvers for names outside `.consul`; without any such names are refused"),
+    .describe("Upstream DNS servers for names outside `.consul`. If empty, such queries are refused."),
   listen: list(loopback, "a list of loopback addresses")
     .default([])
     .describe(
-      "further addresses at which an agent answers HTTP and DNS: 127.0.0.1 for processes on the node that expect Consul there",
+      "Additional addresses on which agents serve HTTP and DNS. Add 127.0.0.1 for host processes that expect Consul on localhost.",
     ),
-  ...podMetadata("the agents' pods, with those of the cluster"),
+  ...podMetadata("agent pods, merged with those set in `cluster`"),
   extraConfig: extraConfig("agent"),
-  nodeSecurityGroupId: cloudId("sg", "the security group of the cluster's nodes")
+  nodeSecurityGroupId: cloudId("sg", "the security group ID of the Kubernetes nodes")
     .optional()
-    .describe("does the same as `servers.nodeSecurityGroupId`, which is to be preferred; one of the two"),
+    .describe("Alternative to `servers.nodeSecurityGroupId`, which is preferred. Set only one of the two."),
 });
 
 export const agents = z.discriminatedUnion("platform", [kubernetesAgents, localAgents], {
-  error: "a platform: kubernetes or local",
+  error: "must specify a platform: kubernetes or local",
 });
 
 export const machines = z.strictObject({
   dns: flag
     .default(false)
-    .describe("names below .consul for the machine's own programs, by systemd-resolved 246 or later"),
+    .describe("Resolves .consul names for programs on the VM. Requires systemd-resolved 246 or later."),
   leaveOnStop: flag
     .default(false)
-    .describe("leave the cluster before stopping: the machine's services go missing for 6 to 8 s at each restart"),
-  reconnectTimeout: duration().default("15m").describe("how long a machine that is gone stays in the catalog"),
+    .describe(
+      "Whether an agent leaves the cluster before it stops. If true, the VM's services are not discoverable for 6 to 8 s on every restart.",
+    ),
+  reconnectTimeout: duration().default("15m").describe("How long a failed VM stays in the catalog."),
 });

@@ -2,75 +2,85 @@ import { dirname } from "path/posix";
 import { z } from "zod";
 import { snapshotMetricsKey } from "../consul/applications";
 import { reservedServices } from "../consul/logins";
-import { rule, unique } from "./mistakes";
 import { contents } from "./contents";
-import { flag, generation, label, list, text } from "./values";
+import { reportDuplicates, rule } from "./mistakes";
+import { dnsLabel, flag, generation, list, text } from "./values";
 
-/** Consul's catalog finds a service in any letter case. */
+/** Compares case-insensitively, as Consul's catalog does. */
+function matchesReservedService(pattern: string): boolean {
+  const name = pattern.toLowerCase();
+  if (!name.endsWith("*")) return reservedServices.includes(name);
+  return reservedServices.some((service) => service.startsWith(name.slice(0, -1)));
+}
+
 const serviceName = text(
-  "a service of the application's own, or a prefix with * at its end, such as orders or orders-*; not consul itself, nor consul-members",
+  "a service name or a prefix ending in *, such as orders or orders-*, that does not match the reserved services consul and consul-members",
   /^[A-Za-z0-9][A-Za-z0-9_.-]*\*?$/,
-  (value) => {
-    const name = value.toLowerCase();
-    const covers = (service: string) => (name.endsWith("*") ? service.startsWith(name.slice(0, -1)) : service === name);
-    return reservedServices.some(covers);
-  },
+  matchesReservedService,
 );
 
-const prefix = /^[^\s"\\/][^\s"\\]*$/;
-const prefixAccepted = "a prefix of keys such as config/orders/, without quotes or a slash in front";
-const snapshotKeys = `${dirname(snapshotMetricsKey)}/`;
-const readPrefix = text(prefixAccepted, prefix);
+const prefixPattern = /^[^\s"\\/][^\s"\\]*$/;
+const expectedPrefix = "a KV prefix such as config/orders/, with no quotes or leading slash";
+const reservedPrefix = `${dirname(snapshotMetricsKey)}/`;
+
+const readPrefix = text(expectedPrefix, prefixPattern);
 const writePrefix = text(
-  `${prefixAccepted}, and none that covers ${snapshotKeys}, which is this program's`,
-  prefix,
-  (value) => snapshotKeys.startsWith(value) || value.startsWith(snapshotKeys),
+  `${expectedPrefix}, that does not overlap the reserved prefix ${reservedPrefix}`,
+  prefixPattern,
+  (value) => reservedPrefix.startsWith(value) || value.startsWith(reservedPrefix),
 );
-const keyPrefixes = (of: typeof readPrefix) => list(of, "a list of prefixes of keys").default([]);
+const prefixList = (prefix: z.ZodString) => list(prefix, "a list of KV prefixes").default([]);
 
-export const grants = {
-  services: list(serviceName, "a list of services"),
+/** The ACL settings that `apps` and `logins` share. */
+export const permissions = {
+  services: list(serviceName, "a list of service names"),
   kv: z
     .strictObject({
-      read: keyPrefixes(readPrefix).describe("prefixes of keys it reads"),
-      write: keyPrefixes(writePrefix).describe("prefixes of keys it writes and reads"),
+      read: prefixList(readPrefix).describe("KV prefixes that the application can read."),
+      write: prefixList(writePrefix).describe("KV prefixes that the application can read and write."),
     })
     .prefault({})
-    .describe("prefixes of keys that it may use"),
-  policy: text("rules in Consul's policy language").optional().describe("more rules in Consul's policy language"),
+    .describe("KV permissions of the application."),
+  policy: text("a string of Consul ACL rules").optional().describe("Additional rules in Consul's ACL policy language."),
 };
 
 const app = z.strictObject({
-  name: label
+  name: dnsLabel
     .refine((name) => !name.startsWith("consul-") && name !== "secrets", {
-      error: "a name that does not begin with consul-, and not secrets, which this program has itself",
+      error: 'must not be "secrets" or start with "consul-": these names are reserved',
     })
-    .describe("names its policy, its token and its Secret, <name>-consul-token; not `consul-…`, not `secrets`"),
-  namespace: label
+    .describe(
+      "Name of the application. Used for its ACL policy, its token and the Secret <name>-consul-token. Cannot be `secrets` or start with `consul-`.",
+    ),
+  namespace: dnsLabel
     .optional()
     .describe(
-      "namespace that gets the Secret; the application's own, which exists already. Not for one outside Kubernetes: its token is in the output `appTokens`",
+      "Existing namespace in which to create the token Secret. Omit it for an application outside Kubernetes, and read the token from the `appTokens` output.",
     ),
-  services: grants.services
+  services: permissions.services
     .default([])
-    .describe("services it registers: names, or prefixes that end with *; it finds every service anyway"),
-  kv: grants.kv,
-  policy: grants.policy,
+    .describe(
+      "Services that the application can register, as names or prefixes ending in `*`. It can always discover all services.",
+    ),
+  kv: permissions.kv,
+  policy: permissions.policy,
   contents: contents
     .optional()
-    .describe("folder of its keys, all below `kv.write`; written with its own token: docs/contents.md"),
-  tokenGeneration: generation.describe("raise by one to have a new token; the one before stays valid beside it"),
+    .describe(
+      "Folder of KV keys to sync with the application's own token. Every key must be under a `kv.write` prefix. See docs/contents.md.",
+    ),
+  tokenGeneration: generation.describe("Increment to rotate the token. The previous token stays valid."),
   revokeOldToken: flag
     .default(false)
     .describe(
-      "revoke the token of the generation before: once the application runs with the new one; at once for a leak",
+      "Revokes the previous generation's token. Enable it once the application uses the new token, or immediately if the old one leaked.",
     ),
 });
 
-/** Who is taken off the list is revoked. Without a list nobody is left to revoke what is still there. */
+/** Removing an entry revokes its token. Removing the whole list also removes the step that revokes tokens. */
 export const apps = list(app, "a list of applications").check(
-  rule((all, wrong) => {
-    const names = all.map(({ name }, i) => [[i, "name"], name] as const);
-    unique(names, "another name", wrong, ["apps"]);
+  rule((entries, report) => {
+    const names = entries.map(({ name }, i) => [[i, "name"], name] as const);
+    reportDuplicates(names, report, ["apps"]);
   }),
 );

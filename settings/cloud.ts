@@ -3,16 +3,14 @@ import { existsSync, readFileSync } from "fs";
 import { homedir } from "os";
 import { join } from "path";
 
-/** With the provider's names. */
-export type Block = Readonly<Record<string, string | number | undefined>>;
+/** A nested block of the alicloud provider's configuration, such as `assumeRole`, with the provider's field names. */
+export type ProviderBlock = Readonly<Record<string, string | number | undefined>>;
 
-/** Profiles whose credentials do not stand in the file. */
+/** Modes of aliyun CLI profiles whose credentials are obtained at run time instead of being stored in the file. */
 const dynamicModes: readonly unknown[] = ["ChainableRamRoleArn", "CloudSSO", "External", "OAuth"];
 
-const variable = (...names: string[]) => names.map((name) => process.env[name]).find((value) => value);
-
-/** Keys of the alicloud provider's configuration, and variables that may have the value instead, in the provider's order. */
-const variables = {
+/** The environment variables that each provider setting falls back to, in the provider's order of precedence. */
+const envFallbacks = {
   region: ["ALICLOUD_REGION", "ALIBABA_CLOUD_REGION"],
   accessKey: ["ALICLOUD_ACCESS_KEY", "ALIBABA_CLOUD_ACCESS_KEY_ID", "ALIBABACLOUD_ACCESS_KEY_ID"],
   secretKey: ["ALICLOUD_SECRET_KEY", "ALIBABA_CLOUD_ACCESS_KEY_SECRET", "ALIBABACLOUD_ACCESS_KEY_SECRET"],
@@ -23,78 +21,112 @@ const variables = {
   ecsRoleName: ["ALICLOUD_ECS_ROLE_NAME", "ALIBABA_CLOUD_ECS_METADATA"],
 };
 
-export const cloudKeys = [...Object.keys(variables), "endpoints", "assumeRole", "assumeRoleWithOidc"];
+/** The provider settings that `loadCloudConfig` reads. */
+export const cloudKeys = [...Object.keys(envFallbacks), "endpoints", "assumeRole", "assumeRoleWithOidc"];
 
-/** What the program needs to reach the ECS API by itself, next to the alicloud provider. */
-export type CloudConfig = { readonly region: string } & Readonly<Partial<ReturnType<typeof loadCloudConfig>>>;
+interface ResolvedCloudConfig {
+  region: string;
+  /** host:port of the ECS API, if it is not the regional default. */
+  endpoint: string | undefined;
+  /** host:port of the STS API, which issues role credentials. */
+  stsEndpoint: string | undefined;
+  accessKey: string | undefined;
+  secretKey: string | undefined;
+  securityToken: string | undefined;
+  /** An aliyun CLI profile whose credentials the CLI's credentials library obtains at run time. */
+  profile: { name: string; file: string } | undefined;
+  credentialsUri: string | undefined;
+  ecsRoleName: string | undefined;
+  assumeRoleWithOidc: ProviderBlock | undefined;
+  assumeRole: ProviderBlock | undefined;
+}
+
+/** The region, endpoints and credentials for calling the ECS API directly, without the alicloud provider. */
+export type CloudConfig = { readonly region: string } & Readonly<Partial<ResolvedCloudConfig>>;
 
 /**
- * The alicloud provider's configuration, read as the provider reads it (docs/facts/cloud.md): each value by itself.
- * @param given by key, such as alicloud:region; blocks as JSON
+ * Resolves the alicloud provider's configuration as the provider does (docs/facts/cloud.md). Each value independently
+ * comes from the stack configuration, the environment or the CLI profile, in that order.
+ * @param config values by full key, such as alicloud:region. Blocks are JSON-encoded.
  */
-export function loadCloudConfig(given: Readonly<Record<string, string | undefined>> = pulumi.runtime.allConfig()) {
-  const first = (key: keyof typeof variables) => given[`alicloud:${key}`] ?? variable(...variables[key]);
-  const block = (key: string) => JSON.parse(given[`alicloud:${key}`] ?? "null") as Block | null;
-  const [endpoints] = JSON.parse(given["alicloud:endpoints"] ?? "[]") as { ecs?: string; sts?: string }[];
+export function loadCloudConfig(
+  config: Readonly<Record<string, string | undefined>> = pulumi.runtime.allConfig(),
+): ResolvedCloudConfig {
+  const getSetting = (key: keyof typeof envFallbacks) => config[`alicloud:${key}`] ?? readEnv(...envFallbacks[key]);
+  const getBlock = (key: string) => JSON.parse(config[`alicloud:${key}`] ?? "null") as ProviderBlock | null;
+  const [endpoints] = JSON.parse(config["alicloud:endpoints"] ?? "[]") as { ecs?: string; sts?: string }[];
+
   const file =
-    first("sharedCredentialsFile")?.replace(/^~(?=\/)/, homedir()) ?? join(homedir(), ".aliyun", "config.json");
-  const name = first("profile");
-  const profile = name === undefined ? {} : readProfile(name, file);
+    getSetting("sharedCredentialsFile")?.replace(/^~(?=\/)/, homedir()) ?? join(homedir(), ".aliyun", "config.json");
+  const profileName = getSetting("profile");
+  const profile = profileName === undefined ? {} : readProfile(profileName, file);
+  const getFromProfile = (key: string, applies = true) => (applies ? profile[key]?.toString() : undefined);
+
   const { mode } = profile;
-  const dynamic = dynamicModes.includes(mode);
-  const ofProfile = (key: string, has = true) => (has ? profile[key]?.toString() : undefined);
-  const hasKeys = !dynamic && mode !== "EcsRamRole";
+  const isDynamic = dynamicModes.includes(mode);
+  const hasStaticKeys = !isDynamic && mode !== "EcsRamRole";
+
   return {
-    region: first("region") ?? ofProfile("region_id") ?? "cn-beijing",
-    /** host:port, where it is not the region's own. */
-    endpoint: endpoints?.ecs ?? variable("ALIBABA_CLOUD_ENDPOINT_ECS", "ECS_ENDPOINT"),
-    /** host:port of the API that gives the credentials of a role. */
+    region: getSetting("region") ?? getFromProfile("region_id") ?? "cn-beijing",
+    endpoint: endpoints?.ecs ?? readEnv("ALIBABA_CLOUD_ENDPOINT_ECS", "ECS_ENDPOINT"),
     stsEndpoint: endpoints?.sts,
-    accessKey: first("accessKey") ?? ofProfile("access_key_id", hasKeys),
-    secretKey: first("secretKey") ?? ofProfile("access_key_secret", hasKeys),
-    securityToken: first("securityToken") ?? ofProfile("sts_token", mode === "StsToken"),
-    /** A profile of the aliyun CLI whose credentials the CLI's own library makes. */
-    profile: name !== undefined && dynamic ? { name, file } : undefined,
-    credentialsUri: first("credentialsUri"),
-    ecsRoleName: first("ecsRoleName") ?? ofProfile("ram_role_name", mode === "EcsRamRole"),
-    assumeRoleWithOidc: oidcRole(block("assumeRoleWithOidc")),
-    assumeRole: role(block("assumeRole"), profile),
+    accessKey: getSetting("accessKey") ?? getFromProfile("access_key_id", hasStaticKeys),
+    secretKey: getSetting("secretKey") ?? getFromProfile("access_key_secret", hasStaticKeys),
+    securityToken: getSetting("securityToken") ?? getFromProfile("sts_token", mode === "StsToken"),
+    profile: profileName !== undefined && isDynamic ? { name: profileName, file } : undefined,
+    credentialsUri: getSetting("credentialsUri"),
+    ecsRoleName: getSetting("ecsRoleName") ?? getFromProfile("ram_role_name", mode === "EcsRamRole"),
+    assumeRoleWithOidc: resolveOidcRole(getBlock("assumeRoleWithOidc")),
+    assumeRole: resolveAssumeRole(getBlock("assumeRole"), profile),
   };
 }
 
-/** @returns nothing where there is no such profile: the provider says so */
-function readProfile(name: string, file: string): Block {
+/** The first of these environment variables that is set and not empty. */
+function readEnv(...names: string[]): string | undefined {
+  return names.map((name) => process.env[name]).find((value) => value);
+}
+
+/** Returns an empty block if the profile does not exist. The provider reports that error. */
+function readProfile(name: string, file: string): ProviderBlock {
   if (!existsSync(file)) return {};
-  const { profiles = [] } = JSON.parse(readFileSync(file, "utf8")) as { profiles?: Block[] };
+
+  const { profiles = [] } = JSON.parse(readFileSync(file, "utf8")) as { profiles?: ProviderBlock[] };
   return profiles.find((profile) => profile.name === name) ?? {};
 }
 
-/** The role to take, by the provider's block or by a profile; what the block leaves out comes from the environment. */
-function role(given: Block | null, { mode, ram_role_arn, ram_session_name, expired_seconds }: Block) {
-  const own = { roleArn: ram_role_arn, sessionName: ram_session_name, sessionExpiration: expired_seconds };
-  const ofProfile = mode === "RamRoleArn" ? own : {};
-  const ofEnvironment = given && {
-    roleArn: variable("ALICLOUD_ASSUME_ROLE_ARN", "ALIBABA_CLOUD_ROLE_ARN"),
-    sessionName: variable("ALICLOUD_ASSUME_ROLE_SESSION_NAME", "ALIBABA_CLOUD_ROLE_SESSION_NAME"),
-    sessionExpiration: variable("ALICLOUD_ASSUME_ROLE_SESSION_EXPIRATION"),
+/** The role to assume, from the `assumeRole` block or the profile. The environment fills in what the block omits. */
+function resolveAssumeRole(block: ProviderBlock | null, profile: ProviderBlock): ProviderBlock | undefined {
+  const profileRole = {
+    roleArn: profile.ram_role_arn,
+    sessionName: profile.ram_session_name,
+    sessionExpiration: profile.expired_seconds,
   };
-  const all = lastOf(ofProfile, ofEnvironment, given);
-  return all.roleArn === undefined ? undefined : all;
+  const fromProfile = profile.mode === "RamRoleArn" ? profileRole : {};
+  const fromEnv = block && {
+    roleArn: readEnv("ALICLOUD_ASSUME_ROLE_ARN", "ALIBABA_CLOUD_ROLE_ARN"),
+    sessionName: readEnv("ALICLOUD_ASSUME_ROLE_SESSION_NAME", "ALIBABA_CLOUD_ROLE_SESSION_NAME"),
+    sessionExpiration: readEnv("ALICLOUD_ASSUME_ROLE_SESSION_EXPIRATION"),
+  };
+
+  const role = mergeBlocks(fromProfile, fromEnv, block);
+  return role.roleArn === undefined ? undefined : role;
 }
 
-function oidcRole(given: Block | null): Block | undefined {
-  const ofEnvironment = {
-    oidcProviderArn: variable("ALIBABA_CLOUD_OIDC_PROVIDER_ARN"),
-    oidcToken: variable("ALIBABA_CLOUD_OIDC_TOKEN"),
-    oidcTokenFile: variable("ALIBABA_CLOUD_OIDC_TOKEN_FILE"),
-    roleArn: variable("ALIBABA_CLOUD_ROLE_ARN"),
-    roleSessionName: variable("ALIBABA_CLOUD_ROLE_SESSION_NAME"),
+function resolveOidcRole(block: ProviderBlock | null): ProviderBlock | undefined {
+  if (!block) return undefined;
+
+  const fromEnv = {
+    oidcProviderArn: readEnv("ALIBABA_CLOUD_OIDC_PROVIDER_ARN"),
+    oidcToken: readEnv("ALIBABA_CLOUD_OIDC_TOKEN"),
+    oidcTokenFile: readEnv("ALIBABA_CLOUD_OIDC_TOKEN_FILE"),
+    roleArn: readEnv("ALIBABA_CLOUD_ROLE_ARN"),
+    roleSessionName: readEnv("ALIBABA_CLOUD_ROLE_SESSION_NAME"),
   };
-  return given ? lastOf(ofEnvironment, given) : undefined;
+  return mergeBlocks(fromEnv, block);
 }
 
-/** One block of several; of a key that several have, the last value that is set. */
-function lastOf(...blocks: (Block | null)[]): Block {
+/** For each key, the last non-empty value wins. */
+function mergeBlocks(...blocks: (ProviderBlock | null)[]): ProviderBlock {
   const entries = blocks.flatMap((block) => Object.entries(block ?? {}));
   return Object.fromEntries(entries.filter(([, value]) => value !== undefined && value !== ""));
 }

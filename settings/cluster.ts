@@ -1,29 +1,33 @@
 import { z } from "zod";
+import { podMetadata } from "./kubernetes-values";
 import { rule } from "./mistakes";
-import { flag, ipv4, label, oneOf, podMetadata, secret, text, whole } from "./values";
+import { dnsLabel, flag, integer, ipv4, oneOf, secret, text } from "./values";
 
-export const wayIntoCluster =
-  "how to reach the cluster: one of ackClusterId, kubeconfig, context (kubeconfig and context may go together)";
+export const clusterAccessError =
+  "must specify how to connect to the Kubernetes cluster: either ackClusterId, or kubeconfig and/or context";
 
 export const cluster = z
   .strictObject({
-    ackClusterId: text("the id of an ACK cluster")
+    ackClusterId: text("an ACK cluster ID")
       .optional()
-      .describe("an ACK cluster; its kubeconfig is asked for with the credentials of the run"),
-    kubeconfig: secret(text("the content of a kubeconfig"))
+      .describe("ID of an ACK cluster. Its kubeconfig is fetched with the current Alibaba Cloud credentials."),
+    kubeconfig: secret(text("the contents of a kubeconfig file"))
       .optional()
-      .describe("content of a kubeconfig; set it with `--secret --path`"),
-    context: text("the name of a context")
+      .describe("Contents of a kubeconfig file. Set it with `--secret --path`."),
+    context: text("a kubeconfig context name")
       .optional()
-      .describe("a context of the kubeconfig of whoever runs this; `cluster.kubeconfig` may be given with it"),
-    namespace: label.default("consul").describe("namespace of everything that this program puts into the cluster"),
-    createNamespace: flag.default(true).describe("create the namespace; off where somebody else owns it"),
-    ...podMetadata("every pod of this program: agents, servers, Jobs"),
+      .describe("Context to use from `cluster.kubeconfig`, or from the local kubeconfig if that is not set."),
+    namespace: dnsLabel.default("consul").describe("Namespace for the Consul resources in the cluster."),
+    createNamespace: flag
+      .default(true)
+      .describe("Whether to create the namespace. Set to false if it is managed elsewhere."),
+    ...podMetadata("all pods of this stack: agents, servers and Jobs"),
   })
   .check(
-    rule(({ ackClusterId, kubeconfig, context }, wrong) => {
-      const byKubeconfig = kubeconfig !== undefined || context !== undefined;
-      if ((ackClusterId !== undefined) === byKubeconfig) wrong([], wayIntoCluster);
+    rule(({ ackClusterId, kubeconfig, context }, report) => {
+      const usesAck = ackClusterId !== undefined;
+      const usesKubeconfig = kubeconfig !== undefined || context !== undefined;
+      if (usesAck === usesKubeconfig) report([], clusterAccessError);
     }),
   );
 
@@ -31,23 +35,25 @@ export const dns = z.strictObject({
   coredns: oneOf("patch", "snippet")
     .default("snippet")
     .describe(
-      "`patch`: `up` adds the stub domain to a ConfigMap that CoreDNS imports, and `destroy` takes it away; `snippet`: the output dnsSnippet says what to put where by hand",
+      "How to configure CoreDNS. `patch` adds the stub domain to a ConfigMap that CoreDNS imports, and removes it on `pulumi destroy`. `snippet` returns manual instructions in the `dnsSnippet` output.",
     ),
-  configMap: text("the name of a ConfigMap that exists and that CoreDNS imports")
+  configMap: text("the name of an existing ConfigMap that CoreDNS imports")
     .default("coredns-custom")
-    .describe("for `patch`: a ConfigMap that exists and that the Corefile imports, as `import custom/*.server` does"),
-  configMapNamespace: label.default("kube-system").describe("namespace of that ConfigMap"),
+    .describe(
+      "ConfigMap to modify in `patch` mode. It must exist, and the Corefile must import it, for example with `import custom/*.server`.",
+    ),
+  configMapNamespace: dnsLabel.default("kube-system").describe("Namespace of `dns.configMap`."),
   key: text(
-    "a key of its own, such as consul.server; never Corefile, which is not ours alone",
+    "a dedicated ConfigMap key such as consul.server, not the shared Corefile",
     /^[-._a-zA-Z0-9]+$/,
     (key) => key === "Corefile",
   )
     .default("consul.server")
-    .describe("key in that ConfigMap, of its own; never Corefile"),
-  port: whole(1, 65535).default(53).describe("port on which the cluster's CoreDNS listens, as its Corefile has it"),
+    .describe("Key in `dns.configMap` that this stack manages. Cannot be `Corefile`."),
+  port: integer(1, 65535).default(53).describe("Port on which CoreDNS listens, as set in its Corefile."),
   clusterIp: ipv4
     .optional()
     .describe(
-      "fixed cluster IP of the Service consul-dns: CoreDNS is told the address, so a recreated Service should keep it",
+      "Static cluster IP of the consul-dns Service. CoreDNS forwards to this address, so it should not change if the Service is recreated.",
     ),
 });

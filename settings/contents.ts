@@ -1,27 +1,33 @@
 import { z } from "zod";
-import { secret, text, whole } from "./values";
+import { integer, secret, text } from "./values";
 
 export const contents = text(
-  "a folder of the project, such as contents/prod, by its path from Pulumi.yaml",
+  "a folder inside the project, relative to Pulumi.yaml, such as contents/prod",
   /^[^\s/\\]([^\\]*\S)?$/,
   (path) => path.split("/").includes(".."),
 );
 
-export const secretKeys = z.record(
-  text("a key such as config/orders/password"),
-  secret(z.string({ error: "text: put numbers into quotes" })),
-  { error: "a map of keys and their values" },
-);
+const secretValue = () => secret(z.string({ error: "must be a string" }));
+
+export const secretKeys = z.record(text("a KV key such as config/orders/password"), secretValue(), {
+  error: "must be a map of KV keys to values",
+});
 
 export const contentsSecrets = z.record(
-  text("a name of letters, digits, dots, dashes and underscores, such as orders-db", /^[\w.-]+$/),
-  secret(z.string({ error: "text: put numbers into quotes" })),
-  { error: "a map of names and their values" },
+  text("a name of letters, digits, dots, hyphens and underscores, such as orders-db", /^[\w.-]+$/),
+  secretValue(),
+  { error: "must be a map of secret names to values" },
 );
 
-export const contentsAllowDeletions = whole(0, 1_000_000);
+export const contentsAllowDeletions = integer(0, 1_000_000);
 
-/** Whether requests to Consul go through this stack's agents: the servers are another stack's, or somebody else's. */
-export function throughAgents({ servers }: { readonly servers?: { readonly platform: string } | undefined }): boolean {
+/** Whether requests to Consul go through this stack's agents, because the stack does not manage the servers. */
+export function connectsThroughAgents({
+  servers,
+}: {
+  readonly servers?: { readonly platform: string } | undefined;
+}): boolean {
   return servers === undefined || servers.platform === "existing";
 }
+
+export { connectsThroughAgents as throughAgents }; // ALIAS

@@ -1,20 +1,22 @@
-import type { Path, Wrong } from "./mistakes";
+import type { IssueReporter, Path } from "./mistakes";
 
-/** What Pulumi hands over in place of a date that stands without quotes in a stack file: Go's text of that time. */
-const time = /^(\d{4}-\d\d-\d\d) \d\d:\d\d:\d\d(\.\d+)? [+-]\d{4} \S+$/;
+/** Pulumi converts an unquoted YAML date to a Go timestamp, such as 2026-01-02 00:00:00 +0000 UTC. */
+const goTimestamp = /^(\d{4}-\d\d-\d\d) \d\d:\d\d:\d\d(\.\d+)? [+-]\d{4} \S+$/;
 
-/** Refuses every text, and every key, that was a date without quotes: nobody typed the text that would be deployed. */
-export function unquotedDates(value: unknown, wrong: Wrong, path: Path = []): void {
-  const refuse = (text: string, at: Path) => {
-    const [, date = ""] = time.exec(text) ?? [];
-    const accepted = `put quotes around the date in the stack file, "${date}": without them Pulumi makes this text of it`;
-    if (date !== "") wrong(at, accepted, text);
-  };
-  if (typeof value === "string") refuse(value, path);
+/** Rejects keys and values that were unquoted dates. They would be deployed as text that the user never wrote. */
+export function rejectUnquotedDates(value: unknown, report: IssueReporter, path: Path = []): void {
+  if (typeof value === "string") rejectTimestamp(value, report, path);
   if (value === null || typeof value !== "object") return;
-  for (const [key, entry] of Object.entries(value)) {
-    const at = [...path, Array.isArray(value) ? Number(key) : key];
-    refuse(key, at);
-    unquotedDates(entry, wrong, at);
+
+  for (const [key, child] of Object.entries(value)) {
+    const childPath = [...path, Array.isArray(value) ? Number(key) : key];
+    rejectTimestamp(key, report, childPath);
+    rejectUnquotedDates(child, report, childPath);
   }
+}
+
+function rejectTimestamp(text: string, report: IssueReporter, path: Path): void {
+  const date = goTimestamp.exec(text)?.[1];
+  if (date === undefined) return;
+  report(path, `Pulumi converts an unquoted date to a timestamp. Quote it in the stack file: "${date}"`, text);
 }

@@ -1,216 +1,305 @@
 import { z } from "zod";
 import { extraConfig } from "./extra-config";
-import { cidrContains, firstAndLast } from "./ip";
-import { rule } from "./mistakes";
-import { cidr, cloudId, flag, grpc, ipv4, label, list, oneOf, serverNodes, text, textMap, whole } from "./values";
+import { cidrContains, getAddressRange } from "./ip";
+import { IssueReporter, Path, rule } from "./mistakes";
+import {
+  cidr,
+  cloudId,
+  dnsLabel,
+  flag,
+  grpc,
+  integer,
+  ipv4,
+  list,
+  oneOf,
+  serverNodes,
+  stringMap,
+  text,
+} from "./values";
 
 const diskCategory = oneOf("cloud_essd", "cloud_auto", "cloud_essd_entry");
 
 const imageId = text(
-  "the id of an image of Linux, pinned, such as ubuntu_24_04_x64_20G_alibase_20260615.vhd; no name and no family",
+  "the ID of a specific Linux image, such as ubuntu_24_04_x64_20G_alibase_20260615.vhd, not an image name or family",
   /^(?!win)[A-Za-z0-9][\w.-]*$/,
 );
+
 const instanceType = text(
-  "an ECS instance type such as ecs.g7.large, and no burstable one (ecs.t5, ecs.t6): without CPU credits raft misses its deadlines",
+  "a non-burstable ECS instance type such as ecs.g7.large: on ecs.t5 and ecs.t6, Raft times out when CPU credits run out",
   /^ecs\.(?!t\d)[a-z][a-z0-9]*(-[a-z0-9]+)*\.(nano|tiny|small|medium|\d*x?large)$/,
 );
-const machineName = label.refine((name) => /^[a-z].*[^-]$/.test(name) && !name.includes("--"), {
-  error: "a name that the cloud takes for a machine, such as consul-1: two characters or more, a letter first, no --",
+
+const instanceName = dnsLabel.refine((name) => /^[a-z].*[^-]$/.test(name) && !name.includes("--"), {
+  error:
+    "must be a valid ECS hostname such as consul-1: at least 2 characters, starting with a letter, with no consecutive hyphens",
 });
 
 const node = z
   .strictObject({
-    name: machineName.describe("Consul node name, and host name of the machine"),
-    zone: text("a zone of the region such as cn-hangzhou-h", /^[a-z]+-[a-z0-9-]+$/).describe(
-      "zone of machine and data disk, such as cn-hangzhou-h, in `alicloud:region`; it stays for the server's life",
+    name: instanceName.describe("Consul node name and hostname of the instance."),
+    zone: text("a zone ID such as cn-hangzhou-h", /^[a-z]+-[a-z0-9-]+$/).describe(
+      "Zone of the instance and its data disk, such as cn-hangzhou-h. Must be in `alicloud:region`. Cannot be changed after creation.",
     ),
-    vswitchId: cloudId("vsw", "a vSwitch of that zone").describe("a vSwitch of that zone"),
-    vswitchCidr: cidr.optional().describe("CIDR of the vSwitch; given, the address is checked against it"),
-    address: ipv4.describe("fixed private address; agents join it, certificates name it"),
+    vswitchId: cloudId("vsw", "the ID of a vSwitch in the server's zone").describe(
+      "ID of a vSwitch in the server's zone.",
+    ),
+    vswitchCidr: cidr.optional().describe("CIDR block of the vSwitch. If set, `address` is validated against it."),
+    address: ipv4.describe("Static private IP address. Agents join this address, and the certificate includes it."),
     systemDiskCategory: diskCategory
       .optional()
-      .describe("for this server instead of `servers.systemDisk.category`, while servers move to another one"),
+      .describe("Overrides `servers.systemDisk.category` for this server. Use it while changing the category."),
     imageId: imageId
       .optional()
-      .describe("for this server instead of `servers.imageId`: a lost server whose image the cloud no longer has"),
+      .describe(
+        "Overrides `servers.imageId` for this server. Use it to recreate a lost server whose image is no longer available.",
+      ),
     instanceType: instanceType
       .optional()
-      .describe("for this server instead of `servers.instanceType`: where the cloud has no more of that type"),
+      .describe("Overrides `servers.instanceType` for this server. Use it if that type is out of stock."),
   })
   .check(
-    rule(({ vswitchCidr, address }, wrong) => {
+    rule(({ vswitchCidr, address }, report) => {
       if (vswitchCidr === undefined) return;
-      const [first, last] = firstAndLast(vswitchCidr);
-      const [n] = firstAndLast(address);
-      const bits = Number(vswitchCidr.split("/")[1]);
-      if (bits < 16 || bits > 29) wrong(["vswitchCidr"], "the CIDR of the vSwitch: /16 to /29, as the cloud has them");
-      else if (!cidrContains(vswitchCidr, address)) wrong(["address"], `an address inside its vSwitch, ${vswitchCidr}`);
-      // The cloud keeps the network address, the gateways and the broadcast address of each vSwitch.
-      else if (n < first + 3 || n > last - 3) {
-        const accepted = `not one of the first three or last three addresses of ${vswitchCidr}: the cloud keeps those`;
-        wrong(["address"], accepted);
+
+      const prefixLength = Number(vswitchCidr.split("/")[1]);
+      if (prefixLength < 16 || prefixLength > 29) {
+        report(["vswitchCidr"], "must be a vSwitch CIDR block, with a prefix length from /16 to /29");
+      } else if (!cidrContains(vswitchCidr, address)) {
+        report(["address"], `must be inside the vSwitch CIDR block ${vswitchCidr}`);
+      } else if (isReservedAddress(vswitchCidr, address)) {
+        report(
+          ["address"],
+          `must not be one of the first three or last three addresses of ${vswitchCidr}: Alibaba Cloud reserves them`,
+        );
       }
     }),
   );
+
+/** Alibaba Cloud reserves the network, gateway and broadcast addresses of each vSwitch. */
+function isReservedAddress(vswitchCidr: string, address: string): boolean {
+  const [first, last] = getAddressRange(vswitchCidr);
+  const [numericAddress] = getAddressRange(address);
+  return numericAddress < first + 3 || numericAddress > last - 3;
+}
 
 const dataDisk = z
   .strictObject({
-    category: diskCategory.default("cloud_essd").describe("category of the data disk, which is encrypted"),
-    size: whole(20, 65536, "GiB").default(100).describe("size of the data disk; may grow later"),
+    category: diskCategory.default("cloud_essd").describe("Category of the data disk. The disk is always encrypted."),
+    size: integer(20, 65536, "GiB").default(100).describe("Size of the data disk in GiB. Can be increased later."),
     performanceLevel: oneOf("PL0", "PL1", "PL2", "PL3")
       .default("PL0")
-      .describe("for `cloud_essd` only; PL0 of 100 GiB gives about 3,000 IOPS"),
-    kmsKeyId: text("the id of a KMS key, no alias and no ARN", /^[\w-]+$/)
+      .describe("ESSD performance level. Applies only to `cloud_essd`. A 100 GiB PL0 disk provides about 3,000 IOPS."),
+    kmsKeyId: text("a KMS key ID, not an alias or ARN", /^[\w-]+$/)
       .optional()
-      .describe("KMS key that encrypts the disk; without one the account's service key"),
+      .describe("ID of the KMS key that encrypts the disk. If not set, the account's service key is used."),
   })
   .check(
-    rule(({ category, size, performanceLevel }, wrong) => {
+    rule(({ category, size, performanceLevel }, report) => {
       if (category !== "cloud_essd" && performanceLevel !== "PL0") {
-        wrong(["performanceLevel"], `nothing with ${category}: only cloud_essd has performance levels`);
+        report(["performanceLevel"], `cannot be set for ${category}: only cloud_essd has performance levels`);
       }
-      const smallest = { PL0: 20, PL1: 20, PL2: 461, PL3: 1261 }[performanceLevel];
-      if (size < smallest) wrong(["size"], `at least ${smallest} GiB for ${performanceLevel}`);
-      if (category === "cloud_essd_entry" && size > 32768) wrong(["size"], `at most 32768 GiB for ${category}`);
+
+      const minSize = { PL0: 20, PL1: 20, PL2: 461, PL3: 1261 }[performanceLevel];
+      if (size < minSize) report(["size"], `must be at least ${minSize} GiB for ${performanceLevel}`);
+      if (category === "cloud_essd_entry" && size > 32768)
+        report(["size"], `must be at most 32768 GiB for ${category}`);
     }),
   );
 
-/** Tags that this program gives a machine. */
-export const ownTags = 8;
+/** The number of tags that this program sets on each instance. */
+export const managedTagCount = 8;
+const maxInstanceTags = 20;
 
-/** Keys that the cloud or this program keeps for itself. The cloud compares without regard to case. */
-const reservedTag = /^(acs:|aliyun|consul-)|https?:\/\//i;
-const tags = textMap("a map of tag names to values").check(
-  rule((tags, wrong) => {
-    const all = Object.entries(tags);
-    const most = 20 - ownTags;
-    const few = `at most ${most} tags: the cloud gives a machine 20, and ${ownTags} of them are this program's`;
-    if (all.length > most) wrong([], few, `${all.length} tags`);
-    for (const [i, [key, value]] of all.entries()) {
-      const twin = all.slice(0, i).find(([other]) => other.toLowerCase() === key.toLowerCase());
-      if (reservedTag.test(key)) {
-        const accepted =
-          "a key that does not begin with acs:, aliyun (the cloud's) or consul- (this program's), without http://";
-        wrong([key], accepted);
+/** Tag keys reserved by Alibaba Cloud or this program. Tag keys are case-insensitive. */
+const reservedTagKey = /^(acs:|aliyun|consul-)|https?:\/\//i;
+
+const tags = stringMap("a map of tag keys to values").check(
+  rule((tags, report) => {
+    const entries = Object.entries(tags);
+    const maxUserTags = maxInstanceTags - managedTagCount;
+    if (entries.length > maxUserTags) {
+      report(
+        [],
+        `must have at most ${maxUserTags} tags: ECS allows ${maxInstanceTags} per instance, and this stack uses ${managedTagCount}`,
+        `${entries.length} tags`,
+      );
+    }
+
+    for (const [i, [key, value]] of entries.entries()) {
+      const duplicate = entries.slice(0, i).find(([earlierKey]) => earlierKey.toLowerCase() === key.toLowerCase());
+      if (reservedTagKey.test(key)) {
+        report([key], "tag key must not start with acs:, aliyun or consul- (reserved), or contain http:// or https://");
       } else if (key === "" || key.length > 128) {
-        wrong([key], "a key of 1 to 128 characters", key);
-      } else if (twin) {
-        wrong([key], `another key than ${twin[0]}: the cloud compares keys without regard to case`, key);
+        report([key], "tag key must be 1 to 128 characters long", key);
+      } else if (duplicate) {
+        report([key], `duplicates the tag key ${duplicate[0]}: tag keys are case-insensitive`, key);
       } else if (value.length > 128 || /https?:\/\//i.test(value)) {
-        wrong([key], "a value of at most 128 characters, without http:// and https://");
+        report([key], "tag value must be at most 128 characters long and must not contain http:// or https://");
       }
     }
   }),
 );
 
-/** Families with ARM processors, such as ecs.g6r and ecs.c8y. */
-const armFamily = /^ecs\.(ebm)?[a-z]+\d+[ry]\./;
-/** Families that take ESSD Entry disks. */
-const entryFamily = /^ecs\.(u1|e)-/;
-
-const block = z.strictObject({
-  platform: z.literal("ecs").describe("where the servers run: here as ECS machines"),
-  nodes: serverNodes(node).describe("the servers, 3 or 5"),
-  vpcId: cloudId("vpc", "the VPC of the vSwitches").describe("VPC of the vSwitches"),
+const fields = z.strictObject({
+  platform: z.literal("ecs").describe("Where the servers run. `ecs` runs them on ECS instances."),
+  nodes: serverNodes(node).describe("The servers. Must have 3 or 5 entries."),
+  vpcId: cloudId("vpc", "a VPC ID").describe("ID of the VPC that contains the vSwitches."),
   imageId: imageId.describe(
-    "a pinned image whose cloud-init reads user data from this cloud, see `servers.metadataTokens`",
+    "ID of a specific Linux image whose cloud-init supports Alibaba Cloud user data. See `servers.metadataTokens`.",
   ),
   instanceType: instanceType
     .default("ecs.g7.large")
-    .describe("instance type of every server; no burstable one, raft needs steady CPU"),
+    .describe("Instance type of the servers. Burstable types are not allowed, because Raft needs steady CPU."),
   systemDisk: z
     .strictObject({
-      category: diskCategory.default("cloud_essd").describe("category of the system disk"),
-      size: whole(20, 2048, "GiB").default(40).describe("size of the system disk"),
+      category: diskCategory.default("cloud_essd").describe("Category of the system disk."),
+      size: integer(20, 2048, "GiB").default(40).describe("Size of the system disk in GiB."),
     })
     .prefault({})
-    .describe("the machines' system disks"),
-  dataDisk: dataDisk.prefault({}).describe("the disks with raft's data"),
+    .describe("System disk of each instance."),
+  dataDisk: dataDisk.prefault({}).describe("Data disk of each instance, which stores the Raft data."),
   allowedCidrs: z
     .strictObject({
-      nodes: list(cidr, "the CIDRs of the agents' nodes")
-        .min(1, { error: "at least one CIDR: the agents' nodes" })
-        .describe("networks of the agents' nodes: they reach RPC and gossip, 8300 and 8301"),
-      api: list(cidr, "a list of CIDRs").default([]).describe("networks that reach the HTTPS API and the UI, 8501"),
+      nodes: list(cidr, "a list of the CIDR blocks of the agent nodes")
+        .min(1, { error: "must contain at least one CIDR block for the agent nodes" })
+        .describe("CIDR blocks of the agent nodes. They can access server RPC (8300) and gossip (8301)."),
+      api: list(cidr, "a list of CIDR blocks")
+        .default([])
+        .describe("CIDR blocks that can access the HTTPS API and the UI (8501)."),
     })
-    .describe("networks that may talk to the servers"),
-  nodeSecurityGroupId: cloudId("sg", "the security group of the cluster's nodes")
+    .describe("Networks that can access the servers."),
+  nodeSecurityGroupId: cloudId("sg", "the security group ID of the Kubernetes nodes")
     .optional()
-    .describe("security group of the agents' nodes, which gets rules that let in the servers' gossip, 8301"),
+    .describe("Security group of the agent nodes. Rules are added to it to allow gossip (8301) from the servers."),
   metadataTokens: oneOf("required", "optional")
     .default("required")
     .describe(
-      "`required`: only token requests reach the metadata service, which needs cloud-init 23.2.2 or later in the image",
+      "Whether the instance metadata service requires a token. `required` needs cloud-init 23.2.2 or later in the image.",
     ),
-  roleName: text("the name of a RAM role, at most 64 characters, and no ARN", /^[\w.-]{1,64}$/)
+  roleName: text("a RAM role name of at most 64 characters, not an ARN", /^[\w.-]{1,64}$/)
     .optional()
-    .describe("RAM role of the machines"),
-  keyName: text("the name of a key pair: 2 to 128 characters, a letter first", /^[^\s\d:_.-][^\s/]{1,127}$/)
+    .describe("Name of the RAM role to attach to the instances."),
+  keyName: text("a key pair name of 2 to 128 characters that starts with a letter", /^[^\s\d:_.-][^\s/]{1,127}$/)
     .optional()
-    .describe("SSH key pair; without one nobody can log in, and no rule opens port 22 either way"),
-  tags: tags.default({}).describe("tags of machines, disks, security group and bucket"),
-  ui: flag.default(false).describe("web interface over HTTPS, for `servers.allowedCidrs.api`"),
+    .describe(
+      "Name of the SSH key pair. If not set, SSH login is not possible. The security group does not open port 22 in either case.",
+    ),
+  tags: tags.default({}).describe("Tags to add to the instances, disks, security group and bucket."),
+  ui: flag.default(false).describe("Serves the Consul UI over HTTPS to `servers.allowedCidrs.api`."),
   grpc,
   extraConfig: extraConfig("server"),
   protect: flag
     .optional()
     .describe(
-      "refuse to replace or delete machines, disks and the CA key; without a value on in `prod` and off elsewhere",
+      "Protects instances, disks and the CA key from deletion and replacement. Defaults to true in `prod` and false otherwise.",
     ),
 });
 
-export const ecsServers = block.check(
-  rule(({ nodes }, wrong) => {
-    for (const [i, { vswitchId, zone, vswitchCidr }] of nodes.entries()) {
-      const first = nodes.findIndex((node) => node.vswitchId === vswitchId);
-      const { zone: itsZone = zone, vswitchCidr: itsCidr } = nodes[first] ?? {};
-      const one = `a vSwitch in ${zone}: a vSwitch is in one zone, and servers.nodes[${first}] has this one in ${itsZone}`;
-      if (itsZone !== zone) wrong(["nodes", i, "vswitchId"], one);
-      if (vswitchCidr === undefined || itsCidr === undefined || vswitchCidr === itsCidr) continue;
-      wrong(["nodes", i, "vswitchCidr"], `the vSwitch's one CIDR: servers.nodes[${first}] has ${itsCidr} for it`);
-    }
-  }),
-  rule(({ ui, allowedCidrs }, wrong) => {
-    if (!ui || allowedCidrs.api.length > 0) return;
-    wrong(["ui"], "false, or CIDRs in servers.allowedCidrs.api beside it: nobody is let in to the web interface");
-  }),
-  rule(({ nodes, allowedCidrs, grpc }, wrong) => {
-    // components/ecs/network.ts: RPC, gossip over TCP and over UDP, the HTTPS API, and gRPC. Nodes may get all of them.
-    const [each, forApi] = [nodes.length + allowedCidrs.nodes.length, grpc ? 2 : 1];
-    const rules = 3 * each + forApi * (allowedCidrs.nodes.length + allowedCidrs.api.length);
-    if (rules <= 1000) return;
-    const accepted = `wider CIDRs, and fewer: the cloud takes 1000 rules for a machine, and these make ${rules}`;
-    wrong(["allowedCidrs"], accepted, `${allowedCidrs.nodes.length + allowedCidrs.api.length} CIDRs`);
-  }),
-  rule(({ imageId, instanceType, systemDisk, nodes }, wrong) => {
-    const own = nodes.flatMap((node, i) => {
-      if (node.imageId === undefined && node.instanceType === undefined) return [];
-      const { imageId: image = imageId, instanceType: type = instanceType } = node;
-      return [{ path: ["nodes", i], image, type }];
-    });
-    for (const { path, image, type } of [{ path: [], image: imageId, type: instanceType }, ...own]) {
-      const arm = armFamily.test(type);
-      const [has, like] = arm ? ["ARM", "arm64"] : ["x86", "x64"];
-      const other = arm ? /_(x64|x86_64|64)_/ : /_arm64_/;
-      if (other.test(image)) {
-        wrong([...path, "imageId"], `an image with ${like} in its id: ${type} has ${has} processors`);
-      }
-      const size = Number(/_(\d+)G_/.exec(image)?.[1] ?? 0);
-      if (systemDisk.size < size) wrong(["systemDisk", "size"], `at least ${size} GiB, the size of ${image}`);
-    }
-  }),
-  rule(({ instanceType, systemDisk, dataDisk, nodes }, wrong) => {
-    const refuse = (type: string, category: string | undefined, ...path: (string | number)[]) => {
-      const accepted = `cloud_essd or cloud_auto: of all machines only ecs.u1 and ecs.e take cloud_essd_entry, and this is ${type}`;
-      if (category === "cloud_essd_entry" && !entryFamily.test(type)) wrong(path, accepted);
-    };
-    refuse(instanceType, systemDisk.category, "systemDisk", "category");
-    for (const type of new Set([instanceType, ...nodes.map((node) => node.instanceType ?? instanceType)])) {
-      refuse(type, dataDisk.category, "dataDisk", "category");
-    }
-    for (const [i, { instanceType: type, systemDiskCategory: own }] of nodes.entries()) {
-      const category = type === undefined ? own : (own ?? systemDisk.category);
-      refuse(type ?? instanceType, category, "nodes", i, "systemDiskCategory");
-    }
-  }),
+type EcsServers = z.output<typeof fields>;
+
+export const ecsServers = fields.check(
+  rule(validateSharedVswitches),
+  rule(validateUiAccess),
+  rule(validateSecurityRuleCount),
+  rule(validateImages),
+  rule(validateDiskCategories),
 );
+
+/** Servers that share a vSwitch must agree on its zone and CIDR block. */
+function validateSharedVswitches({ nodes }: EcsServers, report: IssueReporter): void {
+  for (const [i, { vswitchId, zone, vswitchCidr }] of nodes.entries()) {
+    const firstIndex = nodes.findIndex((node) => node.vswitchId === vswitchId);
+    const { zone: firstZone = zone, vswitchCidr: firstCidr } = nodes[firstIndex] ?? {};
+
+    if (firstZone !== zone) {
+      report(
+        ["nodes", i, "vswitchId"],
+        `must be a vSwitch in ${zone}: servers.nodes[${firstIndex}] uses this one in ${firstZone}, and a vSwitch cannot span zones`,
+      );
+    }
+
+    const cidrsConflict = vswitchCidr !== undefined && firstCidr !== undefined && vswitchCidr !== firstCidr;
+    if (cidrsConflict) {
+      report(
+        ["nodes", i, "vswitchCidr"],
+        `must match servers.nodes[${firstIndex}], which sets ${firstCidr} for the same vSwitch`,
+      );
+    }
+  }
+}
+
+function validateUiAccess({ ui, allowedCidrs }: EcsServers, report: IssueReporter): void {
+  if (ui && allowedCidrs.api.length === 0) {
+    report(["ui"], "requires at least one CIDR block in servers.allowedCidrs.api: otherwise the UI is unreachable");
+  }
+}
+
+const maxSecurityRules = 1000;
+
+/** Counts the most rules that components/ecs/network.ts can create. Agent nodes may need every port. */
+function validateSecurityRuleCount({ nodes, allowedCidrs, grpc }: EcsServers, report: IssueReporter): void {
+  const clusterPorts = 3; // RPC, TCP gossip and UDP gossip
+  const apiPorts = grpc ? 2 : 1; // HTTPS and gRPC
+  const cidrCount = allowedCidrs.nodes.length + allowedCidrs.api.length;
+  const ruleCount = clusterPorts * (nodes.length + allowedCidrs.nodes.length) + apiPorts * cidrCount;
+  if (ruleCount <= maxSecurityRules) return;
+
+  report(
+    ["allowedCidrs"],
+    `needs ${ruleCount} security group rules, but ECS allows ${maxSecurityRules} per instance. Use fewer, wider CIDR blocks`,
+    `${cidrCount} CIDRs`,
+  );
+}
+
+/** Instance families with ARM processors, such as ecs.g6r and ecs.c8y. */
+const armFamily = /^ecs\.(ebm)?[a-z]+\d+[ry]\./;
+
+/** Each image must match the CPU architecture of its instance type and fit on the system disk. */
+function validateImages({ imageId, instanceType, systemDisk, nodes }: EcsServers, report: IssueReporter): void {
+  const validate = (path: Path, image: string, type: string) => {
+    const isArm = armFamily.test(type);
+    const [processor, architecture] = isArm ? ["ARM", "arm64"] : ["x86", "x64"];
+    const incompatibleImage = isArm ? /_(x64|x86_64|64)_/ : /_arm64_/;
+    if (incompatibleImage.test(image)) {
+      report([...path, "imageId"], `must be an ${architecture} image: ${type} has ${processor} processors`);
+    }
+
+    const imageSize = Number(/_(\d+)G_/.exec(image)?.[1] ?? 0);
+    if (systemDisk.size < imageSize) {
+      report(["systemDisk", "size"], `must be at least ${imageSize} GiB, the size of the image ${image}`);
+    }
+  };
+
+  validate([], imageId, instanceType);
+  for (const [i, node] of nodes.entries()) {
+    const hasOverride = node.imageId !== undefined || node.instanceType !== undefined;
+    if (hasOverride) validate(["nodes", i], node.imageId ?? imageId, node.instanceType ?? instanceType);
+  }
+}
+
+/** Instance families that support ESSD Entry disks. */
+const essdEntryFamily = /^ecs\.(u1|e)-/;
+
+function validateDiskCategories(
+  { instanceType, systemDisk, dataDisk, nodes }: EcsServers,
+  report: IssueReporter,
+): void {
+  const validate = (path: Path, type: string, category: string | undefined) => {
+    if (category !== "cloud_essd_entry" || essdEntryFamily.test(type)) return;
+    report(path, `must be cloud_essd or cloud_auto for ${type}: only ecs.u1 and ecs.e support cloud_essd_entry`);
+  };
+
+  validate(["systemDisk", "category"], instanceType, systemDisk.category);
+
+  const instanceTypes = new Set([instanceType, ...nodes.map((node) => node.instanceType ?? instanceType)]);
+  for (const type of instanceTypes) validate(["dataDisk", "category"], type, dataDisk.category);
+
+  for (const [i, node] of nodes.entries()) {
+    // The shared category is already validated against the shared instance type.
+    const inheritedCategory = node.instanceType === undefined ? undefined : systemDisk.category;
+    const category = node.systemDiskCategory ?? inheritedCategory;
+    validate(["nodes", i, "systemDiskCategory"], node.instanceType ?? instanceType, category);
+  }
+}
+
+export { managedTagCount as ownTags }; // ALIAS

@@ -1,11 +1,11 @@
 import { z } from "zod";
-import { rule, unique } from "./mistakes";
+import { reportDuplicates, rule } from "./mistakes";
 import { flag, gossipKey, ipv4, list, oneOf, secret, text } from "./values";
 
-const token = secret(text("a token of the servers, without blanks", /^[\x21-\x7e]+$/));
+const token = secret(text("an ACL token with no whitespace", /^[\x21-\x7e]+$/));
 
-export const authority = text(
-  "certificates as PEM, from -----BEGIN CERTIFICATE----- on, and no key",
+export const caCertificatePem = text(
+  "one or more PEM certificates, starting with -----BEGIN CERTIFICATE-----, with no private key",
   /^\s*-----BEGIN CERTIFICATE-----[\s\S]+-----END CERTIFICATE-----\s*$/,
   (pem) => pem.includes("PRIVATE KEY"),
 );
@@ -14,52 +14,56 @@ export const existingServers = z
   .strictObject({
     platform: z
       .literal("existing")
-      .describe("where the servers run: here servers that exist, and that stay as they are"),
-    addresses: list(ipv4, "a list of the servers' addresses")
-      .min(1, { error: "at least one address, better those of all servers" })
+      .describe("Where the servers run. `existing` connects to servers managed elsewhere and never modifies them."),
+    addresses: list(ipv4, "a list of server IP addresses")
+      .min(1, { error: "must contain at least one server address, preferably all of them" })
       .check(
-        rule((addresses, wrong) => {
+        rule((addresses, report) => {
           const entries = addresses.map((address, i) => [[i], address] as const);
-          unique(entries, "another address", wrong, ["servers", "addresses"]);
+          reportDuplicates(entries, report, ["servers", "addresses"]);
         }),
       )
-      .describe("addresses of all servers; agents join them at 8301"),
+      .describe("IP addresses of all servers. Agents join them on port 8301."),
     gossipKey: gossipKey
       .optional()
-      .describe("the key that encrypts their gossip (`encrypt`); without a value gossip is not encrypted"),
+      .describe("Gossip encryption key of the servers (`encrypt`). If not set, gossip is not encrypted."),
     otherGossipKey: gossipKey
       .optional()
-      .describe("a second key that the servers know, while they change from one to another"),
-    caCertificate: authority
+      .describe("Second key in the servers' keyring. Set it during a gossip key rotation."),
+    caCertificate: caCertificatePem
       .optional()
       .describe(
-        "PEM of the authority that signed the servers' certificates; with it agents speak TLS to them, and the API is HTTPS at 8501; without a value plain HTTP at 8500",
+        "PEM certificate of the CA that signed the server certificates. If set, agents connect over TLS and the API uses HTTPS on port 8501. Otherwise the API uses HTTP on port 8500.",
       ),
     autoEncrypt: flag
       .default(true)
       .describe(
-        "agents get a certificate from the servers, which need `auto_encrypt.allow_tls`; off where servers ask agents for none (`verify_incoming`)",
+        "Whether agents request a client certificate from the servers. Requires `auto_encrypt.allow_tls` on the servers. Set to false if they do not require client certificates (`verify_incoming`).",
       ),
     verifyServerHostname: flag
       .default(true)
       .describe(
-        "demand server.<datacenter>.consul in the servers' certificates, as `consul tls cert create` makes them",
+        "Requires server certificates to be valid for server.<datacenter>.consul, like those from `consul tls cert create`.",
       ),
     agentToken: token
       .optional()
       .describe(
-        "the token with which agents register their nodes; without a value the Job that has `servers.managementToken` makes one; without both agents go without ACLs",
+        "ACL token with which agents register their nodes. If not set, a Job creates one with `servers.managementToken`. If neither is set, agents run without ACLs.",
       ),
     managementToken: token
       .optional()
-      .describe("a token with `acl:write`: `apps`, `logins` and `monitoring.scrape` get their tokens by it"),
+      .describe("ACL token with `acl:write`. Used to create the tokens for `apps`, `logins` and `monitoring.scrape`."),
     aclDefaultPolicy: oneOf("deny", "allow")
       .default("deny")
-      .describe("what the servers have as `acl.default_policy`: agents judge by the same"),
+      .describe("The servers' `acl.default_policy`. Agents are configured with the same value."),
   })
   .check(
-    rule(({ gossipKey, otherGossipKey }, wrong) => {
-      if (otherGossipKey === undefined || (gossipKey !== undefined && gossipKey !== otherGossipKey)) return;
-      wrong(["otherGossipKey"], "another key beside servers.gossipKey, which encrypts");
+    rule(({ gossipKey, otherGossipKey }, report) => {
+      if (otherGossipKey === undefined) return;
+      if (gossipKey === undefined || gossipKey === otherGossipKey) {
+        report(["otherGossipKey"], "requires servers.gossipKey (the primary key) and must differ from it");
+      }
     }),
   );
+
+export { caCertificatePem as authority }; // ALIAS

@@ -2,17 +2,17 @@ import { z } from "zod";
 import { refusedConfig } from "../consul/extra-config";
 import { rule } from "./mistakes";
 
-/** More of Consul's configuration for a server or an agent, without the keys that only this program sets. */
+/** Additional Consul configuration for servers or agents. Keys that this program manages are rejected. */
 export const extraConfig = (role: "server" | "agent") =>
   z
-    .record(z.string(), z.unknown(), { error: "a map of Consul's configuration" })
+    .record(z.string(), z.unknown(), { error: "must be a map of Consul configuration options" })
     .check(
-      rule((extra, wrong) => {
-        for (const { path, reason } of refusedConfig(extra, role)) wrong(path, reason);
+      rule((config, report) => {
+        for (const { path, reason } of refusedConfig(config, role)) report(path, reason);
       }),
     )
     .default({})
-    .meta({ title: "map of Consul's configuration" })
+    .meta({ title: "map of Consul options" })
     .describe(
-      `merged last into the configuration of each ${role}, docs/settings.md#consuls-own-configuration; kept in plain text: no secrets`,
+      `Additional Consul configuration, merged last into each ${role}'s configuration. Stored in plaintext, so do not include secrets. See docs/settings.md#consuls-own-configuration.`,
     );

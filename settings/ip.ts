@@ -1,26 +1,33 @@
 import { isIPv4 } from "net";
 
-/** The first and the last address of a network, as unsigned 32-bit numbers. An address alone is a network of one. */
-export function firstAndLast(cidr: string): [number, number] {
-  const [address = "", bits = "32"] = cidr.split("/");
-  const first = address.split(".").reduce((n, part) => n * 256 + Number(part), 0);
-  return [first, first + 2 ** (32 - Number(bits)) - 1];
+/** RFC 1918 and RFC 6598. */
+const privateRanges = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10"];
+
+/** The first and last address of a CIDR block, as unsigned 32-bit integers. A plain address is treated as a /32. */
+export function getAddressRange(cidr: string): [number, number] {
+  const [address = "", prefixLength = "32"] = cidr.split("/");
+  const first = address.split(".").reduce((sum, octet) => sum * 256 + Number(octet), 0);
+  return [first, first + 2 ** (32 - Number(prefixLength)) - 1];
 }
 
-export function cidrContains(cidr: string, inner: string): boolean {
-  const [[from, to], [first, last]] = [firstAndLast(cidr), firstAndLast(inner)];
-  return from <= first && last <= to;
+export function cidrContains(outer: string, inner: string): boolean {
+  const [outerFirst, outerLast] = getAddressRange(outer);
+  const [innerFirst, innerLast] = getAddressRange(inner);
+  return outerFirst <= innerFirst && innerLast <= outerLast;
 }
 
-/** Whether a text is a network whose host bits are zero, such as 10.16.0.0/16. */
+/** Whether a string is a CIDR block with no host bits set, such as 10.16.0.0/16. */
 export function isCidr(value: string): boolean {
-  const [address = "", bits = "", ...rest] = value.split("/");
-  const isNetwork = isIPv4(address) && /^([12]?\d|3[0-2])$/.test(bits) && rest.length === 0;
-  return isNetwork && firstAndLast(address)[0] % 2 ** (32 - Number(bits)) === 0;
+  const [address = "", prefixLength = "", ...rest] = value.split("/");
+  const isWellFormed = isIPv4(address) && /^([12]?\d|3[0-2])$/.test(prefixLength) && rest.length === 0;
+  if (!isWellFormed) return false;
+
+  const [first] = getAddressRange(address);
+  return first % 2 ** (32 - Number(prefixLength)) === 0;
 }
 
-/** Whether a network is nobody's on the internet (RFC 1918, RFC 6598). */
-export function isPrivate(cidr: string): boolean {
-  const networks = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10"];
-  return networks.some((network) => cidrContains(network, cidr));
+export function isPrivateCidr(cidr: string): boolean {
+  return privateRanges.some((range) => cidrContains(range, cidr));
 }
+
+export { getAddressRange as firstAndLast }; // ALIAS

@@ -1,30 +1,39 @@
 import type { z } from "zod";
 
-export type Json = z.core.JSONSchema.BaseSchema;
+export type JsonSchema = z.core.JSONSchema.BaseSchema;
 
 export interface Setting {
-  /** As mistakes name it: servers.dataDisk.size, apps[].name. */
+  /** The setting's path, such as servers.dataDisk.size or apps[].name. */
   readonly key: string;
-  /** The platform of the block that has the setting, where the block is another one on each platform. */
+  /** The platform that the setting applies to, if its block differs by platform. */
   readonly platform?: string | undefined;
   readonly required: boolean;
-  readonly schema: Json;
+  readonly schema: JsonSchema;
 }
 
-/** Every setting of a JSON Schema. What has a title is one setting, whatever is inside. */
-export function listSettings(part: Json, key = "", platform?: string): Setting[] {
-  return Object.entries(part.properties ?? {}).flatMap(([name, value]) => {
-    const setting = value as Json;
-    const at = key === "" ? name : `${key}.${name}`;
-    const items = setting.title === undefined ? (setting.items as Json | undefined) : undefined;
-    if (items?.properties) return listSettings(items, `${at}[]`, platform);
-    if (setting.oneOf) {
-      return setting.oneOf.flatMap((one) => listSettings(one, at, String((one.properties?.platform as Json).const)));
+/** Flattens a JSON Schema into a list of settings. A list with a title is one setting: its items are not expanded. */
+export function listSettings(parent: JsonSchema, parentKey = "", platform?: string): Setting[] {
+  return Object.entries(parent.properties ?? {}).flatMap(([name, property]) => {
+    const schema = property as JsonSchema;
+    const key = parentKey === "" ? name : `${parentKey}.${name}`;
+
+    const items = schema.title === undefined ? (schema.items as JsonSchema | undefined) : undefined;
+    if (items?.properties) return listSettings(items, `${key}[]`, platform);
+
+    if (schema.oneOf) {
+      return schema.oneOf.flatMap((variant) => {
+        const variantPlatform = String((variant.properties?.platform as JsonSchema).const);
+        return listSettings(variant, key, variantPlatform);
+      });
     }
-    const own = { key: at, platform, required: part.required?.includes(name) === true, schema: setting };
-    if (!setting.properties) return [own];
-    const block = listSettings(setting, at, platform);
-    // Such as servers.ui, which may be true or a block.
-    return setting.type === "object" ? block : [own, ...block];
+
+    const setting = { key, platform, required: parent.required?.includes(name) === true, schema };
+    if (!schema.properties) return [setting];
+
+    // A setting that is either a boolean or a block, such as servers.ui, is listed along with its children.
+    const children = listSettings(schema, key, platform);
+    return schema.type === "object" ? children : [setting, ...children];
   });
 }
+
+export type { JsonSchema as Json }; // ALIAS

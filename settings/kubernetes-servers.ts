@@ -1,112 +1,117 @@
 import { z } from "zod";
 import { extraConfig } from "./extra-config";
+import { bytes, image, podMetadata, resources, secretName, tolerations } from "./kubernetes-values";
 import { rule } from "./mistakes";
-import {
-  bytes,
-  cidr,
-  flag,
-  grpc,
-  image,
-  list,
-  oneOf,
-  podMetadata,
-  resources,
-  secretName,
-  serverCount,
-  text,
-  textMap,
-  tolerations,
-} from "./values";
+import { cidr, expectedServerCount, flag, grpc, list, oneOf, stringMap, text } from "./values";
 
 const storage = z.strictObject({
-  class: text("a StorageClass of the cluster")
+  class: text("a StorageClass name")
     .default("alicloud-disk-topology-alltype")
-    .describe("a StorageClass that binds with the pod: any other makes the disk in a zone of its own choice"),
+    .describe(
+      "StorageClass of the server volumes. Use one with `WaitForFirstConsumer` binding, so that each disk is created in its pod's zone.",
+    ),
   accessMode: oneOf("ReadWriteOnce", "ReadWriteOncePod", "ReadWriteMany")
     .default("ReadWriteOnce")
-    .describe("access mode of the claims; `ReadWriteMany` for a class of shared storage (NAS)"),
+    .describe("Access mode of the PersistentVolumeClaims. Use `ReadWriteMany` for shared storage (NAS)."),
   size: bytes("20Gi")
     .prefault("20Gi")
-    .describe("for each server; may grow where the class allows it. 20Gi is the least that ESSDs come in"),
-  keep: flag.default(true).describe("keep claims, and the namespace they are in, when servers or the stack go"),
+    .describe(
+      "Volume size of each server. Can be increased if the StorageClass allows expansion. The minimum ESSD size is 20Gi.",
+    ),
+  keep: flag
+    .default(true)
+    .describe("Retains the PersistentVolumeClaims and their namespace when the servers or the stack are deleted."),
   nfs: z
     .strictObject({
-      server: text("a host name or address of an NFS server").describe("host name or address of the NFS server"),
+      server: text("the hostname or IP address of an NFS server").describe("Hostname or IP address of the NFS server."),
       path: text("an absolute path", /^\/\S*$/)
         .default("/")
-        .describe("directory on it, writable for uid 100 and gid 1000"),
+        .describe("Directory on the NFS server. Must be writable by UID 100 and GID 1000."),
       mountOptions: list(text("a mount option"), "a list of mount options")
         .default(["vers=4.0", "noresvport"])
-        .describe("NFS 4: with version 3 and nolock, other nodes would not see raft's own lock"),
+        .describe("NFS mount options. Use NFSv4: with NFSv3 and `nolock`, other nodes cannot see Raft's file lock."),
     })
     .optional()
-    .describe("a directory on an NFS server (NAS) for all, instead of a class"),
+    .describe("Stores the data of all servers in one NFS (NAS) directory instead of using a StorageClass."),
 });
 
-const oneStorage = rule<z.output<typeof storage>>((given, wrong) => {
-  if (given.nfs === undefined) return;
+const nfsConflicts = rule<z.output<typeof storage>>((block, report) => {
+  if (block.nfs === undefined) return;
+
   for (const key of ["class", "accessMode"] as const) {
-    const isDefault = given[key] === storage.shape[key].parse(undefined);
-    if (!isDefault) wrong([key], "either this or servers.storage.nfs, not both");
+    const isDefault = block[key] === storage.shape[key].parse(undefined);
+    if (!isDefault) report([key], "conflicts with servers.storage.nfs: set only one of them");
   }
-  if (!given.keep) wrong(["keep"], "true: what is on an NFS server is never deleted by this program");
+  if (!block.keep) report(["keep"], "must be true with servers.storage.nfs: data on an NFS server is never deleted");
 });
 
 const ingress = z
   .strictObject({
-    class: text("an IngressClass of the cluster")
+    class: text("an IngressClass name")
       .default("nginx")
-      .describe("IngressClass; this program knows the annotations of nginx. In `prod` an Ingress is refused"),
+      .describe(
+        "IngressClass name. Classes other than `nginx` require `annotations`. An Ingress is not allowed in `prod`.",
+      ),
     host: text(
-      "a host name such as consul.dev.example.com",
+      "a hostname such as consul.dev.example.com",
       /^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/,
-    ).describe("host name of the page"),
+    ).describe("Hostname of the UI."),
     tlsSecret: secretName("the name of a TLS Secret in consul:cluster.namespace").describe(
-      "TLS Secret of the host, in `cluster.namespace`: people type tokens into that page",
+      "Name of the TLS Secret for the hostname, in `cluster.namespace`. Required because users enter ACL tokens in the UI.",
     ),
-    sourceRanges: list(cidr, "the CIDRs of those who may see it")
-      .min(1, { error: "at least one CIDR: without any, everybody who reaches the Ingress would be let in" })
-      .describe("networks that are let in"),
-    annotations: textMap("a map of annotations")
+    sourceRanges: list(cidr, "a list of the CIDR blocks that can access the UI")
+      .min(1, { error: "must contain at least one CIDR block: an empty list would allow every client" })
+      .describe("CIDR blocks that can access the UI."),
+    annotations: stringMap("a map of annotations")
       .optional()
-      .describe("instead of those for nginx; docs/in-cluster.md has those for ALB"),
+      .describe("Ingress annotations that replace the default nginx ones. For ALB, see docs/in-cluster.md."),
   })
   .check(
-    rule((given, wrong) => {
-      if (given.class === "nginx" || given.annotations !== undefined) return;
-      const accepted =
-        "nginx, or servers.ui.ingress.annotations beside it: how this class speaks HTTPS to the servers and limits who is let in (docs/in-cluster.md)";
-      wrong(["class"], accepted);
+    rule((block, report) => {
+      if (block.class === "nginx" || block.annotations !== undefined) return;
+      report(
+        ["class"],
+        "a class other than nginx requires servers.ui.ingress.annotations, to use HTTPS to the servers and restrict source addresses (docs/in-cluster.md)",
+      );
     }),
   );
 
+/** `ui: true` is shorthand for an empty block, and `ui: false` for no block. */
+function expandUiShorthand(value: unknown): unknown {
+  if (value === true) return {};
+  if (value === false) return undefined;
+  return value;
+}
+
+const ui = z.strictObject(
+  { ingress: ingress.optional().describe("Exposes the UI through an Ingress. Not allowed in `prod`.") },
+  { error: "must be true, false or { ingress: ... }" },
+);
+
 export const kubernetesServers = z.strictObject({
-  platform: z.literal("kubernetes").describe("where the servers run: here as pods of a StatefulSet"),
-  count: z.literal([3, 5], { error: serverCount }).default(3).describe("pods, each on a node of its own"),
-  image: image.optional().describe("image with Consul; without a value `imageRegistry` decides"),
+  platform: z.literal("kubernetes").describe("Where the servers run. `kubernetes` runs them as a StatefulSet."),
+  count: z
+    .literal([3, 5], { error: `must be ${expectedServerCount}` })
+    .default(3)
+    .describe("Number of server pods. Each runs on a different node."),
+  image: image.optional().describe("Consul container image. If not set, it is derived from `imageRegistry`."),
   resources: resources({ cpu: "250m", memory: "256Mi", memoryLimit: "1Gi" }),
-  storage: storage.check(oneStorage).prefault({}).describe("the volumes with raft's data"),
+  storage: storage.check(nfsConflicts).prefault({}).describe("Persistent volumes that store the Raft data."),
   ui: z
-    .preprocess(
-      (value) => (value === true ? {} : value === false ? undefined : value),
-      z
-        .strictObject(
-          { ingress: ingress.optional().describe("an Ingress for the page, not in `prod`") },
-          { error: "true, false, or { ingress: ... }" },
-        )
-        .optional(),
-    )
+    .preprocess(expandUiShorthand, ui.optional())
     .optional()
     .meta({ type: ["boolean", "object"] })
-    .describe("web interface: `true` for whoever forwards a port, or an Ingress; without a value off"),
+    .describe(
+      "Enables the Consul UI. Use `true` for access through `kubectl port-forward`, or a block with `ingress`. Disabled if not set.",
+    ),
   grpc,
-  nodeSelector: textMap("a map of node labels")
+  nodeSelector: stringMap("a map of node labels")
     .default({})
-    .describe("labels of the nodes that may run servers; by default any node"),
-  tolerations: tolerations.default([]).describe("taints that the servers tolerate, as Kubernetes has them"),
-  priorityClassName: text("a PriorityClass")
+    .describe("Node selector of the server pods. By default they can run on any node."),
+  tolerations: tolerations.default([]).describe("Tolerations of the server pods."),
+  priorityClassName: text("a PriorityClass name")
     .default("system-cluster-critical")
-    .describe("PriorityClass that keeps the servers when a node is full"),
-  ...podMetadata("the servers' pods, with those of the cluster"),
+    .describe("PriorityClass of the server pods. Protects them from eviction if a node runs out of resources."),
+  ...podMetadata("server pods, merged with those set in `cluster`"),
   extraConfig: extraConfig("server"),
 });

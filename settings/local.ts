@@ -1,16 +1,16 @@
 import { z } from "zod";
 import { extraConfig } from "./extra-config";
-import { flag, grpc, label, list, loopback, serverNodes } from "./values";
+import { dnsLabel, flag, grpc, list, loopback, serverNodes } from "./values";
 
 const node = z.strictObject({
-  name: label.describe("Consul node name"),
-  address: loopback.describe("a loopback address"),
+  name: dnsLabel.describe("Consul node name."),
+  address: loopback.describe("Loopback address that the node binds to."),
 });
 
 export const localServers = z.strictObject({
-  platform: z.literal("local").describe("where the servers run: here as processes of this machine"),
-  nodes: serverNodes(node).describe("the servers, 3 or 5"),
-  ui: flag.default(true).describe("web interface"),
+  platform: z.literal("local").describe("Where the servers run. `local` runs them as local processes."),
+  nodes: serverNodes(node).describe("The servers. Must have 3 or 5 entries."),
+  ui: flag.default(true).describe("Enables the Consul UI."),
   grpc,
   extraConfig: extraConfig("server"),
 });
@@ -18,7 +18,9 @@ export const localServers = z.strictObject({
 export const localAgents = z.strictObject({
   platform: z
     .literal("local")
-    .describe("where the agents run: here as processes of this machine, beside local servers"),
-  nodes: list(node, "a list of agents").min(1, { error: "at least one agent" }).describe("the agents, a process each"),
+    .describe("Where the agents run. `local` runs them as local processes and requires local servers."),
+  nodes: list(node, "a list of agents")
+    .min(1, { error: "must contain at least one agent" })
+    .describe("The agents. Each runs as a separate process."),
   extraConfig: extraConfig("agent"),
 });

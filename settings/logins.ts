@@ -1,34 +1,37 @@
 import { z } from "zod";
 import { longestNames, reservedServices } from "../consul/logins";
-import { grants } from "./apps";
-import { rule, unique } from "./mistakes";
-import { label, list, text } from "./values";
+import { permissions } from "./apps";
+import { reportDuplicates, rule } from "./mistakes";
+import { dnsLabel, list, text } from "./values";
+
+export const expectedApiServer =
+  "the URL at which the Consul servers reach the Kubernetes API server (https://<address>:<port>)";
 
 const login = z
   .strictObject({
-    namespace: label.describe("namespace of the service accounts; it exists already"),
-    serviceAccounts: list(label, "a list of service accounts")
+    namespace: dnsLabel.describe("Existing namespace of the service accounts."),
+    serviceAccounts: list(dnsLabel, "a list of service account names")
       .default([])
-      .describe("service accounts that may log in; without any all that the namespace has and will have"),
-    services: grants.services
+      .describe(
+        "Service accounts that can log in. If empty, all current and future service accounts in the namespace can.",
+      ),
+    services: permissions.services
       .optional()
-      .describe("services that each registers; without a value the one that is called like the service account"),
-    kv: grants.kv,
-    policy: grants.policy,
+      .describe("Services that each service account can register. Defaults to the service with the account's name."),
+    kv: permissions.kv,
+    policy: permissions.policy,
   })
   .check(
-    rule(({ namespace, serviceAccounts, services }, wrong) => {
+    rule(({ namespace, serviceAccounts, services }, report) => {
       const accounts = serviceAccounts.map((name, i) => [["serviceAccounts", i], name] as const);
-      unique(accounts, "another service account", wrong);
-      for (const [i, name] of serviceAccounts.entries()) {
+      reportDuplicates(accounts, report);
+
+      for (const [path, name] of accounts) {
         if (services === undefined && reservedServices.includes(name)) {
-          wrong(
-            ["serviceAccounts", i],
-            "services beside it: without them it would register a service of Consul itself",
-          );
+          report(path, "requires `services`: by default this account could register the reserved service of that name");
         }
         if (namespace.length + name.length > longestNames) {
-          wrong(["serviceAccounts", i], `a name with at most ${longestNames} characters together with its namespace's`);
+          report(path, `the namespace and service account names must total at most ${longestNames} characters`);
         }
       }
     }),
@@ -36,24 +39,26 @@ const login = z
 
 export const logins = z
   .strictObject({
-    apiServer: text(
-      "https://<address>:<port> of the cluster's API server, as the Consul servers reach it",
-      /^https:\/\/[A-Za-z0-9.-]+(:\d{1,5})?$/,
-    )
+    apiServer: text(expectedApiServer, /^https:\/\/[A-Za-z0-9.-]+(:\d{1,5})?$/)
       .optional()
-      .describe("URL of the API server as the Consul servers reach it; required but for servers in Kubernetes"),
+      .describe(
+        "URL at which the Consul servers reach the Kubernetes API server. Required unless the servers run on Kubernetes.",
+      ),
     namespaces: list(login, "a list of namespaces").describe(
-      "who may log in, and what for; keep an empty list where there were some",
+      "Service accounts that can log in, and their permissions. When you remove the last entry, keep an empty list.",
     ),
   })
   .check(
-    rule(({ namespaces }, wrong) => {
+    rule(({ namespaces }, report) => {
       const seen = new Set<string>();
+
       for (const [i, { namespace, serviceAccounts }] of namespaces.entries()) {
-        for (const account of serviceAccounts.length > 0 ? new Set(serviceAccounts) : [undefined]) {
+        // `undefined` represents an entry that matches every service account.
+        const accounts = serviceAccounts.length > 0 ? new Set(serviceAccounts) : [undefined];
+        for (const account of accounts) {
           const key = `${namespace}/${account ?? ""}`;
-          const what = account === undefined ? "all service accounts" : `the service account ${account}`;
-          if (seen.has(key)) wrong(["namespaces", i, "namespace"], `one entry for ${what} of a namespace`);
+          const subject = account === undefined ? "all service accounts" : `the service account ${account}`;
+          if (seen.has(key)) report(["namespaces", i, "namespace"], `duplicate entry for ${subject} in this namespace`);
           seen.add(key);
         }
       }

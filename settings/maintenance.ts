@@ -2,12 +2,14 @@ import { z } from "zod";
 import { rule } from "./mistakes";
 import { list, oneOf, text } from "./values";
 
-/** Days of the week as a window names them, Sunday first. */
+/** The values of `maintenance.days`, starting with Sunday. */
 export const weekdays = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"] as const;
 
-const time = text("a time of day such as 02:00", /^([01]\d|2[0-3]):[0-5]\d$/);
+const minutesPerDay = 24 * 60;
+const timeOfDay = text("a time in HH:MM format, such as 02:00", /^([01]\d|2[0-3]):[0-5]\d$/);
 
-export function minutesOf(time: string): number {
+/** Converts HH:MM to minutes since midnight. */
+export function parseTimeOfDay(time: string): number {
   const [hours = 0, minutes = 0] = time.split(":").map(Number);
   return hours * 60 + minutes;
 }
@@ -24,18 +26,26 @@ function isTimeZone(zone: string): boolean {
 export const maintenance = z
   .strictObject({
     days: list(oneOf(...weekdays), "a list of days such as [tue, wed, thu]")
-      .refine((days) => days.length > 0, { error: "one day or more; without the block `up` never runs by itself" })
+      .refine((days) => days.length > 0, {
+        error: "must contain at least one day. To disable scheduled updates, remove consul:maintenance",
+      })
       .default(["tue", "wed", "thu"])
-      .describe("days on which the window opens"),
-    from: time.default("02:00").describe("when it opens, HH:MM"),
-    to: time.default("05:00").describe("when it closes, an hour later or more; may be on the next day"),
-    timeZone: text("a time zone such as Asia/Shanghai", /\S/, (zone) => !isTimeZone(zone))
+      .describe("Days of the week on which the maintenance window starts."),
+    from: timeOfDay.default("02:00").describe("Start time of the window (HH:MM)."),
+    to: timeOfDay
+      .default("05:00")
+      .describe("End time of the window (HH:MM). Must be at least one hour after the start. Can be on the next day."),
+    timeZone: text("an IANA time zone such as Asia/Shanghai", /\S/, (zone) => !isTimeZone(zone))
       .default("UTC")
-      .describe("zone of days and times"),
+      .describe("IANA time zone of the days and times."),
   })
   .check(
-    rule(({ from, to }, wrong) => {
-      const length = (minutesOf(to) - minutesOf(from) + 1440) % 1440;
-      if (length < 60) wrong(["to"], "an hour or more after maintenance.from: the pipeline looks once an hour", to);
+    rule(({ from, to }, report) => {
+      const windowMinutes = (parseTimeOfDay(to) - parseTimeOfDay(from) + minutesPerDay) % minutesPerDay;
+      if (windowMinutes < 60) {
+        report(["to"], "must be at least one hour after maintenance.from: the pipeline runs hourly", to);
+      }
     }),
   );
+
+export { parseTimeOfDay as minutesOf }; // ALIAS

@@ -1,117 +1,161 @@
 import * as pulumi from "@pulumi/pulumi";
 import { z } from "zod";
 
-export interface Mistake {
+/** One invalid setting. */
+export interface ValidationIssue {
+  /** The setting's path without the `consul:` prefix, such as servers.nodes[1].zone. */
   readonly key: string;
   readonly value: unknown;
+  /** Why the value is invalid and how to fix it. */
   readonly accepted: string;
 }
 
 export class SettingsError extends pulumi.RunError {
   constructor(
-    readonly mistakes: readonly Mistake[],
+    readonly mistakes: readonly ValidationIssue[],
     outcome = "nothing was created",
   ) {
-    const lines = mistakes.map(({ key, value, accepted }) => `  consul:${key}: ${show(value)} - ${accepted}`);
-    super(`${mistakes.length} wrong setting${mistakes.length === 1 ? "" : "s"}; ${outcome}:\n${lines.join("\n")}`);
+    const summary = `${mistakes.length} invalid setting${mistakes.length === 1 ? "" : "s"}; ${outcome}:`;
+    const lines = mistakes.map((issue) => `  consul:${issue.key}: ${formatValue(issue.value)} - ${issue.accepted}`);
+    super([summary, ...lines].join("\n"));
     this.name = "SettingsError";
   }
 }
 
 export type Path = readonly (string | number)[];
 
-/** Reports the value at a path of a rule's block. `shown` stands in the message instead of the value. */
-export type Wrong = (path: Path, accepted: string, shown?: unknown) => void;
+/**
+ * Reports an invalid value.
+ * @param path relative to the block that is being validated
+ * @param displayValue printed in place of the value at `path`
+ */
+export type IssueReporter = (path: Path, message: string, displayValue?: unknown) => void;
 
-/** A rule between the values of a block, for its `check`: runs once each is right by itself and defaults are filled in. */
-export function rule<T>(judge: (block: T, wrong: Wrong) => void): z.core.$ZodCheck<T> {
-  return z.superRefine<T>(
-    (block, context) =>
-      judge(block, (path, accepted, shown) => {
-        const params = { shown, parsed: valueAt(block, path) };
-        context.addIssue({ code: "custom", path: [...path], message: accepted, params });
-      }),
-    { when: ({ issues }) => issues.every((issue) => issue.code === "unrecognized_keys" || ofRule(issue)) },
-  );
-}
+/** Returns the message for a key that is not in the schema. */
+type UnknownKeyDescriber = (block: Path, key: string) => string;
 
-/** What a rule says beside its message; undefined for a value that is wrong by itself. */
-function ofRule(issue: z.core.$ZodRawIssue | z.core.$ZodIssue): Record<string, unknown> | undefined {
-  return issue.code === "custom" ? issue.params : undefined;
-}
-
-/** Reports each value that an earlier entry has already. `within` is the path of the block that holds the paths. */
-export function unique(
-  entries: readonly (readonly [Path, unknown])[],
-  accepted: string,
-  wrong: Wrong,
-  within: Path = [],
-): void {
-  const seen = new Map<unknown, Path>();
-  for (const [path, value] of entries) {
-    const first = seen.get(value);
-    if (first) wrong(path, `${accepted}: ${keyName([...within, ...first])} has this one already`);
-    else seen.set(value, path);
-  }
-}
-
-/** Every mistake that zod found. @param meant says which setting was meant by a key of a block that no setting has */
-export function mistakesOf(
-  error: z.ZodError,
-  given: unknown,
-  isSecret: (key: string) => boolean,
-  meant: (block: Path, key: string) => string,
-): Mistake[] {
-  return error.issues
-    .flatMap((issue) => fromIssue(issue, given, meant))
-    .map((mistake) => {
-      const secret = isSecret(/^\w+/.exec(mistake.key)?.[0] ?? "") || secretSettings.test(mistake.key);
-      return secret ? { ...mistake, value: "[secret]" } : mistake;
-    });
-}
-
-function fromIssue(issue: z.core.$ZodIssue, given: unknown, meant: (block: Path, key: string) => string): Mistake[] {
-  const path = issue.path as Path;
-  const value = valueAt(given, path);
-  if (issue.code === "unrecognized_keys") {
-    return issue.keys.map((key) => ({
-      key: keyName([...path, key]),
-      value: valueAt(value, [key]),
-      accepted: meant(path, key),
-    }));
-  }
-  const key = keyName(path);
-  const rule = ofRule(issue);
-  if (rule) return [{ key, value: rule.shown ?? value ?? rule.parsed, accepted: issue.message }];
-  // Blocks have no message of their own.
-  const accepted = issue.message.startsWith("Invalid input") ? "a block of settings" : issue.message;
-  if (value === undefined) return [{ key, value, accepted: `missing: ${accepted}` }];
-  return [{ key, value, accepted: [accepted, ...spelling(issue, value)].join(", ") }];
-}
-
-/** How a stack file writes the type that is wanted, where a value has another one. */
-function spelling(issue: z.core.$ZodIssue, value: unknown): string[] {
-  const expected = issue.code === "invalid_type" ? issue.expected : issue.code;
-  const isText = ["string", "number", "boolean"].includes(typeof value);
-  if (expected === "array") return [value === null ? "where an empty one is []" : "with a dash in front of each entry"];
-  if (expected === "string" && isText) return ["written in quotes"];
-  return ["object", "record", "invalid_union"].includes(expected) && value === null ? ["where an empty one is {}"] : [];
-}
-
-export function keyName(path: Path): string {
-  return path.map((part, i) => (typeof part === "number" ? `[${part}]` : i === 0 ? part : `.${part}`)).join("");
-}
-
-function valueAt(value: unknown, path: Path): unknown {
-  return path.reduce<unknown>((at, key) => (at as Record<string | number, unknown> | undefined)?.[key], value);
-}
-
-/** Keys that hold a secret, whether or not the stack's configuration marks the block as secret. */
+/** Settings that are always masked in errors, even if the stack configuration does not mark them as secret. */
 const secretSettings =
   /(^|\.)(kubeconfig|existingKey|gossipKey|otherGossipKey|caCertificate|agentToken|managementToken)$/;
 
-function show(value: unknown): string {
-  if (value === undefined) return "not set";
-  const shown = JSON.stringify(value, (key, v: unknown) => (secretSettings.test(key) ? "[secret]" : v));
-  return shown.length > 80 ? `${shown.slice(0, 77)}...` : shown;
+/**
+ * Creates a cross-field check for a block's `.check()`. It runs only if every field is valid on its own, and after
+ * defaults are applied. Unknown keys and failures of other rules do not stop it.
+ */
+export function rule<T>(validate: (block: T, report: IssueReporter) => void): z.core.$ZodCheck<T> {
+  return z.superRefine<T>(
+    (block, context) => {
+      validate(block, (path, message, displayValue) => {
+        const params = { displayValue, parsedValue: getValueAt(block, path) };
+        context.addIssue({ code: "custom", path: [...path], message, params });
+      });
+    },
+    { when: ({ issues }) => issues.every((issue) => issue.code === "unrecognized_keys" || getRuleParams(issue)) },
+  );
 }
+
+/** The parameters that `rule` attached to an issue. Undefined if the issue comes from a single field. */
+function getRuleParams(issue: z.core.$ZodRawIssue | z.core.$ZodIssue): Record<string, unknown> | undefined {
+  return issue.code === "custom" ? issue.params : undefined;
+}
+
+/**
+ * Reports every value that an earlier entry already uses.
+ * @param blockPath prefix for the entries' paths in the message
+ */
+export function reportDuplicates(
+  entries: readonly (readonly [Path, unknown])[],
+  report: IssueReporter,
+  blockPath: Path = [],
+): void {
+  const firstUse = new Map<unknown, Path>();
+
+  for (const [path, value] of entries) {
+    const firstPath = firstUse.get(value);
+    if (firstPath) report(path, `must be unique: already used by ${formatPath([...blockPath, ...firstPath])}`);
+    else firstUse.set(value, path);
+  }
+}
+
+/**
+ * Converts a zod error to validation issues, with secret values masked.
+ * @param isSecret whether a top-level setting is secret
+ */
+export function toValidationIssues(
+  error: z.ZodError,
+  input: unknown,
+  isSecret: (key: string) => boolean,
+  describeUnknownKey: UnknownKeyDescriber,
+): ValidationIssue[] {
+  return error.issues
+    .flatMap((issue) => convertIssue(issue, input, describeUnknownKey))
+    .map((issue) => {
+      const topLevelKey = /^\w+/.exec(issue.key)?.[0] ?? "";
+      const mustMask = isSecret(topLevelKey) || secretSettings.test(issue.key);
+      return mustMask ? { ...issue, value: "[secret]" } : issue;
+    });
+}
+
+function convertIssue(
+  issue: z.core.$ZodIssue,
+  input: unknown,
+  describeUnknownKey: UnknownKeyDescriber,
+): ValidationIssue[] {
+  const path = issue.path as Path;
+  const value = getValueAt(input, path);
+
+  if (issue.code === "unrecognized_keys") {
+    return issue.keys.map((key) => ({
+      key: formatPath([...path, key]),
+      value: getValueAt(value, [key]),
+      accepted: describeUnknownKey(path, key),
+    }));
+  }
+
+  const key = formatPath(path);
+  const params = getRuleParams(issue);
+  if (params) return [{ key, value: params.displayValue ?? value ?? params.parsedValue, accepted: issue.message }];
+
+  // Blocks have no custom message, so zod's generic one is replaced here.
+  const message = issue.message.startsWith("Invalid input") ? "must be a block of settings" : issue.message;
+  if (value === undefined) return [{ key, value, accepted: `required; ${message}` }];
+
+  const hint = getYamlHint(issue, value);
+  return [{ key, value, accepted: hint === undefined ? message : `${message} (${hint})` }];
+}
+
+/** For a value of the wrong type, how to write the expected type in YAML. */
+function getYamlHint(issue: z.core.$ZodIssue, value: unknown): string | undefined {
+  const expected = issue.code === "invalid_type" ? issue.expected : issue.code;
+  const isScalar = ["string", "number", "boolean"].includes(typeof value);
+  const expectsMap = ["object", "record", "invalid_union"].includes(expected);
+
+  if (expected === "array") return value === null ? "use [] for an empty list" : "start each list item with a dash";
+  if (expected === "string" && isScalar) return "put the value in quotes";
+  if (expectsMap && value === null) return "use {} for an empty block";
+  return undefined;
+}
+
+/** For example servers.nodes[1].zone. */
+export function formatPath(path: Path): string {
+  const segments = path.map((segment, i) => {
+    if (typeof segment === "number") return `[${segment}]`;
+    return i === 0 ? segment : `.${segment}`;
+  });
+  return segments.join("");
+}
+
+function getValueAt(root: unknown, path: Path): unknown {
+  return path.reduce<unknown>((parent, key) => (parent as Record<string | number, unknown> | undefined)?.[key], root);
+}
+
+function formatValue(value: unknown): string {
+  if (value === undefined) return "not set";
+
+  const json = JSON.stringify(value, (key, nested: unknown) => (secretSettings.test(key) ? "[secret]" : nested));
+  return json.length > 80 ? `${json.slice(0, 77)}...` : json;
+}
+
+export type { ValidationIssue as Mistake }; // ALIAS
+export { toValidationIssues as mistakesOf }; // ALIAS
+export { formatPath as keyName }; // ALIAS

@@ -1,16 +1,18 @@
 import { z } from "zod";
-import { flag, label, textMap } from "./values";
+import { dnsLabel, flag, stringMap } from "./values";
 
 export const monitoring = z.strictObject({
-  namespace: label
+  namespace: dnsLabel
     .optional()
-    .describe("namespace of rules, monitors and dashboard; without a value `cluster.namespace`"),
-  scrape: flag.default(true).describe("let Prometheus' operator scrape agents and servers, with a token for it"),
-  rules: flag.default(true).describe("install `monitoring/rules.yaml` as a PrometheusRule"),
+    .describe("Namespace of the rules, monitors and dashboard. Defaults to `cluster.namespace`."),
+  scrape: flag
+    .default(true)
+    .describe("Configures the Prometheus Operator to scrape agents and servers, and creates an ACL token for it."),
+  rules: flag.default(true).describe("Installs `monitoring/rules.yaml` as a PrometheusRule."),
   dashboard: flag
     .default(true)
-    .describe("install `monitoring/dashboard.json` as a ConfigMap that Grafana's sidecar finds"),
-  labels: textMap("a map of labels")
+    .describe("Installs `monitoring/dashboard.json` as a ConfigMap for the Grafana dashboard sidecar."),
+  labels: stringMap("a map of labels")
     .default({})
-    .describe("labels by which Prometheus picks its monitors and rules, such as release: kube-prometheus-stack"),
+    .describe("Labels that Prometheus uses to select monitors and rules, such as `release: kube-prometheus-stack`."),
 });

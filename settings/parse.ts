@@ -1,44 +1,54 @@
-import { merged } from "../consul/tree";
 import { whileMoving } from "../consul/migration";
+import { merged } from "../consul/tree";
 import { dns } from "./cluster";
-import { mistakesOf, rule, SettingsError } from "./mistakes";
-import { rules } from "./rules";
-import { Blocks, jsonSchema, PlainSettings, schema } from "./schema";
-import { suggestion } from "./suggestion";
+import { rule, SettingsError, toValidationIssues } from "./mistakes";
+import { crossBlockRules } from "./rules";
+import { jsonSchema, ParsedSettings, PlainSettings, schema } from "./schema";
+import { describeUnknownKey } from "./suggestion";
 
 /**
- * @param isSecret says of a key whether reports leave its value out
- * @param region of the cloud, where the configuration names one: zones are checked against the region, and pods told it
- * @throws SettingsError with every wrong value; where each value is right by itself, with every rule that is broken
+ * Validates settings and applies defaults.
+ * @param isSecret whether to mask a top-level setting's value in errors
+ * @param region alicloud:region, if set. Zones are validated against it, and it is passed to pods.
+ * @throws SettingsError listing every invalid value or, if all are valid on their own, every violated rule
  */
 export function parseSettings(
-  given: Readonly<Record<string, unknown>>,
+  input: Readonly<Record<string, unknown>>,
   isSecret: (key: string) => boolean = () => false,
   region?: string,
 ): PlainSettings {
-  const { data, error } = schema
-    .check(rule((settings, wrong) => rules.forEach((judge) => judge(settings, wrong, region))))
-    .safeParse(given);
+  const schemaWithRules = schema.check(
+    rule((settings, report) => {
+      for (const validate of crossBlockRules) validate(settings, report, region);
+    }),
+  );
+
+  const { data, error } = schemaWithRules.safeParse(input);
   if (error) {
-    const settings = jsonSchema();
-    throw new SettingsError(mistakesOf(error, given, isSecret, (block, key) => suggestion(block, key, settings)));
+    const root = jsonSchema();
+    const issues = toValidationIssues(error, input, isSecret, (block, key) => describeUnknownKey(block, key, root));
+    throw new SettingsError(issues);
   }
+
   const protect = data.servers?.platform === "ecs" ? data.servers.protect : undefined;
   return deepFreeze({
     ...data,
-    ...moving(data),
+    ...applyMigrationConfig(data),
     dns: data.dns ?? dns.parse({}),
     protect: protect ?? data.environment === "prod",
     region,
   });
 }
 
-function moving({ servers, agents, migration, gossip }: Blocks): Pick<Blocks, "servers" | "agents"> {
+/** During a migration, adds the `extraConfig` that keeps the new nodes compatible with the legacy cluster. */
+function applyMigrationConfig(settings: ParsedSettings): Pick<ParsedSettings, "servers" | "agents"> {
+  const { servers, agents, migration, gossip } = settings;
   if (!migration || servers?.platform === "existing") return {};
-  const own = whileMoving(migration, gossip.existingKey !== undefined);
+
+  const overrides = whileMoving(migration, gossip.existingKey !== undefined);
   return {
-    servers: servers && { ...servers, extraConfig: merged(servers.extraConfig, own.servers) },
-    agents: agents && { ...agents, extraConfig: merged(agents.extraConfig, own.agents) },
+    servers: servers && { ...servers, extraConfig: merged(servers.extraConfig, overrides.servers) },
+    agents: agents && { ...agents, extraConfig: merged(agents.extraConfig, overrides.agents) },
   };
 }
 

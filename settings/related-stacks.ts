@@ -4,7 +4,7 @@ import { parseDocument } from "yaml";
 import { z } from "zod";
 import { decodeText } from "../lib/contents/folder/text";
 
-/** The settings that tell which cluster a stack belongs to. */
+/** The settings that identify the Consul cluster of a stack. */
 interface ClusterSettings {
   readonly serversStack?: string | undefined;
   readonly servers?: { readonly platform?: string; readonly addresses?: readonly string[] | undefined } | undefined;
@@ -27,7 +27,7 @@ const otherSettings = z.object({
  * The contents folders that the project's other stack files declare for the same Consul servers. A key that moves to one
  * of them must survive, whichever stack is deployed first.
  */
-export function foldersOfRelatedStacks(projectDir: string, stack: string, settings: ClusterSettings): string[] {
+export function findRelatedContentsFolders(projectDir: string, stack: string, settings: ClusterSettings): string[] {
   const cluster = clusterIdentifiers(stack, settings);
 
   return readdirSync(projectDir).flatMap((file) => {
@@ -42,7 +42,7 @@ export function foldersOfRelatedStacks(projectDir: string, stack: string, settin
   });
 }
 
-/** The addresses of existing servers, or else the name of the stack that has the servers. */
+/** The addresses of existing servers, or else the name of the stack that manages the servers. */
 function clusterIdentifiers(stack: string, { serversStack, servers }: ClusterSettings): readonly string[] {
   return servers?.addresses ?? [serversStack?.split("/").at(-1) ?? stack];
 }
@@ -57,3 +57,5 @@ function readOtherSettings(file: string): z.output<typeof otherSettings> {
     throw new Error(`cannot check ${file} for keys that moved to that stack: ${(cause as Error).message}`, { cause });
   }
 }
+
+export { findRelatedContentsFolders as foldersOfRelatedStacks }; // ALIAS

@@ -1,220 +1,367 @@
 import { hasAcls } from "../consul/migration";
 import { serverPods } from "../consul/pod/pod";
 import { bindsPolicies, isNewer, oldestDeployed } from "../consul/releases";
-import { rrsaCluster } from "./backups";
-import { cluster, wayIntoCluster } from "./cluster";
-import { unquotedDates } from "./dates";
-import { unique, Wrong } from "./mistakes";
-import type { Blocks } from "./schema";
+import { parseRrsaClusterId } from "./backups";
+import { cluster as clusterSchema, clusterAccessError } from "./cluster";
+import { rejectUnquotedDates } from "./dates";
+import { expectedApiServer } from "./logins";
+import { IssueReporter, reportDuplicates } from "./mistakes";
+import type { ParsedSettings } from "./schema";
 
-/** The rules between blocks; each block's own rules are beside the block. `region` is alicloud:region, where that is set. */
-export const rules: readonly ((settings: Blocks, wrong: Wrong, region: string | undefined) => void)[] = [
-  (settings, wrong) => unquotedDates(settings, wrong),
-  ({ servers, agents, machines, cluster, apps, logins, monitoring, gossip, backups, gate }, wrong) => {
-    if (servers?.platform !== "existing") return;
-    if (agents === undefined && machines === undefined) {
-      wrong(["agents"], "a consul:agents block, or consul:machines: this stack would be empty");
-    }
-    if (gossip.existingKey !== undefined) {
-      wrong(["gossip", "existingKey"], "nothing: the key is consul:servers.gossipKey");
-    }
-    if (backups !== undefined) {
-      wrong(["backups"], "nothing: run `consul snapshot save` where the servers are (docs/existing-servers.md)");
-    }
-    if (gate.skip.length > 0) wrong(["gate", "skip"], "nothing: existing servers are never changed");
-    const { agentToken, managementToken } = servers;
-    if (managementToken !== undefined) {
-      if (cluster !== undefined || agentToken !== undefined) return;
-      wrong(["servers", "agentToken"], "a token: only a Job in consul:cluster could make one by the management token");
-      return;
-    }
-    const by = "consul:servers.managementToken beside it";
-    const open = "servers without ACLs need no tokens";
-    if (apps !== undefined) wrong(["apps"], `${by}, which makes the applications' tokens; ${open}`);
-    if (logins !== undefined) wrong(["logins"], `${by}, which makes the auth method; ${open}`);
-    if (agentToken === undefined || monitoring?.scrape !== true) return;
-    wrong(["monitoring", "scrape"], `false, or ${by}, which makes Prometheus' token`);
-  },
-  ({ servers, serversStack, agents, migration }, wrong) => {
-    if (servers !== undefined && serversStack !== undefined) {
-      wrong(["serversStack"], "either consul:servers (this stack creates them) or consul:serversStack, not both");
-    } else if (servers === undefined && serversStack === undefined) {
-      if (agents !== undefined) wrong(["agents"], "agents need servers: give consul:servers or consul:serversStack");
-      else wrong(["servers"], "a consul:servers block, or consul:serversStack with consul:agents");
-    } else if (serversStack !== undefined && agents === undefined) {
-      wrong(["serversStack"], "a consul:agents block beside it: this stack would be empty");
-    }
-    if (migration !== undefined && (servers === undefined || servers.platform === "existing")) {
-      wrong(["migration"], "only in the stack that has the servers: they are what takes over");
-    }
-  },
-  ({ migration, apps, logins, monitoring }, wrong) => {
-    if (!migration || hasAcls(migration)) return;
-    for (const [key, block] of Object.entries({ apps, logins, monitoring })) {
-      if (block) {
-        wrong([key], "nothing yet: there are no tokens before consul:migration.tls is use (docs/migration.md)");
-      }
-    }
-  },
-  ({ version, servers }, wrong) => {
-    if (!isNewer(oldestDeployed, version) || servers?.platform === "local") return;
-    wrong(
-      ["version"],
-      `${oldestDeployed} or later: an older Consul runs on this machine alone, to try an upgrade from it`,
-    );
-  },
-  ({ downloadMirror, downloadSha256 }, wrong) => {
-    const accepted =
-      "https://..., or consul:downloadSha256 beside it: over http whoever is on the way can replace the zip and its SHA256SUMS";
-    if (downloadMirror.startsWith("http:") && downloadSha256 === "") wrong(["downloadMirror"], accepted);
-  },
-  ({ servers, agents, cluster, apps, logins, monitoring }, wrong) => {
-    if (cluster !== undefined) return;
-    if (agents?.platform === "kubernetes" || servers?.platform === "kubernetes") wrong(["cluster"], wayIntoCluster);
-    const accepted = (what: string) => `consul:cluster beside it: ${what} are in Kubernetes`;
-    if (apps !== undefined && servers?.platform !== "ecs") {
-      wrong(["apps"], "consul:cluster beside it, or servers on ECS in this stack: nothing else makes their tokens");
-    }
-    for (const [i, { namespace }] of (apps ?? []).entries()) {
-      if (namespace === undefined) continue;
-      const outside = "or no namespace for an application outside Kubernetes";
-      wrong(["apps", i, "namespace"], `consul:cluster beside it, ${outside}`, namespace);
-    }
-    if (logins !== undefined) wrong(["logins"], accepted("the service accounts that log in"));
-    if (monitoring !== undefined) wrong(["monitoring"], accepted("Prometheus and Grafana"));
-  },
-  ({ servers, serversStack, agents, contents, secretKeys, apps = [] }, wrong) => {
-    if (secretKeys !== undefined && contents === undefined) wrong(["secretKeys"], "consul:contents beside it");
-    if (contents !== undefined && serversStack !== undefined) {
-      wrong(["contents"], `only in the stack that has the servers, ${serversStack}: all stacks of agents share them`);
-    }
-    if (servers?.platform !== "existing") return;
-    if (agents === undefined) {
-      const through = "consul:agents beside it: `up` writes through them";
-      if (contents !== undefined) wrong(["contents"], through);
-      apps.forEach((app, i) => app.contents !== undefined && wrong(["apps", i, "contents"], through));
-    }
-    if (contents !== undefined && servers.agentToken !== undefined && servers.managementToken === undefined) {
-      wrong(["contents"], "consul:servers.managementToken beside it: `up` writes with that token");
-    }
-  },
-  ({ servers, machines }, wrong) => {
-    if (machines === undefined || servers === undefined || ["ecs", "existing"].includes(servers.platform)) return;
-    wrong(
-      ["machines"],
-      "only with existing servers or those on ECS, this stack's own or those of consul:serversStack: machines join by address",
-    );
-  },
-  ({ version, servers, logins }, wrong) => {
-    if (!logins) return;
-    if (logins.apiServer === undefined && servers?.platform !== "kubernetes") {
-      const accepted = "https://<address>:<port> of the cluster's API server, as the Consul servers reach it";
-      wrong(["logins", "apiServer"], accepted);
-    }
-    if (!servers || logins.namespaces.length === 0 || bindsPolicies(version)) return;
-    wrong(["logins"], `Consul 1.18.0 or later (consul:version): ${version} can give no policy to who logs in`);
-  },
-  ({ servers, agents, dns }, wrong) => {
-    if (agents && (servers?.platform === "local") !== (agents.platform === "local")) {
-      const own = "local agents with local servers, and only with them";
-      wrong(["agents", "platform"], servers ? own : "kubernetes: local agents are for local servers in the same stack");
-    }
-    if (dns !== undefined && agents?.platform !== "kubernetes") {
-      wrong(["dns"], "consul:agents in Kubernetes beside it: their DNS is what it is about");
-    }
-    if (agents?.platform !== "kubernetes" || agents.nodeSecurityGroupId === undefined) return;
-    const group = ["agents", "nodeSecurityGroupId"];
-    if (!servers) {
-      wrong(group, "nothing here: consul:servers.nodeSecurityGroupId in the stack that has the servers does this");
-    } else if (servers.platform === "kubernetes") {
-      wrong(group, "only with servers on ECS: those in the cluster have no addresses of their own");
-    } else if (servers.platform === "ecs" && servers.nodeSecurityGroupId !== undefined) {
-      wrong(group, "nothing beside consul:servers.nodeSecurityGroupId, which does the same");
-    }
-  },
-  ({ servers, agents, migration }, wrong) => {
-    const nodes = Object.entries({ servers, agents }).flatMap(([key, block]) =>
-      block && "nodes" in block ? block.nodes.map((node, i) => ({ ...node, path: [key, "nodes", i] })) : [],
-    );
-    const names = nodes.map(({ path, name }) => [[...path, "name"], name] as const);
-    const addresses = nodes.map(({ path, address }) => [[...path, "address"], address] as const);
-    const old = migration?.servers.map((address, i) => [["migration", "servers", i], address] as const) ?? [];
-    unique(names, "another name", wrong);
-    unique([...addresses, ...old], "another address", wrong);
-  },
-  ({ servers, gate }, wrong) => {
-    if (servers?.platform === "existing") return;
-    const pods = servers?.platform === "kubernetes" ? serverPods(servers.count, "") : [];
-    const nodes = servers && "nodes" in servers ? servers.nodes : [];
-    const known = new Set([...pods, ...nodes].map(({ name }) => name));
-    const accepted = pods.map(({ name }) => name).join(", ") || "names of consul:servers.nodes";
-    for (const name of gate.skip) if (!known.has(name)) wrong(["gate", "skip"], accepted, name);
-    // With servers as pods `gate.skip` may name all of them: then `up` replaces pods that could not answer (docs/repair.md).
-    const spared = Math.floor((nodes.length - 1) / 2);
-    if (servers?.platform !== "ecs" || new Set(gate.skip.filter((name) => known.has(name))).size <= spared) return;
-    wrong(
-      ["gate", "skip"],
-      `at most ${spared} of ${nodes.length} servers: without the others there is no majority, and so no leader; docs/restore.md brings back those that are lost`,
-    );
-  },
-  ({ datacenter, servers, backups, cluster }, wrong, region) => {
-    if (!backups || servers?.platform === "existing") return;
-    if (!servers || servers.platform === "local") {
-      wrong(["backups"], "only in the stack that has the servers, on ECS or in the cluster");
-      return;
-    }
-    const { bucket, rrsa } = backups;
-    const pods = servers.platform === "kubernetes";
-    if (rrsa !== undefined && (!pods || bucket === undefined)) {
-      const accepted = "only beside backups.bucket with servers in Kubernetes: machines have a role of their own";
-      wrong(["backups", "rrsa"], accepted);
-    }
-    const id = rrsa && rrsaCluster(rrsa.providerArn);
-    if (id !== undefined && cluster?.ackClusterId !== undefined && id !== cluster.ackClusterId) {
-      const accepted = `the provider of consul:cluster.ackClusterId, ack-rrsa-${cluster.ackClusterId}`;
-      wrong(["backups", "rrsa", "providerArn"], accepted);
-    }
-    if (bucket === undefined) return;
-    if (pods && rrsa === undefined) {
-      const accepted =
-        "backups.rrsa beside it, providerArn and issuerUrl of the cluster's OIDC provider: a pod has no other way to a RAM role (docs/restore.md)";
-      wrong(["backups", "bucket"], accepted);
-    }
-    // A machine learns from the cloud in which region it runs; a pod has to be told.
-    if (pods && region === undefined) {
-      wrong(["backups", "bucket"], "alicloud:region beside it, the region of cluster and bucket, such as cn-hangzhou");
-    }
-    const tags = pods ? [] : Object.keys(servers.tags);
-    for (const key of tags.filter((key) => Buffer.byteLength(key) > 64)) {
-      wrong(["servers", "tags", key], "a key of at most 64 bytes: consul:backups.bucket gets the tags too", key);
-    }
-    const role = `consul-${datacenter}-${pods ? "snapshot-pod" : "servers"}`;
-    if (role.length <= 64 || (!pods && servers.roleName !== undefined)) return;
-    const instead = pods ? "" : ", or consul:servers.roleName beside it";
-    const most = 64 - (role.length - datacenter.length);
-    const accepted = `at most ${most} characters with consul:backups.bucket${instead}: the role ${role} has a name of 64 at most`;
-    wrong(["datacenter"], accepted);
-  },
-  ({ environment, servers, cluster: into }, wrong) => {
-    const ingress = servers?.platform === "kubernetes" ? servers.ui?.ingress : undefined;
-    if (environment !== "prod" || !ingress) return;
-    const namespace = into?.namespace ?? cluster.shape.namespace.parse(undefined);
-    const accepted =
-      "ui: true. In prod no Ingress: whoever reaches it sees every service and can try tokens. " +
-      `Run \`kubectl -n ${namespace} port-forward consul-server-0 8500\` and open http://localhost:8500/ui`;
-    wrong(["servers", "ui", "ingress"], accepted, ingress.host);
-  },
-  // Zones are named after their region: cn-hangzhou-h, ap-southeast-1a.
-  ({ servers }, wrong, region) => {
-    if (servers?.platform !== "ecs") return;
-    const zoneOf = (of: string) => `${of}${/\d$/.test(of) ? "" : "-"}`;
-    const accepted =
-      region === undefined
-        ? "a zone such as cn-hangzhou-h or ap-southeast-1a"
-        : `a zone of alicloud:region, ${region}, such as ${zoneOf(region)}a`;
-    for (const [i, { zone }] of servers.nodes.entries()) {
-      const inRegion = zone.slice(0, -1) === zoneOf(region ?? zone.replace(/-?.$/, "")) && /[a-z]$/.test(zone);
-      if (!inRegion) wrong(["servers", "nodes", i, "zone"], accepted);
-    }
-  },
+/** @param region alicloud:region, if set */
+type CrossBlockRule = (settings: ParsedSettings, report: IssueReporter, region: string | undefined) => void;
+
+/** Rules that span several blocks, in reporting order. Rules within one block are defined with its schema. */
+export const crossBlockRules: readonly CrossBlockRule[] = [
+  (settings, report) => rejectUnquotedDates(settings, report),
+  validateExistingServers,
+  validateExistingServerTokens,
+  validateStackLayout,
+  validateMigrationAcls,
+  validateVersion,
+  validateDownloadMirror,
+  validateClusterRequired,
+  validateContents,
+  validateMachines,
+  validateLogins,
+  validateAgentPlatform,
+  validateNodeSecurityGroup,
+  validateUniqueNodes,
+  validateGateSkip,
+  validateBackupPlatform,
+  validateBackupRrsa,
+  validateBackupBucket,
+  validateUiIngress,
+  validateZones,
 ];
+
+function validateExistingServers(settings: ParsedSettings, report: IssueReporter): void {
+  const { servers, agents, machines, gossip, backups, gate } = settings;
+  if (servers?.platform !== "existing") return;
+
+  if (agents === undefined && machines === undefined) {
+    report(["agents"], "existing servers require consul:agents or consul:machines: otherwise the stack is empty");
+  }
+  if (gossip.existingKey !== undefined) {
+    report(["gossip", "existingKey"], "not supported with existing servers: set consul:servers.gossipKey instead");
+  }
+  if (backups !== undefined) {
+    report(
+      ["backups"],
+      "not supported with existing servers: run `consul snapshot save` on them instead (docs/existing-servers.md)",
+    );
+  }
+  if (gate.skip.length > 0) {
+    report(["gate", "skip"], "not supported with existing servers: this stack never modifies them");
+  }
+}
+
+function validateExistingServerTokens(settings: ParsedSettings, report: IssueReporter): void {
+  const { servers, cluster, apps, logins, monitoring } = settings;
+  if (servers?.platform !== "existing") return;
+  const { agentToken, managementToken } = servers;
+
+  if (managementToken !== undefined) {
+    if (cluster === undefined && agentToken === undefined) {
+      report(
+        ["servers", "agentToken"],
+        "required without consul:cluster: only a Kubernetes Job can create it from the management token",
+      );
+    }
+    return;
+  }
+
+  const requirement = "requires consul:servers.managementToken";
+  const hint = "If the servers have ACLs disabled, remove this setting";
+  if (apps !== undefined) report(["apps"], `${requirement} to create the application tokens. ${hint}`);
+  if (logins !== undefined) report(["logins"], `${requirement} to create the auth method. ${hint}`);
+  if (agentToken !== undefined && monitoring?.scrape === true) {
+    report(["monitoring", "scrape"], `${requirement} to create the Prometheus token. Set that, or disable scraping`);
+  }
+}
+
+/** A stack either defines servers or references another stack that does. */
+function validateStackLayout(
+  { servers, serversStack, agents, migration }: ParsedSettings,
+  report: IssueReporter,
+): void {
+  if (servers !== undefined && serversStack !== undefined) {
+    report(["serversStack"], "conflicts with consul:servers: set only one of them");
+  } else if (servers === undefined && serversStack === undefined) {
+    if (agents !== undefined) report(["agents"], "requires consul:servers or consul:serversStack");
+    else report(["servers"], "required, unless consul:serversStack and consul:agents are set");
+  } else if (serversStack !== undefined && agents === undefined) {
+    report(["serversStack"], "requires consul:agents: otherwise the stack is empty");
+  }
+
+  const managesServers = servers !== undefined && servers.platform !== "existing";
+  if (migration !== undefined && !managesServers) {
+    report(["migration"], "can be set only in the stack that manages the new servers");
+  }
+}
+
+function validateMigrationAcls({ migration, apps, logins, monitoring }: ParsedSettings, report: IssueReporter): void {
+  if (!migration || hasAcls(migration)) return;
+
+  for (const [key, block] of Object.entries({ apps, logins, monitoring })) {
+    if (!block) continue;
+    report([key], 'requires ACLs, which are disabled until consul:migration.tls is "use" (docs/migration.md)');
+  }
+}
+
+function validateVersion({ version, servers }: ParsedSettings, report: IssueReporter): void {
+  if (!isNewer(oldestDeployed, version) || servers?.platform === "local") return;
+  report(["version"], `must be ${oldestDeployed} or later: older versions run only locally, to test upgrades`);
+}
+
+function validateDownloadMirror({ downloadMirror, downloadSha256 }: ParsedSettings, report: IssueReporter): void {
+  if (!downloadMirror.startsWith("http:") || downloadSha256 !== "") return;
+  report(
+    ["downloadMirror"],
+    "must use https:// unless consul:downloadSha256 is set: over HTTP, an attacker can replace both the zip file and its SHA256SUMS",
+  );
+}
+
+/** Reports the settings that need a Kubernetes cluster if none is configured. */
+function validateClusterRequired(settings: ParsedSettings, report: IssueReporter): void {
+  const { servers, agents, cluster, apps, logins, monitoring } = settings;
+  if (cluster !== undefined) return;
+
+  if (agents?.platform === "kubernetes" || servers?.platform === "kubernetes") report(["cluster"], clusterAccessError);
+
+  if (apps !== undefined && servers?.platform !== "ecs") {
+    report(["apps"], "requires consul:cluster, or ECS servers in this stack, to create the application tokens");
+  }
+  for (const [i, { namespace }] of (apps ?? []).entries()) {
+    if (namespace === undefined) continue;
+    report(
+      ["apps", i, "namespace"],
+      "requires consul:cluster. Omit the namespace for an application outside Kubernetes",
+      namespace,
+    );
+  }
+
+  if (logins !== undefined) report(["logins"], "requires consul:cluster: logins use Kubernetes service accounts");
+  if (monitoring !== undefined) {
+    report(["monitoring"], "requires consul:cluster: Prometheus and Grafana are configured through Kubernetes");
+  }
+}
+
+function validateContents(settings: ParsedSettings, report: IssueReporter): void {
+  const { servers, serversStack, agents, contents, secretKeys, apps = [] } = settings;
+
+  if (secretKeys !== undefined && contents === undefined) report(["secretKeys"], "requires consul:contents");
+  if (contents !== undefined && serversStack !== undefined) {
+    report(["contents"], `must be set in the servers stack, ${serversStack}: all agent stacks share the same data`);
+  }
+
+  if (servers?.platform !== "existing") return;
+
+  if (agents === undefined) {
+    const message = "requires consul:agents: `pulumi up` writes to existing servers through the agents";
+    if (contents !== undefined) report(["contents"], message);
+    for (const [i, app] of apps.entries()) {
+      if (app.contents !== undefined) report(["apps", i, "contents"], message);
+    }
+  }
+
+  const hasOnlyAgentToken = servers.agentToken !== undefined && servers.managementToken === undefined;
+  if (contents !== undefined && hasOnlyAgentToken) {
+    report(["contents"], "requires consul:servers.managementToken: `pulumi up` writes with that token");
+  }
+}
+
+function validateMachines({ servers, machines }: ParsedSettings, report: IssueReporter): void {
+  if (machines === undefined || servers === undefined) return;
+  if (servers.platform === "ecs" || servers.platform === "existing") return;
+  report(
+    ["machines"],
+    "requires ECS or existing servers, in this stack or in consul:serversStack: VMs join the servers by IP address",
+  );
+}
+
+function validateLogins({ version, servers, logins }: ParsedSettings, report: IssueReporter): void {
+  if (!logins) return;
+
+  if (logins.apiServer === undefined && servers?.platform !== "kubernetes") {
+    report(["logins", "apiServer"], `required unless the servers run on Kubernetes; must be ${expectedApiServer}`);
+  }
+  if (servers && logins.namespaces.length > 0 && !bindsPolicies(version)) {
+    report(["logins"], `requires Consul 1.18.0 or later (consul:version): ${version} cannot bind a policy to a login`);
+  }
+}
+
+function validateAgentPlatform({ servers, agents, dns }: ParsedSettings, report: IssueReporter): void {
+  const hasLocalServers = servers?.platform === "local";
+  const hasLocalAgents = agents?.platform === "local";
+  if (agents && hasLocalServers !== hasLocalAgents) {
+    const message = servers
+      ? "must be local if the servers are local, and kubernetes otherwise"
+      : "must be kubernetes: local agents require local servers in the same stack";
+    report(["agents", "platform"], message);
+  }
+
+  if (dns !== undefined && agents?.platform !== "kubernetes") {
+    report(["dns"], "requires consul:agents on Kubernetes: the agents serve the DNS queries");
+  }
+}
+
+function validateNodeSecurityGroup({ servers, agents }: ParsedSettings, report: IssueReporter): void {
+  if (agents?.platform !== "kubernetes" || agents.nodeSecurityGroupId === undefined) return;
+
+  const path = ["agents", "nodeSecurityGroupId"];
+  if (!servers) {
+    report(path, "not supported in an agents-only stack: set consul:servers.nodeSecurityGroupId in the servers stack");
+  } else if (servers.platform === "kubernetes") {
+    report(path, "not supported with servers on Kubernetes: server pods have no static IP addresses");
+  } else if (servers.platform === "ecs" && servers.nodeSecurityGroupId !== undefined) {
+    report(path, "conflicts with consul:servers.nodeSecurityGroupId: set only one of them");
+  }
+}
+
+/** Names and addresses must be unique across servers, agents and the legacy servers of a migration. */
+function validateUniqueNodes({ servers, agents, migration }: ParsedSettings, report: IssueReporter): void {
+  const nodes = Object.entries({ servers, agents }).flatMap(([key, block]) =>
+    block && "nodes" in block ? block.nodes.map((node, i) => ({ ...node, path: [key, "nodes", i] })) : [],
+  );
+
+  const names = nodes.map(({ path, name }) => [[...path, "name"], name] as const);
+  reportDuplicates(names, report);
+
+  const addresses = nodes.map(({ path, address }) => [[...path, "address"], address] as const);
+  const legacyAddresses = migration?.servers.map((address, i) => [["migration", "servers", i], address] as const) ?? [];
+  reportDuplicates([...addresses, ...legacyAddresses], report);
+}
+
+function validateGateSkip({ servers, gate }: ParsedSettings, report: IssueReporter): void {
+  if (servers?.platform === "existing") return;
+
+  const pods = servers?.platform === "kubernetes" ? serverPods(servers.count, "") : [];
+  const nodes = servers && "nodes" in servers ? servers.nodes : [];
+  const serverNames = new Set([...pods, ...nodes].map(({ name }) => name));
+  const expected =
+    pods.length > 0 ? `one of ${pods.map(({ name }) => name).join(", ")}` : "a name from consul:servers.nodes";
+  for (const name of gate.skip) {
+    if (!serverNames.has(name)) report(["gate", "skip"], `unknown server: must be ${expected}`, name);
+  }
+
+  // On Kubernetes, `gate.skip` may list every server so that `pulumi up` replaces unresponsive pods (docs/repair.md).
+  if (servers?.platform !== "ecs") return;
+
+  const failureTolerance = Math.floor((nodes.length - 1) / 2);
+  const skipped = new Set(gate.skip.filter((name) => serverNames.has(name)));
+  if (skipped.size > failureTolerance) {
+    report(
+      ["gate", "skip"],
+      `must list at most ${failureTolerance} of ${nodes.length} servers: the rest cannot elect a leader without quorum. To recover from quorum loss, see docs/restore.md`,
+    );
+  }
+}
+
+function validateBackupPlatform({ servers, backups }: ParsedSettings, report: IssueReporter): void {
+  if (backups && (!servers || servers.platform === "local")) {
+    report(["backups"], "can be set only in a stack that manages servers on ECS or Kubernetes");
+  }
+}
+
+function validateBackupRrsa({ servers, backups, cluster }: ParsedSettings, report: IssueReporter): void {
+  if (servers?.platform !== "ecs" && servers?.platform !== "kubernetes") return;
+  if (backups?.rrsa === undefined) return;
+
+  if (servers.platform === "ecs" || backups.bucket === undefined) {
+    report(
+      ["backups", "rrsa"],
+      "requires backups.bucket and servers on Kubernetes: ECS servers use their instance RAM role instead",
+    );
+  }
+
+  const providerClusterId = parseRrsaClusterId(backups.rrsa.providerArn);
+  const clusterId = cluster?.ackClusterId;
+  if (providerClusterId !== undefined && clusterId !== undefined && providerClusterId !== clusterId) {
+    report(
+      ["backups", "rrsa", "providerArn"],
+      `must be the OIDC provider of consul:cluster.ackClusterId (ack-rrsa-${clusterId})`,
+    );
+  }
+}
+
+const maxRoleNameLength = 64;
+
+function validateBackupBucket(
+  { datacenter, servers, backups }: ParsedSettings,
+  report: IssueReporter,
+  region: string | undefined,
+): void {
+  if (backups?.bucket === undefined) return;
+
+  const validateRoleName = (roleName: string, hint = "") => {
+    if (roleName.length <= maxRoleNameLength) return;
+    const maxLength = maxRoleNameLength - (roleName.length - datacenter.length);
+    report(
+      ["datacenter"],
+      `must be at most ${maxLength} characters with consul:backups.bucket: the RAM role name ${roleName} exceeds ${maxRoleNameLength} characters${hint}`,
+    );
+  };
+
+  if (servers?.platform === "kubernetes") {
+    if (backups.rrsa === undefined) {
+      report(
+        ["backups", "bucket"],
+        "requires backups.rrsa (providerArn and issuerUrl of the cluster's OIDC provider): the snapshot pod needs RRSA to assume a RAM role (docs/restore.md)",
+      );
+    }
+    // An instance reads its region from the metadata service. A pod cannot.
+    if (region === undefined) {
+      report(
+        ["backups", "bucket"],
+        "requires alicloud:region, the region of the cluster and bucket, such as cn-hangzhou",
+      );
+    }
+    validateRoleName(`consul-${datacenter}-snapshot-pod`);
+  }
+
+  if (servers?.platform === "ecs") {
+    for (const key of Object.keys(servers.tags)) {
+      if (Buffer.byteLength(key) <= 64) continue;
+      report(
+        ["servers", "tags", key],
+        "tag key must be at most 64 bytes: tags also apply to consul:backups.bucket",
+        key,
+      );
+    }
+    if (servers.roleName === undefined) {
+      validateRoleName(`consul-${datacenter}-servers`, ". Shorten the name or set consul:servers.roleName");
+    }
+  }
+}
+
+function validateUiIngress({ environment, servers, cluster }: ParsedSettings, report: IssueReporter): void {
+  const ingress = servers?.platform === "kubernetes" ? servers.ui?.ingress : undefined;
+  if (environment !== "prod" || !ingress) return;
+
+  const namespace = cluster?.namespace ?? clusterSchema.shape.namespace.parse(undefined);
+  const message =
+    "not allowed in prod: anyone who can reach the Ingress can list services and try tokens. Set `ui: true`, " +
+    `run \`kubectl -n ${namespace} port-forward consul-server-0 8500\` and open http://localhost:8500/ui`;
+  report(["servers", "ui", "ingress"], message, ingress.host);
+}
+
+function validateZones({ servers }: ParsedSettings, report: IssueReporter, region: string | undefined): void {
+  if (servers?.platform !== "ecs") return;
+
+  const message =
+    region === undefined
+      ? "must be a zone ID such as cn-hangzhou-h or ap-southeast-1a"
+      : `must be a zone in alicloud:region (${region}), such as ${getZonePrefix(region)}a`;
+
+  for (const [i, { zone }] of servers.nodes.entries()) {
+    const expectedRegion = region ?? zone.replace(/-?.$/, "");
+    const isInRegion = zone.slice(0, -1) === getZonePrefix(expectedRegion) && /[a-z]$/.test(zone);
+    if (!isInRegion) report(["servers", "nodes", i, "zone"], message);
+  }
+}
+
+/** The part of a zone ID before its final letter, as in cn-hangzhou-h and ap-southeast-1a. */
+function getZonePrefix(region: string): string {
+  return /\d$/.test(region) ? region : `${region}-`;
+}

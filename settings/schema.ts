@@ -6,143 +6,161 @@ import { apps } from "./apps";
 import { backups } from "./backups";
 import { cluster, dns } from "./cluster";
 import { contents, contentsAllowDeletions, contentsSecrets, secretKeys } from "./contents";
-import { Json } from "./json-schema";
+import { JsonSchema } from "./json-schema";
+import { imageRegistry, secretName } from "./kubernetes-values";
 import { logins } from "./logins";
 import { maintenance } from "./maintenance";
 import { monitoring } from "./monitoring";
 import { gate, migration, servers } from "./servers";
 import { certificates, gossip, tokens } from "./trust";
-import { consulVersion, duration, imageRegistry, label, list, oneOf, secretName, text, whole } from "./values";
+import { consulVersion, dnsLabel, duration, integer, list, oneOf, text } from "./values";
 
-/** Every setting. rules.ts has the rules between blocks. */
+/** The schema of all settings. Rules that span several blocks are in rules.ts. */
 export const schema = z.strictObject({
   environment: oneOf("prod", "staging", "dev", "local").describe(
-    "what the stack is for; `prod` protects machines, disks and the CA key",
+    "Deployment environment. `prod` protects ECS instances, disks and the CA key from deletion and replacement.",
   ),
-  datacenter: label.default("dc1").describe("name of the Consul datacenter"),
+  datacenter: dnsLabel.default("dc1").describe("Name of the Consul datacenter."),
   version: consulVersion
     .default(pinnedVersion)
-    .describe("version of Consul on servers and agents: docs/settings.md#which-version"),
+    .describe("Consul version to run on servers and agents. See docs/settings.md#which-version."),
   downloadMirror: text(
-    "a URL below which <version>/consul_<version>_linux_<arch>.zip is found",
-    // The URL stands in a systemd unit: no character that a unit or a shell interprets, and no credentials.
+    "an HTTP(S) base URL that serves <version>/consul_<version>_linux_<arch>.zip",
+    // The URL is written into a systemd unit, so it must not contain credentials or systemd or shell metacharacters.
     /^https?:\/\/[\w.:~+-]+(\/[\w.~+-]+)*\/?$/,
   )
     .default(makers.downloadMirror)
     .describe(
-      "URL from which servers on ECS fetch Consul; <version>/consul_<version>_linux_<arch>.zip and its SHA256SUMS are below it",
+      "Base URL from which ECS servers download Consul. It must serve <version>/consul_<version>_linux_<arch>.zip and its SHA256SUMS file.",
     ),
   downloadSha256: text(
-    "the SHA-256 of the zip in hex, or nothing: then SHA256SUMS of the mirror is used",
+    "the SHA-256 checksum of the zip file (64 lowercase hex digits), or empty to use the mirror's SHA256SUMS",
     /^([0-9a-f]{64})?$/,
   )
     .default("")
-    .describe("SHA-256 of the zip in hex; empty means that the mirror's SHA256SUMS decides"),
+    .describe("SHA-256 checksum of the Consul zip file, in hex. If empty, the mirror's SHA256SUMS file is used."),
   imageRegistry: imageRegistry
     .default(makers.imageRegistry)
     .describe(
-      "registry and namespace where pods get their image, <imageRegistry>/consul:<version>; the default is on Docker Hub",
+      "Registry and namespace of the Consul image. Pods pull <imageRegistry>/consul:<version>. The default is on Docker Hub.",
     ),
-  imageDigest: text(
-    "the digest of the image at this version, sha256:<64 hex digits>, or nothing",
-    /^(sha256:[0-9a-f]{64})?$/,
-  )
+  imageDigest: text("an image digest (sha256:<64 hex digits>) for this version, or empty", /^(sha256:[0-9a-f]{64})?$/)
     .default("")
-    .describe("digest of that image, sha256:...; empty means that the registry's tag decides"),
-  imagePullSecrets: list(secretName("the name of a Secret"), "a list of names of Secrets")
+    .describe("Digest that pins the Consul image (sha256:...). If empty, the image is pulled by tag."),
+  imagePullSecrets: list(secretName("a Secret name"), "a list of Secret names")
     .default([])
-    .describe("Secrets in `cluster.namespace` by which nodes pull the image"),
+    .describe("Names of the Secrets in `cluster.namespace` used to pull the image."),
   logLevel: oneOf("trace", "debug", "info", "warn", "error")
     .default("info")
-    .describe("how much servers and agents log"),
-  raftMultiplier: whole(1, 10)
+    .describe("Log level of servers and agents."),
+  raftMultiplier: integer(1, 10)
     .default(1)
-    .describe("raft's timing at the servers, from 1 (fast machines, quick failover) to 10"),
+    .describe("Scales Raft timeouts on the servers. 1 gives the fastest failover and needs fast hosts."),
   telemetryRetention: duration("a duration such as 360s, at least twice the scrape interval")
     .default("360s")
-    .describe("how long metrics are kept for Prometheus; at least twice its scrape interval"),
-  gossip: gossip.prefault({}).describe("the keys of gossip"),
-  certificates: certificates.prefault({}).describe("the authority, and the servers' certificates"),
-  tokens: tokens.prefault({}).describe("tokens of this program's own nodes"),
+    .describe("How long Consul retains metrics for Prometheus. Use at least twice the scrape interval."),
+  gossip: gossip.prefault({}).describe("Gossip encryption keys."),
+  certificates: certificates.prefault({}).describe("The CA and the server TLS certificates."),
+  tokens: tokens.prefault({}).describe("ACL tokens of the Consul nodes that this stack manages."),
   gate: gate
     .prefault({})
-    .describe("what is asked before servers are changed, and when `up` ends: docs/how-it-works.md"),
-  migration: migration.optional().describe("only while a hand-made cluster is moved here: docs/migration.md"),
+    .describe(
+      "The quorum gate: health checks that run before a server is changed and at the end of `pulumi up`. See docs/how-it-works.md.",
+    ),
+  migration: migration
+    .optional()
+    .describe("Set only while migrating an existing cluster to this stack. See docs/migration.md."),
   cluster: cluster
     .optional()
-    .describe("the Kubernetes cluster for agents, for servers as pods, and for the Secrets of applications"),
-  servers: servers.optional().describe("the servers: machines, pods or processes"),
-  serversStack: text("a stack, organization/project/stack", /^[^\s/]+\/[^\s/]+\/[^\s/]+$/)
+    .describe("The Kubernetes cluster that hosts agents, server pods and application Secrets."),
+  servers: servers.optional().describe("The Consul servers: ECS instances, pods, existing servers or local processes."),
+  serversStack: text("a fully qualified stack name (organization/project/stack)", /^[^\s/]+\/[^\s/]+\/[^\s/]+$/)
     .optional()
-    .describe("another stack that has the servers, organization/project/stack, instead of `servers`"),
-  agents: agents.optional().describe("the agents; `{}` is enough in Kubernetes"),
+    .describe("The stack that manages the servers, as organization/project/stack. Conflicts with `servers`."),
+  agents: agents.optional().describe("The Consul client agents. Use `{}` to run them on Kubernetes with the defaults."),
   machines: machines
     .optional()
     .describe(
-      "agents on machines that are no nodes of the cluster: docs/machines.md. Without the block there is no user data for them",
+      "Agents on VMs outside the Kubernetes cluster. If omitted, no user data is generated for them. See docs/machines.md.",
     ),
-  dns: dns.optional().describe("names below .consul in pods: docs/dns.md"),
+  dns: dns.optional().describe("Resolution of .consul names from pods. See docs/dns.md."),
   apps: apps
     .optional()
     .describe(
-      "applications and what each may do: docs/applications.md. Keep an empty list where there were applications",
+      "Applications and their ACL permissions. When you remove the last one, keep an empty list so that its token is revoked. See docs/applications.md.",
     ),
   logins: logins
     .optional()
     .describe(
-      "applications that get tokens by themselves: docs/applications.md. Keep an empty list where there were some",
+      "Applications that obtain ACL tokens through the Kubernetes auth method. When you remove the last one, keep an empty `logins.namespaces` list. See docs/applications.md.",
     ),
   backups: backups
     .optional()
-    .describe("snapshots of the cluster's state: docs/restore.md. Without the block there are none"),
+    .describe("Scheduled Consul snapshots. If omitted, no snapshots are scheduled. See docs/restore.md."),
   monitoring: monitoring
     .optional()
-    .describe("what Prometheus and Grafana get: docs/monitoring.md. Without the block nothing is installed"),
+    .describe("Prometheus and Grafana integration. If omitted, nothing is installed. See docs/monitoring.md."),
   contents: contents
     .optional()
-    .describe("folder of what is in Consul: keys, configuration entries, queries, external services: docs/contents.md"),
+    .describe(
+      "Folder of KV keys, config entries, prepared queries and external services to sync to Consul. See docs/contents.md.",
+    ),
   secretKeys: secretKeys
     .optional()
-    .describe("keys whose values are secret, beside those of `contents`; encrypted in the stack's file"),
+    .describe("KV keys with secret values, synced in addition to `contents`. Stored encrypted in the stack file."),
   contentsSecrets: contentsSecrets
     .optional()
-    .describe("secrets that files in contents folders refer to as `${pulumi-secret:NAME}`"),
+    .describe("Secrets that files in contents folders reference as `${pulumi-secret:NAME}`."),
   contentsAllowDeletions: contentsAllowDeletions
     .optional()
-    .describe("allows an update to delete up to this many items even if they are most of a contents folder"),
+    .describe("Allows an update to delete up to this many items, even if they are most of a contents folder."),
   maintenance: maintenance
     .optional()
-    .describe("when the scheduled pipeline may run `pulumi up`: docs/how-it-works.md. Without the block it never does"),
+    .describe(
+      "Maintenance window in which the scheduled pipeline may run `pulumi up`. If omitted, it never does. See docs/how-it-works.md.",
+    ),
 });
-/** Settings that are right each by itself, with every default filled in. */
-export type Blocks = z.output<typeof schema>;
 
-/** Every setting as JSON Schema, the keys without `consul:` in front. Rules between settings are not in it. */
-export function jsonSchema(): Json {
+/** The schema's output: every block is valid on its own, and defaults are applied. */
+export type ParsedSettings = z.output<typeof schema>;
+
+/** The settings as JSON Schema, without the `consul:` prefix. Cross-field rules are not included. */
+export function jsonSchema(): JsonSchema {
   return z.toJSONSchema(schema, { io: "input", target: "draft-7" });
 }
 
-/** Settings that may come from another resource of the same program, by their last key (library/with-outputs.ts). */
-export type FromResources =
+/** The last path segment of each setting that accepts a Pulumi output (library/with-outputs.ts). */
+export type OutputSettingKey =
   | ("vpcId" | "vswitchId" | "imageId" | "image" | "ackClusterId" | "nodeSecurityGroupId" | "kubeconfig")
   | ("gossipKey" | "otherGossipKey" | "caCertificate" | "agentToken" | "managementToken");
 
-/** Read-only to any depth. @typeParam Id what stands for the text of a setting that may come from another resource */
-type Deep<T, Id> = T extends (infer U)[]
-  ? readonly Deep<U, Id>[]
+/**
+ * Makes `T` deeply read-only.
+ * @typeParam Input replaces `string` in the settings that accept a Pulumi output
+ */
+type DeepReadonly<T, Input> = T extends (infer U)[]
+  ? readonly DeepReadonly<U, Input>[]
   : T extends object
-    ? { readonly [K in keyof T]: K extends FromResources ? Exclude<T[K], string> | Id : Deep<T[K], Id> }
+    ? {
+        readonly [K in keyof T]: K extends OutputSettingKey ? Exclude<T[K], string> | Input : DeepReadonly<T[K], Input>;
+      }
     : T;
 
-type Checked = Omit<Blocks, "dns"> & { dns: z.output<typeof dns>; protect: boolean; region: string | undefined };
+type ValidatedSettings = Omit<ParsedSettings, "dns"> & {
+  dns: z.output<typeof dns>;
+  protect: boolean;
+  region: string | undefined;
+};
 
-/** Settings that were checked, with every default filled in. */
-export type Settings = Omit<Deep<Checked, pulumi.Input<string>>, "secretKeys" | "contentsSecrets"> & {
+/** Validated settings with defaults applied. */
+export type Settings = Omit<DeepReadonly<ValidatedSettings, pulumi.Input<string>>, "secretKeys" | "contentsSecrets"> & {
   readonly contentsSecrets?: Readonly<Record<string, pulumi.Input<string>>> | undefined;
   readonly secretKeys?: Readonly<Record<string, pulumi.Input<string>>> | undefined;
 };
-/** Settings of a stack file, which has no outputs of other resources. Frozen. */
-export type PlainSettings = Deep<Checked, string>;
+
+/** Settings read from a stack file, which cannot contain Pulumi outputs. The object is frozen. */
+export type PlainSettings = DeepReadonly<ValidatedSettings, string>;
+
 export type ServersSettings = NonNullable<Settings["servers"]>;
 export type EcsServersSettings = Extract<ServersSettings, { platform: "ecs" }>;
 export type KubernetesServersSettings = Extract<ServersSettings, { platform: "kubernetes" }>;
@@ -154,3 +172,5 @@ export type DnsSettings = Settings["dns"];
 export type BackupsSettings = NonNullable<Settings["backups"]>;
 export type MaintenanceSettings = NonNullable<Settings["maintenance"]>;
 export type MonitoringSettings = NonNullable<Settings["monitoring"]>;
+
+export type { OutputSettingKey as FromResources }; // ALIAS

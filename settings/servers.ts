@@ -4,46 +4,48 @@ import { existingServers } from "./existing-servers";
 import { kubernetesServers } from "./kubernetes-servers";
 import { localServers } from "./local";
 import { rule } from "./mistakes";
-import { ipv4, label, list, oneOf, whole } from "./values";
+import { dnsLabel, integer, ipv4, list, oneOf } from "./values";
 
 export const servers = z.discriminatedUnion(
   "platform",
   [ecsServers, kubernetesServers, existingServers, localServers],
-  {
-    error: "a platform: ecs, kubernetes, existing or local",
-  },
+  { error: "must specify a platform: ecs, kubernetes, existing or local" },
 );
 
 export const gate = z.strictObject({
-  waitMinutes: whole(1, 240, "minutes")
+  waitMinutes: integer(1, 240, "minutes")
     .default(10)
     .describe(
-      "how long an update waits for the other servers, and at the end for all, to be healthy voters, and for machines that take no commands",
+      "How long an update waits for servers to be healthy voters, before each server is changed and at the end. Also limits the wait for an instance to accept commands.",
     ),
-  skip: list(label, "a list of servers' names")
+  skip: list(dnsLabel, "a list of server names")
     .default([])
-    .describe("servers that are lost: nothing is expected of them, and an update repairs them; empty it afterwards"),
+    .describe(
+      "Names of failed servers. The quorum gate does not wait for them, and an update repairs them. Clear the list afterwards.",
+    ),
 });
 
 export const migration = z
   .strictObject({
-    servers: list(ipv4, "a list of the old servers' addresses")
+    servers: list(ipv4, "a list of the legacy servers' IP addresses")
       .default([])
-      .describe("addresses of the old servers; ours join them and take over. Empty once they have left"),
+      .describe(
+        "IP addresses of the legacy servers, which the new servers join and replace. Clear the list after they leave the cluster.",
+      ),
     acl: oneOf("none", "allow", "deny")
       .default("deny")
       .describe(
-        "ACLs of the old cluster: `none`, or its `default_policy`, which is `allow` where it has not set one. Ours refuse nothing else until the migration ends",
+        "ACL mode of the legacy cluster: `none` if ACLs are disabled, otherwise its `default_policy` (`allow` if unset). Until the migration ends, the new nodes allow whatever the legacy cluster allows.",
       ),
     tls: oneOf("offer", "use")
       .default("offer")
       .describe(
-        "TLS of the new servers: `offer` gives it to whoever wants it, with `use` they use it themselves; after the migration it is demanded",
+        "TLS mode of the new servers. `offer` accepts incoming TLS connections. `use` also uses TLS for outgoing connections. TLS is required after the migration.",
       ),
   })
   .check(
-    rule(({ servers, tls }, wrong) => {
+    rule(({ servers, tls }, report) => {
       if (servers.length === 0 || tls === "offer") return;
-      wrong(["tls"], "offer, as long as there are migration.servers: they know nothing of TLS");
+      report(["tls"], 'must be "offer" until migration.servers is empty: the legacy servers do not use TLS');
     }),
   );

@@ -1,40 +1,57 @@
 import { distance } from "fastest-levenshtein";
-import { Json, listSettings } from "./json-schema";
-import { keyName, Path } from "./mistakes";
+import { JsonSchema, listSettings } from "./json-schema";
+import { formatPath, Path } from "./mistakes";
 
-/** What to say of a key in a block that no setting has: the setting that was meant, as far as that can be guessed. */
-export function suggestion(block: Path, key: string, settings: Json): string {
-  const at = keyName([...block, key]).replace(/\[\d+\]/g, "[]");
-  const all = listSettings(settings);
-  const same = all.filter((setting) => `${setting.key}.`.startsWith(`${at}.`) || setting.key.startsWith(`${at}[]`));
-  const platforms = [...new Set(same.map(({ platform }) => platform))];
-  if (same.length > 0) return `only with ${String(block[0])}.platform: ${platforms.join(" or ")}`;
+interface Candidate {
+  /** The text to compare with the unknown key. */
+  readonly spelling: string;
+  /** The setting to suggest if it matches. */
+  readonly name: string;
+}
 
-  const near = nearest(
-    key,
-    namesIn(settings, block).map((name) => [name, name]),
+/** Returns the error message for an unknown key: the platform that supports it, or a "did you mean" suggestion. */
+export function describeUnknownKey(block: Path, key: string, root: JsonSchema): string {
+  const path = formatPath([...block, key]).replace(/\[\d+\]/g, "[]");
+  const settings = listSettings(root);
+
+  const onOtherPlatforms = settings.filter(
+    (setting) => `${setting.key}.`.startsWith(`${path}.`) || setting.key.startsWith(`${path}[]`),
   );
-  const elsewhere = all.flatMap(({ key: name }): [string, string][] => [
-    [/\w+$/.exec(name)?.[0] ?? name, name],
-    [name.replace(/[^\w]/g, ""), name],
+  if (onOtherPlatforms.length > 0) {
+    const platforms = [...new Set(onOtherPlatforms.map(({ platform }) => platform))];
+    return `supported only if ${String(block[0])}.platform is ${platforms.join(" or ")}`;
+  }
+
+  // Prefer a key of the same block. Otherwise compare with each setting's last segment and with its whole path.
+  const siblings = listKeysAt(root, block).map((name) => ({ spelling: name, name }));
+  const allSettings = settings.flatMap(({ key: name }) => [
+    { spelling: /\w+$/.exec(name)?.[0] ?? name, name },
+    { spelling: name.replace(/[^\w]/g, ""), name },
   ]);
-  const meant = near.length > 0 ? near : nearest(key, elsewhere);
-  if (meant.length === 0) return "no such setting; docs/settings.md has all of them";
-  return `no such setting: did you mean ${meant.map((name) => `\`${name}\``).join(" or ")}?`;
+  const closestSiblings = findClosest(key, siblings);
+  const suggestions = closestSiblings.length > 0 ? closestSiblings : findClosest(key, allSettings);
+
+  if (suggestions.length === 0) return "unknown setting; see docs/settings.md";
+  return `unknown setting: did you mean ${suggestions.map((name) => `\`${name}\``).join(" or ")}?`;
 }
 
-/** Of pairs of a word and what it stands for, those whose word is nearest, if any is near. */
-function nearest(key: string, pairs: readonly [string, string][]): string[] {
-  const far = Math.max(1, Math.floor(key.length / 3)) + 1;
-  const measured = pairs.map(([word, name]) => ({ name, apart: distance(key.toLowerCase(), word.toLowerCase()) }));
-  const least = Math.min(far, ...measured.map(({ apart }) => apart));
-  return least === far ? [] : [...new Set(measured.filter(({ apart }) => apart === least).map(({ name }) => name))];
+/** The names of the candidates with the smallest edit distance to `key`. Empty if none is close. */
+function findClosest(key: string, candidates: readonly Candidate[]): string[] {
+  const maxEdits = Math.max(1, Math.floor(key.length / 3));
+  const matches = candidates
+    .map(({ spelling, name }) => ({ name, edits: distance(key.toLowerCase(), spelling.toLowerCase()) }))
+    .filter(({ edits }) => edits <= maxEdits);
+
+  const fewestEdits = Math.min(...matches.map(({ edits }) => edits));
+  return [...new Set(matches.filter(({ edits }) => edits === fewestEdits).map(({ name }) => name))];
 }
 
-function namesIn(part: Json, [next, ...rest]: Path): string[] {
-  return (part.oneOf ?? [part]).flatMap((one) => {
-    if (next === undefined) return Object.keys(one.properties ?? {});
-    const inner = typeof next === "number" ? one.items : one.properties?.[next];
-    return inner === undefined ? [] : namesIn(inner as Json, rest);
+/** The keys of the block at a path, across all platforms. */
+function listKeysAt(schema: JsonSchema, [segment, ...rest]: Path): string[] {
+  return (schema.oneOf ?? [schema]).flatMap((variant) => {
+    if (segment === undefined) return Object.keys(variant.properties ?? {});
+
+    const child = typeof segment === "number" ? variant.items : variant.properties?.[segment];
+    return child === undefined ? [] : listKeysAt(child as JsonSchema, rest);
   });
 }

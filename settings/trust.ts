@@ -1,65 +1,75 @@
 import { z } from "zod";
 import { rule } from "./mistakes";
-import { generation, generations, gossipKey, whole } from "./values";
+import { generation, generations, gossipKey, integer } from "./values";
+
+function hasDuplicates(values: readonly number[]): boolean {
+  return new Set(values).size < values.length;
+}
 
 export const gossip = z
   .strictObject({
     generation: generation.describe(
-      "generation of the gossip key that encrypts; a new one goes in three steps, docs/change.md",
+      "Generation of the primary gossip encryption key. Rotation takes three steps. See docs/change.md.",
     ),
     alsoAccepted: generations.describe(
-      "generations whose keys every node knows besides: the next one before it encrypts, the last one until no node starts with it",
+      "Other key generations in every node's keyring. During a rotation, list the new key before it becomes primary, and the old key until no node starts with it.",
     ),
-    lifetimeDays: whole(1, 3650, "days").default(365).describe("days after which a new gossip key is due"),
+    lifetimeDays: integer(1, 3650, "days")
+      .default(365)
+      .describe("Number of days after which the gossip key is due for rotation."),
     existingKey: gossipKey
       .optional()
       .describe(
-        "key of a hand-made cluster that is moved here, as generation 1: 16, 24 or 32 bytes in base64; set it with `--secret`, docs/migration.md",
+        "Gossip key of the cluster being migrated (16, 24 or 32 bytes, base64-encoded). Used as generation 1. Set it with `--secret`. See docs/migration.md.",
       ),
   })
   .check(
-    rule(({ generation, alsoAccepted, existingKey }, wrong) => {
-      const all = new Set([generation, ...alsoAccepted]);
-      if (all.size <= alsoAccepted.length) {
-        wrong(["alsoAccepted"], "other generations than gossip.generation, each one once");
+    rule(({ generation, alsoAccepted, existingKey }, report) => {
+      const keyring = [generation, ...alsoAccepted];
+      if (hasDuplicates(keyring)) report(["alsoAccepted"], "must not contain duplicates or gossip.generation");
+
+      if (existingKey !== undefined && !keyring.includes(1)) {
+        report(
+          ["existingKey"],
+          "must be removed: it is the key of generation 1, which is no longer in gossip.generation or gossip.alsoAccepted",
+        );
       }
-      if (existingKey === undefined || all.has(1)) return;
-      wrong(
-        ["existingKey"],
-        "nothing, once neither gossip.generation nor gossip.alsoAccepted names 1: it is the key of generation 1",
-      );
     }),
   );
 
 export const certificates = z
   .strictObject({
     caGeneration: generation.describe(
-      "generation of the certificate authority that signs; a new one goes in three steps, docs/change.md",
+      "Generation of the CA that signs certificates. Rotation takes three steps. See docs/change.md.",
     ),
     caAlsoTrusted: generations.describe(
-      "generations that are trusted besides: the next one before it signs, the last one until nobody uses it",
+      "Other CA generations to trust. During a rotation, list the new CA before it signs, and the old CA until it is no longer in use.",
     ),
-    caDays: whole(30, 7300, "days").default(3650).describe("days that the authority's certificate is valid"),
-    serverDays: whole(2, 3650, "days")
+    caDays: integer(30, 7300, "days").default(3650).describe("Validity period of the CA certificate, in days."),
+    serverDays: integer(2, 3650, "days")
       .default(365)
-      .describe("days that a server's certificate is valid; at most `certificates.caDays`"),
-    renewDays: whole(1, 365, "days")
+      .describe("Validity period of server certificates, in days. Must not exceed `certificates.caDays`."),
+    renewDays: integer(1, 365, "days")
       .default(60)
-      .describe("`up` renews a server's certificate with fewer days left; fewer than `certificates.serverDays`"),
-    warnDays: whole(1, 365, "days")
+      .describe(
+        "`pulumi up` renews server certificates that expire within this many days. Must be less than `certificates.serverDays`.",
+      ),
+    warnDays: integer(1, 365, "days")
       .default(30)
-      .describe("each preview warns below this many days left, of a certificate, the authority or the gossip key"),
+      .describe("Previews warn if a certificate, the CA or the gossip key expires within this many days."),
   })
   .check(
-    rule(({ renewDays, serverDays, caDays, caGeneration, caAlsoTrusted }, wrong) => {
-      if (renewDays >= serverDays) wrong(["renewDays"], "fewer days than certificates.serverDays");
-      const accepted = `at most certificates.caDays, ${caDays}: no certificate is valid for longer than the authority that signed it`;
-      if (serverDays > caDays) wrong(["serverDays"], accepted);
-      if (new Set([caGeneration, ...caAlsoTrusted]).size === caAlsoTrusted.length + 1) return;
-      wrong(["caAlsoTrusted"], "other generations than caGeneration, each one once");
+    rule(({ renewDays, serverDays, caDays, caGeneration, caAlsoTrusted }, report) => {
+      if (renewDays >= serverDays) report(["renewDays"], "must be less than certificates.serverDays");
+      if (serverDays > caDays) {
+        report(["serverDays"], `must not exceed certificates.caDays (${caDays}): a certificate cannot outlive its CA`);
+      }
+      if (hasDuplicates([caGeneration, ...caAlsoTrusted])) {
+        report(["caAlsoTrusted"], "must not contain duplicates or certificates.caGeneration");
+      }
     }),
   );
 
 export const tokens = z.strictObject({
-  agentGeneration: generation.describe("raise by one to have a new token for the agents"),
+  agentGeneration: generation.describe("Increment to rotate the agents' ACL token."),
 });

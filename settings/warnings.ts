@@ -1,37 +1,52 @@
 import { knownWeakness, makers } from "../consul/releases";
 import type { Settings } from "./schema";
 
-/** What is accepted and should not stay: one line each, with the key, its value and the remedy. */
-export function warningsOf(settings: Settings, region = ""): string[] {
-  const { version, servers, agents, cluster, apps, monitoring, migration } = settings;
-  const { downloadMirror, downloadSha256, imageRegistry } = settings;
-  // From the mainland most foreign sites are slow or out of reach.
-  const mainland = region.startsWith("cn-") && region !== "cn-hongkong";
-  const installsConsul = servers?.platform === "ecs";
-  const pods = [servers, agents].filter((block) => block?.platform === "kubernetes");
-  const haveImages = pods.length > 0 && pods.every((block) => "image" in block && block.image !== undefined);
-  // Without a cluster `up` itself makes the applications' tokens; with one, a Job does.
-  const runsJobs = cluster !== undefined && (apps !== undefined || monitoring?.scrape === true);
-  const pullsImage = !haveImages && (pods.length > 0 || runsJobs);
-  const warnings = [
-    // Nobody else reaches servers on loopback.
-    servers?.platform !== "local" && knownWeakness(version),
-    mainland &&
-      installsConsul &&
-      downloadMirror === makers.downloadMirror &&
-      `consul:downloadMirror ${downloadMirror} is hardly reached from ${region}: \`npm run mirror\` puts Consul into a bucket of yours (docs/mainland.md)`,
-    mainland &&
-      pullsImage &&
-      imageRegistry === makers.imageRegistry &&
-      `consul:imageRegistry ${imageRegistry} is on Docker Hub, which is hardly reached from ${region}: \`npm run mirror -- --image\` copies the image into a registry of yours (docs/mainland.md)`,
-    installsConsul &&
-      downloadMirror !== makers.downloadMirror &&
-      downloadSha256 === "" &&
-      `consul:downloadMirror ${downloadMirror} says itself which checksum is right: set consul:downloadSha256 to the one that \`npm run mirror\` printed once it had checked HashiCorp's signature`,
-    servers &&
-      migration?.servers.length &&
-      migration.acl === "deny" &&
-      "consul:migration.acl deny: the new servers refuse whoever has no token. Where the old cluster does not, set none or allow before `pulumi up` (docs/migration.md)",
-  ];
-  return warnings.filter((warning) => typeof warning === "string");
+/** Returns one line for each setting that is valid but risky, with its key, its value and the fix. */
+export function collectWarnings(settings: Settings, region = ""): string[] {
+  const { version, servers, migration, downloadMirror, downloadSha256, imageRegistry } = settings;
+  const warnings: string[] = [];
+
+  // Local servers listen only on loopback, so they are not exposed.
+  const vulnerability = servers?.platform === "local" ? undefined : knownWeakness(version);
+  if (vulnerability !== undefined) warnings.push(vulnerability);
+
+  const isMainlandChina = region.startsWith("cn-") && region !== "cn-hongkong";
+  const downloadsConsul = servers?.platform === "ecs";
+  const usesDefaultMirror = downloadMirror === makers.downloadMirror;
+
+  if (isMainlandChina && downloadsConsul && usesDefaultMirror) {
+    warnings.push(
+      `consul:downloadMirror ${downloadMirror} is slow or unreachable from ${region}. Run \`npm run mirror\` to copy Consul to your own bucket (docs/mainland.md)`,
+    );
+  }
+
+  if (isMainlandChina && pullsFromImageRegistry(settings) && imageRegistry === makers.imageRegistry) {
+    warnings.push(
+      `consul:imageRegistry ${imageRegistry} is on Docker Hub, which is slow or unreachable from ${region}. Run \`npm run mirror -- --image\` to copy the image to your own registry (docs/mainland.md)`,
+    );
+  }
+
+  if (downloadsConsul && !usesDefaultMirror && downloadSha256 === "") {
+    warnings.push(
+      `consul:downloadMirror ${downloadMirror} is verified only against its own SHA256SUMS. Set consul:downloadSha256 to the checksum that \`npm run mirror\` prints after verifying HashiCorp's signature`,
+    );
+  }
+
+  const joinsLegacyServers = servers !== undefined && migration !== undefined && migration.servers.length > 0;
+  if (joinsLegacyServers && migration.acl === "deny") {
+    warnings.push(
+      "consul:migration.acl deny: the new servers deny requests without a token. If the legacy cluster allows them, set it to none or allow before you run `pulumi up` (docs/migration.md)",
+    );
+  }
+
+  return warnings;
+}
+
+/** Whether any pod takes its image from `imageRegistry` rather than from an explicit `image` setting. */
+function pullsFromImageRegistry({ servers, agents, cluster, apps, monitoring }: Settings): boolean {
+  const workloads = [servers, agents].filter((block) => block?.platform === "kubernetes");
+  if (workloads.length > 0) return !workloads.every((block) => "image" in block && block.image !== undefined);
+
+  // With a cluster, a Job creates the tokens. Without one, `pulumi up` creates them directly.
+  return cluster !== undefined && (apps !== undefined || monitoring?.scrape === true);
 }
