@@ -1,3 +1,3 @@
 name: consul-alicloud
-description: What a Consul cluster of this program must be, and must never be
+description: Availability and security policies for Consul on Alibaba Cloud
 runtime: nodejs

@@ -1,81 +1,96 @@
 import { readFileSync } from "fs";
 
-/** How one forge keeps the comments of a request: the same four facts of GitHub and of GitLab. */
-interface Forge {
-  /** Lists the comments, oldest first, one page after another. */
+/** The comment endpoints of one GitHub pull request or GitLab merge request. */
+interface CommentApi {
+  /** Lists comments, oldest first. Ends with `?` or `&`, so that paging parameters can be appended. */
   readonly list: string;
-  /** Changes the comment with this id. */
+  /** Returns the URL that updates a comment. */
   readonly edit: (id: number) => string;
   readonly editMethod: "PATCH" | "PUT";
   readonly headers: Readonly<Record<string, string>>;
 }
 
+const pageSize = 100;
+
 /**
- * Which forge this runs on and how to reach the request's comments, from the variables that its CI sets.
- * @throws Error that names the variable that is missing.
+ * Detects GitHub Actions or GitLab CI from the environment, and returns its comment endpoints.
+ * @throws Error naming the required variable that is not set
  */
-export function forge(env: Readonly<Record<string, string | undefined>>): Forge {
-  const need = (name: string) => {
+export function detectCommentApi(env: Readonly<Record<string, string | undefined>>): CommentApi {
+  const requireEnv = (name: string) => {
     const value = env[name];
     if (!value) throw new Error(`${name} is not set`);
     return value;
   };
+
   if (env.GITLAB_CI) {
-    const request = `${need("CI_API_V4_URL")}/projects/${need("CI_PROJECT_ID")}/merge_requests/${need("CI_MERGE_REQUEST_IID")}`;
+    const projectUrl = `${requireEnv("CI_API_V4_URL")}/projects/${requireEnv("CI_PROJECT_ID")}`;
+    const mergeRequestUrl = `${projectUrl}/merge_requests/${requireEnv("CI_MERGE_REQUEST_IID")}`;
     return {
-      list: `${request}/notes?sort=asc&`,
-      edit: (id) => `${request}/notes/${id}`,
+      list: `${mergeRequestUrl}/notes?sort=asc&`,
+      edit: (id) => `${mergeRequestUrl}/notes/${id}`,
       editMethod: "PUT",
-      headers: { "PRIVATE-TOKEN": need("GITLAB_TOKEN") },
+      headers: { "PRIVATE-TOKEN": requireEnv("GITLAB_TOKEN") },
     };
   }
-  const repository = `${need("GITHUB_API_URL")}/repos/${need("GITHUB_REPOSITORY")}/issues`;
+
+  const issuesUrl = `${requireEnv("GITHUB_API_URL")}/repos/${requireEnv("GITHUB_REPOSITORY")}/issues`;
   return {
-    list: `${repository}/${need("PULL_REQUEST")}/comments?`,
-    edit: (id) => `${repository}/comments/${id}`,
+    list: `${issuesUrl}/${requireEnv("PULL_REQUEST")}/comments?`,
+    edit: (id) => `${issuesUrl}/comments/${id}`,
     editMethod: "PATCH",
-    headers: { authorization: `Bearer ${need("GITHUB_TOKEN")}`, accept: "application/vnd.github+json" },
+    headers: { authorization: `Bearer ${requireEnv("GITHUB_TOKEN")}`, accept: "application/vnd.github+json" },
   };
 }
 
-/**
- * Puts a text under a pull or merge request: in place of the comment that begins with the same line, else as a new one.
- * @returns what was done
- */
-export async function putComment(
-  text: string,
-  { list, edit, editMethod, headers }: Forge,
-): Promise<"changed" | "added"> {
+/** Updates the comment that starts with the same first line as `text`, or adds a comment if there is none. */
+export async function upsertComment(text: string, api: CommentApi): Promise<"changed" | "added"> {
   const marker = text.split("\n")[0] ?? "";
-  const json = { ...headers, "content-type": "application/json" };
-  for (let page = 1; ; page++) {
-    const comments = (await call(`${list}per_page=100&page=${page}`, { headers })) as { id: number; body?: string }[];
-    const mine = comments.find(({ body }) => body?.startsWith(marker));
-    if (mine) {
-      await call(edit(mine.id), { method: editMethod, headers: json, body: JSON.stringify({ body: text }) });
-      return "changed";
-    }
-    if (comments.length < 100) break;
+  const payload = {
+    headers: { ...api.headers, "content-type": "application/json" },
+    body: JSON.stringify({ body: text }),
+  };
+
+  const commentId = await findComment(marker, api);
+  if (commentId !== undefined) {
+    await fetchJson(api.edit(commentId), { method: api.editMethod, ...payload });
+    return "changed";
   }
-  await call(list.split("?")[0] ?? "", { method: "POST", headers: json, body: JSON.stringify({ body: text }) });
+
+  await fetchJson(api.list.split("?")[0] ?? "", { method: "POST", ...payload });
   return "added";
 }
 
-async function call(url: string, init: RequestInit): Promise<unknown> {
-  const answer = await fetch(url, { ...init, signal: AbortSignal.timeout(30_000) });
-  if (!answer.ok) {
-    throw new Error(`${init.method ?? "GET"} ${url}: ${answer.status} ${(await answer.text()).slice(0, 200)}`);
+/** Returns the ID of the oldest comment that starts with `marker`. */
+async function findComment(marker: string, { list, headers }: CommentApi): Promise<number | undefined> {
+  for (let page = 1; ; page++) {
+    const url = `${list}per_page=${pageSize}&page=${page}`;
+    const comments = (await fetchJson(url, { headers })) as { id: number; body?: string }[];
+
+    const match = comments.find(({ body }) => body?.startsWith(marker));
+    if (match) return match.id;
+    if (comments.length < pageSize) return undefined;
   }
-  return answer.json();
+}
+
+async function fetchJson(url: string, init: RequestInit): Promise<unknown> {
+  const response = await fetch(url, { ...init, signal: AbortSignal.timeout(30_000) });
+  if (!response.ok) {
+    throw new Error(`${init.method ?? "GET"} ${url}: ${response.status} ${(await response.text()).slice(0, 200)}`);
+  }
+  return response.json();
 }
 
 if (require.main === module) {
   const [file = ""] = process.argv.slice(2);
   Promise.resolve()
-    .then(() => putComment(readFileSync(file, "utf8"), forge(process.env)))
-    .then((done) => process.stdout.write(`comment ${done}\n`))
+    .then(() => upsertComment(readFileSync(file, "utf8"), detectCommentApi(process.env)))
+    .then((result) => process.stdout.write(`comment ${result}\n`))
     .catch((error: unknown) => {
       process.stderr.write(`comment: ${(error as Error).message}\n`);
       process.exitCode = 1;
     });
 }
+
+export { detectCommentApi as forge }; // ALIAS
+export { upsertComment as putComment }; // ALIAS

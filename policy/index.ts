@@ -1,10 +1,10 @@
-import { PolicyPack, UnknownValueError } from "@pulumi/policy";
+import { Policies, PolicyPack, ReportViolation, UnknownValueError } from "@pulumi/policy";
 import { Config } from "@pulumi/pulumi";
-import { isRecord, Seen, unknown } from "./resources";
-import { rules, stackSettings, StackSettings } from "./rules";
+import { isRecord, ResourceView, unknown } from "./resources";
+import { readStackSettings, Rule, rules, StackSettings } from "./rules";
 
-/** What the engine says of a resource, to a resource policy and to a stack policy alike. */
-interface Told {
+/** The resource fields that the engine passes to both resource policies and stack policies. */
+interface EngineResource {
   readonly type: string;
   readonly name: string;
   readonly urn: string;
@@ -12,61 +12,64 @@ interface Told {
   readonly opts: { readonly protect: boolean; readonly additionalSecretOutputs: string[] };
 }
 
-const seen = ({ type, name, urn, props, opts }: Told): Seen => ({
-  type,
-  name,
-  urn,
-  props: known(props) as Record<string, unknown>,
-  ...opts,
-});
+function toResourceView({ type, name, urn, props, opts }: EngineResource): ResourceView {
+  return { type, name, urn, props: replaceUnknowns(props) as Record<string, unknown>, ...opts };
+}
 
 /**
- * A copy with `unknown` for each value that a preview cannot know. In what the engine hands over such a value throws
- * when it is read: a rule would end there, unheard, and the preview would have a line about it.
+ * Deep-copies a value, replacing everything that is unknown during a preview with `unknown`. The engine's proxy throws
+ * when such a value is read, which would abort the rule before it reports anything and add a line to the preview.
  */
-function known(value: unknown): unknown {
-  const entry = (read: () => unknown) => {
+function replaceUnknowns(value: unknown): unknown {
+  const copyChild = (read: () => unknown) => {
     try {
-      return known(read());
+      return replaceUnknowns(read());
     } catch (error) {
       if (error instanceof UnknownValueError) return unknown;
       throw error;
     }
   };
-  if (Array.isArray(value)) return Array.from(value.keys(), (i) => entry(() => (value as unknown[])[i]));
+
+  if (Array.isArray(value)) return Array.from(value.keys(), (i) => copyChild(() => (value as unknown[])[i]));
   if (!isRecord(value)) return value;
-  return Object.fromEntries(Object.keys(value).map((key) => [key, entry(() => value[key])]));
+  return Object.fromEntries(Object.keys(value).map((key) => [key, copyChild(() => value[key])]));
 }
 
-/** The stack's own settings where the engine passes them on, else the environment by the stack's name: prod-b is prod. */
-function settings(urn: string): StackSettings {
+/** If the engine does not pass the stack's config, the environment is inferred from the stack name: prod-b is prod. */
+function loadStackSettings(urn: string): StackSettings {
   const config = new Config("consul");
-  const byName = (urn.split("::")[0] ?? "").split(":").pop()?.split("-")[0];
-  return stackSettings((key) => config.get(key) ?? (key === "environment" ? byName : undefined));
+  const stackName = (urn.split("::")[0] ?? "").split(":").pop();
+  const inferredEnvironment = stackName?.split("-")[0];
+  return readStackSettings((key) => config.get(key) ?? (key === "environment" ? inferredEnvironment : undefined));
 }
 
-new PolicyPack("consul-alicloud", {
-  enforcementLevel: "mandatory",
-  policies: rules.flatMap(({ name, description, resource, stack }) => [
-    ...(resource
-      ? [
-          {
-            name,
-            description,
-            validateResource: (told: Told, report: (message: string) => void) =>
-              resource(seen(told), settings(told.urn)).forEach((message) => report(message)),
-          },
-        ]
-      : []),
-    ...(stack
-      ? [
-          {
-            name: resource ? `${name}-in-stack` : name,
-            description,
-            validateStack: ({ resources }: { resources: Told[] }, report: (message: string) => void) =>
-              stack(resources.map(seen), settings(resources[0]?.urn ?? "")).forEach((message) => report(message)),
-          },
-        ]
-      : []),
-  ]),
-});
+/** A rule with both a resource check and a stack check becomes two policies. */
+function toPolicies({ name, description, resource: validateResource, stack: validateStack }: Rule): Policies {
+  const policies: Policies = [];
+
+  if (validateResource) {
+    policies.push({
+      name,
+      description,
+      validateResource: (resource: EngineResource, report: ReportViolation) => {
+        const settings = loadStackSettings(resource.urn);
+        for (const message of validateResource(toResourceView(resource), settings)) report(message);
+      },
+    });
+  }
+
+  if (validateStack) {
+    policies.push({
+      name: validateResource ? `${name}-in-stack` : name,
+      description,
+      validateStack: ({ resources }: { resources: EngineResource[] }, report: ReportViolation) => {
+        const settings = loadStackSettings(resources[0]?.urn ?? "");
+        for (const message of validateStack(resources.map(toResourceView), settings)) report(message);
+      },
+    });
+  }
+
+  return policies;
+}
+
+new PolicyPack("consul-alicloud", { enforcementLevel: "mandatory", policies: rules.flatMap(toPolicies) });

@@ -1,22 +1,23 @@
 import { readFileSync, writeFileSync } from "fs";
 import { parseArgs } from "util";
-import { contentsChange, countDeletions } from "./contents";
+import { countDeletions, extractContentsDiff } from "./contents";
 
 const usage = `node --require sucrase/register/ts policy/precious.ts FILE --stack NAME [--allow] [--comment FILE]
 
-Reads the output of \`pulumi preview --json\`, prints what it would do, and fails where it would replace or
-delete a server, a disk or a key. Of values only those of the contents of Consul are printed.
+Summarizes the output of \`pulumi preview --json\` and fails if the update would replace or delete a stateful
+resource: a server, disk, key or backup. Resource property values are never printed, only the Consul contents diff.
 
-  --allow         the change is meant to replace and delete: say so and pass
-  --comment FILE  write the text there as well, for the comment on the pull request
-Exit code: 0, 1 where something precious would be lost, 2 where the file is not a preview.
+  --allow         report replacements and deletions, but do not fail
+  --comment FILE  also write the summary to FILE, for a pull request comment
+Exit code: 0 on success, 1 if a stateful resource would be replaced or deleted, 2 if FILE is not a preview.
 `;
 
-/** The part of `pulumi preview --json` that is looked at (PreviewDigest in pulumi/pulumi, pkg/display/json.go). */
-interface Digest {
+/** The fields of `pulumi preview --json` that are used here (PreviewDigest in pulumi/pulumi, pkg/display/json.go). */
+interface PreviewDigest {
   readonly steps?: readonly Step[];
   readonly changeSummary?: Readonly<Record<string, number>>;
 }
+
 interface Step {
   readonly op: string;
   readonly urn: string;
@@ -24,20 +25,26 @@ interface Step {
   readonly replaceReasons?: readonly string[] | null;
 }
 
-/** What a preview would do to one resource. */
+/** Least to most severe. An unrecognized operation, such as one from a newer CLI, counts as the most severe. */
+const operationsBySeverity = ["create", "update", "delete", "replace", "unknown"] as const;
+
+type Operation = (typeof operationsBySeverity)[number];
+type StatefulKind = "server" | "disk" | "key" | "backup";
+
+/** The planned change to one resource. */
 export interface Change {
   readonly urn: string;
   readonly type: string;
   readonly name: string;
-  readonly op: "create" | "update" | "delete" | "replace" | "unknown";
-  /** The properties behind it: names alone, since values may be secret. */
+  readonly op: Operation;
+  /** Names of the properties that cause the change. Values are omitted because they may be secret. */
   readonly because: readonly string[];
-  /** What would be lost; undefined where nothing precious would. */
-  readonly loses?: "server" | "disk" | "key" | "backup";
+  /** The kind of stateful resource that the change destroys, if any. */
+  readonly loses?: StatefulKind;
 }
 
-/** The types of resources that cannot be made again as they were, and what is lost with each. */
-const precious: readonly [pattern: RegExp, what: NonNullable<Change["loses"]>][] = [
+/** Resource types whose data or identity is lost if they are recreated. */
+const statefulTypes: readonly [pattern: RegExp, kind: StatefulKind][] = [
   [/^alicloud:ecs\/instance:Instance$/, "server"],
   [/^kubernetes:apps\/v1:StatefulSet$/, "server"],
   [/^kubernetes:core\/v1:Namespace$/, "server"],
@@ -49,8 +56,8 @@ const precious: readonly [pattern: RegExp, what: NonNullable<Change["loses"]>][]
   [/^alicloud:oss\/bucket:Bucket$/, "backup"],
 ];
 
-/** What an operation means for its resource. A replacement has three steps, and each step may come alone. */
-const meaning: Readonly<Record<string, Change["op"]>> = {
+/** Maps an engine step to its effect on the resource. A replacement has three steps, and any may appear alone. */
+const stepOperations: Readonly<Record<string, Operation>> = {
   create: "create",
   import: "create",
   update: "update",
@@ -61,8 +68,8 @@ const meaning: Readonly<Record<string, Change["op"]>> = {
   "import-replacement": "replace",
 };
 
-/** Operations that change nothing outside the state. */
-const nothing = [
+/** Steps that change nothing but the Pulumi state. */
+const stateOnlySteps = [
   "same",
   "read",
   "read-replacement",
@@ -72,94 +79,127 @@ const nothing = [
   "remove-pending-replace",
 ];
 
-/** From harmless to worst. An operation of a later CLI that is not known here counts as the worst. */
-const ranks = ["create", "update", "delete", "replace", "unknown"] as const;
+/** GitHub limits a comment to 65,536 characters. */
+const maxReportLength = 60_000;
+const maxDiffLength = 30_000;
+
+function getSeverity(op: Operation): number {
+  return operationsBySeverity.indexOf(op);
+}
 
 /**
- * The changes of a preview, one for each resource however many steps it takes, unchanged ones left out.
- * @throws Error where the value is not what `pulumi preview --json` prints.
+ * Merges the steps of a preview into one change per resource. Unchanged resources are omitted.
+ * @throws Error if `digest` is not the output of `pulumi preview --json`
  */
-export function changes(digest: unknown): Change[] {
-  const { steps, changeSummary } = (digest ?? {}) as Digest;
+export function parseChanges(digest: unknown): Change[] {
+  const { steps, changeSummary } = (digest ?? {}) as PreviewDigest;
   if (!Array.isArray(steps) && changeSummary === undefined) {
     throw new Error("this is not the output of pulumi preview --json");
   }
-  const found = new Map<string, Change>();
-  for (const { op, urn, diffReasons, replaceReasons } of steps ?? []) {
-    if (typeof op !== "string" || typeof urn !== "string") throw new Error("a step without op and urn");
-    if (nothing.includes(op)) continue;
-    const before = found.get(urn);
-    const worst = Math.max(ranks.indexOf(meaning[op] ?? "unknown"), before ? ranks.indexOf(before.op) : 0);
-    const [, , types = "", ...name] = urn.split("::");
-    const type = types.split("$").at(-1) ?? "";
-    const loses = worst < ranks.indexOf("delete") ? undefined : precious.find(([pattern]) => pattern.test(type))?.[1];
-    const because = new Set([...(before?.because ?? []), ...(replaceReasons ?? []), ...(diffReasons ?? [])]);
-    found.set(urn, {
-      urn,
-      type,
-      name: name.join("::"),
-      op: ranks[worst] ?? "unknown",
-      because: [...because],
-      ...(loses ? { loses } : {}),
-    });
+
+  const changesByUrn = new Map<string, Change>();
+  for (const step of steps ?? []) {
+    if (typeof step.op !== "string" || typeof step.urn !== "string") {
+      throw new Error("invalid preview: a step is missing op or urn");
+    }
+    if (stateOnlySteps.includes(step.op)) continue;
+    changesByUrn.set(step.urn, mergeStep(step, changesByUrn.get(step.urn)));
   }
-  return [...found.values()];
+  return [...changesByUrn.values()];
+}
+
+/** Combines a step with the earlier steps of the same resource. The most severe operation wins. */
+function mergeStep(step: Step, previous: Change | undefined): Change {
+  const [, , qualifiedType = "", ...nameParts] = step.urn.split("::");
+  const type = qualifiedType.split("$").at(-1) ?? "";
+
+  let op = stepOperations[step.op] ?? "unknown";
+  if (previous && getSeverity(previous.op) > getSeverity(op)) op = previous.op;
+
+  const properties = new Set([
+    ...(previous?.because ?? []),
+    ...(step.replaceReasons ?? []),
+    ...(step.diffReasons ?? []),
+  ]);
+  const change = { urn: step.urn, type, name: nameParts.join("::"), op, because: [...properties] };
+
+  const isDestructive = getSeverity(op) >= getSeverity("delete");
+  const statefulKind = statefulTypes.find(([pattern]) => pattern.test(type))?.[1];
+  return isDestructive && statefulKind ? { ...change, loses: statefulKind } : change;
 }
 
 /**
- * The text for the pull request. Its first line is how the comment of an earlier run is found.
- * @param contents what changes in Consul, as a difference of text
+ * Formats the pull request comment as Markdown.
+ * @param allowed whether destructive changes are approved
+ * @param contentsDiff the changes to the data in Consul
  */
-export function report(stack: string, all: readonly Change[], allowed: boolean, contents = ""): string {
-  const lost = all.filter(({ loses }) => loses !== undefined);
-  const cell = (text: string) => text.replace(/([|\\`*_<>[\]])/g, "\\$1");
-  const rows = [...lost, ...all.filter((change) => !lost.includes(change))].map(
-    ({ op, name, type, because, loses }) =>
-      `| ${loses ? `**${op}: a ${loses} is lost**` : op} | ${cell(name)} | ${cell(type)} | ${cell(because.join(", "))} |`,
-  );
-  const deletions = countDeletions(contents);
-  const deleted =
-    deletions === 1
-      ? "1 key, config entry, query or service"
-      : `${deletions} keys, config entries, queries or services`;
-  const headline = deletions === 0 ? "" : `**This deletes ${deleted} from Consul.** `;
-  const verdict =
-    lost.length === 0
-      ? `No server, disk or ${contents === "" ? "key" : "credential"} is replaced or deleted.`
-      : `**${lost.length} of these replace or delete a server, a disk, a key or a backup.** ` +
-        (allowed
-          ? "The label `allow-replacement` says that this is wanted."
-          : "If that is wanted, give this request the label `allow-replacement`.");
-  const table =
-    rows.length === 0
-      ? ["Nothing changes."]
-      : ["| what | resource | type | because of |", "| --- | --- | --- | --- |", ...rows];
+export function formatReport(stack: string, changes: readonly Change[], allowed: boolean, contentsDiff = ""): string {
+  const destructive = changes.filter(({ loses }) => loses !== undefined);
+  const others = changes.filter(({ loses }) => loses === undefined);
+
   const text = [
-    marker(stack),
+    formatMarker(stack),
     `### Preview of ${stack}`,
     "",
-    headline + verdict,
+    formatDeletionWarning(contentsDiff) + formatVerdict(destructive.length, allowed, contentsDiff !== ""),
     "",
-    ...table,
+    ...formatTable([...destructive, ...others]),
     "",
-    ...fenced(contents),
+    ...formatDiff(contentsDiff),
   ].join("\n");
-  // A comment may have 65,536 characters.
-  return text.length > 60_000 ? `${text.slice(0, 60_000)}\n\n... cut here; the job's log has the rest.\n` : text;
+
+  if (text.length <= maxReportLength) return text;
+  return `${text.slice(0, maxReportLength)}\n\n... truncated; see the job log for the rest.\n`;
 }
 
-/** A difference as a block of its own, whatever is in it. */
-function fenced(difference: string): string[] {
-  if (difference === "") return [];
-  const shown = difference.length > 30_000 ? `${difference.slice(0, 30_000)}\n... cut here` : difference;
-  const fence = "`".repeat(Math.max(3, ...[...shown.matchAll(/`+/g)].map(([ticks]) => ticks.length + 1)));
-  return ["What changes in Consul:", "", `${fence}diff`, shown.replace(/^ {4}/gm, ""), fence, ""];
+/** The first line of the comment. A later run uses it to find and update the comment. */
+export function formatMarker(stack: string): string {
+  return `<!-- consul preview of ${stack} -->`;
 }
 
-export const marker = (stack: string) => `<!-- consul preview of ${stack} -->`;
+function formatDeletionWarning(contentsDiff: string): string {
+  const count = countDeletions(contentsDiff);
+  if (count === 0) return "";
+
+  const items = count === 1 ? "key, config entry, query or service" : "keys, config entries, queries or services";
+  return `**This deletes ${count} ${items} from Consul.** `;
+}
+
+function formatVerdict(destructiveCount: number, allowed: boolean, hasContentsDiff: boolean): string {
+  if (destructiveCount === 0) {
+    // Next to a contents diff, "key" would be read as a KV key.
+    return `No server, disk or ${hasContentsDiff ? "credential" : "key"} is replaced or deleted.`;
+  }
+
+  const approval = allowed
+    ? "Approved by the `allow-replacement` label."
+    : "If this is intended, add the `allow-replacement` label.";
+  return `**${destructiveCount} of these changes would replace or delete a server, disk, key or backup.** ${approval}`;
+}
+
+function formatTable(changes: readonly Change[]): string[] {
+  if (changes.length === 0) return ["No resource changes."];
+
+  const escape = (text: string) => text.replace(/([|\\`*_<>[\]])/g, "\\$1");
+  const rows = changes.map(({ op, name, type, because, loses }) => {
+    const operation = loses ? `**${op}: destroys a ${loses}**` : op;
+    return `| ${operation} | ${escape(name)} | ${escape(type)} | ${escape(because.join(", "))} |`;
+  });
+  return ["| Operation | Resource | Type | Changed properties |", "| --- | --- | --- | --- |", ...rows];
+}
+
+/** Wraps the diff in a code fence that is longer than any run of backticks inside it. */
+function formatDiff(diff: string): string[] {
+  if (diff === "") return [];
+
+  const excerpt = diff.length > maxDiffLength ? `${diff.slice(0, maxDiffLength)}\n... truncated` : diff;
+  const backtickRuns = [...excerpt.matchAll(/`+/g)].map(([run]) => run.length);
+  const fence = "`".repeat(Math.max(2, ...backtickRuns) + 1);
+  return ["Changes to Consul contents:", "", `${fence}diff`, excerpt.replace(/^ {4}/gm, ""), fence, ""];
+}
 
 /** @returns the exit code */
-export function main(args: string[], write: (text: string) => void, complain: (text: string) => void): number {
+export function main(args: string[], writeOutput: (text: string) => void, writeError: (text: string) => void): number {
   try {
     const { values, positionals } = parseArgs({
       args,
@@ -172,19 +212,23 @@ export function main(args: string[], write: (text: string) => void, complain: (t
       allowPositionals: true,
     });
     if (values.help) {
-      write(usage);
+      writeOutput(usage);
       return 0;
     }
+
     const [file] = positionals;
-    if (file === undefined || values.stack === undefined) throw new Error("needs a file and --stack; see --help");
+    if (file === undefined || values.stack === undefined) throw new Error("FILE and --stack are required; see --help");
+
     const digest: unknown = JSON.parse(readFileSync(file, "utf8"));
-    const all = changes(digest);
-    const text = report(values.stack, all, values.allow ?? false, contentsChange(digest));
-    write(text);
-    if (values.comment !== undefined) writeFileSync(values.comment, text);
-    return all.some(({ loses }) => loses) && !values.allow ? 1 : 0;
+    const changes = parseChanges(digest);
+    const report = formatReport(values.stack, changes, values.allow ?? false, extractContentsDiff(digest));
+    writeOutput(report);
+    if (values.comment !== undefined) writeFileSync(values.comment, report);
+
+    const isDestructive = changes.some(({ loses }) => loses);
+    return isDestructive && !values.allow ? 1 : 0;
   } catch (error) {
-    complain(`precious: ${(error as Error).message}\n`);
+    writeError(`precious: ${(error as Error).message}\n`);
     return 2;
   }
 }
@@ -196,3 +240,7 @@ if (require.main === module) {
     (text) => process.stderr.write(text),
   );
 }
+
+export { parseChanges as changes }; // ALIAS
+export { formatReport as report }; // ALIAS
+export { formatMarker as marker }; // ALIAS

@@ -1,68 +1,122 @@
-/** How the rules tell resources apart, and how they read them. */
+// Helpers that classify resources and read their inputs, some of which are unknown during a preview.
 
-/** What a rule sees of one resource: its inputs with secrets unwrapped, and the options that policies are shown. */
-export interface Seen {
+/** A resource as a rule sees it: its inputs, with secrets unwrapped, and the options that policies can access. */
+export interface ResourceView {
   readonly type: string;
   readonly name: string;
   readonly urn: string;
   readonly props: Readonly<Record<string, unknown>>;
   readonly protect: boolean;
   readonly additionalSecretOutputs: readonly string[];
-  /** Inputs that are secret, where this is known: the engine hands policies everything unwrapped and does not say. */
+  /** Names of the secret inputs. Undefined under the Pulumi engine, which does not pass this to policies. */
   readonly secretInputs?: readonly string[];
 }
 
-export const isInstance = ({ type }: Seen) => type === "alicloud:ecs/instance:Instance";
-export const isDisk = ({ type }: Seen) => type === "alicloud:ecs/ecsDisk:EcsDisk";
-export const isConfigMap = ({ type }: Seen) => /^kubernetes:core\/v1:ConfigMap(Patch)?$/.test(type);
-export const isSecret = ({ type }: Seen) => type === "kubernetes:core/v1:Secret";
-export const isAuthority = ({ type, name }: Seen) =>
-  /^tls:index\/(privateKey|selfSignedCert):/.test(type) && name.includes("-ca-");
-const isComponent = ({ props }: Seen, component: string) =>
-  !isNot(at(props, "metadata", "labels", "app.kubernetes.io/component"), component);
-export const isAgents = (seen: Seen) => seen.type === "kubernetes:apps/v1:DaemonSet" && isComponent(seen, "agent");
-/** The Job that makes tokens at the servers: where they are machines, they let in nodes alone, and not pods. */
-export const isTokensJob = (seen: Seen) =>
-  seen.type === "kubernetes:batch/v1:Job" && isComponent(seen, "access-tokens");
-export const isServerSet = (seen: Seen) =>
-  seen.type === "kubernetes:apps/v1:StatefulSet" && isComponent(seen, "server");
+/** A string value and the key that it is stored under. */
+export interface StringField {
+  readonly key: string;
+  readonly text: string;
+}
 
-/** Stands for a value that a preview cannot know yet: no rule says anything of it, and `up` checks it. */
+export type Properties = Record<string, unknown>;
+
+/** Placeholder for a value that is unknown during a preview. Rules skip it, and `pulumi up` checks the real value. */
 export const unknown = Symbol("not known during a preview");
 
-/** The value at a path, undefined where there is none, `unknown` where it or what it would be in is not known yet. */
-export function at(value: unknown, ...path: string[]): unknown {
-  return path.reduce<unknown>((here, key) => (isRecord(here) ? here[key] : here === unknown ? here : undefined), value);
+export const isInstance = ({ type }: ResourceView): boolean => type === "alicloud:ecs/instance:Instance";
+export const isDisk = ({ type }: ResourceView): boolean => type === "alicloud:ecs/ecsDisk:EcsDisk";
+export const isConfigMap = ({ type }: ResourceView): boolean => /^kubernetes:core\/v1:ConfigMap(Patch)?$/.test(type);
+export const isSecret = ({ type }: ResourceView): boolean => type === "kubernetes:core/v1:Secret";
+
+/** Whether the resource is the private key or the certificate of a CA. */
+export function isCa({ type, name }: ResourceView): boolean {
+  return /^tls:index\/(privateKey|selfSignedCert):/.test(type) && name.includes("-ca-");
 }
-/** Whether a value is known, and is none of those that are right. */
-export const isNot = (value: unknown, ...right: unknown[]) => value !== unknown && !right.includes(value);
-export function isRecord(value: unknown): value is Record<string, unknown> {
+
+export function isAgentDaemonSet(resource: ResourceView): boolean {
+  return resource.type === "kubernetes:apps/v1:DaemonSet" && hasComponentLabel(resource, "agent");
+}
+
+export function isServerStatefulSet(resource: ResourceView): boolean {
+  return resource.type === "kubernetes:apps/v1:StatefulSet" && hasComponentLabel(resource, "server");
+}
+
+/** Whether the resource is the Job that creates ACL tokens. */
+export function isTokensJob(resource: ResourceView): boolean {
+  return resource.type === "kubernetes:batch/v1:Job" && hasComponentLabel(resource, "access-tokens");
+}
+
+/** An unknown label counts as a match. */
+function hasComponentLabel({ props }: ResourceView, component: string): boolean {
+  return mayEqual(getPath(props, "metadata", "labels", "app.kubernetes.io/component"), component);
+}
+
+/** Reads a nested value. Returns undefined if it is missing, and `unknown` if it or one of its parents is unknown. */
+export function getPath(root: unknown, ...path: string[]): unknown {
+  let current = root;
+  for (const key of path) {
+    if (current === unknown) return unknown;
+    current = isRecord(current) ? current[key] : undefined;
+  }
+  return current;
+}
+
+/** Whether a value is known and differs from all the allowed values. */
+export function differsFrom(value: unknown, ...allowed: unknown[]): boolean {
+  return value !== unknown && !allowed.includes(value);
+}
+
+/** Whether a value equals `expected` or is still unknown. */
+export function mayEqual(value: unknown, expected: unknown): boolean {
+  return !differsFrom(value, expected);
+}
+
+/** Whether a value is known and defined. */
+export function isSet(value: unknown): boolean {
+  return differsFrom(value, undefined);
+}
+
+export function isRecord(value: unknown): value is Properties {
   return value !== null && typeof value === "object" && !Array.isArray(value);
 }
-/** A text; "" for anything else, which may be a value that is not known yet. */
-export const str = (value: unknown) => (typeof value === "string" ? value : "");
-/** The entries of a list; none for anything else. */
-export const list = (value: unknown): unknown[] => (Array.isArray(value) ? value : []);
-/** The objects in a list; none for anything else. */
-export const records = (value: unknown) => list(value).filter(isRecord);
 
-/** The pod that a workload of any kind makes. */
-export function podSpec({ type, props }: Seen): Record<string, unknown> | undefined {
+/** Returns "" for anything but a string, including an unknown value. */
+export function asString(value: unknown): string {
+  return typeof value === "string" ? value : "";
+}
+
+/** Returns [] for anything but an array. */
+export function asArray(value: unknown): unknown[] {
+  return Array.isArray(value) ? value : [];
+}
+
+/** Returns the objects in an array, or [] for anything but an array. */
+export function asRecords(value: unknown): Properties[] {
+  return asArray(value).filter(isRecord);
+}
+
+/** The pod spec of a Pod or of any workload with a pod template. */
+export function getPodSpec({ type, props }: ResourceView): Properties | undefined {
   if (!type.startsWith("kubernetes:")) return undefined;
-  const pod = type.endsWith(":Pod")
-    ? at(props, "spec")
-    : (at(props, "spec", "template", "spec") ?? at(props, "spec", "jobTemplate", "spec", "template", "spec"));
-  return isRecord(pod) ? pod : undefined;
-}
-export const containers = (pod: Record<string, unknown> | undefined) =>
-  pod ? [...records(pod.initContainers), ...records(pod.containers), ...records(pod.ephemeralContainers)] : [];
 
-/** Every text in a value, with the name of the key it stands under. */
-export function texts(value: unknown, key = ""): { key: string; text: string }[] {
+  const spec = getPath(props, "spec");
+  const templateSpec = getPath(spec, "template", "spec") ?? getPath(spec, "jobTemplate", "spec", "template", "spec");
+  const podSpec = type.endsWith(":Pod") ? spec : templateSpec;
+  return isRecord(podSpec) ? podSpec : undefined;
+}
+
+export function getContainers(pod: Properties | undefined): Properties[] {
+  if (!pod) return [];
+  return [...asRecords(pod.initContainers), ...asRecords(pod.containers), ...asRecords(pod.ephemeralContainers)];
+}
+
+/** Recursively collects every string in a value. */
+export function collectStrings(value: unknown, key = ""): StringField[] {
   if (typeof value === "string") return [{ key, text: value }];
-  if (Array.isArray(value)) return value.flatMap((entry) => texts(entry, key));
-  return isRecord(value) ? Object.entries(value).flatMap(([name, entry]) => texts(entry, name)) : [];
+  if (Array.isArray(value)) return value.flatMap((item) => collectStrings(item, key));
+  if (isRecord(value)) return Object.entries(value).flatMap(([childKey, child]) => collectStrings(child, childKey));
+  return [];
 }
 
-/** A list with the message, where something is wrong. */
-export const when = (wrong: boolean, message: string) => (wrong ? [message] : []);
+export type { ResourceView as Seen }; // ALIAS
+export { getPath as at }; // ALIAS
