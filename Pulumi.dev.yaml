@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=settings/stack-file.schema.json
-# No machine of its own: three servers as pods, an agent on every node, the servers' page by Ingress, all in one cluster.
+# Everything in one Kubernetes cluster: three server pods, an agent on every node, and the UI behind an Ingress.
 config:
-  # Of the cluster and of the bucket. In the mainland give imageRegistry too, as Pulumi.staging.yaml does.
+  # Region of the cluster and the bucket. In mainland China, also set imageRegistry as in Pulumi.staging.yaml.
   alicloud:region: ap-southeast-1
   consul:environment: dev
   consul:logLevel: debug
@@ -15,7 +15,7 @@ config:
         tlsSecret: consul-dev-tls
         sourceRanges: [10.20.0.0/16]
   consul:agents: {}
-  # The cluster needs RRSA; ACK shows both values then (docs/restore.md).
+  # Requires RRSA on the cluster. ACK shows both rrsa values after you enable it (docs/restore.md).
   consul:backups:
     keep: 8
     bucket: example-consul-dev
@@ -24,6 +24,6 @@ config:
     rrsa:
       providerArn: acs:ram::1234567890123456:oidc-provider/ack-rrsa-c3333333333333333333333333333333
       issuerUrl: https://oidc-ack-ap-southeast-1.oss-ap-southeast-1.aliyuncs.com/c3333333333333333333333333333333
-  # When the scheduled pipeline may renew what is due: docs/how-it-works.md.
+  # Maintenance window for scheduled renewals (docs/how-it-works.md).
   consul:maintenance:
     timeZone: Asia/Shanghai

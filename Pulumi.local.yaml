@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=settings/stack-file.schema.json
-# What `npm start` runs on this machine: three servers and three agents, on loopback addresses.
+# The local cluster that `npm start` runs: three servers and three agents on loopback addresses.
 config:
   consul:environment: local
   consul:datacenter: local

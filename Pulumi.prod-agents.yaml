@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=settings/stack-file.schema.json
-# Agents alone, with all that is in their cluster: they join the servers of the stack prod-servers.
-# docs/two-stacks.md has how the two work together. A further cluster is a further stack like this one.
+# Agents and all other Kubernetes resources. The agents join the servers of the prod-servers stack.
+# Create one stack like this for each Kubernetes cluster. See docs/two-stacks.md.
 config:
   alicloud:region: cn-shanghai
   consul:environment: prod
   consul:serversStack: organization/consul/prod-servers
-  # Docker Hub is hardly reached from here: docs/mainland.md. Outside of mainland China drop the line.
+  # Docker Hub is slow or unreachable from mainland China (docs/mainland.md). In other regions, remove this setting.
   consul:imageRegistry: registry-vpc.cn-shanghai.aliyuncs.com/example
   consul:cluster:
     ackClusterId: c1111111111111111111111111111111
@@ -20,14 +20,14 @@ config:
       kv:
         read: [config/application/, config/orders/]
         write: [state/orders/]
-    # Writes what orders reads, in examples/stack-typescript.
+    # Used by examples/stack-typescript to write the configuration that orders reads.
     - name: orders-config
       namespace: shop
       kv:
         write: [config/orders/]
-  # Applications that get their tokens by themselves, with the token of their Kubernetes service account.
+  # Applications that log in with their Kubernetes service account to obtain an ACL token.
   consul:logins:
-    # As the Consul servers reach the cluster's API server.
+    # URL at which the Consul servers reach the Kubernetes API server.
     apiServer: https://10.18.0.10:6443
     namespaces:
       - namespace: web
@@ -37,6 +37,6 @@ config:
     namespace: monitoring
     labels:
       release: kube-prometheus-stack
-  # When the scheduled pipeline may renew what is due: docs/how-it-works.md.
+  # Maintenance window for scheduled renewals (docs/how-it-works.md).
   consul:maintenance:
     timeZone: Asia/Shanghai

@@ -1,12 +1,12 @@
 # yaml-language-server: $schema=settings/stack-file.schema.json
-# Servers alone, in a second region: whoever looks after machines updates this stack, and needs no way into a cluster.
-# Pulumi.prod-agents.yaml has their agents. docs/two-stacks.md has how the two work together.
+# Servers only, in a second region. Updating this stack requires no Kubernetes access.
+# The agents are in Pulumi.prod-agents.yaml. See docs/two-stacks.md.
 config:
   alicloud:region: cn-shanghai
   consul:environment: prod
   consul:datacenter: aly-consul-sh
-  # HashiCorp's releases are hardly reached from here: `npm run mirror` fills the bucket and prints the checksum
-  # (docs/mainland.md). Outside of mainland China drop the two lines.
+  # HashiCorp's release site is slow or unreachable from mainland China. `npm run mirror` copies Consul to your bucket
+  # and prints the checksum (docs/mainland.md). In other regions, remove the next two settings.
   consul:downloadMirror: https://example-consul-mirror.oss-cn-shanghai-internal.aliyuncs.com/consul
   consul:downloadSha256: 0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
   consul:servers:
@@ -32,17 +32,17 @@ config:
         address: 10.18.190.70
     allowedCidrs:
       nodes: [10.18.0.0/16]
-      # The nodes too: in their cluster runs the Job that makes tokens, and Prometheus.
+      # Includes the Kubernetes nodes, because Prometheus and the ACL token Job call the API from there.
       api: [10.18.0.0/16]
-    # The nodes' own security group, which has to let in the servers' gossip.
+    # Security group of the Kubernetes nodes. Rules are added to allow gossip from the servers.
     nodeSecurityGroupId: sg-uf6example000000000n
-    # In the browser, from allowedCidrs.api.
+    # Serves the Consul UI to allowedCidrs.api.
     ui: true
     tags:
       team: platform
   consul:backups:
     bucket: example-consul-prod-sh
     prefix: prod-servers/
-  # When the scheduled pipeline may renew what is due: docs/how-it-works.md.
+  # Maintenance window for scheduled renewals (docs/how-it-works.md).
   consul:maintenance:
     timeZone: Asia/Shanghai

@@ -1,12 +1,12 @@
 # yaml-language-server: $schema=settings/stack-file.schema.json
-# Three ECS servers in three zones, an agent on every node of an ACK cluster, and every optional feature: drop the
-# blocks that you do not want. The ids are examples: put your own. docs/settings.md has everything that may be set.
+# Three ECS servers in three zones, an agent on every node of an ACK cluster, and every optional feature.
+# Replace the example IDs and remove the blocks that you do not need. See docs/settings.md for all settings.
 config:
   alicloud:region: cn-hangzhou
   consul:environment: prod
   consul:datacenter: aly-consul
-  # Docker Hub and HashiCorp's releases are hardly reached from here: `npm run mirror` fills these and prints the checksum
-  # (docs/mainland.md). Outside of mainland China drop the three lines.
+  # Docker Hub and HashiCorp's release site are slow or unreachable from mainland China. `npm run mirror` populates
+  # these mirrors and prints the checksum (docs/mainland.md). In other regions, remove the next three settings.
   consul:downloadMirror: https://example-consul-mirror.oss-cn-hangzhou-internal.aliyuncs.com/consul
   consul:downloadSha256: 0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
   consul:imageRegistry: registry-vpc.cn-hangzhou.aliyuncs.com/example
@@ -39,9 +39,9 @@ config:
     allowedCidrs:
       nodes: [10.16.0.0/16]
       api: [10.16.250.0/24]
-    # The nodes' own security group, which has to let in the servers' gossip.
+    # Security group of the Kubernetes nodes. Rules are added to allow gossip from the servers.
     nodeSecurityGroupId: sg-bp1example000000000n
-    # In the browser, from allowedCidrs.api.
+    # Serves the Consul UI to allowedCidrs.api.
     ui: true
     tags:
       team: platform
@@ -49,11 +49,11 @@ config:
     updatePace:
       maxUnavailable: 1
       minReadySeconds: 10
-  # A ConfigMap that CoreDNS imports is there already; `snippet` instead of `patch` says what to do by hand.
+  # `patch` requires an existing ConfigMap that CoreDNS imports. Use `snippet` to configure CoreDNS manually.
   consul:dns:
     coredns: patch
     clusterIp: 172.21.10.53
-  # The applications' namespaces are there already.
+  # The application namespaces must already exist.
   consul:apps:
     - name: orders
       namespace: shop
@@ -61,28 +61,28 @@ config:
       kv:
         read: [config/application/, config/orders/]
         write: [state/orders/]
-    # Writes what orders reads, in examples/stack-typescript.
+    # Used by examples/stack-typescript to write the configuration that orders reads.
     - name: orders-config
       namespace: shop
       kv:
         write: [config/orders/]
-  # Applications that get their tokens by themselves, with the token of their Kubernetes service account.
+  # Applications that log in with their Kubernetes service account to obtain an ACL token.
   consul:logins:
-    # As the Consul servers reach the cluster's API server.
+    # URL at which the Consul servers reach the Kubernetes API server.
     apiServer: https://10.16.0.10:6443
     namespaces:
       - namespace: web
         kv:
           read: [config/web/]
-  # Every six hours, on each server's disk and in a bucket that is made for it: take a name that nobody has.
+  # Saves a snapshot every six hours to each server's disk and to a new bucket. The name must be globally unique.
   consul:backups:
     bucket: example-consul-prod
     prefix: prod/
-  # Prometheus' operator and Grafana's sidecar are there already.
+  # Requires the Prometheus Operator and the Grafana dashboard sidecar.
   consul:monitoring:
     namespace: monitoring
     labels:
       release: kube-prometheus-stack
-  # When the scheduled pipeline may renew what is due: docs/how-it-works.md.
+  # Maintenance window for scheduled renewals (docs/how-it-works.md).
   consul:maintenance:
     timeZone: Asia/Shanghai

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=settings/stack-file.schema.json
-# The rehearsal of prod-agents: the agents of the stack staging-servers.
+# Staging counterpart of prod-agents. The agents join the servers of the staging-servers stack.
 config:
   alicloud:region: cn-hangzhou
   consul:environment: staging
   consul:serversStack: organization/consul/staging-servers
-  # Docker Hub is hardly reached from here: docs/mainland.md. Outside of mainland China drop the line.
+  # Docker Hub is slow or unreachable from mainland China (docs/mainland.md). In other regions, remove this setting.
   consul:imageRegistry: registry-vpc.cn-hangzhou.aliyuncs.com/example
   consul:cluster:
     ackClusterId: c4444444444444444444444444444444
@@ -19,7 +19,7 @@ config:
       kv:
         read: [config/application/, config/orders/]
         write: [state/orders/]
-    # Writes what orders reads, in examples/stack-typescript.
+    # Used by examples/stack-typescript to write the configuration that orders reads.
     - name: orders-config
       namespace: shop
       kv:
@@ -34,6 +34,6 @@ config:
     namespace: monitoring
     labels:
       release: kube-prometheus-stack
-  # When the scheduled pipeline may renew what is due: docs/how-it-works.md.
+  # Maintenance window for scheduled renewals (docs/how-it-works.md).
   consul:maintenance:
     timeZone: Asia/Shanghai

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=settings/stack-file.schema.json
-# The rehearsal of prod-servers: the same with small machines and disks, and nothing protected.
+# Staging counterpart of prod-servers, with smaller instances and disks and no deletion protection.
 config:
   alicloud:region: cn-hangzhou
   consul:environment: staging
   consul:datacenter: aly-consul-pair
-  # HashiCorp's releases are hardly reached from here: `npm run mirror` fills the bucket and prints the checksum
-  # (docs/mainland.md). Outside of mainland China drop the two lines.
+  # HashiCorp's release site is slow or unreachable from mainland China. `npm run mirror` copies Consul to your bucket
+  # and prints the checksum (docs/mainland.md). In other regions, remove the next two settings.
   consul:downloadMirror: https://example-consul-mirror.oss-cn-hangzhou-internal.aliyuncs.com/consul
   consul:downloadSha256: 0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
   consul:servers:
@@ -35,7 +35,7 @@ config:
       size: 20
     allowedCidrs:
       nodes: [10.17.0.0/16]
-      # The nodes too: in their cluster runs the Job that makes tokens, and Prometheus.
+      # Includes the Kubernetes nodes, because Prometheus and the ACL token Job call the API from there.
       api: [10.17.0.0/16]
     nodeSecurityGroupId: sg-bp1example00000000pn
     ui: true
@@ -46,6 +46,6 @@ config:
     bucket: example-consul-staging-pair
     prefix: staging-servers/
     bucketDays: 7
-  # When the scheduled pipeline may renew what is due: docs/how-it-works.md.
+  # Maintenance window for scheduled renewals (docs/how-it-works.md).
   consul:maintenance:
     timeZone: Asia/Shanghai

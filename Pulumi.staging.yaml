@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=settings/stack-file.schema.json
-# The rehearsal of prod: the same with small machines and disks, and nothing protected.
+# Staging counterpart of prod, with smaller instances and disks and no deletion protection.
 config:
   alicloud:region: cn-hangzhou
   consul:environment: staging
   consul:datacenter: aly-consul-staging
-  # Docker Hub and HashiCorp's releases are hardly reached from here: `npm run mirror` fills these and prints the checksum
-  # (docs/mainland.md). Outside of mainland China drop the three lines.
+  # Docker Hub and HashiCorp's release site are slow or unreachable from mainland China. `npm run mirror` populates
+  # these mirrors and prints the checksum (docs/mainland.md). In other regions, remove the next three settings.
   consul:downloadMirror: https://example-consul-mirror.oss-cn-hangzhou-internal.aliyuncs.com/consul
   consul:downloadSha256: 0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
   consul:imageRegistry: registry-vpc.cn-hangzhou.aliyuncs.com/example
@@ -54,7 +54,7 @@ config:
       kv:
         read: [config/application/, config/orders/]
         write: [state/orders/]
-    # Writes what orders reads, in examples/stack-typescript.
+    # Used by examples/stack-typescript to write the configuration that orders reads.
     - name: orders-config
       namespace: shop
       kv:
@@ -74,6 +74,6 @@ config:
     namespace: monitoring
     labels:
       release: kube-prometheus-stack
-  # When the scheduled pipeline may renew what is due: docs/how-it-works.md.
+  # Maintenance window for scheduled renewals (docs/how-it-works.md).
   consul:maintenance:
     timeZone: Asia/Shanghai
