@@ -1,19 +1,30 @@
 import { readFileSync } from "fs";
 import { join } from "path";
 
-/** From `consul/` on. */
+/** Relative to `consul/`. */
 export type ScriptPath = `${string}/${string}.sh`;
 
+/**
+ * Reads a script and replaces each line `# @include PATH` with that script. The result is self-contained, so it also runs
+ * on a host that an older release deployed.
+ */
 export function readScript(path: ScriptPath): string {
-  return readFileSync(join(__dirname, path), "utf8");
+  const text = readFileSync(join(__dirname, path), "utf8");
+  return text.replace(/^# @include (\S+\.sh)\n/gm, (_line, included: ScriptPath) => readScript(included));
 }
 
-/** The text of a script for a running cluster, which uses `api` of api.sh. */
-export function withApi(path: ScriptPath): string {
-  return withoutComments(readScript("scripts/api.sh") + readScript(path));
+/** Reads a script that queries a running cluster, prepends the functions of api.sh, and strips comments. */
+export function readApiScript(path: ScriptPath): string {
+  return stripComments(readScript("scripts/api.sh") + readScript(path));
 }
 
-/** A script without its comments: the cloud counts every byte, and another comment must restart no server. */
-export function withoutComments(script: string): string {
+/**
+ * Removes comment lines and blank lines. User data and remote commands have size limits, and editing a comment must not
+ * restart a server.
+ */
+export function stripComments(script: string): string {
   return script.replace(/^[ \t]*(#(?!!).*)?\n/gm, "");
 }
+
+export { readApiScript as withApi }; // ALIAS
+export { stripComments as withoutComments }; // ALIAS

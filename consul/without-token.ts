@@ -1,13 +1,20 @@
-/** What without-token.sh printed behind this word, among the lines of other scripts: texts as JSON writes them. */
-export function printed(word: "without-token" | "abandoned", output: string): string[] {
-  const lines = output.matchAll(new RegExp(`^${word} (.+)$`, "gm"));
-  return [...lines].map(([, text = ""]) => JSON.parse(`"${text}"`) as string);
+/**
+ * Returns the values that without-token.sh printed with this label, with JSON escapes decoded. `output` may also
+ * contain lines from other scripts.
+ */
+export function parseLabeledLines(label: "without-token" | "abandoned", output: string): string[] {
+  const lines = output.matchAll(new RegExp(`^${label} (.+)$`, "gm"));
+  return [...lines].map(([, escaped = ""]) => JSON.parse(`"${escaped}"`) as string);
 }
 
-/** What people are told of services without a token while a hand-made cluster is moved here: they will be refused. */
-export function withoutTokenText(services: readonly string[]): string {
+/** The warning, during a migration, about services whose requests Consul will deny once the migration ends. */
+export function formatMissingTokenWarning(services: readonly string[]): string {
   return (
-    `without a token of their own: ${services.join(", ")}. Give each one by consul:apps before you take consul:migration away: ` +
-    "then Consul refuses what they register and renew, and their instances leave discovery (docs/migration.md)"
+    `services without an ACL token: ${services.join(", ")}. Add each to consul:apps before you remove ` +
+    "consul:migration. After that, Consul denies their registrations and check updates, and their instances drop out " +
+    "of service discovery (docs/migration.md)"
   );
 }
+
+export { parseLabeledLines as printed }; // ALIAS
+export { formatMissingTokenWarning as withoutTokenText }; // ALIAS

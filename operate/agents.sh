@@ -1,11 +1,13 @@
-# Prints how many members are agents, which have failed and which run another version, 25 of each at most: agents.sh VERSION.
-members=$(objects agent/members)
-# 1 is alive, 3 has left.
-printf '%s\n' "$members" | grep '"role": "node"' |
-  sed 's/^"Name": "\([^"]*\)".*"build": "\([^:"+]*\).*"Status": \([0-9]*\).*/\3 \2 \1/' |
-  awk -v version="$1" '
-    $1 == 3 { next }
-    { total++ }
-    $1 != 1 { if (failed++ < 25) print "failed", $3; next }
-    $2 != version { if (other++ < 25) print "version", $3, $2 }
-    END { print "members", total + 0 }'
+# shellcheck shell=sh
+# agents.sh VERSION: prints the number of client agents, up to 25 that have failed, and up to 25 that run another
+# version.
+# @include scripts/json.sh
+members=$(api_rows agent/members '*' Tags.role Status Name Tags.build)
+
+# Status 1 is alive, 3 is left. A build tag looks like 1.22.6:abcdef or 1.22.6+ent:abcdef.
+printf '%s\n' "$members" | awk -F '\t' -v version="$1" '
+  $1 != "node" || $2 == 3 { next }
+  { total++; sub(/[:+].*/, "", $4) }
+  $2 != 1 { if (failed++ < 25) print "failed", $3; next }
+  $4 != version { if (outdated++ < 25) print "version", $3, $4 }
+  END { print "members", total + 0 }'

@@ -1,15 +1,16 @@
-# Prints a part of what there is to know of a server, compressed, in base64: debug.sh WHAT BYTES SECRETS... Text that would be
-# longer than so many BYTES loses its beginning. What stands in SECRETS, files or directories, is taken out, since the cloud
-# keeps what a command prints for weeks. Nothing is written.
-what=$1 limit=$2
+# shellcheck shell=sh
+# debug.sh SECTION BYTES SECRET_PATH...: prints one section of a server's diagnostics, gzipped and base64-encoded. If
+# the result would exceed BYTES, the start of the text is dropped. Secrets found in the SECRET_PATHs (files or
+# directories) are redacted, because Cloud Assistant keeps command output for weeks. Writes nothing to disk.
+section=$1 limit=$2
 shift 2
-# Who fails says so in the text.
+# A failing command must not end the script; its error becomes part of the output.
 set +e
 
-endpoint() { printf '\n== %s\n%s\n' "$1" "$(api GET "$1" 2>&1)"; }
+print_endpoint() { printf '\n== %s\n%s\n' "$1" "$(api_body GET "$1" 2>&1)"; }
 
-show() {
-  case $what in
+print_section() {
+  case $section in
     journal) journalctl --no-pager -o short-iso -n 20000 -u 'consul*' ;;
     boot)
       journalctl --no-pager -o short-iso -n 500 -u 'cloud-*'
@@ -20,38 +21,45 @@ show() {
       systemctl list-timers --all --no-pager 'consul*'
       systemctl status --no-pager -l -n 0 'consul*'
       ;;
-    disk) df -h && uptime && free && for path in /opt/consul /consul/data; do [ ! -d "$path" ] || du -ak "$path"; done ;;
+    disk)
+      df -h && uptime && free &&
+        for path in /opt/consul /consul/data; do [ ! -d "$path" ] || du -ak "$path"; done
+      ;;
     consul)
       consul version
       for path in status/leader status/peers operator/autopilot/state operator/raft/configuration \
-        operator/autopilot/configuration; do endpoint "$path"; done
+        operator/autopilot/configuration; do print_endpoint "$path"; done
       ;;
-    self) endpoint agent/self ;;
-    metrics) endpoint agent/metrics ;;
+    self) print_endpoint agent/self ;;
+    metrics) print_endpoint agent/metrics ;;
   esac
 }
 
-# Tokens, gossip keys and the lines of private keys, one in each line.
-secrets() {
+# Prints tokens, gossip keys and the lines of private keys, one per line. Matches by shape instead of parsing, so that
+# it also finds the secrets in PEM files, plain text and malformed JSON.
+list_secrets() {
   cat "$CONSUL_HTTP_TOKEN_FILE"
   echo
   [ $# -eq 0 ] || find "$@" -type f -exec cat {} + 2>/dev/null | sed 's/"AccessorID": *"[^"]*"//g' |
     grep -oE '"[0-9a-f-]{36}"|"[A-Za-z0-9+/]{22,}={0,2}"|^[A-Za-z0-9+/]{40,}={0,2}$' | tr -d '"'
 }
 
-mark="== what follows is text"
-text=$({ secrets "$@" && printf '%s\n' "$mark" && show 2>&1; } | awk -v mark="$mark" '
-  !text && $0 == mark { text = 1; next }
-  !text { if (length($0) > 15) secret[++count] = $0; next }
-  /-----BEGIN [A-Z ]*PRIVATE KEY-----/ { key = 1 }
-  key { if (/-----END/) key = 0; print "[secret]"; next }
+# awk reads the secrets, then this separator, then the text to redact.
+separator="== end of secrets"
+text=$({ list_secrets "$@" && printf '%s\n' "$separator" && print_section 2>&1; } | awk -v separator="$separator" '
+  !in_text && $0 == separator { in_text = 1; next }
+  !in_text { if (length($0) > 15) secret[++count] = $0; next }
+  /-----BEGIN [A-Z ]*PRIVATE KEY-----/ { in_key = 1 }
+  in_key { if (/-----END/) in_key = 0; print "[secret]"; next }
   {
     for (i = 1; i <= count; i++) while (at = index($0, secret[i]))
       $0 = substr($0, 1, at - 1) "[secret]" substr($0, at + length(secret[i]))
     print
   }')
+
 bytes=$(printf %s "$text" | wc -c)
-while packed=$(printf %s "$text" | tail -c "$bytes" | gzip -9 | base64 | tr -d '\n') && [ "${#packed}" -gt "$limit" ]; do
+while encoded=$(printf %s "$text" | tail -c "$bytes" | gzip -9 | base64 | tr -d '\n') &&
+  [ "${#encoded}" -gt "$limit" ]; do
   bytes=$((bytes * 3 / 4))
 done
-printf '%s\n' "$packed"
+printf '%s\n' "$encoded"

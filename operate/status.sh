@@ -1,16 +1,31 @@
-# Prints what a server says of itself, a word and its value in each line: status.sh DATA SNAPSHOTS UNITS, two directories and
-# a pattern of systemd units; "" where there are none. What cannot be found out is left out.
-API_SECONDS=3
-say() { [ -z "$2" ] || echo "$1 $2"; }
+# shellcheck shell=sh
+# status.sh DATA_DIRECTORY SNAPSHOT_DIRECTORY UNIT_PATTERN: prints a server's status, one name and value per line. An
+# argument is empty if the platform has no such thing. Unavailable values are omitted.
+# @include scripts/json.sh
+export API_SECONDS=3
+report() { [ -z "$2" ] || echo "$1 $2"; }
 
-self=$(api GET agent/self 2>/dev/null) || self=
-field() { printf '%s' "$self" | grep -o "\"$1\":\"[^\"]*\"" | head -n 1 | cut -d '"' -f 4; }
-say version "$(field Version)"
-# What the server presents: a file may hold one that Consul has not read.
-[ -z "$self" ] || say certificate "$(curl -skv --max-time 5 -o /dev/null "https://$(field BindAddr):8501/v1/status/leader" 2>&1 |
-  sed -n 's/^\* *expire date: //p')"
-say disk "$(df -Pk "$1" 2>/dev/null | awk 'NR == 2 { print $2, $4 }')"
-[ -z "$2" ] || say snapshot "$(ls -1 "$2" 2>/dev/null | grep '\.snap$' | sort | tail -n 1)"
-metrics=$(api GET 'kv/consul-snapshot/metrics?raw' 2>/dev/null) || metrics=
-case $metrics in *consul_snapshot_last_success*) say metrics "$metrics" ;; esac
-[ -z "$3" ] || systemctl list-units --failed --plain --no-legend "$3" | while read -r unit _; do say failed "$unit"; done
+if self=$(api_rows agent/self . Config.Version DebugConfig.BindAddr 2>/dev/null); then
+  report version "$(printf '%s\n' "$self" | cut -f 1)"
+
+  # Check the certificate that the server presents: the file may hold one that Consul has not loaded.
+  address=$(printf '%s\n' "$self" | cut -f 2)
+  report certificate "$(curl -skv --max-time 5 -o /dev/null "https://$address:8501/v1/status/leader" 2>&1 |
+    sed -n 's/^\* *expire date: //p')"
+fi
+
+report disk "$(df -Pk "$1" 2>/dev/null | awk 'NR == 2 { print $2, $4 }')"
+
+if [ -n "$2" ]; then
+  # Names start with a timestamp, so the last one is the newest.
+  newest=
+  for file in "$2"/*.snap; do [ ! -e "$file" ] || newest=${file##*/}; done
+  report snapshot "$newest"
+fi
+
+metrics=$(api_body GET 'kv/consul-snapshot/metrics?raw' 2>/dev/null) || metrics=
+case $metrics in *consul_snapshot_last_success*) report metrics "$metrics" ;; esac
+
+if [ -n "$3" ]; then
+  systemctl list-units --failed --plain --no-legend "$3" | while read -r unit _; do report failed "$unit"; done
+fi

@@ -1,7 +1,14 @@
+# shellcheck shell=sh
 # count.sh PREFIX...: prints the number of keys under each URL-encoded prefix, one per line.
+# @include scripts/json.sh
 for prefix; do
-  printf 'url = "/v1/kv/%s?keys&pretty"\nclient-token\nwrite-out = "\\n%%{http_code}\\n"\n' "$prefix"
-done | send_requests | awk '
-  /^ *"/ { count++ }
-  /^(200|404)$/ { print count + 0; count = 0; next }
-  /^[0-9]+$/ { print "cannot list keys: HTTP status " $0 >"/dev/stderr"; exit 1 }'
+  response=$(printf 'url = "/v1/kv/%s?keys"\nclient-token\nwrite-out = " %%{http_code}"\n' "$prefix" | send_requests)
+  case $response in
+    *' 200')
+      indexes=$(printf '%s' "${response% 200}" | json_rows '*' @key)
+      printf '%s' "$indexes" | awk 'END { print NR }'
+      ;;
+    *' 404') echo 0 ;;
+    *) echo "cannot list keys: HTTP status ${response##* }" >&2 && exit 1 ;;
+  esac
+done

@@ -1,16 +1,18 @@
+# shellcheck shell=sh
 # Runs a script whose text or output may be too large for one remote command. Both are compressed, and encrypted with
 # CONTENTS_KEY or else the management token, because Cloud Assistant keeps commands and their output for weeks.
 #   exchange.sh part ID NUMBER TEXT        stores one part of the script
-#   exchange.sh run ID NUMBER TEXT BYTES   stores the last part and runs the script; prints the output's length and first BYTES
+#   exchange.sh run ID NUMBER TEXT BYTES   stores the last part and runs the script; prints the output's length and
+#                                          first BYTES
 #   exchange.sh get ID OFFSET BYTES        prints more of the output
 #   exchange.sh end ID                     removes the output; not needed if `run` printed all of it
 # An agent pod can write only to its 64 MB of shared memory.
 umask 077
 step=$1
-for place in /run "${TMPDIR:-/tmp}" /dev/shm; do
-  [ ! -w "$place" ] || break
+for parent in /run "${TMPDIR:-/tmp}" /dev/shm; do
+  [ ! -w "$parent" ] || break
 done
-directory=$place/consul-contents-$2
+directory=$parent/consul-contents-$2
 shift 2
 
 key=${CONTENTS_KEY:+env:CONTENTS_KEY}
@@ -21,7 +23,7 @@ store() { mkdir -p "$directory/work" && printf %s "$2" >"$directory/work/part-$(
 case $step in
   part) store "$1" "$2" ;;
   run)
-    find "$place" -maxdepth 1 -name 'consul-contents-*' -mmin +60 -exec rm -rf {} + 2>/dev/null || :
+    find "$parent" -maxdepth 1 -name 'consul-contents-*' -mmin +60 -exec rm -rf {} + 2>/dev/null || :
     trap 'rm -rf "$directory"' EXIT
     store "$1" "$2"
     cat "$directory"/work/part-* | base64 -d | cipher -d | gunzip >"$directory/work/script"

@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Precedes each script that exchange.sh runs. The working directory is private and temporary. The file `token` in it is
 # a curl config that sets the client's ACL token.
 

@@ -1,12 +1,19 @@
+# shellcheck shell=sh
 # scan.sh PREFIX OWNER BATCH_SIZE: checks an owner's ledger records against the KV store without reading any
 # value. lib/contents/ledger.ts defines the format. Prints:
 #   summary SHARD DIGEST   the digest of the owner's records in a shard
 #   check SHARD STATUS     200 if a batch of the shard's keys is unmodified since it was recorded
 #   error STATUS MESSAGE   the ledger could not be read
+# @include scripts/json.sh
 get() { printf 'url = "/v1/kv/%s&consistent"\nclient-token\nwrite-out = "\\n%%{http_code}\\n"\n' "$1"; }
 
 get "$1?keys" | send_requests >list
-shards=$(grep -o '/[0-9][0-9]*"' list | tr -d '/"' | tr '\n' ' ')
+shards=
+if [ "$(tail -n 1 list)" = 200 ]; then
+  keys=$(sed '$d' list | json_rows '*' .)
+  shards=$(printf '%s\n' "$keys" | sed -n 's|.*/\([0-9][0-9]*\)$|\1|p' | tr '\n' ' ')
+fi
+
 if [ -z "$shards" ]; then
   # Either there is no ledger, or the response is an error, which is reported below.
   mv list ledger

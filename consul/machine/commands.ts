@@ -2,47 +2,60 @@ import { createCipheriv, createDecipheriv, pbkdf2Sync, randomBytes } from "crypt
 import { accessorId, AclObject, owners } from "../acl";
 import { digests, GossipKeys, keyringText } from "../gossip";
 import { passes, Sample, sampleOf, View } from "../quorum";
-import { ScriptPath, withApi } from "../scripts";
+import { readApiScript, readScript, ScriptPath, stripComments } from "../scripts";
 import { aclDir } from "./layout";
 
-/** A script that a server runs as root. Its arguments hold no secret: the cloud keeps each command for weeks. */
-export interface Call {
+/** One script run on a server, as root. Arguments must hold no secret: Cloud Assistant keeps commands for weeks. */
+export interface ScriptCall {
   readonly script: ScriptPath;
   readonly args: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
-  /** Secret files by name, for a directory whose name becomes the last argument. */
+  /** Secret files by name. They are written to a temporary directory, whose path becomes the last argument. */
   readonly files?: Readonly<Record<string, string>>;
-  /** Seals the files on their way to machines. Without it they go to servers in pods alone. */
+  /** Encrypts `files` in transit to an instance. Without it, they can be sent only to servers in pods. */
   readonly managementToken?: string;
 }
 
-/** Calls are made one after the other, until one fails. */
-export type Command = readonly Call[];
+/** Scripts that run in order, stopping at the first failure. */
+export type Command = readonly ScriptCall[];
 
-export function askQuorum(looks: number = passes.samples): Command {
-  return [{ script: "machine/quorum.sh", args: [String(looks), String(passes.seconds)] }];
+/** Samples a server's view of the cluster. `parseView` reads the output. */
+export function probeQuorum(samples: number = passes.samples): Command {
+  return [{ script: "machine/quorum.sh", args: [String(samples), String(passes.seconds)] }];
 }
 
-/** Installs a version beside the one that runs, before anything points to the new one: it may not be there to fetch. */
-export function install(version: string, mirror: string, sha256: string): Command {
-  return [{ script: "machine/install.sh", args: [version, mirror, ...(sha256 === "" ? [] : [sha256])] }];
+export function parseView(output: string): View {
+  try {
+    const lines = output.trim().split("\n");
+    return { samples: lines.map((line) => sampleOf(JSON.parse(line) as Sample)) };
+  } catch {
+    return { problem: `unexpected output ${JSON.stringify(output.slice(0, 200))}` };
+  }
 }
 
-export type Applied = "reloaded" | "restarted" | "unchanged" | "restart needed";
-
-/** Seconds for which the metadata service may hand out older user data than what was stored. */
-const staleSeconds = 120;
-
-export function applyUserData(config: string, how: "reload" | "restart"): Command {
-  return [{ script: "machine/apply.sh", args: [config, how, String(staleSeconds)] }];
+/** Installs a version next to the running one. Run it before switching versions, because the download may fail. */
+export function installConsul(version: string, mirror: string, sha256: string): Command {
+  const args = sha256 === "" ? [version, mirror] : [version, mirror, sha256];
+  return [{ script: "machine/install.sh", args }];
 }
 
-export function readApplied(output: string): Applied {
-  const last = output.trim().split("\n").at(-1) ?? "";
-  if (["reloaded", "restarted", "unchanged", "restart needed"].includes(last)) return last as Applied;
-  throw new Error(`apply.sh printed ${JSON.stringify(output.slice(-200))}`);
+const applyResults = ["reloaded", "restarted", "unchanged", "restart needed"] as const;
+export type ApplyResult = (typeof applyResults)[number];
+
+/** How long the metadata service may keep returning old user data after an update. */
+const staleUserDataSeconds = 120;
+
+export function applyUserData(configDigest: string, mode: "reload" | "restart"): Command {
+  return [{ script: "machine/apply.sh", args: [configDigest, mode, String(staleUserDataSeconds)] }];
 }
 
+export function parseApplyResult(output: string): ApplyResult {
+  const result = applyResults.find((candidate) => candidate === getLastLine(output));
+  if (result === undefined) throw new Error(`unexpected output from apply.sh: ${JSON.stringify(output.slice(-200))}`);
+  return result;
+}
+
+/** Installs the keys on every member and makes the first one primary. */
 export function useGossipKeys(keys: GossipKeys, managementToken: string): Command {
   return [{ script: "scripts/keyring.sh", args: ["use"], files: { keyring: keyringText(keys) }, managementToken }];
 }
@@ -51,105 +64,142 @@ export function removeOtherKeys(keys: GossipKeys): Command {
   return [{ script: "scripts/keyring.sh", args: ["only", digests(keys)] }];
 }
 
-/** Revokes agents' tokens but those in the files that user data left on the machine. */
+/** Revokes every agent token except those in the files that user data wrote to the instance. */
 export const revokeTokens: Command = [
   { script: "scripts/acl.sh", args: [aclDir], environment: { ACL_OWNER: owners.agents } },
 ];
 
-/** Puts an owner's policies and tokens in place, and revokes those that are not wanted any more; for servers in pods. */
-export function putAcl(owner: string, objects: readonly AclObject[]): Command {
+/** Creates or updates an owner's ACL objects, and revokes its other ones. Only for servers in pods. */
+export function applyAclObjects(owner: string, objects: readonly AclObject[]): Command {
   const files = Object.fromEntries(objects.map(({ file, content }) => [file, content]));
   return [{ script: "scripts/acl.sh", args: [], environment: { ACL_OWNER: owner }, files }];
 }
 
-/** Asks whether members know other gossip keys than these, or agents have other tokens than this one: a word for each. */
-export function unwanted(keys: GossipKeys, agentToken: string): Command {
+/** Prints `key` for each installed gossip key other than these, and `token` for each agent token other than this. */
+export function findStaleCredentials(keys: GossipKeys, agentToken: string): Command {
   return [{ script: "scripts/unwanted.sh", args: [owners.agents, accessorId(agentToken), digests(keys)] }];
 }
 
 export const certificateDates: Command = [{ script: "machine/certificate.sh", args: ["dates"] }];
 export const podCertificateDates: Command = [{ script: "pod/certificate.sh", args: [] }];
 
-/** In seconds since 1970. */
+/** Unix times, in seconds. */
 export interface CertificateDates {
   readonly from: number;
   readonly until: number;
-  /** By the server's own clock. */
+  /** The current time on the server's clock. */
   readonly now: number;
 }
 
-/** Undefined where certificate.sh printed nothing, as for machines that are not there. */
-export function readDates(output: string): CertificateDates | undefined {
-  const seconds = (name: string) => Date.parse(new RegExp(`${name}=(.*)`).exec(output)?.[1] ?? "") / 1000;
-  const [from, until, now] = [seconds("notBefore"), seconds("notAfter"), Number(output.trim().split("\n").at(-1))];
+/** Returns undefined if the output has no dates, for example because the instance does not exist. */
+export function parseCertificateDates(output: string): CertificateDates | undefined {
+  const parseDate = (name: string) => Date.parse(new RegExp(`${name}=(.*)`).exec(output)?.[1] ?? "") / 1000;
+  const from = parseDate("notBefore");
+  const until = parseDate("notAfter");
+  const now = Number(getLastLine(output));
   return from && until && now ? { from, until, now } : undefined;
 }
 
-/** @param pem certificate and key */
+/** @param pem the certificate and its private key */
 export function renewCertificate(pem: string, managementToken: string): Command {
   return [{ script: "machine/certificate.sh", args: ["renew"], files: { pem }, managementToken }];
 }
 
-export function readView(output: string): View {
-  try {
-    const lines = output.trim().split("\n");
-    return { samples: lines.map((line) => sampleOf(JSON.parse(line) as Sample)) };
-  } catch {
-    return { problem: `it printed ${JSON.stringify(output.slice(0, 200))}` };
-  }
+function getLastLine(output: string): string {
+  return output.trim().split("\n").at(-1) ?? "";
 }
 
-const end = "END_OF_SCRIPT";
+const heredocEnd = "END_OF_SCRIPT";
+const header = ["#!/bin/sh", "set -eu"];
+const instanceEnvironment =
+  "export CONSUL_HTTP_ADDR=http://127.0.0.1:8500 CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token";
 
-const head = ["#!/bin/sh", "set -eu"];
-const machine = "export CONSUL_HTTP_ADDR=http://127.0.0.1:8500 CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token";
+/** Every instance image that can verify certificates has openssl. */
+const decryptCommand = 'openssl enc -d -aes-256-cbc -pbkdf2 -md sha256 -base64 -A -pass "file:$CONSUL_HTTP_TOKEN_FILE"';
 
-/** A command as text for a shell of a server's machine. Its files are sealed. */
-export function commandText(command: Command): string {
-  return [...head, machine, ...command.flatMap((call) => callText(call, true)), ""].join("\n");
+/** Renders a command as a shell script for a server instance. Secret files are encrypted. */
+export function renderInstanceCommand(command: Command): string {
+  const calls = command.flatMap((call) => renderCall(call, { encryptFiles: true }));
+  return [...header, instanceEnvironment, ...shareJsonFunctions(calls), ""].join("\n");
 }
 
-/** A command as text for a shell whose environment says already where Consul and its token are, as in a pod. Secret. */
-export function plainCommandText(command: Command): string {
-  return [...head, ...command.flatMap((call) => callText(call, false)), ""].join("\n");
+/**
+ * Renders a command for a shell whose environment already has Consul's address and token file, as in a pod. The result
+ * is secret: it contains the files in plain text.
+ */
+export function renderPlainCommand(command: Command): string {
+  const calls = command.flatMap((call) => renderCall(call, { encryptFiles: false }));
+  return [...header, ...calls, ""].join("\n");
 }
 
-/** Every image that can check certificates has openssl. */
-const unseals = 'openssl enc -d -aes-256-cbc -pbkdf2 -md sha256 -base64 -A -pass "file:$CONSUL_HTTP_TOKEN_FILE"';
+/** Sends json.sh only once if several scripts include it, because Cloud Assistant limits a command to 18 KB. */
+function shareJsonFunctions(parts: readonly string[]): readonly string[] {
+  const functions = stripComments(readScript("scripts/json.sh"));
+  if (parts.filter((part) => part.includes(functions)).length < 2) return parts;
 
-function callText({ script, args, environment = {}, files, managementToken }: Call, seals: boolean): string[] {
-  const variables = Object.entries(environment).map(([name, value]) => `${name}=${quoted(value)} `);
-  const words = [...args.map(quoted), ...(files ? ['"$secrets"'] : [])];
-  const run = `${variables.join("")}sh -s -- ${words.join(" ")} <<'${end}'\n${withApi(script)}${end}`;
+  return [
+    `export JSON_FUNCTIONS=${shellQuote(functions)}`,
+    ...parts.map((part) => part.replace(functions, () => 'eval "$JSON_FUNCTIONS"\n')),
+  ];
+}
+
+function renderCall(call: ScriptCall, { encryptFiles }: { encryptFiles: boolean }): string[] {
+  const { script, environment = {}, files, managementToken } = call;
+  const assignments = Object.entries(environment).map(([name, value]) => `${name}=${shellQuote(value)} `);
+  const args = call.args.map(shellQuote);
+  if (files !== undefined) args.push('"$secrets"');
+
+  const shell = `${assignments.join("")}sh -s -- ${args.join(" ")}`;
+  const run = `${shell} <<'${heredocEnd}'\n${readApiScript(script)}${heredocEnd}`;
   if (files === undefined) return [run];
-  if (seals && managementToken === undefined) throw new Error(`${script}: the cloud would keep these files`);
-  const token = seals ? managementToken : undefined;
-  const secrets = Object.entries(files).flatMap(([name, text]) => [
-    `${token === undefined ? "cat" : unseals} <<'${end}' >"$secrets"/${quoted(name)}`,
-    token === undefined ? text.trimEnd() : seal(text, token),
-    end,
-  ]);
-  return ["umask 077", "secrets=$(mktemp -d)", `trap 'rm -rf "$secrets"' EXIT`, ...secrets, run];
+
+  if (encryptFiles && managementToken === undefined) {
+    throw new Error(`${script}: cannot send secret files unencrypted, because Cloud Assistant stores commands`);
+  }
+  const passphrase = encryptFiles ? managementToken : undefined;
+  const writeFiles = Object.entries(files).flatMap(([name, text]) => renderSecretFile(name, text, passphrase));
+  return ["umask 077", "secrets=$(mktemp -d)", `trap 'rm -rf "$secrets"' EXIT`, ...writeFiles, run];
 }
 
-export function quoted(word: string): string {
+function renderSecretFile(name: string, text: string, passphrase: string | undefined): string[] {
+  const redirections = `<<'${heredocEnd}' >"$secrets"/${shellQuote(name)}`;
+  if (passphrase === undefined) return [`cat ${redirections}`, text.trimEnd(), heredocEnd];
+  return [`${decryptCommand} ${redirections}`, encrypt(text, passphrase), heredocEnd];
+}
+
+export function shellQuote(word: string): string {
   return `'${word.replaceAll("'", `'\\''`)}'`;
 }
 
-/** Encrypts as `openssl enc -aes-256-cbc -pbkdf2 -md sha256 -base64 -A` does, with the passphrase's first line. */
-export function seal(content: string | Buffer, passphrase: string): string {
+/** Encrypts in the format of `openssl enc -aes-256-cbc -pbkdf2 -md sha256 -base64 -A`. */
+export function encrypt(content: string | Buffer, passphrase: string): string {
   const salt = randomBytes(8);
-  const cipher = createCipheriv("aes-256-cbc", ...derived(passphrase, salt));
+  const cipher = createCipheriv("aes-256-cbc", ...deriveKeyAndIv(passphrase, salt));
   return Buffer.concat([Buffer.from("Salted__"), salt, cipher.update(content), cipher.final()]).toString("base64");
 }
 
-export function unseal(sealed: string, passphrase: string): Buffer {
-  const bytes = Buffer.from(sealed, "base64");
-  const decipher = createDecipheriv("aes-256-cbc", ...derived(passphrase, bytes.subarray(8, 16)));
+export function decrypt(encrypted: string, passphrase: string): Buffer {
+  const bytes = Buffer.from(encrypted, "base64");
+  const decipher = createDecipheriv("aes-256-cbc", ...deriveKeyAndIv(passphrase, bytes.subarray(8, 16)));
   return Buffer.concat([decipher.update(bytes.subarray(16)), decipher.final()]);
 }
 
-function derived(passphrase: string, salt: Buffer): [key: Buffer, iv: Buffer] {
-  const both = pbkdf2Sync(passphrase, salt, 10_000, 48, "sha256");
-  return [both.subarray(0, 32), both.subarray(32)];
+function deriveKeyAndIv(passphrase: string, salt: Buffer): [key: Buffer, iv: Buffer] {
+  const derived = pbkdf2Sync(passphrase, salt, 10_000, 48, "sha256");
+  return [derived.subarray(0, 32), derived.subarray(32)];
 }
+
+export type { ScriptCall as Call }; // ALIAS
+export type { ApplyResult as Applied }; // ALIAS
+export { probeQuorum as askQuorum }; // ALIAS
+export { parseView as readView }; // ALIAS
+export { installConsul as install }; // ALIAS
+export { parseApplyResult as readApplied }; // ALIAS
+export { applyAclObjects as putAcl }; // ALIAS
+export { findStaleCredentials as unwanted }; // ALIAS
+export { parseCertificateDates as readDates }; // ALIAS
+export { renderInstanceCommand as commandText }; // ALIAS
+export { renderPlainCommand as plainCommandText }; // ALIAS
+export { shellQuote as quoted }; // ALIAS
+export { encrypt as seal }; // ALIAS
+export { decrypt as unseal }; // ALIAS

@@ -1,6 +1,10 @@
-# Hands the leadership over to the server with a raft id: hand-over.sh ID.
-answer=$(api POST "operator/raft/transfer-leader?id=$1")
-case $answer in
-  *'"Success":true'*) echo "leadership handed over to $1" ;;
-  *) echo "the leadership was not handed over: $answer" >&2 && exit 1 ;;
-esac
+# shellcheck shell=sh
+# Transfers leadership to the server whose Raft ID is the first argument.
+# @include scripts/json.sh
+find_json_parser
+result=$(api_body POST "operator/raft/transfer-leader?id=$1")
+if [ "$(printf '%s' "$result" | json_rows . Success 2>/dev/null)" != true ]; then
+  echo "leadership transfer failed: $result" >&2
+  exit 1
+fi
+echo "transferred leadership to $1"

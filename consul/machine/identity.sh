@@ -1,22 +1,24 @@
 #!/bin/sh
-# Writes the machine's name, and the address from which it reaches a server, for the agent's command line: identity.sh SERVER
-# DATA, the server's address and the agent's data directory. A machine may have several interfaces, and bridges besides.
+# identity.sh SERVER_ADDRESS DATA_DIRECTORY: writes the node name and bind address for the agent's command line. A host
+# may have several interfaces and bridges, so the address is the source of the route to a server.
 set -eu
 address=$(ip -4 route get "$1" | sed -n 's/.* src \([0-9.]*\).*/\1/p' | head -n 1)
-[ -n "$address" ] || {
-  echo "consul-agent: no way to the server $1: ip route get $1" >&2
+if [ -z "$address" ]; then
+  echo "consul-agent: no route to the Consul server $1. Check: ip route get $1" >&2
   exit 1
-}
+fi
+
 umask 022
 echo "HOST_IP=$address" >/run/consul.identity
 echo "NODE_NAME=$(hostname -s | tr '[:upper:]' '[:lower:]')" >>/run/consul.identity
 
-# A disk image carries the data of its machine's agent: two machines with one id would take turns in the catalog. An image
-# carries /etc/machine-id too, so the cloud's own id comes first. Data without a mark are from before there was one, and stay.
-machine=$(cat /var/lib/cloud/data/instance-id 2>/dev/null || cat /etc/machine-id)
-whose=$(cat "$2/belongs-to" 2>/dev/null) || whose=$machine
-if [ "$whose" != "$machine" ]; then
-  echo "consul-agent: the data in $2 are those of machine $whose, not of $machine: this agent begins anew"
+# An instance created from another's disk image inherits that agent's data, and two agents with one node ID would
+# overwrite each other in the catalog. The image also contains /etc/machine-id, so prefer the instance ID. Data without
+# the marker file predates it and is kept.
+instance=$(cat /var/lib/cloud/data/instance-id 2>/dev/null || cat /etc/machine-id)
+data_instance=$(cat "$2/belongs-to" 2>/dev/null) || data_instance=$instance
+if [ "$data_instance" != "$instance" ]; then
+  echo "consul-agent: the data in $2 belongs to instance $data_instance, not $instance; resetting the agent's state"
   (cd "$2" && rm -rf node-id serf services checks)
 fi
-printf %s "$machine" >"$2/belongs-to"
+printf %s "$instance" >"$2/belongs-to"

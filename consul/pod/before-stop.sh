@@ -1,45 +1,63 @@
-# Before a server stops: before-stop.sh ADDRESS. Waits until the cluster can do without it, at most BEFORE_STOP_DEADLINE
-# seconds, then hands the leadership over, so that writes go on.
-# A server beyond the number that autopilot was told leaves for good: raft shrinks with it, and agents turn to the others at
-# once. Kubernetes stops those, and one more for its new revision, at the same time; here they go one by one, the last first.
+# shellcheck shell=sh
+# before-stop.sh ADDRESS: the preStop hook of a server. Waits up to BEFORE_STOP_DEADLINE seconds until the server is
+# safe to stop, then transfers leadership so that writes continue.
+# A surplus server, whose ordinal is beyond autopilot's min_quorum, leaves the cluster permanently: the Raft
+# configuration shrinks and agents switch to other servers at once. Kubernetes stops all surplus servers together, plus
+# one for the new revision. This hook makes them stop one at a time, highest ordinal first.
+# @include scripts/json.sh
 deadline=$(($(date +%s) + ${BEFORE_STOP_DEADLINE:-60}))
-API_SECONDS=3
-self="\"$1:8300\""
-late() { [ "$(date +%s)" -ge "$deadline" ]; }
-tolerant() { api GET operator/autopilot/health | grep -q '"FailureTolerance":[1-9]'; }
-other_leads() {
-  leader=$(api GET status/leader) || return 1
-  [ -n "${leader#\"\"}" ] && [ "$leader" != "$self" ]
+export API_SECONDS=3
+self=$1:8300
+ordinal=${POD_NAME##*-}
+
+is_past_deadline() { [ "$(date +%s)" -ge "$deadline" ]; }
+is_surplus() { [ "${min_quorum:-0}" -gt 0 ] && [ "$1" -ge "$min_quorum" ]; }
+
+# The status is 429 if any server is unhealthy, but the body is still valid.
+can_lose_server() {
+  api_body GET operator/autopilot/health | json_rows . FailureTolerance 2>/dev/null | grep -q '^[1-9]'
 }
 
-# A server that takes no part is not missed by anybody.
-case $(api GET status/peers 2>/dev/null || :) in *"$self"*) ;; *) exit 0 ;; esac
-wanted=$(api GET operator/autopilot/configuration | sed -nE 's/.*"MinQuorum":([1-9][0-9]*).*/\1/p')
-ordinal=${POD_NAME##*-}
-too_many() { [ -n "$wanted" ] && [ "$1" -ge "$wanted" ]; }
-# Prints those of raft that are too many and go before this one.
-others_first() {
-  api GET operator/raft/configuration | grep -o "\"Node\":\"${POD_NAME%-*}-[0-9]*" | sed 's/.*-//' |
-    while read -r other; do ! too_many "$other" || [ "$other" -le "$ordinal" ] || echo "$other"; done
+has_other_leader() {
+  leader=$(api_rows status/leader . .) || return 1
+  [ -n "$leader" ] && [ "$leader" != "$self" ]
 }
-until [ -z "$(others_first)" ] || late; do sleep 0.2; done
-until too_many "$ordinal" || tolerant; do
-  if late; then
-    echo "before-stop: this server stops although another one is missing" >&2
+
+# Prints the ordinals of the surplus Raft peers that must leave before this server stops.
+list_peers_to_wait_for() {
+  api_rows operator/raft/configuration 'Servers.*' Node | sed -n "s/^${POD_NAME%-*}-\([0-9][0-9]*\)$/\1/p" |
+    while read -r other; do
+      if is_surplus "$other" && [ "$other" -gt "$ordinal" ]; then echo "$other"; fi
+    done
+}
+
+find_json_parser
+
+# A server that is not a Raft peer can stop at once.
+api_rows status/peers '*' . 2>/dev/null | grep -qxF "$self" || exit 0
+
+min_quorum=$(api_rows operator/autopilot/configuration . MinQuorum) || min_quorum=0
+until [ -z "$(list_peers_to_wait_for)" ] || is_past_deadline; do sleep 0.2; done
+
+until is_surplus "$ordinal" || can_lose_server; do
+  if is_past_deadline; then
+    echo "before-stop: timed out; stopping although another server is unavailable" >&2
     break
   fi
   sleep 1
 done
-until other_leads; do
-  if late; then
-    echo "before-stop: this server stops although no other one leads" >&2
+
+until has_other_leader; do
+  if is_past_deadline; then
+    echo "before-stop: timed out; stopping although no other server is the leader" >&2
     exit 1
   fi
-  # Consul before 1.15 has no such call: the others elect a leader once this server has stopped.
-  case $(request POST operator/raft/transfer-leader) in *' 404') break ;; esac
+  # Consul before 1.15 lacks this endpoint. The other servers elect a leader after this one has stopped.
+  case $(api_request POST operator/raft/transfer-leader) in *' 404') break ;; esac
   sleep 0.2
 done
-if too_many "$ordinal"; then
-  # Consul may end before it has answered.
-  API_SECONDS=60 api PUT agent/leave >/dev/null 2>&1 || :
+
+if is_surplus "$ordinal"; then
+  # Consul may exit before it responds.
+  API_SECONDS=60 api_body PUT agent/leave >/dev/null 2>&1 || :
 fi

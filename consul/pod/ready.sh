@@ -1,6 +1,10 @@
 #!/bin/sh
-# Succeeds while this server is in raft under the address that it has now, and sees a leader: ready.sh ADDRESS. Without a
-# leader the answer is 200 and an empty string. A pod that came back under another address is a stranger to the others for up
-# to a minute.
-status() { curl -sf --max-time 2 "$CONSUL_HTTP_ADDR/v1/status/$1"; }
-status peers | grep -qF "\"$1:8300\"" && status leader | grep -q :
+# ready.sh ADDRESS: the readiness probe of a server. Succeeds if the server is a Raft peer at its current address and
+# has a leader. After a pod restarts with a new address, its peers take up to a minute to recognize it.
+# @include scripts/json.sh
+get_status() { curl -sf --max-time 2 "$CONSUL_HTTP_ADDR/v1/status/$1"; }
+
+peers=$(get_status peers) && leader=$(get_status leader) || exit 1
+
+# Without a leader, the response is an empty string with status 200.
+[ "${leader#*:}" != "$leader" ] && printf '%s' "$peers" | json_rows '*' . | grep -qxF "$1:8300"

@@ -1,39 +1,39 @@
 #!/bin/sh
-# Stands before scripts that ask a running cluster. They need CONSUL_HTTP_ADDR and CONSUL_HTTP_TOKEN_FILE (a file with the
-# management token); CONSUL_CACERT for https.
+# Client for the Consul HTTP API, prepended to scripts that query a running cluster. Requires CONSUL_HTTP_ADDR and
+# CONSUL_HTTP_TOKEN_FILE (a file with the management token), and CONSUL_CACERT for HTTPS.
 set -eu
 umask 077
 
-# request METHOD PATH [FILE]: prints the answer in one line, with tabs for line ends, and behind it the status, as in
-# `{"ID":"..."} 200`. Fails where no answer comes within API_SECONDS. The token is in no argument list.
-request() {
-  answer=$(printf 'header = "X-Consul-Token: %s"\n' "$(cat "$CONSUL_HTTP_TOKEN_FILE")" |
+# api_request METHOD PATH [FILE]: prints the response body and status on one line, as in `{"ID":"..."} 200`. Newlines in
+# the body become tabs. Fails if there is no response within API_SECONDS. The token goes through stdin to stay out of
+# `ps`.
+api_request() {
+  response=$(printf 'header = "X-Consul-Token: %s"\n' "$(cat "$CONSUL_HTTP_TOKEN_FILE")" |
     curl -K - -sS --max-time "${API_SECONDS:-10}" ${CONSUL_CACERT:+--cacert "$CONSUL_CACERT"} -w ' %{http_code}' \
       -X "$1" ${3:+--data-binary "@$3"} "$CONSUL_HTTP_ADDR/v1/$2") || return 1
-  printf '%s' "$answer" | tr '\n' '\t'
+  printf '%s' "$response" | tr '\n' '\t'
 }
 
-# api METHOD PATH [FILE]: prints the answer, whatever its status is.
-api() {
-  answer=$(request "$@") || return 1
-  printf '%s' "${answer% ???}"
+# api_body METHOD PATH [FILE]: prints the response body, whatever the status.
+api_body() {
+  response=$(api_request "$@") || return 1
+  printf '%s' "${response% ???}"
 }
 
-# demand METHOD PATH [FILE]: prints the answer where the status is 200; else says what was asked and answered, and fails.
-demand() {
-  answer=$(request "$@") || return 1
-  case $answer in
-    *' 200') printf '%s' "${answer% 200}" ;;
-    *) echo "$1 $2${3:+ $(basename "$3")}: $answer" >&2 && return 1 ;;
+# api_call METHOD PATH [FILE]: prints the response body if the status is 200. Otherwise reports request and response,
+# and fails.
+api_call() {
+  response=$(api_request "$@") || return 1
+  case $response in
+    *' 200') printf '%s' "${response% 200}" ;;
+    *) printf '%s\n' "$1 $2${3:+ ${3##*/}}: $response" >&2 && return 1 ;;
   esac
 }
 
-# objects PATH [QUERY]: prints the objects of a list, one a line, as in `"ID": "...","Name": "...",`. By "pretty" Consul writes
-# each field in a line of its own, and ends an object with a brace behind four spaces.
-objects() {
-  list=$(demand GET "$1?pretty&${2:-}") || return 1
-  printf '%s\n' "$list" | tr '\t' '\n' | awk '{ object = object substr($0, 9) } /^    }/ { print object; object = "" }'
+# api_rows PATH ROWS COLUMN...: sends a GET request and passes the response to json_rows. The script must include
+# json.sh.
+api_rows() {
+  response=$(api_call GET "$1") || return 1
+  shift
+  printf '%s' "$response" | json_rows "$@"
 }
-
-# field NAME OBJECT: prints the value of a field: a text, a number, or what is inside of a map.
-field() { printf '%s\n' "$2" | sed -nE "s/.*\"$1\": ?(\"([^\"]*)\"|\{([^}]*)\}|([0-9]+)).*/\2\3\4/p"; }

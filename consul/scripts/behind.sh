@@ -1,5 +1,8 @@
-# Prints the nodes whose trust mark (consul/config.ts) does not match a pattern for grep -E, 25 at most: behind.sh PATTERN.
-# Nodes that are in the catalog alone, an external service's or that of HashiCorp's catalog sync, have no mark and need none.
-nodes=$(objects catalog/nodes)
-printf '%s\n' "$nodes" | grep -vE '"external-(node": "true|source": "kubernetes)"' | grep -vE "\"trust\": \"$1\"" |
-  sed -n 's/.*"Node": "\([^"]*\)".*/\1/p' | head -n 25
+# shellcheck shell=sh
+# behind.sh PATTERN: prints up to 25 nodes whose `trust` fingerprint (consul/config.ts) does not match PATTERN, an
+# extended regular expression. Skips nodes without an agent: those of external services and of HashiCorp's catalog sync.
+# @include scripts/json.sh
+nodes=$(api_rows catalog/nodes '*' Node Meta.trust Meta.external-node Meta.external-source)
+printf '%s\n' "$nodes" | PATTERN="^($1)\$" awk -F '\t' '
+  !NF || $3 == "true" || $4 == "kubernetes" { next }
+  $2 !~ ENVIRON["PATTERN"] && count++ < 25 { print $1 }'

@@ -1,84 +1,110 @@
-# Runs an agent, and beside it what takes dead instances out of the catalog: sweep.sh CONSUL agent ARGUMENT...
-# An agent reports checks with the token by which the service was registered. Once that token is revoked, the servers refuse
-# the report, and an instance that has ended would stay "passing" (docs/facts/consul.md, "ACLs and tokens"). The agent's own
-# token may take it out. The agent puts back what is taken out by mistake.
-# An agent ends too, and thus starts again, where the servers hang up on it: its certificate has expired or is of an
-# authority that was lost with the servers' disks, and Consul gets another certificate only when it starts.
+# shellcheck shell=sh
+# sweep.sh CONSUL agent ARGUMENT...: runs an agent, with a background loop that does two things.
+#
+# It deregisters dead service instances. An agent syncs a check with the token that registered the service. Once that
+# token is revoked, the servers reject the update and a dead instance would stay "passing" (docs/facts/consul.md, "ACLs
+# and tokens"). The agent's own token may deregister it. If that was a mistake, anti-entropy registers the instance
+# again.
+#
+# It stops the agent, so that it is restarted, if the servers keep closing its connections. That happens when its
+# certificate has expired, or its CA was lost with the servers' disks. Consul then gets a new certificate only at
+# startup.
+# @include scripts/json.sh
 
-for word in "$@"; do
-  case $word in
-    -node=*) node=${word#*=} ;;
-    -client=*) url=${word#*=} url="http://${url%% *}:8500" ;;
-    -config-dir=*) [ ! -e "${word#*=}/secrets.json" ] || secrets=${word#*=}/secrets.json ;;
+for argument in "$@"; do
+  case $argument in
+    -node=*) node=${argument#*=} ;;
+    -client=*) url=${argument#*=} url="http://${url%% *}:8500" ;;
+    -config-dir=*) [ ! -e "${argument#*=}/secrets.json" ] || secrets_file=${argument#*=}/secrets.json ;;
   esac
 done
 
-# ask METHOD PATH [BODY]: prints the answer, or fails. The token is in no argument list.
-ask() {
-  sed -n 's/^ *"agent": "\([^"]*\)".*/header = "X-Consul-Token: \1"/p' "$secrets" |
+# Sets agent_token. Starts a JSON parser only if the file has changed.
+load_agent_token() {
+  secrets=$(cat "$secrets_file")
+  [ "$secrets" != "$parsed_secrets" ] || return 0
+  agent_token=$(printf '%s' "$secrets" | json_rows . acl.tokens.agent) && parsed_secrets=$secrets
+}
+
+# request METHOD PATH [BODY]: prints the response, or fails. The token goes through stdin to stay out of `ps`.
+request() {
+  printf 'header = "X-Consul-Token: %s"\n' "$agent_token" |
     curl -K - -sf --max-time 10 -X "$1" ${3:+--data-binary "$3"} "$url/v1/$2"
 }
 
-# texts MARK KEY SPACES: prints the texts that KEY has in the lines of standard input with so many spaces in front. MARK stands
-# before each. A text stays as JSON writes it.
-texts() { sed -n "s/^ \{$3\}\"$2\": \"\(.*\)\",\{0,1\}$/$1 \1/p"; }
-
-# Ends Consul once the servers have hung up eight times, which takes one to four minutes. Servers that do not run, or that
-# nobody reaches, give other errors.
-refused() {
+# Stops Consul after eight closed connections in a row, which takes one to four minutes. Servers that are down or
+# unreachable cause different errors.
+restart_if_rejected() {
   case $(curl -s --max-time 10 "$url/v1/status/leader") in
-    *EOF* | *'broken pipe'* | *'connection reset'*) refusals=$((refusals + 1)) ;;
-    *"lead thread didn't get connection"*) ;; # another call was before this one, and has the reason
-    *) refusals=0 ;;
+    *EOF* | *'broken pipe'* | *'connection reset'*) rejections=$((rejections + 1)) ;;
+    *"lead thread didn't get connection"*) ;; # A concurrent call received the actual error.
+    *) rejections=0 ;;
   esac
-  [ "$refusals" -lt 8 ] || {
-    echo "consul-sweep: the servers hang up on every call; Consul starts again, for a certificate that they accept"
+  if [ "$rejections" -ge 8 ]; then
+    echo "consul-sweep: the servers close every connection; restarting the agent to get a new certificate"
     kill $$
-  }
+  fi
 }
 
-# Has in $found the instances that this agent calls dead, or does not have, while the catalog has them as healthy. A check
-# that has not run yet is critical too, and has no output. An agent that cannot ask what its token may do lists no service.
-unlike() {
-  found=
-  services=$(ask GET 'agent/services?pretty') &&
-    failing=$(ask GET 'agent/checks?pretty&filter=Status==critical%20and%20ServiceID!=%22%22%20and%20Output!=%22%22') || return 0
-  # Nothing has changed here since the catalog was right, less than a minute ago.
-  looks=$((looks + 1))
-  if [ "$services$failing" = "$agreed" ] && [ "$looks" -lt 12 ]; then return 0; fi
-  listed=$(ask GET "catalog/node/$node?pretty&stale") &&
-    known=$(ask GET "health/node/$node?pretty&stale&filter=Status==critical%20and%20ServiceID!=%22%22") || {
-    refused
+# label_ids LABEL JSON ROWS COLUMN: prints "LABEL ID" for each row.
+label_ids() {
+  ids=$(printf '%s' "$2" | json_rows "$3" "$4") || return 1
+  printf '%s\n' "$ids" | sed -n "s/^./$1 &/p"
+}
+
+# Sets `stale` to the IDs, with JSON escapes, of the instances that are healthy in the catalog but critical or absent on
+# this agent.
+find_stale_instances() {
+  stale=
+  load_agent_token
+
+  # A check that has not run yet is critical too, but has no output.
+  critical='filter=Status==critical%20and%20ServiceID!=%22%22'
+  agent_services=$(request GET agent/services) || return 0
+  agent_checks=$(request GET "agent/checks?$critical%20and%20Output!=%22%22") || return 0
+
+  # Skip the catalog if it was in sync less than a minute ago and nothing has changed on this agent.
+  polls=$((polls + 1))
+  if [ "$agent_services$agent_checks" = "$synced_state" ] && [ "$polls" -lt 12 ]; then return 0; fi
+
+  if ! catalog_node=$(request GET "catalog/node/$node?stale") ||
+    ! catalog_checks=$(request GET "health/node/$node?stale&$critical"); then
+    restart_if_rejected
     return 0
-  }
-  refusals=0
-  found=$({
-    printf '%s\n' "$services" | texts here ID 8
-    printf '%s\n' "$failing" | texts dead ServiceID 8
-    printf '%s\n' "$known" | texts known ServiceID 8
-    printf '%s\n' "$listed" | sed '1,/^    "Services"/d' | texts listed ID 12
-  } | awk '
+  fi
+  rejections=0
+
+  labeled=$(
+    label_ids local "$agent_services" '*' ID &&
+      label_ids dead "$agent_checks" '*' ServiceID &&
+      label_ids reported "$catalog_checks" '*' ServiceID &&
+      label_ids catalog "$catalog_node" 'Services.*' ID
+  ) || return 0
+
+  # An agent that cannot resolve its token lists no services, so an empty list proves nothing.
+  stale=$(printf '%s\n' "$labeled" | awk '
     { id = substr($0, index($0, " ") + 1) }
-    $1 == "here" { some = 1 }
-    $1 != "listed" { is[$1, id]; next }
-    (some && !(("here", id) in is)) || (("dead", id) in is && !(("known", id) in is)) { print id }')
-  [ -n "$found" ] || { agreed=$services$failing looks=0; }
+    $1 == "local" { has_services = 1 }
+    $1 != "catalog" { seen[$1, id]; next }
+    (has_services && !(("local", id) in seen)) || (("dead", id) in seen && !(("reported", id) in seen)) { print id }')
+  [ -n "$stale" ] || synced_state=$agent_services$agent_checks polls=0
 }
 
-# Two looks must agree: what an agent reports is in the catalog a moment later.
+# An instance must be stale in two polls, because the catalog lags slightly behind the agent.
 sweep() {
-  agreed='' looks=0 refusals=0
-  # The number of the shell that becomes the agent.
+  parsed_secrets='' synced_state='' polls=0 rejections=0
+
+  # $$ is the PID of the parent shell, which becomes the agent.
   while kill -0 $$ 2>/dev/null; do
-    unlike
-    if [ -n "$found" ]; then
-      before=$found
+    find_stale_instances
+    if [ -n "$stale" ]; then
+      previously_stale=$stale
       sleep 2
-      unlike
-      printf '%s\n' "$found" | while IFS= read -r id; do
-        if [ -z "$id" ] || ! printf '%s\n' "$before" | grep -qxF -e "$id"; then continue; fi
-        ask PUT catalog/deregister "{\"Node\":\"$node\",\"ServiceID\":\"$id\"}" >/dev/null &&
-          printf 'consul-sweep: took "%s" out of the catalog: its check fails, and its token may not say so\n' "$id"
+      find_stale_instances
+      printf '%s\n' "$stale" | while IFS= read -r id; do
+        if [ -z "$id" ] || ! printf '%s\n' "$previously_stale" | grep -qxF -e "$id"; then continue; fi
+        request PUT catalog/deregister "{\"Node\":\"$node\",\"ServiceID\":\"$id\"}" >/dev/null &&
+          printf 'consul-sweep: deregistered "%s": it is down, and its token can no longer update the catalog\n' "$id"
       done
     fi
     sleep 5

@@ -1,20 +1,21 @@
 #!/bin/sh
-# Registers the published ports of this Docker host's containers at the host's own Consul agent, as Registrator did. The
-# README beside this file has how to run it.
+# Registers the published ports of this Docker host's containers with the local Consul agent, as Registrator did. See
+# README.md for usage.
 set -u
 
-# What is registered, a service and a port on each line. It outlives this script and the machine, as the agent's list does.
-known=${STATE:-/var/lib/consul-docker}
-[ -e "$known" ] || : >"$known" || exit 1
+# The registered services, one name and port per line. Like the agent's own list, it survives restarts and reboots.
+state_file=${STATE:-/var/lib/consul-docker}
+[ -e "$state_file" ] || : >"$state_file" || exit 1
+# shellcheck disable=SC2016 # $name is a Go template variable.
 template='{{ $name := index .Config.Labels "consul.service" }}{{ range .NetworkSettings.Ports }}{{ range . }}{{ $name }} {{ .HostPort }}
 {{ end }}{{ end }}'
 work=$(mktemp -d) || exit 1
 trap 'rm -rf "$work"' EXIT
 trap 'exit 0' INT TERM
 
-containers() {
+list_ports() {
   ids=$(docker ps --quiet --no-trunc --filter label=consul.service) || return 1
-  # Ids have no spaces: each is a word.
+  # shellcheck disable=SC2086 # Each ID is one argument.
   [ -z "$ids" ] || docker inspect --format "$template" $ids
 }
 
@@ -25,17 +26,17 @@ register() {
 }
 
 while :; do
-  # Where Docker does not answer nothing changes: the agent's checks find out what is gone.
-  if containers >"$work/ports"; then
+  # If Docker is unavailable, change nothing: the agent's health checks detect stopped containers.
+  if list_ports >"$work/ports"; then
     # Docker lists a port once for IPv4 and once for IPv6.
-    grep . "$work/ports" | sort -u >"$work/now"
+    grep . "$work/ports" | sort -u >"$work/current"
     while read -r name port; do
-      if grep -qxF "$name $port" "$known" || register "$name" "$port"; then echo "$name $port"; fi
-    done <"$work/now" >"$work/next"
-    grep -vxFf "$work/now" "$known" | while read -r name port; do
+      if grep -qxF "$name $port" "$state_file" || register "$name" "$port"; then echo "$name $port"; fi
+    done <"$work/current" >"$work/next"
+    grep -vxFf "$work/current" "$state_file" | while read -r name port; do
       consul services deregister -id="docker-$name-$port" >&2 || echo "$name $port" >>"$work/next"
     done
-    cp "$work/next" "$known"
+    cp "$work/next" "$state_file"
   fi
   sleep "${INTERVAL:-5}"
 done

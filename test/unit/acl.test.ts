@@ -2,10 +2,10 @@ import { deepEqual, equal, match } from "assert/strict";
 import { spawnSync } from "child_process";
 import { existsSync, mkdirSync, readFileSync } from "fs";
 import { join } from "path";
-import { withApi } from "../../consul/scripts";
+import { readApiScript } from "../../consul/scripts";
 import { withStandIns } from "./stand-ins";
 
-// acl.sh with a curl that plays the servers. On real ones: test/local/access.test.ts.
+// acl.sh against a fake curl. For real servers, see test/local/access.test.ts.
 
 const curl = `#!/bin/sh
 for word in "$@"; do
@@ -13,16 +13,16 @@ for word in "$@"; do
   before=$word
 done
 path=\${word#*/v1/} path=\${path%%\\?*}
-echo "$method $path" >>"$PLAY/asked"
-answer="$PLAY/$method $(echo "$path" | tr / _)"
-if [ -e "$answer" ]; then cat "$answer"; else printf '{} 200'; fi
+echo "$method $path" >>"$PLAY/requests"
+response="$PLAY/$method $(echo "$path" | tr / _)"
+if [ -e "$response" ]; then cat "$response"; else printf '{} 200'; fi
 `;
 
 const owner = "consul-alicloud:apps:0123456789abcdef";
 const id = (n: number) => `f1c70e5a-0000-4000-8000-${String(n).padStart(12, "0")}`;
 
-/** A token as the list of Consul 1.22 has it. */
-const ours = (n: number, description = "orders") => ({
+/** A token of this owner, as Consul 1.22 lists it. */
+const ownedToken = (n: number, description = "orders") => ({
   AccessorID: id(n),
   SecretID: id(900 + n),
   Description: `${description} [${owner}]`,
@@ -32,36 +32,35 @@ const ours = (n: number, description = "orders") => ({
   ],
   Local: false,
 });
-/** One that a login made: its first field is another. */
-const login = (n: number, description = 'token created via login: {"pod":"shop/orders"}') => ({
+/** A token created by a login. Its fields are in a different order. */
+const loginToken = (n: number, description = 'token created via login: {"pod":"shop/orders"}') => ({
   Name: "kubernetes-shop-17",
-  ...ours(n),
+  ...ownedToken(n),
   Description: description,
   AuthMethod: "kubernetes",
 });
 
-/** A list as Consul has it by "pretty". */
-const list = (all: readonly object[]) => `${JSON.stringify(all, null, 4)}\n 200`;
+const list = (objects: readonly object[]) => `${JSON.stringify(objects)} 200`;
 
-interface Play {
-  /** What Consul answers, by method and path; other questions get an empty object. */
-  readonly answers?: Readonly<Record<string, string>>;
+interface Scenario {
+  /** Responses by method and path. Any other request gets an empty object. */
+  readonly responses?: Readonly<Record<string, string>>;
   readonly tokens?: readonly object[];
   readonly files?: Readonly<Record<string, object>>;
   readonly environment?: Readonly<Record<string, string>>;
-  /** Programs that take the place of the machine's own. */
+  /** Fake programs, by name. */
   readonly programs?: Readonly<Record<string, string>>;
 }
 
-/** Runs the script once. @returns how it ended, and what it asked for but the answers' reading */
-function run({ answers = {}, tokens = [], files = {}, environment = {}, programs = {} }: Play) {
-  const own = {
+/** Runs the script once. `changes` lists its requests other than GET. */
+function run({ responses = {}, tokens = [], files = {}, environment = {}, programs = {} }: Scenario) {
+  const fakes = {
     curl,
-    // Time is over after the second attempt.
+    // The deadline passes after the second attempt.
     sleep: `#!/bin/sh\necho >"$PLAY/slept"\n`,
     date: `#!/bin/sh\n[ ! -e "$PLAY/slept" ] || printf 9\necho 100\n`,
   };
-  return withStandIns({ ...own, ...programs }, ({ directory, environment: standing, file }) => {
+  return withStandIns({ ...fakes, ...programs }, ({ directory, environment: baseEnvironment, file }) => {
     const objects = join(directory, "objects");
     mkdirSync(objects);
     for (const [name, content] of Object.entries(files)) file(`objects/${name}`, JSON.stringify(content));
@@ -69,31 +68,31 @@ function run({ answers = {}, tokens = [], files = {}, environment = {}, programs
       "GET status/leader": '"10.0.0.1:8300" 200',
       "GET acl/tokens": list(tokens),
       "GET acl/policies": "[] 200",
-      ...answers,
+      ...responses,
     };
-    for (const [question, answer] of Object.entries(all)) file(question.replaceAll("/", "_"), answer);
-    const { status, stdout, stderr } = spawnSync("sh", [file("acl.sh", withApi("scripts/acl.sh")), objects], {
+    for (const [request, response] of Object.entries(all)) file(request.replaceAll("/", "_"), response);
+    const { status, stdout, stderr } = spawnSync("sh", [file("acl.sh", readApiScript("scripts/acl.sh")), objects], {
       encoding: "utf8",
-      env: { ...standing, ACL_OWNER: owner, ...environment },
+      env: { ...baseEnvironment, ACL_OWNER: owner, ...environment },
     });
-    const asked = readFileSync(join(directory, "asked"), "utf8").trim().split("\n");
+    const requests = readFileSync(join(directory, "requests"), "utf8").trim().split("\n");
     return {
       status,
       stdout,
       stderr,
-      changes: asked.filter((line) => !line.startsWith("GET ")),
-      triedAgain: existsSync(join(directory, "slept")),
+      changes: requests.filter((line) => !line.startsWith("GET ")),
+      retried: existsSync(join(directory, "slept")),
     };
   });
 }
 
-describe("the script for policies and tokens", () => {
-  const kept = { [`token.${id(1)}.json`]: {} };
+describe("acl.sh", () => {
+  const declared = { [`token.${id(1)}.json`]: {} };
 
-  it("tells tokens apart, whatever their first field is", () => {
-    // Behind one that is wanted, behind one that is not, and before both.
-    const tokens = [login(9), ours(1), login(10), ours(2), login(11), login(12)];
-    const { status, stdout, changes } = run({ tokens, files: kept });
+  it("identifies tokens regardless of field order", () => {
+    // Login tokens come before and after both a declared and an undeclared token.
+    const tokens = [loginToken(9), ownedToken(1), loginToken(10), ownedToken(2), loginToken(11), loginToken(12)];
+    const { status, stdout, changes } = run({ tokens, files: declared });
     deepEqual(changes, [`DELETE acl/token/${id(2)}`, `PUT acl/token/${id(1)}`]);
     deepEqual([status, stdout.includes(`revoked token orders (${id(2)})`)], [0, true]);
   });
@@ -102,27 +101,27 @@ describe("the script for policies and tokens", () => {
     ["braces", '}, {"AccessorID": {'],
     ["quotes and backslashes", String.raw`\"}{\\" [${owner}]\" \\`],
     ["nothing", ""],
-    ["the mark of the owner, but not at its end", `x [${owner}]" y`],
+    ["the owner's label, but not at the end", `x [${owner}]" y`],
   ] as const) {
-    it(`reads no token wrongly whose description has ${what}`, () => {
-      const tokens = [login(9, description), ours(2), login(10, description)];
-      deepEqual(run({ tokens, files: kept }).changes, [`DELETE acl/token/${id(2)}`, "PUT acl/token"]);
+    it(`ignores a foreign token whose description contains ${what}`, () => {
+      const tokens = [loginToken(9, description), ownedToken(2), loginToken(10, description)];
+      deepEqual(run({ tokens, files: declared }).changes, [`DELETE acl/token/${id(2)}`, "PUT acl/token"]);
     });
   }
 
-  it("changes what is there by its id, whatever the kind, and makes the rest", () => {
+  it("updates existing objects of every kind by ID, and creates the rest", () => {
     const mark = `, stack prod [${owner}]`;
     const { changes } = run({
-      tokens: [ours(1)],
+      tokens: [ownedToken(1)],
       files: {
-        ...kept,
+        ...declared,
         "policy.app.json": {},
         "policy.app-3.json": {},
         "method.kubernetes.json": {},
         "rule.shop_orders.json": {},
         "rule.shop_order.json": {},
       },
-      answers: {
+      responses: {
         "GET acl/policies": list([
           { ID: "p2", Name: "app-2" },
           { ID: "p1", Name: "app" },
@@ -145,61 +144,82 @@ describe("the script for policies and tokens", () => {
   });
 
   const policies = { "policy.bad.json": {}, "policy.good.json": {}, [`token.${id(1)}.json`]: {} };
-  const refusal = "rpc error making call: Failed to parse ACL rules: At 1:12 500";
+  const parseError = "rpc error making call: Failed to parse ACL rules: At 1:12 500";
 
-  it("revokes, goes on, and says at once what Consul refuses for good", () => {
-    const { status, stderr, changes, triedAgain } = run({
-      tokens: [ours(2)],
+  it("applies the other changes, then reports permanent errors without retrying", () => {
+    const { status, stderr, changes, retried } = run({
+      tokens: [ownedToken(2)],
       files: policies,
-      answers: {
-        "PUT acl/policy": refusal,
+      responses: {
+        "PUT acl/policy": parseError,
         "PUT acl/token": 'No such ACL policy with name "bad" 500',
       },
     });
     deepEqual(changes, [`DELETE acl/token/${id(2)}`, "PUT acl/policy", "PUT acl/policy", "PUT acl/token"]);
-    deepEqual([status, triedAgain], [1, false]);
+    deepEqual([status, retried], [1, false]);
     equal(stderr.match(/PUT acl\/policy policy\.(bad|good)\.json: .*At 1:12 500/g)?.length, 2, stderr);
     match(stderr, /PUT acl\/token token\..*No such ACL policy/);
   });
 
-  for (const [what, answer, hopeless] of [
-    ["what Consul cannot read", "Policy decoding failed: unexpected EOF 400", true],
-    ["a rule that is no rule", 'Invalid service policy: &acl.ServiceRule{Name:"x"} 500', true],
-    ["a name that is none", "Invalid Policy: invalid Name. Only alphanumeric characters 500", true],
-    ["what another server has just made", 'Invalid Policy: A Policy with Name "bad" already exists 500', false],
+  for (const [what, response, permanent] of [
+    ["a malformed request", "Policy decoding failed: unexpected EOF 400", true],
+    ["an invalid rule", 'Invalid service policy: &acl.ServiceRule{Name:"x"} 500', true],
+    ["an invalid name", "Invalid Policy: invalid Name. Only alphanumeric characters 500", true],
+    ["a concurrent create by another server", 'Invalid Policy: A Policy with Name "bad" already exists 500', false],
     ["no leader", "No cluster leader 500", false],
     ["a token that is not known yet", "Permission denied 403", false],
-    ["too many questions", "Your IP is issuing too many concurrent connections 429", false],
+    ["a rate limit", "Your IP is issuing too many concurrent connections 429", false],
   ] as const) {
-    it(`${hopeless ? "does not try again after" : "tries again after"} ${what}`, () => {
-      const { status, stderr, triedAgain } = run({
+    it(`${permanent ? "does not retry after" : "retries after"} ${what}`, () => {
+      const { status, stderr, retried } = run({
         files: { "policy.bad.json": {} },
-        answers: { "PUT acl/policy": answer },
+        responses: { "PUT acl/policy": response },
       });
-      deepEqual([status, triedAgain], [1, !hopeless]);
+      deepEqual([status, retried], [1, !permanent]);
       match(stderr, /PUT acl\/policy policy\.bad\.json: /);
     });
   }
 
-  it("tries again where one thing is refused for good and another may pass", () => {
-    const { triedAgain } = run({
+  it("retries if there is both a permanent and a transient error", () => {
+    const { retried } = run({
       files: policies,
-      answers: {
-        "PUT acl/policy": refusal,
+      responses: {
+        "PUT acl/policy": parseError,
         "PUT acl/token": "No cluster leader 500",
       },
     });
-    equal(triedAgain, true);
+    equal(retried, true);
   });
 
-  it("tries again where a policy is not there yet that a token names", () => {
-    const answers = { "PUT acl/token": 'No such ACL policy with name "bad" 500' };
-    equal(run({ files: kept, answers }).triedAgain, true);
+  it("retries if a token refers to a policy that does not exist yet", () => {
+    const responses = { "PUT acl/token": 'No such ACL policy with name "bad" 500' };
+    equal(run({ files: declared, responses }).retried, true);
   });
 
-  it("does not say that all is in place where a list could not be read: nothing would have been revoked", () => {
+  it("keeps the token of a server that is a Raft peer or a live member", () => {
+    const tokens = ["peer", "alive", "gone"].map((NodeName, n) => ({
+      ...ownedToken(n),
+      NodeIdentities: [{ NodeName }],
+    }));
+    const responses = {
+      "GET operator/raft/configuration": `${JSON.stringify({ Servers: [{ Node: "peer" }, { Node: "gone-2" }] })} 200`,
+      "GET agent/members": list([
+        { Name: "alive", Status: 1 },
+        { Name: "gone", Status: 3 },
+      ]),
+    };
+    deepEqual(run({ tokens, responses }).changes, [`DELETE acl/token/${id(2)}`]);
+    deepEqual(run({ tokens, responses: { ...responses, "GET agent/members": "[{ 200" } }).changes, []);
+  });
+
+  it("fails and changes no token if the list is not valid JSON", () => {
+    const { status, changes } = run({ files: declared, responses: { "GET acl/tokens": '[{"AccessorID": 200' } });
+    deepEqual([status, changes], [1, []]);
+  });
+
+  it("fails if a list cannot be processed, because nothing would have been revoked", () => {
     const awk = "#!/bin/sh\nexit 127\n";
-    const { status, stdout } = run({ files: kept, tokens: [ours(1), ours(2)], programs: { awk } });
+    const { status, stdout } = run({ files: declared, tokens: [ownedToken(1), ownedToken(2)], programs: { awk } });
     equal(status, 1);
     equal(stdout, "");
   });

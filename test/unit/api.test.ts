@@ -25,7 +25,7 @@ describe("requests to Consul's HTTP API", () => {
   });
   after(() => server.close().closeAllConnections());
 
-  it("carry the token and the body, and give JSON as a value and all else as text", async () => {
+  it("send the token and the body, and parse the response only if it is JSON", async () => {
     const api = new Api(address, "secret");
     deepEqual(await api.put("kv/a", { one: 1 }), ["PUT", "secret", '{"one":1}', "é"]);
     deepEqual(await api.put("kv/a", "text"), ["PUT", "secret", "text", "é"]);
@@ -33,13 +33,13 @@ describe("requests to Consul's HTTP API", () => {
     equal(await api.delete("text"), '["DELETE","secret","","é"]');
   });
 
-  it("fail with the status and the answer, or with the reason why there is none", async () => {
+  it("fail with the status and body, or with the connection error", async () => {
     await rejects(new Api(address).get("forbidden"), (error: unknown) => {
       return error instanceof ApiError && error.status === 403 && error.message.includes("/v1/forbidden: 403 [");
     });
     await rejects(new Api(address, undefined, 50).get("silent"), {
-      message: `GET ${address}/v1/silent: no answer`,
-      cause: new Error("nothing came within 0.05 s"),
+      message: `GET ${address}/v1/silent: no response`,
+      cause: new Error("timed out after 0.05 s"),
     });
     const other = createServer().listen(0, "127.0.0.1");
     await once(other, "listening");

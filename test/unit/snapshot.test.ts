@@ -14,8 +14,8 @@ const pem = (lines: number) =>
   `-----BEGIN CERTIFICATE-----\n${`${"A".repeat(64)}\n`.repeat(lines)}-----END CERTIFICATE-----\n`;
 const uuid = (n: number) => `f1c70e5a-0000-4000-8000-${String(n).padStart(12, "0")}`;
 
-/** The largest user data that a real deployment has: two CAs, two tokens of the agents, long names. */
-function userData(servers: number, snapshots: Parameters<typeof renderUserData>[0]["snapshots"]): string {
+/** The largest realistic user data: two CAs, two agent tokens and long names. */
+function buildUserData(servers: number, snapshots: Parameters<typeof renderUserData>[0]["snapshots"]): string {
   const names = Array.from({ length: servers }, (_, i) => `consul-server-${i + 1}`);
   const node = serverNode(
     {
@@ -53,54 +53,54 @@ function userData(servers: number, snapshots: Parameters<typeof renderUserData>[
   }).text;
 }
 
-const copies = { bucket: "ops-consul-backups-cn-hangzhou", prefix: "consul/prod/" };
+const upload = { bucket: "ops-consul-backups-cn-hangzhou", prefix: "consul/prod/" };
 
-describe("snapshots on a machine", () => {
-  it("fit into the user data of three and of five servers, copies and all", () => {
+describe("snapshots on an instance", () => {
+  it("fit into the user data of three and of five servers, including the upload to OSS", () => {
     for (const servers of [3, 5]) {
-      const text = userData(servers, { everyHours: 6, keep: 28, ...copies });
+      const text = buildUserData(servers, { everyHours: 6, keep: 28, ...upload });
       ok(Buffer.byteLength(text) < userDataLimit - 1024, `${servers} servers: ${Buffer.byteLength(text)} bytes`);
     }
   });
 
-  it("have a timer that is started, and the script that only the leader follows", () => {
-    const text = readableUserData(userData(3, { everyHours: 6, keep: 28, prefix: "consul/" }));
+  it("start a timer, whose script runs only on the leader", () => {
+    const text = readableUserData(buildUserData(3, { everyHours: 6, keep: 28, prefix: "consul/" }));
     match(text, /^units="[^"]*consul-snapshot\.timer"$/m);
     match(text, /OnCalendar=\*-\*-\* 00\/6:17:00 UTC/);
     match(text, /ExecStart=\S+\/snapshot\.sh \/opt\/consul\/snapshots 28 6\n/);
     match(text, /SNAPSHOT_SERVER=10\.16\.190\.100\n/);
-    ok(!text.includes("/oss-put.sh 0755"), "no bucket, no script for it");
+    ok(!text.includes("/oss-put.sh 0755"), "the upload script is omitted without a bucket");
   });
 
-  it("go when they are no longer asked for", () => {
-    const text = readableUserData(userData(3, undefined));
+  it("are removed when disabled", () => {
+    const text = readableUserData(buildUserData(3, undefined));
     ok(!text.includes("consul-snapshot.timer\n[Unit]"));
-    match(text, /^put_in_place .*\/etc\/systemd\/system\/consul-snapshot\.\*$/m);
+    match(text, /^install_staged_files .*\/etc\/systemd\/system\/consul-snapshot\.\*$/m);
     match(text, /^units="consul\.service consul-acl\.service consul-grow\.timer"$/m);
   });
 
-  it("hold no token, in no file and in no argument", () => {
-    for (const file of snapshotFiles({ everyHours: 6, keep: 28, ...copies }, { address: "10.0.0.1" })) {
+  it("put no token in any file or argument", () => {
+    for (const file of snapshotFiles({ everyHours: 6, keep: 28, ...upload }, { address: "10.0.0.1" })) {
       ok(!file.secret && !/[0-9a-f]{8}-[0-9a-f]{4}-4/.test(file.content), file.path);
     }
   });
 });
 
 describe("the schedule of a CronJob", () => {
-  it("is the timer's", () => {
+  it("matches the systemd timer", () => {
     equal(cronSchedule({ everyHours: 6 }), "17 */6 * * *");
     equal(cronSchedule({ everyHours: 24 }), "17 0 * * *");
   });
 });
 
-// The script with commands that play the server and its disk. On real servers: test/local/restore.test.ts.
-describe("the script that takes snapshots", () => {
-  /** @param commands by name, as text for a shell @param before snapshots that are there already */
-  function run(commands: Readonly<Record<string, string>>, before: readonly string[] = []) {
+// snapshot.sh against fake commands. For real servers, see test/local/restore.test.ts.
+describe("snapshot.sh", () => {
+  /** @param commands fake programs by name, as shell text @param existing names of existing snapshots */
+  function run(commands: Readonly<Record<string, string>>, existing: readonly string[] = []) {
     const directory = mkdtempSync(join(tmpdir(), "consul-snapshot-"));
     try {
       for (const name of ["bin", "snapshots"]) mkdirSync(join(directory, name));
-      for (const name of before) writeFileSync(join(directory, "snapshots", name), "before");
+      for (const name of existing) writeFileSync(join(directory, "snapshots", name), "before");
       for (const [name, text] of Object.entries({ sleep: `echo slept >>${directory}/slept`, ...commands })) {
         writeFileSync(join(directory, "bin", name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
       }
@@ -119,40 +119,40 @@ describe("the script that takes snapshots", () => {
     }
   }
 
-  it("keeps the one that it has taken, also where a clock was ahead once, and as many as asked for", () => {
+  it("prunes to the limit but keeps the new snapshot, even if others have later timestamps", () => {
     const consul = `case $2 in
       save) echo new >"$3" ;;
       inspect) echo "Index 5" ;;
       put) cat ;;
     esac`;
     const later = ["20990101T000000Z-a.snap", "20990102T000000Z-a.snap", "20990103T000000Z-a.snap"];
-    const leads = { curl: `echo '"10.0.0.1:8300"'`, consul };
-    const { status, kept, stderr } = run(leads, later);
+    const leader = { curl: `echo '"10.0.0.1:8300"'`, consul };
+    const { status, kept, stderr } = run(leader, later);
     equal(status, 0, stderr);
     equal(kept.length, 3);
     deepEqual(kept.slice(1), later.slice(1));
     ok(!later.includes(kept[0] ?? ""));
   });
 
-  it("says what to look at where the leader gives none, as one does that the network has cut off", () => {
-    const cutOff = {
+  it("suggests what to check if a partitioned leader returns no snapshot", () => {
+    const partitioned = {
       curl: `echo '"10.0.0.1:8300"'`,
       consul: "echo 'Error saving snapshot: 500 (No cluster leader)' >&2; exit 1",
     };
-    const { status, stderr } = run(cutOff);
+    const { status, stderr } = run(partitioned);
     equal(status, 1);
-    match(stderr, /^consul-snapshot: none was taken, the leader gives none\. .* ports 8300 and 8301 .*npm run status/m);
-  });
-
-  it("has nothing to do at a server that knows another leader, and says nothing of an error", () => {
-    const { status, stdout, stderr } = run({ curl: `echo '"10.0.0.2:8300"'` });
-    deepEqual(
-      [status, stdout, stderr],
-      [0, 'consul-snapshot: nothing to do here, the leader is "10.0.0.2:8300"\n', ""],
+    match(
+      stderr,
+      /^consul-snapshot: snapshot failed: the leader did not return a snapshot\. .* ports 8300 and 8301 .*npm run status/m,
     );
   });
 
-  it("looks once more: the leadership may come from a server that has yet to look", () => {
+  it("skips a follower without an error", () => {
+    const { status, stdout, stderr } = run({ curl: `echo '"10.0.0.2:8300"'` });
+    deepEqual([status, stdout, stderr], [0, 'consul-snapshot: skipped, the leader is "10.0.0.2:8300"\n', ""]);
+  });
+
+  it("checks again, because leadership may move from a server that has not checked yet", () => {
     const { status, kept } = run({
       curl: `[ -e "\${0%/*}/../slept" ] && echo '"10.0.0.1:8300"' || echo '"10.0.0.2:8300"'`,
       consul: `case $2 in save) echo new >"$3" ;; inspect) echo "Index 5" ;; esac`,
@@ -164,27 +164,27 @@ describe("the script that takes snapshots", () => {
     const { status, stdout } = run({
       curl: `[ -e "\${0%/*}/../slept" ] && echo '"10.0.0.2:8300"' || echo '""'`,
     });
-    deepEqual([status, stdout], [0, 'consul-snapshot: nothing to do here, the leader is "10.0.0.2:8300"\n']);
+    deepEqual([status, stdout], [0, 'consul-snapshot: skipped, the leader is "10.0.0.2:8300"\n']);
   });
 
   for (const [what, curl] of [
     ["knows no leader", `echo '""'`],
     ["does not answer", "exit 7"],
   ] as const) {
-    it(`fails where the server ${what}: nobody takes a snapshot then`, () => {
+    it(`fails if the server ${what}, because no server may be taking a snapshot`, () => {
       const { status, stderr } = run({ curl });
       equal(status, 1);
-      match(stderr, /^consul-snapshot: none was taken, this server knows no leader\. .*npm run status/);
+      match(stderr, /^consul-snapshot: snapshot failed: no cluster leader\. .*npm run status/);
     });
   }
 
-  it("says of a disk that is too full how much is there, never less than nothing", () => {
+  it("reports the available space on a full disk, never as a negative number", () => {
     const { status, stderr } = run({
       curl: `echo '"10.0.0.1:8300"'`,
       df: "printf 'Filesystem 1024-blocks Used Available Capacity Mounted\\n/dev/vdb 262144 262144 0 100%% /\\n'",
       du: "printf '0\\tsnapshots\\n'",
     });
     equal(status, 1);
-    match(stderr, /is too full: 1 KiB are needed, 0 are there beside what stays free for raft/);
+    match(stderr, /not enough disk space in \S+: 1 KiB needed, 0 KiB available after the reserve for Raft/);
   });
 });
