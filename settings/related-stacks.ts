@@ -24,8 +24,8 @@ const otherSettings = z.object({
 });
 
 /**
- * The contents folders that the project's other stack files declare for the same Consul servers. A key that moves to one
- * of them must survive, whichever stack is deployed first.
+ * The contents folders that the project's other stack files declare for the same Consul servers. A key that moves to
+ * one of them must survive, whichever stack is deployed first.
  */
 export function findRelatedContentsFolders(projectDir: string, stack: string, settings: ClusterSettings): string[] {
   const cluster = clusterIdentifiers(stack, settings);
