@@ -1,28 +1,40 @@
 import { Tree } from "./tree";
 
-/** A hand-made cluster that is moved here (docs/migration.md). */
+/** The state of a migration from an existing cluster to this stack (docs/migration.md). */
 interface Migration {
   readonly tls: "offer" | "use";
   readonly acl: "none" | "allow" | "deny";
 }
 
-/** Whether our nodes check tokens. Until a server with ACLs has led, each refuses everybody (docs/facts/consul.md). */
-export function hasAcls({ tls, acl }: Migration): boolean {
+/**
+ * Whether this stack's nodes enable ACLs at this stage of the migration. They cannot always do so from the start: a
+ * node with ACLs denies every request until a server with ACLs has been the leader (docs/facts/consul.md).
+ */
+export function areAclsEnabled({ tls, acl }: Migration): boolean {
   return acl !== "none" || tls === "use";
 }
 
 /**
- * What our nodes do differently meanwhile: nobody is refused what the hand-made cluster allowed.
- * @param encrypted whether that cluster has a gossip key
+ * Returns the Consul configuration overrides for a migration. They keep allowing whatever the legacy cluster allowed.
+ * @param hasGossipKey whether the legacy cluster encrypts gossip
  */
-export function whileMoving(migration: Migration, encrypted: boolean): Record<"servers" | "agents", Tree> {
-  const { tls, acl } = migration;
-  const off = !hasAcls(migration);
-  const both = {
-    ...(acl === "deny" ? {} : { acl: off ? { enabled: false } : { default_policy: "allow" } }),
-    ...(encrypted ? {} : { encrypt_verify_incoming: false, encrypt_verify_outgoing: tls === "use" }),
-  };
-  // Only the leader is sure to answer while the servers, one after another, get their ACLs.
-  const asksLeader = { discovery_max_stale: "0s", dns_config: { allow_stale: false } };
-  return { servers: both, agents: off ? { ...both, ...asksLeader } : both };
+export function getMigrationOverrides(migration: Migration, hasGossipKey: boolean): Record<"servers" | "agents", Tree> {
+  const gossip: Tree = hasGossipKey
+    ? {}
+    : { encrypt_verify_incoming: false, encrypt_verify_outgoing: migration.tls === "use" };
+  const common = { ...getAclOverrides(migration), ...gossip };
+  if (areAclsEnabled(migration)) return { servers: common, agents: common };
+
+  // While the servers enable ACLs one at a time, only the leader is guaranteed to answer queries.
+  const noStaleReads = { discovery_max_stale: "0s", dns_config: { allow_stale: false } };
+  return { servers: common, agents: { ...common, ...noStaleReads } };
 }
+
+function getAclOverrides(migration: Migration): Tree {
+  if (migration.acl === "deny") return {};
+  if (areAclsEnabled(migration)) return { acl: { default_policy: "allow" } };
+  return { acl: { enabled: false } };
+}
+
+export { areAclsEnabled as hasAcls }; // ALIAS
+export { getMigrationOverrides as whileMoving }; // ALIAS

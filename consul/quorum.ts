@@ -1,12 +1,18 @@
+// The rules of the quorum gate. Decides, from what the servers report about themselves and each other, whether the
+// cluster is healthy and whether a server is safe to stop.
+
 import { inServerShell } from "./hints";
 import { leftMarker } from "./machine/layout";
 
-/** Looks of each server before one goes down, and seconds between them. Autopilot looks at the servers every 2 s. */
-export const passes = { samples: 2, seconds: 2 } as const;
+/**
+ * How many samples each server takes before one is stopped, and the seconds between them. Autopilot refreshes its
+ * health data every 2 s, so the samples span one refresh.
+ */
+export const sampling = { samples: 2, seconds: 2 } as const;
 
-/** One look by one server, as machine/quorum.sh prints it; what it could not find out is null. */
+/** One server's view of the cluster at one moment, as printed by quorum.sh. A field is null if its request failed. */
 export interface Sample {
-  /** Its address, "" for none. */
+  /** Address of the leader, or "" if the server sees none. */
   readonly leader: string | null;
   /** GET /v1/operator/autopilot/health: the leader's view of all servers. */
   readonly health: {
@@ -32,261 +38,411 @@ export interface Sample {
       readonly LastIndex?: number;
     }[];
   } | null;
-  /** The servers among GET /v1/agent/members; 1 is alive. */
+  /** The servers in GET /v1/agent/members. */
   readonly members: readonly { readonly Name: string; readonly Status: number }[] | null;
-  /** Of GET /v1/agent/self. */
+  /** The server's own Raft state, from GET /v1/agent/self. */
   readonly self: { readonly state: string; readonly applied_index: string } | null;
-  /** Digest of the configuration that it runs with; "" where that is not known. */
+  /** Digest of the configuration that the server is running, or "" if unknown. */
   readonly runs: string;
-  /** Autopilot's min_quorum; 0 where it is not known. */
+  /** Autopilot's min_quorum, or 0 if unknown. */
   readonly minQuorum: number;
-  /** State of consul.service by systemd, such as start-pre, or "absent"; given where Consul does not answer. */
+  /** The systemd state of consul.service, such as "start-pre" or "absent". Set only if Consul does not respond. */
   readonly unit?: string;
 }
 
-/** A look as a server answered. A server that has just started may say `"Servers": null`: it knows of none yet. */
-export function sampleOf(look: Sample): Sample {
-  const listed = <T extends { readonly Servers: readonly unknown[] | null }>(answer: T | null) =>
-    answer && { ...answer, Servers: answer.Servers ?? [] };
-  return { ...look, health: listed(look.health), raft: listed(look.raft) };
-}
+/** The result of probing one server: its samples, oldest first, or why the probe failed. */
+export type ProbeResult = { readonly samples: readonly Sample[] } | { readonly problem: string };
 
-/** What one server answered: its looks, oldest first, or why there are none. */
-export type View = { readonly samples: readonly Sample[] } | { readonly problem: string };
+/** The state of an instance, pod or process that runs a server. */
+export interface HostState {
+  /** The host's ID. If the status is "missing", an explanation of why there is no host. */
+  readonly id: string;
+  /** "Running" in normal operation, "missing" if the host does not exist, or another platform status. */
+  readonly status: string;
+  /** The command that an operator can run to start or restart the host. */
+  readonly restart?: string;
+  /** Whether the platform recreates a missing host automatically, as Kubernetes does with a pod. */
+  readonly comesBack?: boolean;
+}
 
 export interface Server {
   readonly name: string;
-  /** Status "missing": there is none, and `id` says why. `restart` is a command; `comesBack`: whether it does by itself. */
-  readonly machine?:
-    | { readonly id: string; readonly status: string; readonly restart?: string; readonly comesBack?: boolean }
-    | undefined;
-  /** Absent where it was not asked. */
-  readonly view?: View | undefined;
+  /** Undefined if the state of the host cannot be determined. */
+  readonly machine?: HostState | undefined;
+  /** Undefined if the server was not probed. */
+  readonly view?: ProbeResult | undefined;
 }
 
-export interface Reason {
-  /** "" where the reason is about all. */
+/** A reason why a rollout cannot continue. */
+export interface Blocker {
+  /** The affected server, or "" for the cluster as a whole. */
   readonly server: string;
-  /** A few words that follow the server's name. */
+  /** Worded to follow the server's name, as in "is not a voter". */
   readonly what: string;
-  /** Where it does not pass by itself. */
+  /** What an operator can do if the problem does not resolve by itself. */
   readonly remedy?: string | undefined;
 }
 
-export function told({ server, what }: Reason): string {
-  return server === "" ? what : `${server} ${what}`;
+export interface QuorumPassed {
+  readonly ok: true;
+  /** Name of the leader, or "" if a legacy server leads and rejects this stack's token. */
+  readonly leader: string;
+  /** Raft IDs by server name. */
+  readonly raftIds: ReadonlyMap<string, string>;
+  /** Consul versions by server name. */
+  readonly versions: ReadonlyMap<string, string>;
+  /** Digests of the running configuration by server name, for the servers that were probed. */
+  readonly runs: ReadonlyMap<string, string>;
+  readonly minQuorum: number;
 }
 
-export type Verdict =
-  | {
-      readonly ok: true;
-      readonly leader: string;
-      /** By the servers' names, as the next two are. */
-      readonly raftIds: ReadonlyMap<string, string>;
-      readonly versions: ReadonlyMap<string, string>;
-      /** Digests of the configurations with which those run that were asked. */
-      readonly runs: ReadonlyMap<string, string>;
-      readonly minQuorum: number;
-    }
-  /** `final`: waiting does not help. */
-  | { readonly ok: false; readonly final: boolean; readonly reasons: readonly Reason[] };
+export interface QuorumBlocked {
+  readonly ok: false;
+  /** True if waiting cannot resolve the problem. */
+  readonly final: boolean;
+  readonly reasons: readonly Blocker[];
+}
 
-export interface Question {
-  /** The server that is to go down; without one, whether all is well. */
+export type QuorumResult = QuorumPassed | QuorumBlocked;
+
+export interface QuorumQuery {
+  /** The server to stop. If undefined, the check is whether the whole cluster is healthy. */
   readonly candidate?: string | undefined;
-  /** Servers that are known to be lost: nothing is expected of them. */
+  /** Servers that are known to be lost. They are not required to be healthy. */
   readonly lost?: readonly string[];
-  /** Addresses of servers that are not ours and may be in raft: those of a cluster that is being moved. */
+  /** Addresses of the legacy servers in a migration. They are allowed as Raft peers. */
   readonly guests?: readonly string[];
-  /** Whether a hand-made cluster is moved here: until one of ours has led with ACLs, nobody knows this program's token. */
+  /**
+   * Whether an existing cluster is being migrated to this stack. The stack's management token is unknown to the cluster
+   * until one of the stack's servers has been the leader with ACLs enabled.
+   */
   readonly moving?: boolean | undefined;
-  /** Whether servers that are yet to be made are left out, as where three become five; so it is for a candidate. */
+  /**
+   * Set for a check that precedes a restart. It takes several samples, and ignores servers that have not been created
+   * yet, as when scaling from three to five. Defaults to true if there is a candidate.
+   */
   readonly growing?: boolean;
 }
 
-/** How many looks of each server an answer takes: where no server is to go down next, one is enough. */
-export function looksFor({ candidate, growing = candidate !== undefined }: Question): number {
-  return growing ? passes.samples : 1;
+/** The status of an alive member in GET /v1/agent/members. */
+const serfAlive = 1;
+
+/** The smallest cluster that keeps quorum while one server is stopped. */
+const minFaultTolerantServers = 3;
+
+/** The network requirement of the servers, worded to follow "check that" in a hint. */
+export const serverConnectivityHint =
+  "the servers can reach each other on ports 8300 and 8301 (security group, routes)";
+
+const diskAndNetworkHint = `check that its disk is not full and that ${serverConnectivityHint}`;
+const journalHint = "check its logs with `journalctl -u consul -u consul-disk`";
+
+/** Why Consul does not respond on a running host, by the state of consul.service. */
+const unitStateDiagnoses: Readonly<Record<string, Omit<Blocker, "server">>> = {
+  "start-pre": { what: "is installing Consul", remedy: journalHint },
+  "auto-restart": { what: "has Consul in a restart loop", remedy: journalHint },
+  dead: { what: "has not started Consul yet", remedy: journalHint },
+  left: {
+    what: "has left the cluster",
+    remedy: `remove it from consul:servers.nodes, or rejoin as root: \`rm ${leftMarker} && systemctl start consul\``,
+  },
+  absent: {
+    what: "has not run its user data",
+    remedy:
+      "the image's cloud-init cannot read the user data (see `cloud-init status --long`); " +
+      "use a different consul:servers.imageId, or set servers.metadataTokens to optional",
+  },
+};
+
+/** Replaces `"Servers": null`, which a server can report just after it starts, with an empty list. */
+export function normalizeSample(sample: Sample): Sample {
+  const withServerList = <T extends { readonly Servers: readonly unknown[] | null }>(response: T | null) =>
+    response && { ...response, Servers: response.Servers ?? [] };
+  return { ...sample, health: withServerList(sample.health), raft: withServerList(sample.raft) };
+}
+
+/** Returns the samples of a probe, or an empty list if it failed or did not run. */
+export function getSamples(probe: ProbeResult | undefined): readonly Sample[] {
+  return probe && "samples" in probe ? probe.samples : [];
+}
+
+/** Formats a blocker without its hint. */
+export function formatBlocker(blocker: Blocker): string {
+  return blocker.server === "" ? blocker.what : `${blocker.server} ${blocker.what}`;
+}
+
+/** How many samples a check needs from each server. One is enough if no server is about to be stopped. */
+export function requiredSamples(query: QuorumQuery): number {
+  return precedesStop(query) ? sampling.samples : 1;
+}
+
+/** Whether a server will be stopped if the check passes. A StatefulSet rollout does so without naming a candidate. */
+function precedesStop(query: QuorumQuery): boolean {
+  return query.growing ?? query.candidate !== undefined;
 }
 
 /**
- * Whether the candidate may go down or, without a candidate, whether all is well. Every other server has to be a healthy
- * voter, alive for each of the others and caught up by its own account, in each of several looks. "Three alive" is not
- * enough: a server that has just come back is alive for a while before it has a vote or the data
- * (docs/facts/consul.md). The candidate may not be down either: its change would hide the problem that it has already.
+ * Checks whether the candidate is safe to stop or, without a candidate, whether the cluster is healthy.
+ *
+ * In every sample, every other server must be a healthy voter, be alive in the gossip pool of each peer, and report
+ * that it has caught up with the leader. Counting alive members is not enough: a restarted server is alive for some
+ * time before it has a vote or the data (docs/facts/consul.md). The candidate must not be down either, because changing
+ * it would hide the problem that it already has.
  */
-export function assess(
-  all: readonly Server[],
-  { candidate, lost = [], guests = [], moving = false, growing = candidate !== undefined }: Question = {},
-): Verdict {
-  const expected = all.filter(({ name }) => !lost.includes(name));
-  const servers = growing ? existing(expected) : expected;
-  const down = servers.filter(({ machine }) => machine && machine.status !== "Running");
-  if (down.length > 0) {
-    return { ok: false, final: down.some(staysDown), reasons: down.map(whyDown) };
-  }
-  const asked = servers.filter(({ name }) => name !== candidate);
-  // A server that refuses this program's token may know the cluster by its leader, and says nothing of itself.
-  const open = moving ? asked.filter((server) => !refusesToken(server)) : asked;
-  const needed = looksFor({ candidate, growing });
-  const silent = open.flatMap((server) => silence(server, needed));
-  const doubts = [
-    ...asked.flatMap(({ view }) => samplesOf(view).flatMap((look) => doubtsOfLeader(look, servers, lost, guests))),
-    ...open.flatMap((server) => ownDoubts(server, servers)),
-  ];
-  // A server that does not answer explains what the others have to say of it.
-  const found = silent.length > 0 ? silent : doubts;
-  if (found.length > 0) return { ok: false, final: false, reasons: explain(found, servers) };
+export function checkQuorum(allServers: readonly Server[], query: QuorumQuery = {}): QuorumResult {
+  const { candidate, lost = [] } = query;
+  const expected = allServers.filter(({ name }) => !lost.includes(name));
+  const servers = precedesStop(query) ? excludeUncreatedServers(expected) : expected;
 
-  const last = asked.map(({ view }) => samplesOf(view).at(-1));
-  const voters = last[0]?.raft?.Servers.filter(({ Voter }) => Voter).length ?? 0;
-  if (lost.length > 0 && asked.length * 2 <= voters) {
-    const left = `${asked.length} of ${voters} servers would be left`;
-    const what = `cannot be spared while ${lost.join(", ")} is lost: ${left}`;
-    return { ok: false, final: true, reasons: [{ server: candidate ?? "a server", what }] };
+  const down = servers.filter(isHostDown);
+  if (down.length > 0) {
+    return { ok: false, final: down.some(needsManualStart), reasons: down.map(describeDownHost) };
   }
-  const leaders = [...new Set(last.map((sample) => sample?.leader))];
-  const knows = last.find((sample) => sample?.raft && sample.health);
-  // Where an old server leads, ours have joined as far as they can say, and none may go down.
-  const oldLeads = moving && !knows && leaders.length === 1;
-  if (oldLeads && candidate !== undefined) {
-    const what = `the old server at ${leaders[0] ?? ""} leads and refuses this program's token`;
-    const remedy = "have a new server lead first, docs/migration.md";
-    return { ok: false, final: true, reasons: [{ server: "", what, remedy }] };
-  }
-  const raft = knows?.raft?.Servers ?? [];
-  const leader = oldLeads ? "" : raft.find(({ Address }) => Address === leaders[0])?.Node;
-  if (leader === undefined || leaders.length > 1) {
-    const what = `the servers do not agree on a leader: ${leaders.join(", ")}`;
-    return { ok: false, final: false, reasons: [{ server: "", what }] };
-  }
-  return {
-    ok: true,
-    leader,
-    raftIds: new Map(raft.map(({ Node, ID }) => [Node, ID])),
-    versions: new Map(knows?.health?.Servers.map(({ Name, Version }) => [Name, Version])),
-    minQuorum: knows?.minQuorum ?? 0,
-    runs: new Map(asked.map(({ name }, i) => [name, last[i]?.runs ?? ""])),
-  };
+
+  const peers = servers.filter(({ name }) => name !== candidate);
+  const problems = findHealthProblems(peers, servers, query);
+  if (problems.length > 0) return { ok: false, final: false, reasons: mergeByServer(problems, servers) };
+
+  const quorumLoss = checkRemainingMajority(peers, query);
+  if (quorumLoss) return { ok: false, final: true, reasons: [quorumLoss] };
+
+  return checkLeader(peers, query);
 }
 
-function refusesToken({ view }: Server): boolean {
-  const samples = samplesOf(view);
+/**
+ * Drops servers that have not been created yet: they have no host, and Raft does not know them. A lost server is still
+ * a Raft peer, so it stays. If too few servers would remain to tolerate a stop, none is dropped.
+ */
+function excludeUncreatedServers(servers: readonly Server[]): readonly Server[] {
+  const samples = servers.flatMap(({ view }) => getSamples(view));
+  const isUnknownToRaft = (name: string) =>
+    samples.length > 0 && samples.every(({ raft }) => raft?.Servers.every(({ Node }) => Node !== name));
+  const isUncreated = (server: Server) => server.machine?.status === "missing" && isUnknownToRaft(server.name);
+
+  const created = servers.filter((server) => !isUncreated(server));
+  return created.length < minFaultTolerantServers ? servers : created;
+}
+
+function isHostDown(server: Server): boolean {
+  return server.machine !== undefined && server.machine.status !== "Running";
+}
+
+/** Whether the host stays down until an operator acts. */
+function needsManualStart(server: Server): boolean {
+  const host = server.machine;
+  if (host?.status === "missing") return host.comesBack !== true;
+  return host?.status === "Stopped";
+}
+
+function describeDownHost(server: Server): Blocker {
+  const host: HostState = server.machine ?? { id: "", status: "" };
+  if (host.status === "missing") return { server: server.name, what: `has no host: ${host.id}` };
+
+  const canStart = host.status === "Stopped" && host.restart !== undefined;
+  const hint = canStart ? `start it: \`${host.restart}\`` : undefined;
+  return { server: server.name, what: `(${host.id}) is ${host.status}`, remedy: hint };
+}
+
+/**
+ * @param peers the servers whose reports are evaluated
+ * @param servers the servers that must be healthy: the peers and the candidate
+ */
+function findHealthProblems(peers: readonly Server[], servers: readonly Server[], query: QuorumQuery): Blocker[] {
+  // During a migration, a server may reject this stack's token. It then reports nothing about itself, but can still
+  // relay the leader's view of the cluster.
+  const selfReporting = query.moving ? peers.filter((server) => !rejectsToken(server)) : peers;
+
+  // An unresponsive server is the root cause of whatever its peers report about it, so report only that.
+  const sampleCount = requiredSamples(query);
+  const unresponsive = selfReporting.flatMap((server) => checkResponsive(server, sampleCount) ?? []);
+  if (unresponsive.length > 0) return unresponsive;
+
+  const samples = peers.flatMap(({ view }) => getSamples(view));
+  return [
+    ...samples.flatMap((sample) => checkLeaderReport(sample, servers, query)),
+    ...selfReporting.flatMap((server) => checkSelfReport(server, servers)),
+  ];
+}
+
+/** The leader's address can be read without a token. The server's own state cannot. */
+function rejectsToken({ view }: Server): boolean {
+  const samples = getSamples(view);
   return samples.length > 0 && samples.every(({ leader, self }) => Boolean(leader) && !self?.state);
 }
 
-/** Without servers that are yet to be made: those have no machine, and raft does not know them. Two cannot spare one. */
-function existing(servers: readonly Server[]): readonly Server[] {
-  const looks = servers.flatMap(({ view }) => samplesOf(view));
-  const unknown = (name: string) =>
-    looks.length > 0 && looks.every(({ raft }) => raft?.Servers.every(({ Node }) => Node !== name));
-  const there = servers.filter(({ name, machine }) => machine?.status !== "missing" || !unknown(name));
-  return there.length < 3 ? servers : there;
+/** Returns a blocker unless the server sees a leader and returned enough complete samples. */
+function checkResponsive({ name, view }: Server, sampleCount: number): Blocker | undefined {
+  if (view === undefined || "problem" in view) {
+    return { server: name, what: `is not responding (${view?.problem ?? "not probed"})` };
+  }
+  if (view.samples.some(({ leader }) => leader === "")) {
+    return { server: name, what: "sees no leader", remedy: diskAndNetworkHint };
+  }
+
+  const completeSamples = view.samples.filter((sample) => !Object.values(sample).includes(null));
+  if (completeSamples.length >= sampleCount) return undefined;
+
+  const diagnosis = unitStateDiagnoses[view.samples.at(-1)?.unit ?? ""];
+  return { server: name, what: "is running, but Consul is not responding", ...diagnosis };
 }
 
-function staysDown({ machine }: Server): boolean {
-  return machine?.status === "Stopped" || (machine?.status === "missing" && machine.comesBack !== true);
-}
+/** Checks what a server reports about itself: its Raft state, its applied index, and which servers it sees alive. */
+function checkSelfReport({ name, view }: Server, servers: readonly Server[]): Blocker[] {
+  const problems: Blocker[] = [];
+  for (const sample of getSamples(view)) {
+    const state = sample.self?.state ?? "";
+    if (state !== "Leader" && state !== "Follower") problems.push({ server: name, what: `is in Raft state ${state}` });
 
-function whyDown({ name, machine }: Server): Reason {
-  const { id, status, restart } = machine ?? { id: "", status: "", restart: undefined };
-  if (status === "missing") return { server: name, what: `has no machine: ${id}` };
-  const remedy = status === "Stopped" && restart !== undefined ? `start it: \`${restart}\`` : undefined;
-  return { server: name, what: `(${id}) is ${status}`, remedy };
-}
-
-export function samplesOf(view: View | undefined): readonly Sample[] {
-  return view && "samples" in view ? view.samples : [];
-}
-
-/** The remedy is given where it is not a restart of the server's machine. */
-type Doubt = readonly [server: string, what: string, remedy?: string];
-
-function explain(doubts: readonly Doubt[], servers: readonly Server[]): Reason[] {
-  return [...new Set(doubts.map(([name]) => name))].map((name) => {
-    const own = doubts.filter(([doubted]) => doubted === name);
-    const command = servers.find((server) => server.name === name)?.machine?.restart;
-    const restart = command === undefined ? undefined : `restart it: \`${command}\``;
-    const [other] = own.flatMap(([, , remedy]) => remedy ?? []);
-    return { server: name, what: [...new Set(own.map(([, what]) => what))].join(", "), remedy: other ?? restart };
-  });
-}
-
-const journal = "its journal says why: `journalctl -u consul -u consul-disk`";
-
-/** Why a machine's Consul does not answer, by the state of consul.service. */
-const units: Readonly<Record<string, readonly [what: string, remedy: string]>> = {
-  "start-pre": ["is installing Consul", journal],
-  "auto-restart": ["starts its Consul again and again", journal],
-  dead: ["has not started its Consul yet", journal],
-  left: [
-    "has left the cluster",
-    `remove it from consul:servers.nodes, or rejoin as root: \`rm ${leftMarker} && systemctl start consul\``,
-  ],
-  absent: [
-    "has not run its user data",
-    "its image's cloud-init cannot read user data here, `cloud-init status --long` says why: set another consul:servers.imageId, or servers.metadataTokens to optional",
-  ],
-};
-
-/** Follows "see that". */
-export const serversReach = "the servers reach each other on ports 8300 and 8301 (security group, routes)";
-
-const reach = `see that its disk is not full and that ${serversReach}`;
-
-/** Why there is nothing to learn from a server's answer. */
-function silence({ name, view }: Server, needed: number): Doubt[] {
-  if (view === undefined || "problem" in view) return [[name, `does not answer (${view?.problem ?? "not asked"})`]];
-  const whole = view.samples.filter((look) => !Object.values(look).includes(null));
-  if (view.samples.some(({ leader }) => leader === "")) return [[name, "sees no leader", reach]];
-  if (whole.length >= needed) return [];
-  const [what, remedy] = units[view.samples.at(-1)?.unit ?? ""] ?? ["runs, but its Consul does not answer"];
-  return [[name, what, remedy]];
-}
-
-/** What speaks against relying on a server by its own account, and on those that are not alive for it. */
-function ownDoubts({ name, view }: Server, servers: readonly Server[]): Doubt[] {
-  return samplesOf(view).flatMap(({ health, raft, members, self }) => {
-    const found: Doubt[] = [];
-    const state = self?.state ?? "";
-    if (!["Leader", "Follower"].includes(state)) found.push([name, `is in raft state ${state}`]);
-    // quorum.sh reads the leader's index first, so a server with a lower one is behind. Autopilot's is up to 2 s old.
-    const leads = ({ Leader }: { readonly Leader: boolean }) => Leader;
-    const leader = raft?.Servers.find(leads);
-    const index = leader && (leader.LastIndex ?? health?.Servers.find(leads)?.LastIndex);
-    const behind = (index ?? Infinity) > Number(self?.applied_index);
-    if (behind) found.push([name, "has yet to catch up with the leader", reach]);
-    for (const { name: other } of servers) {
-      if (members?.find(({ Name }) => Name === other)?.Status !== 1) found.push([other, `is not alive for ${name}`]);
+    if (lagsBehindLeader(sample)) {
+      problems.push({ server: name, what: "has not caught up with the leader", remedy: diskAndNetworkHint });
     }
-    return found;
+
+    for (const other of servers) {
+      const member = sample.members?.find(({ Name }) => Name === other.name);
+      if (member?.Status !== serfAlive) problems.push({ server: other.name, what: `is not seen as alive by ${name}` });
+    }
+  }
+  return problems;
+}
+
+/**
+ * quorum.sh reads the leader's index before the server's own, so a lower index means real lag even under write load. If
+ * the leader's index is unknown, the server counts as lagging.
+ */
+function lagsBehindLeader({ raft, health, self }: Sample): boolean {
+  const raftLeader = raft?.Servers.find(({ Leader }) => Leader);
+  const autopilotLeader = health?.Servers.find(({ Leader }) => Leader);
+  // Autopilot's index is only the fallback, because it is up to 2 s old.
+  const leaderIndex = raftLeader && (raftLeader.LastIndex ?? autopilotLeader?.LastIndex);
+  return (leaderIndex ?? Infinity) > Number(self?.applied_index);
+}
+
+/** Checks the leader's view of the servers. Finds nothing if the sample's requests did not reach the leader. */
+function checkLeaderReport({ health, raft }: Sample, servers: readonly Server[], query: QuorumQuery): Blocker[] {
+  if (!health || !raft) return [];
+
+  const problems: Blocker[] = [];
+  for (const { name } of servers) {
+    const autopilot = health.Servers.find(({ Name }) => Name === name);
+    const isRaftVoter = raft.Servers.some(({ Node, Voter }) => Node === name && Voter);
+    // Autopilot counts a new voter up to 2 s after Raft does.
+    const isVoter = isRaftVoter && autopilot?.Voter !== false;
+    const isHealthy = autopilot?.SerfStatus === "alive" && autopilot.Healthy;
+
+    if (!isVoter) problems.push({ server: name, what: "is not a voter" });
+    if (!isHealthy) problems.push({ server: name, what: "is not healthy" });
+  }
+  return [...problems, ...findUnmanagedPeers(raft, servers, query)];
+}
+
+/** Finds Raft peers that are neither servers of this stack nor the legacy servers of a migration. */
+function findUnmanagedPeers(
+  raft: NonNullable<Sample["raft"]>,
+  servers: readonly Server[],
+  query: QuorumQuery,
+): Blocker[] {
+  const lost = query.lost ?? [];
+  const legacyAddresses = query.guests ?? [];
+  const managed = [...servers.map(({ name }) => name), ...lost];
+
+  // A leader that started after a server was lost never learned its name, and lists it as "(unknown)". Allow one such
+  // peer for each lost server that is not listed by name.
+  let allowedUnnamed = lost.filter((name) => !raft.Servers.some(({ Node }) => Node === name)).length;
+
+  const problems: Blocker[] = [];
+  for (const { Node, ID, Address } of raft.Servers) {
+    const [ip = ""] = Address.split(":");
+    if (managed.includes(Node) || legacyAddresses.includes(ip)) continue;
+    if (Node === "(unknown)" && allowedUnnamed > 0) {
+      allowedUnnamed--;
+      continue;
+    }
+    problems.push({
+      server: Node,
+      what: "is a Raft peer not managed by this stack",
+      remedy: `${inServerShell}, run \`consul operator raft remove-peer -id=${ID}\``,
+    });
+  }
+  return problems;
+}
+
+/** Combines problems into one blocker per server. The hint is the first specific one, or else to restart the host. */
+function mergeByServer(problems: readonly Blocker[], servers: readonly Server[]): Blocker[] {
+  const affected = new Set(problems.map(({ server }) => server));
+  return [...affected].map((name): Blocker => {
+    const serverProblems = problems.filter(({ server }) => server === name);
+    const messages = new Set(serverProblems.map((problem) => problem.what));
+
+    const specificHint = serverProblems.find((problem) => problem.remedy !== undefined)?.remedy;
+    const restartCommand = servers.find((server) => server.name === name)?.machine?.restart;
+    const restartHint = restartCommand === undefined ? undefined : `restart it: \`${restartCommand}\``;
+
+    return { server: name, what: [...messages].join(", "), remedy: specificHint ?? restartHint };
   });
 }
 
-/** What speaks against relying on the servers, as the leader has it; nothing where a look did not reach the leader. */
-function doubtsOfLeader(
-  { health, raft }: Sample,
-  servers: readonly Server[],
-  lost: readonly string[],
-  guests: readonly string[],
-): Doubt[] {
-  if (!health || !raft) return [];
-  const found: Doubt[] = [];
-  for (const { name } of servers) {
-    const judged = health.Servers.find(({ Name }) => Name === name);
-    // Autopilot counts a new voter up to 2 s after raft does.
-    const votes = raft.Servers.some(({ Node, Voter }) => Node === name && Voter) && judged?.Voter !== false;
-    if (!votes) found.push([name, "is not a voter"]);
-    if (judged?.SerfStatus !== "alive" || !judged.Healthy) found.push([name, "is not healthy"]);
-  }
-  // A leader that was started after a server had been lost has never heard of it, and does not know its name.
-  let nameless = lost.filter((name) => !raft.Servers.some(({ Node }) => Node === name)).length;
-  const ours = [...servers.map(({ name }) => name), ...lost];
-  for (const { Node, ID, Address } of raft.Servers) {
-    if (ours.includes(Node) || guests.includes(Address.split(":")[0] ?? "")) continue;
-    if (Node === "(unknown)" && nameless-- > 0) continue;
-    const hint = `${inServerShell}, run \`consul operator raft remove-peer -id=${ID}\``;
-    found.push([Node, "is in raft and none of ours", hint]);
-  }
-  return found;
+/** Lost servers still count as Raft voters, so the healthy peers alone must be a majority. */
+function checkRemainingMajority(peers: readonly Server[], { candidate, lost = [] }: QuorumQuery): Blocker | undefined {
+  if (lost.length === 0) return undefined;
+
+  const raft = getSamples(peers[0]?.view).at(-1)?.raft;
+  const voterCount = raft?.Servers.filter(({ Voter }) => Voter).length ?? 0;
+  if (peers.length * 2 > voterCount) return undefined;
+
+  const remaining = `only ${peers.length} of ${voterCount} servers would remain`;
+  return {
+    server: candidate ?? "a server",
+    what: `cannot be stopped without losing quorum while ${lost.join(", ")} is lost: ${remaining}`,
+  };
 }
+
+/** The last check: all peers must agree on the leader. If they do, returns the state of the cluster. */
+function checkLeader(peers: readonly Server[], query: QuorumQuery): QuorumResult {
+  const latestSamples = peers.map(({ view }) => getSamples(view).at(-1));
+  const leaderAddresses = [...new Set(latestSamples.map((sample) => sample?.leader))];
+  const [leaderAddress] = leaderAddresses;
+  const leaderReport = latestSamples.find((sample) => sample?.raft && sample.health);
+
+  // If a legacy leader rejects this stack's token, the new servers can confirm only that they have joined. That is
+  // enough to finish an update, but not to stop a server.
+  const hasLegacyLeader = query.moving === true && !leaderReport && leaderAddresses.length === 1;
+  if (hasLegacyLeader && query.candidate !== undefined) {
+    const blocker: Blocker = {
+      server: "",
+      what: `the legacy server at ${leaderAddress ?? ""} is the leader and rejects this stack's management token`,
+      remedy: "transfer leadership to a new server first, see docs/migration.md",
+    };
+    return { ok: false, final: true, reasons: [blocker] };
+  }
+
+  const raftPeers = leaderReport?.raft?.Servers ?? [];
+  const leader = hasLegacyLeader ? "" : raftPeers.find(({ Address }) => Address === leaderAddress)?.Node;
+  if (leader === undefined || leaderAddresses.length > 1) {
+    const blocker: Blocker = {
+      server: "",
+      what: `the servers do not agree on a leader: ${leaderAddresses.join(", ")}`,
+    };
+    return { ok: false, final: false, reasons: [blocker] };
+  }
+
+  return {
+    ok: true,
+    leader,
+    raftIds: new Map(raftPeers.map(({ Node, ID }) => [Node, ID])),
+    versions: new Map(leaderReport?.health?.Servers.map(({ Name, Version }) => [Name, Version])),
+    minQuorum: leaderReport?.minQuorum ?? 0,
+    runs: new Map(peers.map(({ name }, i) => [name, latestSamples[i]?.runs ?? ""])),
+  };
+}
+
+export { sampling as passes }; // ALIAS
+export { normalizeSample as sampleOf }; // ALIAS
+export { getSamples as samplesOf }; // ALIAS
+export { formatBlocker as told }; // ALIAS
+export { requiredSamples as looksFor }; // ALIAS
+export { checkQuorum as assess }; // ALIAS
+export { serverConnectivityHint as serversReach }; // ALIAS
+export type { ProbeResult as View }; // ALIAS
+export type { Blocker as Reason }; // ALIAS
+export type { QuorumResult as Verdict }; // ALIAS
+export type { QuorumQuery as Question }; // ALIAS

@@ -1,18 +1,24 @@
+// Validates changes that must be made in steps: Consul upgrades and rotations of the CA, gossip key and agent token.
+
 import { GossipGenerations, gossipTag, refusedKeys } from "./gossip";
 import { furthestLine, isNewer, lineName, lineOf } from "./releases";
 
 /**
- * What servers are to be set to; generations as `1`, `1+2` or `2+1`, the one in use first. Their platform remembers it: tags
- * of a machine, annotations of a StatefulSet.
+ * The Consul version and the secret generations that the servers should run. It is stored in instance tags or
+ * StatefulSet annotations, so a preview can reject an unsafe change without contacting the servers.
+ *
+ * The CA and gossip key generations are written as `1`, `1+2` or `2+1`. The first is the one that signs or encrypts.
  */
-export type Target = Readonly<Record<"consul-version" | "consul-ca" | "consul-gossip" | "consul-agent-token", string>>;
+export type RolloutTarget = Readonly<
+  Record<"consul-version" | "consul-ca" | "consul-gossip" | "consul-agent-token", string>
+>;
 
-export function targetOf(settings: {
+export function getRolloutTarget(settings: {
   readonly version: string;
   readonly certificates: { readonly caGeneration: number; readonly caAlsoTrusted: readonly number[] };
   readonly gossip: GossipGenerations;
   readonly tokens: { readonly agentGeneration: number };
-}): Target {
+}): RolloutTarget {
   const { caGeneration, caAlsoTrusted } = settings.certificates;
   return {
     "consul-version": settings.version,
@@ -22,44 +28,74 @@ export function targetOf(settings: {
   };
 }
 
-/** Why servers may not go from one to the other in one step; undefined where they may, or where `from` is not known. */
-export function refusedStep(from: Partial<Target>, to: Target): string | undefined {
-  const before = { ...to, ...from };
+/** Returns the generation of the CA that signs certificates, if known. */
+export function getSigningCa(target: Partial<RolloutTarget>): string | undefined {
+  return target["consul-ca"]?.split("+")[0];
+}
+
+/**
+ * Checks that the servers can reach the target in one update. Values that are missing in `from` count as unchanged.
+ * @returns an error message, or undefined if the change is allowed
+ */
+export function validateTargetChange(from: Partial<RolloutTarget>, to: RolloutTarget): string | undefined {
+  const current = { ...to, ...from };
   return (
-    refusedVersion(before["consul-version"], to["consul-version"]) ??
-    refusedAuthorities(before["consul-ca"], to["consul-ca"]) ??
-    refusedKeys(before["consul-gossip"], to["consul-gossip"]) ??
-    refusedToken(Number(before["consul-agent-token"]), Number(to["consul-agent-token"]))
+    validateVersionChange(current["consul-version"], to["consul-version"]) ??
+    validateCaChange(current["consul-ca"], to["consul-ca"]) ??
+    refusedKeys(current["consul-gossip"], to["consul-gossip"]) ??
+    validateAgentTokenChange(Number(current["consul-agent-token"]), Number(to["consul-agent-token"]))
   );
 }
 
-export function signer(to: Partial<Target>): string | undefined {
-  return to["consul-ca"]?.split("+")[0];
-}
-
-export function refusedVersion(from: string, to: string): string | undefined {
+/** Rejects a downgrade, and an upgrade that skips more releases than Consul's upgrade guide supports. */
+export function validateVersionChange(from: string, to: string): string | undefined {
   if (isNewer(from, to)) {
-    return `Consul cannot go back from ${from} to ${to}: its data may be of a newer form. Set consul:version to ${from} or later; the way back is a fresh cluster with a snapshot taken by ${to}`;
+    return (
+      `cannot downgrade Consul from ${from} to ${to}: its data may be in a newer format. Set consul:version to ` +
+      `${from} or later. To roll back, create a new cluster and restore a snapshot that was taken with ${to}`
+    );
   }
   if (lineOf(to) > furthestLine(from)) {
-    return `from ${from} to ${to} is too far for one step: set consul:version to ${lineName(furthestLine(from))}.x first, \`pulumi up\`, then go on`;
+    return (
+      `cannot upgrade Consul from ${from} to ${to} in one step: first set consul:version to ` +
+      `${lineName(furthestLine(from))}.x and run \`pulumi up\`, then continue the upgrade`
+    );
   }
   return undefined;
 }
 
-export function refusedAuthorities(from: string, to: string): string | undefined {
-  const [trusted, wanted] = [from.split("+"), to.split("+")];
-  const [oldSigner = "", newSigner = ""] = [trusted[0], wanted[0]];
-  if (!trusted.includes(newSigner)) {
-    return `nobody trusts certificate authority ${newSigner} yet: set consul:certificates to caGeneration ${oldSigner} with caAlsoTrusted [${newSigner}] first, \`pulumi up\`, then go on`;
+/** Old and new servers must trust each other during the rollout, so both signing CAs must be trusted on both sides. */
+export function validateCaChange(from: string, to: string): string | undefined {
+  const trustedBefore = from.split("+");
+  const trustedAfter = to.split("+");
+  const [oldSigningCa = ""] = trustedBefore;
+  const [newSigningCa = ""] = trustedAfter;
+
+  if (!trustedBefore.includes(newSigningCa)) {
+    return (
+      `no node trusts CA generation ${newSigningCa} yet: first set consul:certificates to caGeneration ` +
+      `${oldSigningCa} with caAlsoTrusted [${newSigningCa}] and run \`pulumi up\`, then continue the rotation`
+    );
   }
-  if (!wanted.includes(oldSigner)) {
-    return `the other servers still present certificates of authority ${oldSigner}: keep it in certificates.caAlsoTrusted for this step, \`pulumi up\`, then drop it`;
+  if (!trustedAfter.includes(oldSigningCa)) {
+    return (
+      `the other servers still present certificates signed by CA generation ${oldSigningCa}: keep it in ` +
+      "certificates.caAlsoTrusted for this step, run `pulumi up`, then remove it"
+    );
   }
   return undefined;
 }
 
-export function refusedToken(from: number, to: number): string | undefined {
+function validateAgentTokenChange(from: number, to: number): string | undefined {
   if (to >= from) return undefined;
-  return `the agents' token cannot go back from generation ${from} to ${to}: whoever has token ${from} could go on using it. Set consul:tokens.agentGeneration to ${from + 1}, which makes a new token and revokes all before it`;
+  return (
+    `cannot roll back the agent token from generation ${from} to ${to}: token ${from} would stay valid. Set ` +
+    `consul:tokens.agentGeneration to ${from + 1}, which creates a new token and revokes all earlier ones`
+  );
 }
+
+export type { RolloutTarget as Target }; // ALIAS
+export { getRolloutTarget as targetOf }; // ALIAS
+export { validateTargetChange as refusedStep }; // ALIAS
+export { validateVersionChange as refusedVersion }; // ALIAS
+export { validateCaChange as refusedAuthorities }; // ALIAS

@@ -1,8 +1,8 @@
-import { Cloud } from "../components/ecs/cloud";
-import { Machine, Outcome, Way } from "../components/servers/way";
+import { Cloud, PowerAction } from "../components/ecs/cloud";
+import { CommandResult, Host, Transport } from "../components/servers/way";
 import { askQuorum, Command } from "../consul/machine/commands";
 import { serverPods } from "../consul/pod/pod";
-import { passes, Sample } from "../consul/quorum";
+import { Sample, sampling } from "../consul/quorum";
 
 type Mutable<T> = T extends (infer U)[] | readonly (infer U)[]
   ? Mutable<U>[]
@@ -10,48 +10,52 @@ type Mutable<T> = T extends (infer U)[] | readonly (infer U)[]
     ? { -readonly [K in keyof T]: Mutable<T[K]> }
     : T;
 
-/** One look of a server, for tests to break. */
+/** A sample that tests can modify to simulate a fault. */
 export type MutableSample = Mutable<Sample>;
 
 /** The servers of a FakeCloud. */
 export interface FakeServers {
   readonly names: readonly string[];
   readonly version: string;
-  /** Who leads; the first one unless given. */
+  /** Defaults to the first server. */
   leader?: string;
-  /** Digest of the configuration that each server runs with, by name. */
+  /** Digests of the running configuration by server name. */
   runs?: Record<string, string>;
 }
 
-/** A machine's command as a test reads it: its scripts with their arguments. */
-export const words = (command: Command) => command.map(({ script, args }) => [script, ...args].join(" ")).join("; ");
+/** Formats a command as its scripts and their arguments, for assertions in tests. */
+export function summarizeCommand(command: Command): string {
+  return command.map(({ script, args }) => [script, ...args].join(" ")).join("; ");
+}
 
-export const asksQuorum = (command: Command) => command[0]?.script === askQuorum()[0]?.script;
+export function isQuorumProbe(command: Command): boolean {
+  return command[0]?.script === askQuorum()[0]?.script;
+}
 
 /**
- * Machines that are not there: every one runs, and its server is a healthy voter. For runs of the program without a
- * cloud (npm start, npm run preview), and for tests, which change what the servers say.
+ * A fake ECS API in which every instance is running and every server is a healthy voter. `npm start` and
+ * `npm run preview` use it to run the program offline. Tests subclass it to change the servers' responses.
  */
 export class FakeCloud implements Cloud {
-  /** What was asked of the machines, in order. */
+  /** The commands that were run, in order. */
   readonly commands: Command[] = [];
-  /** User data that was stored, by id. Secret. */
+  /** The stored user data by instance ID. Contains secrets. */
   readonly stored = new Map<string, string>();
-  /** What was asked of the machines' power, such as "stop i-consul-1". */
+  /** The requested power actions, such as "stop i-consul-1". */
   readonly powered: string[] = [];
 
   constructor(protected readonly servers: FakeServers) {}
 
-  /** Notes that a machine has booted with this configuration. */
-  booted(server: string, config: string): void {
-    this.servers.runs = { ...this.servers.runs, [server]: config };
+  /** Records that a server now runs the configuration with this digest. */
+  booted(server: string, configDigest: string): void {
+    this.servers.runs = { ...this.servers.runs, [server]: configDigest };
   }
 
-  machines(): Promise<Machine[]> {
+  machines(): Promise<Host[]> {
     return Promise.resolve(this.servers.names.map((name) => ({ id: `i-${name}`, name, status: "Running" })));
   }
 
-  run(ids: readonly string[], command: Command): Promise<ReadonlyMap<string, Outcome>> {
+  run(ids: readonly string[], command: Command): Promise<ReadonlyMap<string, CommandResult>> {
     this.commands.push(command);
     return Promise.resolve(new Map(ids.map((id) => [id, this.answer(id.replace(/^i-/, ""), command)])));
   }
@@ -61,67 +65,63 @@ export class FakeCloud implements Cloud {
     return Promise.resolve();
   }
 
-  power(id: string, action: "reboot" | "stop" | "start"): Promise<void> {
+  power(id: string, action: PowerAction): Promise<void> {
     this.powered.push(`${action} ${id}`);
     return Promise.resolve();
   }
 
-  /** What one server's machine answers. */
-  protected answer(server: string, command: Command): Outcome {
-    const [call] = command;
-    if (call?.script === "machine/apply.sh") {
-      const [config = "", how] = call.args;
-      this.booted(server, config);
-      return { output: how === "restart" ? "restarted\n" : "reloaded\n" };
+  /** Simulates a command on one server. */
+  protected answer(server: string, command: Command): CommandResult {
+    const [firstCall] = command;
+    if (firstCall?.script === "machine/apply.sh") {
+      const [configDigest = "", action] = firstCall.args;
+      this.booted(server, configDigest);
+      return { output: action === "restart" ? "restarted\n" : "reloaded\n" };
     }
-    if (call?.script === "machine/certificate.sh") return { output: wellDates() };
-    if (!asksQuorum(command)) return { output: "" };
-    return {
-      output: wellLooks(this.servers, server)
-        .map((look) => `${JSON.stringify(look)}\n`)
-        .join(""),
-    };
+    if (firstCall?.script === "machine/certificate.sh") return { output: fakeCertificateDates() };
+    if (isQuorumProbe(command)) return { output: toJsonLines(createHealthySamples(this.servers, server)) };
+    return { output: "" };
   }
 }
 
-/** Pods that are not there: every one runs, and its server is a healthy voter. */
-export function wellPods(count: number, version: string): Way {
+/** Creates a fake Kubernetes transport in which every pod is running and every server is a healthy voter. */
+export function createFakePodTransport(count: number, version: string): Transport {
   const names = serverPods(count, "").map(({ name }) => name);
-  const answer = (name: string, command: Command) => {
-    const looks = asksQuorum(command) ? wellLooks({ names, version }, name) : [];
-    return looks.map((look) => `${JSON.stringify(look)}\n`).join("");
-  };
+  const respond = (server: string, command: Command): CommandResult => ({
+    output: isQuorumProbe(command) ? toJsonLines(createHealthySamples({ names, version }, server)) : "",
+  });
   return {
     names,
     list: () => Promise.resolve(names.map((name) => ({ id: name, name, status: "Running" }))),
-    run: (pods, command) =>
-      Promise.resolve(new Map(pods.map(({ id, name }) => [id, { output: answer(name, command) }] as const))),
+    run: (pods, command) => Promise.resolve(new Map(pods.map(({ id, name }) => [id, respond(name, command)]))),
   };
 }
 
-/** Dates of a certificate that is good for a year, by the machine's clock, as certificate.sh prints them. */
-export function wellDates(): string {
+/** Returns what certificate.sh prints for a certificate that is valid for another year. */
+export function fakeCertificateDates(): string {
   const now = Date.now();
-  const day = (days: number) => new Date(now + days * 86_400_000).toUTCString();
-  return `notBefore=${day(-1)}\nnotAfter=${day(365)}\n${Math.floor(now / 1000)}\n`;
+  const inDays = (days: number) => new Date(now + days * 86_400_000).toUTCString();
+  return `notBefore=${inDays(-1)}\nnotAfter=${inDays(365)}\n${Math.floor(now / 1000)}\n`;
 }
 
-/** What a server of a cluster that is well says of it in one pass, as quorum.sh prints it. */
-export function wellLooks(servers: FakeServers, server: string): MutableSample[] {
-  return Array.from({ length: passes.samples }, () => wellLook(servers, server));
+/** Returns the samples that quorum.sh prints on one server of a healthy cluster. */
+export function createHealthySamples(servers: FakeServers, server: string): MutableSample[] {
+  return Array.from({ length: sampling.samples }, () => createHealthySample(servers, server));
 }
 
-function wellLook({ names, version, leader = names[0], runs = {} }: FakeServers, server: string): MutableSample {
-  const address = (name: string) => `10.0.0.${names.indexOf(name) + 1}:8300`;
-  const judged = { SerfStatus: "alive", Version: version, Healthy: true, Voter: true };
+function createHealthySample(servers: FakeServers, server: string): MutableSample {
+  const { names, version } = servers;
+  const leader = servers.leader ?? names[0];
+  const getAddress = (name: string) => `10.0.0.${names.indexOf(name) + 1}:8300`;
+  const healthy = { SerfStatus: "alive", Version: version, Healthy: true, Voter: true };
   return {
-    leader: address(leader ?? ""),
-    health: { Servers: names.map((Name) => ({ Name, ...judged, Leader: Name === leader, LastIndex: 100 })) },
+    leader: getAddress(leader ?? ""),
+    health: { Servers: names.map((Name) => ({ Name, ...healthy, Leader: Name === leader, LastIndex: 100 })) },
     raft: {
       Servers: names.map((Node) => ({
         ID: `id-of-${Node}`,
         Node,
-        Address: address(Node),
+        Address: getAddress(Node),
         Leader: Node === leader,
         Voter: true,
         LastIndex: 100,
@@ -129,34 +129,18 @@ function wellLook({ names, version, leader = names[0], runs = {} }: FakeServers,
     },
     members: names.map((Name) => ({ Name, Status: 1 })),
     self: { state: server === leader ? "Leader" : "Follower", applied_index: "100" },
-    runs: runs[server] ?? "",
+    runs: servers.runs?.[server] ?? "",
     minQuorum: names.length,
   };
 }
 
-const resourceName = /^\p{L}[\p{L}\p{N}:_.-]{1,127}$/u;
-/** Inputs of the provider's resources that the cloud takes in this form alone (docs/facts/cloud.md, "What the cloud refuses"). */
-const forms: Readonly<Record<string, RegExp>> = {
-  hostName: /^(?=.{2,64}$)[a-z0-9]+([.-][a-z0-9]+)*$/i,
-  instanceName: resourceName,
-  diskName: resourceName,
-  securityGroupName: resourceName,
-  deploymentSetName: resourceName,
-  roleName: /^[\w.-]{1,64}$/,
-  policyName: /^[A-Za-z0-9-]{1,128}$/,
-  bucket: /^[a-z0-9][a-z0-9-]{1,61}[a-z0-9]$/,
-  description: /^.{2,256}$/,
-};
-const tagForm = /^(?!acs:|aliyun)(?!.*https?:\/\/).{0,128}$/i;
-
-/** @throws where the cloud refuses to make a resource of the alicloud provider */
-export function checkInputs(resource: string, inputs: Readonly<Record<string, unknown>>): void {
-  const { tags = {}, userData = "" } = inputs as { tags?: Record<string, string>; userData?: string };
-  const wrong = Object.keys(forms).filter((key) => key in inputs && !forms[key]?.test(String(inputs[key])));
-  const all = Object.entries(tags);
-  if (all.length > 20 || !all.every(([key, value]) => key !== "" && tagForm.test(key) && tagForm.test(value))) {
-    wrong.push("tags");
-  }
-  if (Buffer.from(userData, "base64").length > 32 * 1024) wrong.push("userData");
-  if (wrong.length > 0) throw new Error(`the cloud refuses ${resource}: ${wrong.join(", ")}`);
+function toJsonLines(samples: readonly MutableSample[]): string {
+  return samples.map((sample) => `${JSON.stringify(sample)}\n`).join("");
 }
+
+export { summarizeCommand as words }; // ALIAS
+export { isQuorumProbe as asksQuorum }; // ALIAS
+export { createFakePodTransport as wellPods }; // ALIAS
+export { fakeCertificateDates as wellDates }; // ALIAS
+export { createHealthySamples as wellLooks }; // ALIAS
+export { validateCloudInputs as checkInputs } from "./cloud-validation"; // ALIAS

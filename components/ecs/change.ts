@@ -6,76 +6,118 @@ import { valueOf } from "../value-of";
 export type Tags = Readonly<Record<string, string>>;
 export type Inputs = Readonly<Record<string, unknown>>;
 
-/** What an update does to a server; each effect includes those before it. */
-export type Effect = "none" | "reload" | "restart" | "stop";
+/** How an update affects a server, from least to most disruptive. Each effect includes the ones before it. */
+export type UpdateEffect = "none" | "reload" | "restart" | "stop";
 
-/** Tags that say what a server's machine is to run. What the machine does run, only the machine can say. */
-export function configTags({ config, start, files }: UserData): Tags {
+/** The difference between an instance's current and desired state. */
+export interface InstanceDiff {
+  readonly oldTags: Tags;
+  readonly newTags: Tags;
+  /** The changed inputs that make the provider stop the instance. */
+  readonly stoppingInputs: readonly string[];
+}
+
+const effectDescriptions: Readonly<Record<UpdateEffect, string>> = {
+  none: "no change to Consul",
+  reload: "Consul will reload",
+  restart: "Consul will restart, the instance keeps running",
+  stop: "the instance will stop and start",
+};
+
+/** Instance inputs that can change while it runs (docs/facts/cloud.md). Any other change may stop the instance. */
+const onlineInputs = new Set([
+  "tags",
+  "volumeTags",
+  "instanceName",
+  "description",
+  "securityGroups",
+  "roleName",
+  "deletionProtection",
+  "httpTokens",
+  "httpEndpoint",
+  "internetMaxBandwidthOut",
+  "instanceChargeType",
+  "maintenanceAction",
+  "systemDiskSize",
+  "systemDiskPerformanceLevel",
+  "systemDiskName",
+  "systemDiskDescription",
+  // Listed in ignoreChanges. A change of user data shows up as a change of the tags.
+  "userData",
+  "stoppedMode",
+  // Internal to the provider.
+  "__defaults",
+]);
+
+/** Inputs that only some deployments set. Removing one of these is a real change. */
+const optionalInputs = new Set(["keyName", "deploymentSetId"]);
+
+const maxFilesInPreview = 6;
+
+/** Returns the tags that record the desired configuration. Only the instance itself knows what it actually runs. */
+export function getConfigTags({ config, start, files }: UserData): Tags {
   return { "consul-config": config, "consul-start": start, "consul-files": files };
 }
 
-/** @param stoppedBy inputs of the instance for which the provider stops the machine */
-export function effectOf(before: Tags, wanted: Tags, stoppedBy: readonly string[]): Effect {
-  const differs = (tag: string) => before[tag] !== wanted[tag];
-  if (stoppedBy.length > 0) return "stop";
-  if (!differs("consul-config")) return "none";
-  return differs("consul-start") ? "restart" : "reload";
+/** @param stoppingInputs the result of `findStoppingInputs` */
+export function getUpdateEffect(oldTags: Tags, newTags: Tags, stoppingInputs: readonly string[]): UpdateEffect {
+  const hasChanged = (tag: string) => oldTags[tag] !== newTags[tag];
+  if (stoppingInputs.length > 0) return "stop";
+  if (!hasChanged("consul-config")) return "none";
+  return hasChanged("consul-start") ? "restart" : "reload";
 }
 
-const effects: Readonly<Record<Effect, string>> = {
-  none: "nothing of Consul changes",
-  reload: "Consul reloads",
-  restart: "Consul restarts, the machine runs on",
-  stop: "the machine stops and starts",
-};
-
-/** Inputs of an instance whose change leaves the machine running (docs/facts/cloud.md). Any other one stops it, or may. */
-const harmless = new Set([
-  ...["tags", "volumeTags", "instanceName", "description", "securityGroups", "roleName", "deletionProtection"],
-  ...["httpTokens", "httpEndpoint", "internetMaxBandwidthOut", "instanceChargeType", "maintenanceAction"],
-  ...["systemDiskSize", "systemDiskPerformanceLevel", "systemDiskName", "systemDiskDescription"],
-  // Ignored (ignoreChanges): a change of user data is a change of the tags.
-  ...["userData", "stoppedMode", "__defaults"],
-]);
-
-/** Inputs that the program sets only in some deployments. Removing one of these is a change. */
-const optional = new Set(["keyName", "deploymentSetId"]);
-
-export async function stoppingInputs(oldInputs: Inputs, newInputs: Inputs): Promise<string[]> {
-  const all = new Set([...Object.keys(oldInputs), ...Object.keys(newInputs)]);
+/** Lists the changed inputs for which the provider stops the instance, or may stop it. */
+export async function findStoppingInputs(oldInputs: Inputs, newInputs: Inputs): Promise<string[]> {
+  const keys = new Set([...Object.keys(oldInputs), ...Object.keys(newInputs)]);
   const stopping: string[] = [];
-  for (const key of all) {
-    if (harmless.has(key)) continue;
-    const [old, wanted] = [await plain(oldInputs[key]), await plain(newInputs[key])];
-    // A refresh adds the cloud's own defaults to the old inputs, such as autoRenewPeriod. Nobody asked to change those.
-    if (wanted === undefined && !optional.has(key)) continue;
-    if (stableJson([old]) !== stableJson([wanted])) stopping.push(key);
+  for (const key of keys) {
+    if (onlineInputs.has(key)) continue;
+    const oldValue = await unwrapSecret(oldInputs[key]);
+    const newValue = await unwrapSecret(newInputs[key]);
+
+    // A refresh adds the cloud's defaults, such as autoRenewPeriod, to the old inputs. Their absence is not a change.
+    if (newValue === undefined && !optionalInputs.has(key)) continue;
+    if (stableJson([oldValue]) !== stableJson([newValue])) stopping.push(key);
   }
   return stopping;
 }
 
-function plain(value: unknown): unknown {
-  // A secret input comes as an output.
+/** A resource hook receives secret inputs as outputs. */
+function unwrapSecret(value: unknown): unknown {
   return pulumi.Output.isInstance(value) ? valueOf(value) : value;
 }
 
-/** Says in a preview what the update does to a server, because of which inputs and files. */
-export function announce(
-  server: string,
-  before: Tags,
-  wanted: Tags,
-  stoppedBy: readonly string[],
-  userData: pulumi.Output<UserData>,
-): void {
-  const say = (effect: string, because: readonly string[]) =>
-    void pulumi.log.info(`${server}: ${effect}${because.length > 0 ? ` (${because.join(", ")})` : ""}`);
-  if (["consul-config", "consul-start"].every((tag) => typeof wanted[tag] === "string")) {
-    const effect = effectOf(before, wanted, stoppedBy);
-    userData.apply((own) => {
-      const files = changedFiles(before["consul-files"] ?? "", own);
-      const shown = files.length > 6 ? [...files.slice(0, 5), `${files.length - 5} more`] : files;
-      say(effects[effect], effect === "none" ? [] : [...stoppedBy, ...shown]);
+/** Logs in a preview how the update will affect a server, and which inputs and files cause that. */
+export function logPlannedEffect(server: string, diff: InstanceDiff, userData: pulumi.Output<UserData>): void {
+  const { oldTags, newTags, stoppingInputs } = diff;
+  const log = (description: string, causes: readonly string[]) => {
+    const suffix = causes.length > 0 ? ` (${causes.join(", ")})` : "";
+    void pulumi.log.info(`${server}: ${description}${suffix}`);
+  };
+
+  // The digests are unknown in a preview if they depend on resources that do not exist yet.
+  const digestsAreKnown = ["consul-config", "consul-start"].every((tag) => typeof newTags[tag] === "string");
+  if (digestsAreKnown) {
+    const effect = getUpdateEffect(oldTags, newTags, stoppingInputs);
+    userData.apply((resolved) => {
+      const files = abbreviate(changedFiles(oldTags["consul-files"] ?? "", resolved));
+      log(effectDescriptions[effect], effect === "none" ? [] : [...stoppingInputs, ...files]);
     });
-  } else if (stoppedBy.length > 0) say(effects.stop, stoppedBy);
-  else say("Consul reloads or restarts: it depends on values that the update makes first", []);
+  } else if (stoppingInputs.length > 0) {
+    log(effectDescriptions.stop, stoppingInputs);
+  } else {
+    log("Consul will reload or restart, depending on values that are not known until the update", []);
+  }
 }
+
+function abbreviate(files: readonly string[]): readonly string[] {
+  if (files.length <= maxFilesInPreview) return files;
+  const shown = files.slice(0, maxFilesInPreview - 1);
+  return [...shown, `${files.length - shown.length} more`];
+}
+
+export type { UpdateEffect as Effect }; // ALIAS
+export { getConfigTags as configTags }; // ALIAS
+export { getUpdateEffect as effectOf }; // ALIAS
+export { findStoppingInputs as stoppingInputs }; // ALIAS

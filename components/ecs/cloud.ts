@@ -1,18 +1,28 @@
 import type { Command } from "../../consul/machine/commands";
-import type { Machine, Outcome } from "../servers/way";
+import type { CommandResult, Host } from "../servers/way";
 
-/** The cloud as far as servers need it, by its API (ecs-api.ts). */
+/** The ECS operations that a rollout needs. None of them requires network access to the VPC. */
 export interface Cloud {
-  machines(vpcId: string, tag: { readonly key: string; readonly value: string }): Promise<Machine[]>;
-  /** Runs a command as root on each machine, for 120 s unless given. A failure on one of them is its outcome. */
-  run(ids: readonly string[], command: Command, seconds?: number): Promise<ReadonlyMap<string, Outcome>>;
-  /** For the next boot, and for the metadata service from now on. @param userData in base64; secret @throws MustBeStoppedError */
+  /** Lists the instances in a VPC that have the tag. */
+  machines(vpcId: string, tag: { readonly key: string; readonly value: string }): Promise<Host[]>;
+  /**
+   * Runs a command as root on each instance. A failure on an instance is returned as its result, not thrown.
+   * @param timeoutSeconds defaults to 120
+   */
+  run(ids: readonly string[], command: Command, timeoutSeconds?: number): Promise<ReadonlyMap<string, CommandResult>>;
+  /**
+   * Replaces an instance's user data. The metadata service serves it immediately, and it runs at the next boot.
+   * @param userData base64-encoded; contains secrets
+   * @throws MustBeStoppedError
+   */
   storeUserData(id: string, userData: string): Promise<void>;
-  /** Asks for a reboot, a stop (that keeps the capacity) or a start; returns before it is done, or has begun. */
-  power(id: string, action: "reboot" | "stop" | "start"): Promise<void>;
+  /** Requests a reboot, a stop (which keeps the capacity reserved) or a start. May return before the action begins. */
+  power(id: string, action: PowerAction): Promise<void>;
 }
 
-export const noAssistant = "its Cloud Assistant is not there";
+export type PowerAction = "reboot" | "stop" | "start";
 
-/** The cloud stores user data for machines that are stopped, and for no others. */
+export const assistantOfflineMessage = "the Cloud Assistant agent is not online";
+
+/** ECS rejected new user data because the instance is not stopped. */
 export class MustBeStoppedError extends Error {}

@@ -2,115 +2,155 @@ import { randomUUID } from "crypto";
 import { setTimeout as sleep } from "timers/promises";
 import { Command, commandText } from "../../consul/machine/commands";
 import { CloudConfig } from "../../settings";
-import { Machine, Outcome } from "../servers/way";
-import { Cloud, MustBeStoppedError, noAssistant } from "./cloud";
-import { Call, ecsCaller, InvocationResult } from "./ecs-call";
-import { Failure, Fields } from "./rpc";
+import { CommandResult, Host } from "../servers/way";
+import { assistantOfflineMessage, Cloud, MustBeStoppedError, PowerAction } from "./cloud";
+import { createEcsClient, EcsClient, InvocationResult } from "./ecs-call";
+import { RpcError, RpcParams } from "./rpc";
 
-/** Seconds for which the result of a command is waited for, beyond those that the command may take. */
-const deliverySeconds = 30;
+const defaultTimeoutSeconds = 120;
 
-/** Characters of a command, in base64, that the cloud takes (RunCommand). */
-const commandLimit = 18 * 1024;
+/** How long to wait for a command's result after the command's own timeout. */
+const resultGraceSeconds = 30;
 
-export function ecsApi(config: CloudConfig): Cloud {
-  const call = ecsCaller(config);
-  const RegionId = config.region;
-  return {
-    machines: (VpcId, { key, value }) => machines(call, { RegionId, VpcId, Tag: [{ Key: key, Value: value }] }),
-    run: (ids, command, seconds = 120) => run(call, RegionId, ids, command, seconds),
-    storeUserData: async (id, userData) => {
-      try {
-        await call("ModifyInstanceAttribute", { InstanceId: id, UserData: userData });
-      } catch (error) {
-        const code = wrongStatus(error);
-        throw code === undefined ? error : new MustBeStoppedError(code, { cause: error });
-      }
-    },
-    power: (id, action) => power(call, id, action),
-  };
-}
+/** RunCommand's limit on the length of a base64-encoded command. */
+const maxCommandLength = 18 * 1024;
 
 const powerActions = { reboot: "RebootInstance", stop: "StopInstance", start: "StartInstance" } as const;
 
-async function power(call: Call, InstanceId: string, action: keyof typeof powerActions): Promise<void> {
-  // A capacity that was given back may not be there for the start.
-  const stopped = action === "stop" ? { StoppedMode: "KeepCharging" } : {};
+const unfinishedStatuses = ["Pending", "Running", "Scheduled", "Stopping"];
+
+/** Implements `Cloud` with the ECS API and Cloud Assistant. */
+export function ecsApi(config: CloudConfig): Cloud {
+  const client = createEcsClient(config);
+  const { region } = config;
+  return {
+    machines: (vpcId, { key, value }) =>
+      listInstances(client, { RegionId: region, VpcId: vpcId, Tag: [{ Key: key, Value: value }] }),
+    run: (ids, command, timeoutSeconds = defaultTimeoutSeconds) =>
+      runCommand(client, region, ids, command, timeoutSeconds),
+    storeUserData: (id, userData) => storeUserData(client, id, userData),
+    power: (id, action) => requestPowerAction(client, id, action),
+  };
+}
+
+async function listInstances(client: EcsClient, filter: RpcParams): Promise<Host[]> {
+  const instances: Host[] = [];
+  let nextToken: string | undefined;
+  do {
+    const page = await client("DescribeInstances", { ...filter, MaxResults: 100, NextToken: nextToken });
+    for (const { InstanceId = "", InstanceName = "", Status = "" } of page.Instances?.Instance ?? []) {
+      instances.push({ id: InstanceId, name: InstanceName, status: Status });
+    }
+    nextToken = page.NextToken;
+  } while (nextToken);
+  return instances;
+}
+
+async function storeUserData(client: EcsClient, id: string, userData: string): Promise<void> {
   try {
-    await call(powerActions[action], { InstanceId, ...stopped });
+    await client("ModifyInstanceAttribute", { InstanceId: id, UserData: userData });
   } catch (error) {
-    // The machine is stopped or started already, or changes its state: whoever waits for a state asks again.
-    if (action === "reboot" || wrongStatus(error) === undefined) throw error;
+    const code = getIncorrectStatusCode(error);
+    if (code === undefined) throw error;
+    throw new MustBeStoppedError(code, { cause: error });
   }
 }
 
-/** The cloud's code where a machine's status does not allow an action. */
-function wrongStatus(error: unknown): string | undefined {
-  const { code } = ((error as Error).cause ?? {}) as Partial<Failure>;
+async function requestPowerAction(client: EcsClient, id: string, action: PowerAction): Promise<void> {
+  // Keep the capacity reserved. If it is released, there may be none left when the instance starts again.
+  const stoppedMode = action === "stop" ? "KeepCharging" : undefined;
+  try {
+    await client(powerActions[action], { InstanceId: id, StoppedMode: stoppedMode });
+  } catch (error) {
+    // For a stop or a start, this error means that the instance is already in that state or is in transition. The
+    // caller polls the status and repeats the request if necessary.
+    const canIgnore = action !== "reboot" && getIncorrectStatusCode(error) !== undefined;
+    if (!canIgnore) throw error;
+  }
+}
+
+/** Returns the ECS error code if the instance's status did not allow the action. */
+function getIncorrectStatusCode(error: unknown): string | undefined {
+  const { code } = ((error as Error).cause ?? {}) as Partial<RpcError>;
   return code?.startsWith("IncorrectInstanceStatus") ? code : undefined;
 }
 
-async function machines(call: Call, filter: Fields): Promise<Machine[]> {
-  const found: Machine[] = [];
-  let NextToken: string | undefined;
-  do {
-    const page = await call("DescribeInstances", { ...filter, MaxResults: 100, NextToken });
-    const all = page.Instances?.Instance ?? [];
-    found.push(
-      ...all.map(({ InstanceId: id = "", InstanceName: name = "", Status: status = "" }) => ({ id, name, status })),
-    );
-    NextToken = page.NextToken;
-  } while (NextToken);
-  return found;
-}
-
-async function run(call: Call, RegionId: string, ids: readonly string[], command: Command, seconds: number) {
-  // "Running" says nothing of the machine's system: what is sent before its agent is there comes back as failed.
-  const status = await call("DescribeCloudAssistantStatus", { RegionId, InstanceId: ids });
-  const known = status.InstanceCloudAssistantStatusSet?.InstanceCloudAssistantStatus ?? [];
-  const ready = ids.filter((id) => known.some((s) => s.InstanceId === id && s.CloudAssistantStatus === "true"));
-  const absent = ids.filter((id) => !ready.includes(id));
-  const outcomes = new Map<string, Outcome>(absent.map((id) => [id, { problem: noAssistant }]));
-  if (ready.length === 0) return outcomes;
-  const CommandContent = Buffer.from(commandText(command)).toString("base64");
-  if (CommandContent.length > commandLimit) {
-    throw new Error(`a command has ${CommandContent.length} characters in base64, the cloud takes ${commandLimit}`);
+async function runCommand(
+  client: EcsClient,
+  region: string,
+  ids: readonly string[],
+  command: Command,
+  timeoutSeconds: number,
+): Promise<Map<string, CommandResult>> {
+  const onlineIds = await filterOnlineAgents(client, region, ids);
+  const results = new Map<string, CommandResult>();
+  for (const id of ids) {
+    if (!onlineIds.includes(id)) results.set(id, { problem: assistantOfflineMessage });
   }
-  const { InvokeId } = await call("RunCommand", {
-    RegionId,
+  if (onlineIds.length === 0) return results;
+
+  const { InvokeId } = await client("RunCommand", {
+    RegionId: region,
     Type: "RunShellScript",
     Name: "consul-pulumi",
-    CommandContent,
+    CommandContent: encodeCommand(command),
     ContentEncoding: "Base64",
-    InstanceId: ready,
-    Timeout: seconds,
-    // The same for each try: a command whose answer was lost does not run twice.
+    InstanceId: onlineIds,
+    Timeout: timeoutSeconds,
+    // An idempotency token. Retries reuse it, so a command does not run twice if a response is lost.
     ClientToken: randomUUID(),
   });
-  const sent = Date.now();
-  const deadline = sent + (seconds + deliverySeconds) * 1000;
+
+  const sentAt = Date.now();
+  const deadline = sentAt + (timeoutSeconds + resultGraceSeconds) * 1000;
   for (;;) {
-    // Nearly every command is one look at a server, and a change waits for a dozen of them.
-    await sleep(Date.now() - sent < 5000 ? 300 : 1000);
-    const results = { RegionId, InvokeId, ContentEncoding: "Base64", MaxResults: 50 };
-    const { Invocation } = await call("DescribeInvocationResults", results);
-    for (const result of Invocation?.InvocationResults?.InvocationResult ?? []) {
-      const outcome = outcomeOf(result);
-      if (result.InstanceId !== undefined && outcome) outcomes.set(result.InstanceId, outcome);
+    // Poll quickly at first: most commands are short probes, and updating one server takes about a dozen of them.
+    await sleep(Date.now() - sentAt < 5000 ? 300 : 1000);
+
+    const params = { RegionId: region, InvokeId, ContentEncoding: "Base64", MaxResults: 50 };
+    const { Invocation } = await client("DescribeInvocationResults", params);
+    for (const invocation of Invocation?.InvocationResults?.InvocationResult ?? []) {
+      const result = toCommandResult(invocation);
+      if (invocation.InstanceId !== undefined && result) results.set(invocation.InstanceId, result);
     }
-    const missing = ids.filter((id) => !outcomes.has(id));
-    if (missing.length === 0) return outcomes;
-    if (Date.now() > deadline) for (const id of missing) outcomes.set(id, { problem: "its answer did not come" });
+
+    const pendingIds = ids.filter((id) => !results.has(id));
+    if (pendingIds.length === 0) return results;
+    if (Date.now() > deadline) {
+      // The loop polls once more, so a result that arrives at the last moment still replaces this one.
+      for (const id of pendingIds) results.set(id, { problem: "timed out waiting for the command's result" });
+    }
   }
 }
 
-/** The outcome of an invocation that has ended; undefined while it goes on. */
-function outcomeOf(result: InvocationResult): Outcome | undefined {
-  const { InvocationStatus: status, ExitCode: exitCode, Output = "", ErrorCode, ErrorInfo } = result;
-  if (["Pending", "Running", "Scheduled", "Stopping", undefined].includes(status)) return undefined;
-  const text = Buffer.from(Output, "base64").toString();
-  if (status === "Success") return { output: text };
-  const said = [ErrorCode, ErrorInfo, text.trim().split("\n").at(-1)].filter(Boolean).join(", ");
-  const problem = `the command ended as ${status ?? ""}${exitCode ? ` (${exitCode})` : ""}: ${said}`;
-  return exitCode ? { problem, ran: true } : { problem };
+/** An instance is "Running" before its Cloud Assistant agent has started. A command sent that early fails. */
+async function filterOnlineAgents(client: EcsClient, region: string, ids: readonly string[]): Promise<string[]> {
+  const response = await client("DescribeCloudAssistantStatus", { RegionId: region, InstanceId: ids });
+  const agents = response.InstanceCloudAssistantStatusSet?.InstanceCloudAssistantStatus ?? [];
+  return ids.filter((id) => agents.some((agent) => agent.InstanceId === id && agent.CloudAssistantStatus === "true"));
+}
+
+function encodeCommand(command: Command): string {
+  const content = Buffer.from(commandText(command)).toString("base64");
+  if (content.length > maxCommandLength) {
+    throw new Error(
+      `the command is too long for Cloud Assistant: ${content.length} characters in base64, ` +
+        `the limit is ${maxCommandLength}`,
+    );
+  }
+  return content;
+}
+
+/** Returns undefined if the invocation has not finished yet. */
+function toCommandResult(invocation: InvocationResult): CommandResult | undefined {
+  const { InvocationStatus: status, ExitCode: exitCode, Output = "", ErrorCode, ErrorInfo } = invocation;
+  if (status === undefined || unfinishedStatuses.includes(status)) return undefined;
+
+  const output = Buffer.from(Output, "base64").toString();
+  if (status === "Success") return { output };
+
+  const lastLine = output.trim().split("\n").at(-1);
+  const details = [ErrorCode, ErrorInfo, lastLine].filter(Boolean).join(", ");
+  if (!exitCode) return { problem: `the command ended with status ${status}: ${details}` };
+  return { problem: `the command ended with status ${status} (exit code ${exitCode}): ${details}`, ran: true };
 }

@@ -1,52 +1,68 @@
 import * as pulumi from "@pulumi/pulumi";
-import { Way } from "../servers/way";
+import { Host, Transport } from "../servers/way";
 import { valueOf } from "../value-of";
-import { Cloud, noAssistant } from "./cloud";
+import { assistantOfflineMessage, Cloud } from "./cloud";
 
-export interface MachineWayArgs {
+export interface EcsTransportArgs {
   readonly cloud: Pick<Cloud, "machines" | "run">;
   readonly servers: readonly string[];
   readonly vpcId: pulumi.Input<string>;
-  /** The tag by which the servers' machines are found: their ids are not known before the engine has made them. */
+  /** Identifies the servers' instances. Their IDs are not available until Pulumi has processed each instance. */
   readonly tag: { readonly key: string; readonly value: string };
 }
 
-/** The way to servers on ECS: Cloud Assistant, which needs no way into the machines' network. */
-export function machineWay({ cloud, servers, vpcId, tag }: MachineWayArgs): Way {
+/** See "Cloud Assistant" in docs/facts/cloud.md. */
+const outdatedAssistantHint =
+  "if no server has ever accepted a command, the image's Cloud Assistant agent may be too old to support metadata " +
+  "tokens: set consul:servers.metadataTokens to optional";
+
+/** Creates a transport that reaches servers on ECS through Cloud Assistant, so it needs no route into the VPC. */
+export function createEcsTransport({ cloud, servers, vpcId, tag }: EcsTransportArgs): Transport {
   return {
     names: servers,
+
     list: async () => {
-      const vpc = await valueOf(pulumi.output(vpcId));
-      const found = await cloud.machines(vpc, tag);
-      return servers.map((name) => {
-        const own = found.filter((candidate) => candidate.name === name);
-        const [machine] = own;
-        if (machine && own.length === 1) {
-          const action = machine.status === "Stopped" ? "StartInstance" : "RebootInstance";
-          return { ...machine, restart: `aliyun ecs ${action} --InstanceId ${machine.id}` };
-        }
-        const none =
-          `none of its name is tagged ${tag.key} ${tag.value} in ${vpc}; \`pulumi up --refresh\` makes one, before it ` +
-          `changes any other server. Where the cloud has no more of its image or type, give ${name} an imageId or ` +
-          "instanceType of its own in consul:servers.nodes first";
-        const several = `${own.map(({ id }) => id).join(", ")} have its name and tag; rename all but the server's own`;
-        return { id: machine ? several : none, name, status: "missing" };
-      });
+      const resolvedVpcId = await valueOf(pulumi.output(vpcId));
+      const instances = await cloud.machines(resolvedVpcId, tag);
+      return servers.map((server) => selectInstance(server, instances, resolvedVpcId, tag));
     },
-    run: async (machines, command, seconds) => {
-      const ids = machines.map(({ id }) => id);
-      const outcomes = new Map(ids.length === 0 ? [] : await cloud.run(ids, command, seconds));
-      const silent = [...outcomes.values()].every((outcome) => "problem" in outcome && outcome.problem === noAssistant);
-      const [first] = ids;
-      // Said once, for the first of all servers.
-      if (silent && first && ids.length === servers.length) {
-        outcomes.set(first, { problem: `${noAssistant}; ${oldAssistant}` });
-      }
-      return outcomes;
+
+    run: async (hosts, command, timeoutSeconds) => {
+      const ids = hosts.map(({ id }) => id);
+      const [firstId] = ids;
+      if (firstId === undefined) return new Map();
+
+      const results = new Map(await cloud.run(ids, command, timeoutSeconds));
+      const allAgentsOffline =
+        ids.length === servers.length &&
+        [...results.values()].every((result) => "problem" in result && result.problem === assistantOfflineMessage);
+      // Add the hint to one result only, so that it is shown once.
+      if (allAgentsOffline) results.set(firstId, { problem: `${assistantOfflineMessage}; ${outdatedAssistantHint}` });
+      return results;
     },
   };
 }
 
-/** docs/facts/cloud.md, "Cloud Assistant" */
-const oldAssistant =
-  "if no server ever took a command, the image's Cloud Assistant may be older than metadata tokens: set consul:servers.metadataTokens to optional";
+/** Returns the server's instance. Unless exactly one instance has its name, returns a "missing" host that says why. */
+function selectInstance(server: string, instances: readonly Host[], vpcId: string, tag: EcsTransportArgs["tag"]): Host {
+  const matches = instances.filter(({ name }) => name === server);
+  const [instance] = matches;
+
+  if (!instance) {
+    const explanation =
+      `no instance with this name is tagged ${tag.key}=${tag.value} in ${vpcId}; \`pulumi up --refresh\` ` +
+      "recreates it before changing any other server. If its image or instance type is no longer available, first " +
+      `set an imageId or instanceType for ${server} in consul:servers.nodes`;
+    return { id: explanation, name: server, status: "missing" };
+  }
+  if (matches.length > 1) {
+    const ids = matches.map(({ id }) => id).join(", ");
+    const explanation = `several instances have this name and tag (${ids}); rename those that do not run this server`;
+    return { id: explanation, name: server, status: "missing" };
+  }
+
+  const action = instance.status === "Stopped" ? "StartInstance" : "RebootInstance";
+  return { ...instance, restart: `aliyun ecs ${action} --InstanceId ${instance.id}` };
+}
+
+export { createEcsTransport as machineWay }; // ALIAS

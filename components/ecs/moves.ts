@@ -3,47 +3,64 @@ import { movedServers, Place, placesTag } from "../../consul/machine/place";
 import { EcsServersSettings } from "../../settings";
 import { hookBeforeUpdate } from "../hook";
 
-const tag = "consul-places";
+/** The security group tag that records each server's placement. */
+const placementTagKey = "consul-places";
+
+/** The tags and the hook to attach to the servers' security group. */
+export interface PlacementGuard {
+  readonly tags: Record<string, string>;
+  readonly beforeUpdate: pulumi.ResourceHook;
+}
 
 /**
- * Refuses to move a server. For another zone or category of the system disk the provider makes a new machine beside the old
- * one; for another key a new, empty data disk. The engine calls no update hook for a replacement, so the gate would not be
- * asked. The servers' security group changes before any machine does: its tag says where they are, and its hook refuses.
- * @param lost servers that may move: the machine of a lost server is gone, so a new machine endangers nothing
- * @param untilSpared returns once one of these may go. @throws where the server is needed after all
+ * Rejects changes that would replace a server without going through the quorum gate.
+ *
+ * A different zone or system disk category makes the provider create a new instance next to the old one, and a
+ * different KMS key creates a new, empty data disk. Pulumi calls no update hook for a replacement. The security group
+ * is updated before any instance, so a tag on the group records the placement, and its update hook rejects a change.
+ *
+ * @param lost servers that may be replaced: their instance is already gone, so a new one puts nothing at risk
+ * @param waitUntilSafeToStop called for each lost server to replace; must throw if quorum depends on it after all
  */
-export function guardMoves(
+export function createPlacementGuard(
   name: string,
   settings: EcsServersSettings,
   lost: readonly string[],
-  untilSpared: (server: string) => Promise<unknown>,
-) {
-  const places = settings.nodes.map((node): Place => ({
+  waitUntilSafeToStop: (server: string) => Promise<unknown>,
+): PlacementGuard {
+  const placements = settings.nodes.map((node): Place => ({
     name: node.name,
     zone: node.zone,
-    systemDiskCategory: categoryOf(settings, node),
+    systemDiskCategory: getSystemDiskCategory(settings, node),
     dataDiskKey: settings.dataDisk.kmsKeyId,
   }));
-  const preview = pulumi.runtime.isDryRun();
+  const isPreview = pulumi.runtime.isDryRun();
+
   const beforeUpdate = hookBeforeUpdate(`${name}-moves`, async ({ oldInputs }) => {
     const { tags = {} } = (oldInputs ?? {}) as { tags?: Record<string, string> };
-    const moved = movedServers(tags[tag] ?? "", places);
-    const refused = moved.filter((server) => !lost.includes(server));
-    if (refused.length > 0) {
+    const moved = movedServers(tags[placementTagKey] ?? "", placements);
+    const rejected = moved.filter((server) => !lost.includes(server));
+    if (rejected.length > 0) {
       throw new pulumi.RunError(
-        `${refused.join(", ")} cannot be moved to another zone, to a system disk of another category or to a data disk of another key: that takes a new machine or disk, ` +
-          "made without asking the other servers. Make servers of other names there and take these away (docs/servers.md); " +
-          "one that is lost may come back there once consul:gate.skip names it",
+        `cannot change the zone, system disk category or data disk KMS key of ${rejected.join(", ")}: this would ` +
+          "replace the instance or its disk without a quorum check. Add servers with new names and the new settings, " +
+          "then remove the old ones (docs/servers.md). To recreate a lost server with the new settings, add it to " +
+          "consul:gate.skip",
       );
     }
-    if (!preview) for (const server of moved) await untilSpared(server);
+
+    if (isPreview) return;
+    for (const server of moved) await waitUntilSafeToStop(server);
   });
-  return { tags: { [tag]: placesTag(places) }, beforeUpdate };
+
+  return { tags: { [placementTagKey]: placesTag(placements) }, beforeUpdate };
 }
 
-export function categoryOf(
-  { systemDisk }: Pick<EcsServersSettings, "systemDisk">,
-  { systemDiskCategory }: EcsServersSettings["nodes"][number],
+export function getSystemDiskCategory(
+  settings: Pick<EcsServersSettings, "systemDisk">,
+  node: EcsServersSettings["nodes"][number],
 ): string {
-  return systemDiskCategory ?? systemDisk.category;
+  return node.systemDiskCategory ?? settings.systemDisk.category;
 }
+
+export { createPlacementGuard as guardMoves }; // ALIAS

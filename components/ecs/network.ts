@@ -8,13 +8,14 @@ import { Scope } from "../scope";
 export interface NetworkArgs {
   readonly servers: Pick<EcsServersSettings, "vpcId" | "nodes" | "allowedCidrs" | "grpc">;
   readonly datacenter: string;
+  /** Whether the agents' networks may also reach the HTTPS API. */
   readonly apiForNodes: boolean;
   readonly tags: Readonly<Record<string, string>>;
-  /** Called before a change of the group, in previews too: the group is changed before any server is. */
+  /** Runs before the group is updated, also in previews. The group is updated before any server. */
   readonly beforeUpdate: pulumi.ResourceHook;
 }
 
-/** The servers' security group: who reaches which port. Nothing else gets in, and there is no public address. */
+/** Creates the servers' security group. All other inbound traffic is denied, and the servers have no public IP. */
 export function createSecurityGroup(
   name: string,
   args: NetworkArgs,
@@ -27,37 +28,41 @@ export function createSecurityGroup(
       securityGroupName: `consul-${datacenter}-servers`,
       description: "Consul servers: RPC and gossip from servers and agents, HTTPS from the API networks",
       vpcId: servers.vpcId,
-      // Members get no way around the rules below.
+      // The rules below also apply to traffic between members of the group.
       innerAccessPolicy: "Drop",
       tags,
     },
     { ...opts, hooks: { beforeUpdate: [beforeUpdate] } },
   );
-  const allow = (what: string, ipProtocol: string, port: number, cidrIp: string, description: string) => {
+
+  const allow = (ruleName: string, ipProtocol: string, port: number, cidrIp: string, description: string) => {
     const rule = { securityGroupId: group.id, ipProtocol, cidrIp, description };
-    allowIngress(`${name}-${what}-${cidrIp.replace("/", "-")}`, port, rule, opts);
+    allowIngress(`${name}-${ruleName}-${cidrIp.replace("/", "-")}`, port, rule, opts);
   };
-  const { api, nodes: agentNetworks } = servers.allowedCidrs;
-  const own = servers.nodes.map(({ address }) => `${address}/32`);
-  for (const cidr of new Set([...own, ...agentNetworks])) {
+  const { api: apiCidrs, nodes: agentCidrs } = servers.allowedCidrs;
+
+  const serverCidrs = servers.nodes.map(({ address }) => `${address}/32`);
+  for (const cidr of new Set([...serverCidrs, ...agentCidrs])) {
     allow("rpc", "tcp", ports.rpc, cidr, "RPC");
     allow("gossip-tcp", "tcp", ports.gossip, cidr, "Gossip");
     allow("gossip-udp", "udp", ports.gossip, cidr, "Gossip");
   }
-  for (const cidr of new Set([...api, ...(apiForNodes ? agentNetworks : [])])) {
+
+  const clientCidrs = apiForNodes ? [...apiCidrs, ...agentCidrs] : apiCidrs;
+  for (const cidr of new Set(clientCidrs)) {
     allow("https", "tcp", ports.https, cidr, "HTTPS API and UI");
     if (servers.grpc) allow("grpc", "tcp", ports.grpc, cidr, "gRPC with TLS");
   }
   return group;
 }
 
-/** Gossip goes both ways: a cluster's own security group may not let the servers in. */
-export function openNodesToServers(
+/** Gossip is bidirectional, and the Kubernetes nodes' security group may not admit the servers by default. */
+export function allowGossipFromServers(
   scope: Scope,
   securityGroupId: pulumi.Input<string>,
-  servers: readonly string[],
+  serverAddresses: readonly string[],
 ): void {
-  for (const address of servers) {
+  for (const address of serverAddresses) {
     for (const ipProtocol of ["tcp", "udp"]) {
       const rule = { securityGroupId, ipProtocol, cidrIp: `${address}/32`, description: "Gossip from a Consul server" };
       allowIngress(`${scope.name}-nodes-gossip-${ipProtocol}-${address}`, ports.gossip, rule, scope.opts);
@@ -72,6 +77,8 @@ function allowIngress(
   opts: pulumi.CustomResourceOptions,
 ): void {
   // Without nicType the provider sends "<nil>", and its documented default is wrong in a VPC (docs/facts/cloud.md).
-  const same = { type: "ingress", policy: "accept", priority: 1, nicType: "intranet" };
-  new SecurityGroupRule(name, { ...rule, ...same, portRange: `${port}/${port}` }, opts);
+  const common = { type: "ingress", policy: "accept", priority: 1, nicType: "intranet" };
+  new SecurityGroupRule(name, { ...rule, ...common, portRange: `${port}/${port}` }, opts);
 }
+
+export { allowGossipFromServers as openNodesToServers }; // ALIAS

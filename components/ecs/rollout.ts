@@ -2,162 +2,212 @@ import * as pulumi from "@pulumi/pulumi";
 import { certificateDates, revokeTokens } from "../../consul/machine/commands";
 import { UserData } from "../../consul/machine/user-data";
 import { sameVersion } from "../../consul/releases";
-import { refusedStep } from "../../consul/upgrade";
+import { validateTargetChange } from "../../consul/upgrade";
 import { Settings } from "../../settings";
 import { RolloutArgs } from "../servers/args";
-import { isNewSigner } from "../servers/generations";
+import { changesSigningCa } from "../servers/generations";
 import { Rollout } from "../servers/rollout";
-import { progress } from "../servers/way";
+import { logProgress } from "../servers/way";
 import { hookBeforeUpdate } from "../hook";
 import { valueOf } from "../value-of";
-import { announce, effectOf, stoppingInputs, Tags } from "./change";
+import { findStoppingInputs, getUpdateEffect, InstanceDiff, logPlannedEffect, Tags } from "./change";
 import { Cloud } from "./cloud";
-import { MachineWayArgs, machineWay } from "./machine-way";
-import { ServerChange } from "./server-change";
+import { createEcsTransport, EcsTransportArgs } from "./machine-way";
+import { ApplyMode, ServerUpdater } from "./server-change";
 
-export interface MachineRolloutArgs extends MachineWayArgs, Pick<RolloutArgs, "trust" | "pause"> {
+export interface EcsRolloutArgs extends EcsTransportArgs, Pick<RolloutArgs, "trust" | "pause"> {
   readonly cloud: Cloud;
   readonly name: string;
   readonly settings: RolloutArgs["settings"] & Pick<Settings, "downloadMirror" | "downloadSha256">;
 }
 
-/** Brings servers on machines to what they are to run, one after another, while the others carry the cluster. */
-export class MachineRollout extends Rollout {
-  private readonly change: ServerChange;
+/** Updates Consul servers on ECS one at a time, while the others keep quorum. */
+export class EcsRollout extends Rollout {
+  private readonly updater: ServerUpdater;
 
-  constructor(private readonly args: MachineRolloutArgs) {
-    super({ ...args, way: machineWay(args), askDates: certificateDates, revokeTokens });
-    this.change = new ServerChange({ ...args, way: this.way });
+  constructor(private readonly args: EcsRolloutArgs) {
+    super({ ...args, way: createEcsTransport(args), askDates: certificateDates, revokeTokens });
+    const { cloud, settings } = args;
+    this.updater = new ServerUpdater({ cloud, settings, transport: this.way, pollIntervalMs: args.pause });
   }
 
   /**
-   * The hook for a server's instance, which the engine knows by its name: that never changes. The server is brought to what
-   * it is to run before the engine commits the tags that say so, so the next `up` asks again after a failure.
+   * Creates the beforeUpdate hook for a server's instance. The hook applies the new configuration before Pulumi saves
+   * the tags that record it. After a failure the old tags remain, so the next `pulumi up` tries again.
    */
   updateHook(server: string, userData: pulumi.Output<UserData>): pulumi.ResourceHook {
-    const preview = pulumi.runtime.isDryRun();
-    return hookBeforeUpdate(`${this.args.name}-${server}-quorum-gate`, async ({ oldInputs = {}, newInputs = {} }) => {
-      const before = (oldInputs.tags ?? {}) as Tags;
-      const refusal = refusedStep(before, this.target);
-      if (refusal !== undefined && !this.gate.skips(server)) {
-        throw new pulumi.RunError(`${server} is not updated: ${refusal}`);
+    const isPreview = pulumi.runtime.isDryRun();
+    // Pulumi's state refers to hooks by name, so this name must never change.
+    const hookName = `${this.args.name}-${server}-quorum-gate`;
+
+    return hookBeforeUpdate(hookName, async ({ oldInputs = {}, newInputs = {} }) => {
+      const oldTags = (oldInputs.tags ?? {}) as Tags;
+      const newTags = (newInputs.tags ?? {}) as Tags;
+      const error = validateTargetChange(oldTags, this.target);
+      if (error !== undefined && !this.gate.skips(server)) {
+        throw new pulumi.RunError(`cannot update ${server}: ${error}`);
       }
-      const stoppedBy = await stoppingInputs(oldInputs, newInputs);
-      const after = (newInputs.tags ?? {}) as Tags;
-      if (preview) return void announce(server, before, after, stoppedBy, userData);
-      await this.update(server, before, after, stoppedBy, await valueOf(userData));
+
+      const diff = { oldTags, newTags, stoppingInputs: await findStoppingInputs(oldInputs, newInputs) };
+      if (isPreview) logPlannedEffect(server, diff, userData);
+      else await this.updateServer(server, diff, await valueOf(userData));
     });
   }
 
-  private async update(server: string, before: Tags, after: Tags, stoppedBy: readonly string[], userData: UserData) {
-    const effect = effectOf(before, after, stoppedBy);
-    if (effect === "none") return;
-    await this.renewal.untilValid();
-    // Servers get certificates of another authority one by one, each with its turn below, once all nodes trust the authority.
-    if (!isNewSigner(before, this.target)) await this.renewal.renewDue();
-    const step = this.stepFrom(before);
-    // A reload takes nothing down, so nobody is asked how the others are. Only the order of keys and authorities is waited for.
-    if (effect === "reload" && step) {
-      await this.gate.until(`${server} is not updated (configuration)`, server, async () => {
-        return { reasons: await step(this.gate.counted(await this.way.list(), server)) };
-      });
-    }
-    const changed = stoppedBy.length > 0 ? stoppedBy.join(", ") : "configuration";
-    const untilSpared = () => this.untilSpared(server, before, changed);
-    if (effect !== "reload") await untilSpared();
-    const otherVersion = before["consul-version"] !== this.target["consul-version"];
-    const how = effect === "reload" ? "reload" : otherVersion ? "upgrade" : "restart";
-    try {
-      await this.change.bring(server, userData, how, untilSpared);
-    } catch (error) {
-      // The update does not wait for a server that gate.skip names. Each later `up` looks again at what that server runs.
-      if (!this.gate.skips(server)) throw error;
-      await pulumi.log.warn(`${(error as Error).message}; consul:gate.skip names ${server}, so the update goes on`);
-    }
-    if (effect === "stop") progress(`${server}: its machine stops now`);
+  /** @param change what is being changed, for the error message */
+  untilSpared(server: string, oldTags: Tags, change: string): Promise<void> {
+    return this.gate.waitUntilSafeToStop(server, change, this.stepFrom(oldTags));
   }
 
-  untilSpared(server: string, before: Tags, changed: string): Promise<void> {
-    return this.gate.untilSpared(server, changed, this.stepFrom(before));
-  }
-
-  /** The order in which servers are changed: those without a machine and those that gate.skip names come first. */
+  /** Returns the servers in update order. Those without an instance and those in gate.skip come first. */
   order(): pulumi.Output<readonly string[]> {
     const { names } = this.way;
-    const inOrder = (missing: readonly string[]) => {
+    const sortServers = (missing: readonly string[]) => {
       const first = names.filter((name) => missing.includes(name) || this.gate.skips(name));
       return [...first, ...names.filter((name) => !first.includes(name))];
     };
-    if (pulumi.runtime.isDryRun()) return pulumi.output(inOrder([]));
-    // The first change needs the answers.
-    void this.renewal.dates();
-    // Where the cloud does not answer, the gate says so as soon as it matters.
-    const machines = this.way.list().catch(() => []);
-    const missing = machines.then((all) => all.filter(({ status }) => status === "missing").map(({ name }) => name));
-    return pulumi.output(missing.then(inOrder));
+    if (pulumi.runtime.isDryRun()) return pulumi.output(sortServers([]));
+
+    // Prefetch, because the first server's update needs the certificate status.
+    void this.renewal.getStatuses();
+    return pulumi.output(this.listMissingServers().then(sortServers));
   }
 
   /**
-   * Resolves once every server is a healthy voter of the wanted version and runs the wanted configuration. One that runs
-   * something else, although its machine was updated, is brought there. No resource says so: a check that failed leaves no
-   * trace that the next `up` could take for success.
-   * @param updated whether each machine is as the settings want it; a run with `--target` leaves others as they were
+   * Resolves once every server is a healthy voter with the target version and configuration. Repairs drift: a server
+   * whose tags are current but which runs a different configuration is updated again.
+   *
+   * This runs in every `pulumi up` and is deliberately not a resource, so a failed check leaves nothing in the state
+   * that the next run could mistake for success.
+   *
+   * @param upToDate for each server, whether its instance matches the settings. `--target` can leave some unchanged.
    */
-  ready(updated: readonly pulumi.Output<boolean>[], userData: readonly pulumi.Output<UserData>[]): pulumi.Output<void> {
+  ready(
+    upToDate: readonly pulumi.Output<boolean>[],
+    userData: readonly pulumi.Output<UserData>[],
+  ): pulumi.Output<void> {
     if (pulumi.runtime.isDryRun()) return pulumi.output(undefined);
-    const lost = this.way.names.filter((name) => this.gate.skips(name));
-    if (lost.length > 0) {
-      void pulumi.log.warn(`nothing is expected of ${lost.join(", ")}: consul:gate.skip names what is lost`);
+
+    const skipped = this.way.names.filter((name) => this.gate.skips(name));
+    if (skipped.length > 0) {
+      void pulumi.log.warn(`skipping health checks for ${skipped.join(", ")}: listed as lost in consul:gate.skip`);
     }
-    const ready = pulumi.output({ wanted: [...userData], updated: [...updated] }).apply(({ wanted, updated }) => {
-      const names = this.way.names.filter((_, i) => updated[i] !== false);
-      return this.finish(wanted, names);
+
+    const ready = pulumi.output({ userData: [...userData], upToDate: [...upToDate] }).apply((resolved) => {
+      const updatedServers = this.way.names.filter((_, i) => resolved.upToDate[i] !== false);
+      return this.verifyAndRepair(resolved.userData, updatedServers);
     });
-    // The wait depends on user data, which is secret. The result, that the servers are well, is not.
+    // The user data is secret, but the fact that the servers are healthy is not.
     return pulumi.unsecret(ready);
   }
 
-  private async finish(wanted: readonly UserData[], updated: readonly string[]): Promise<void> {
-    const { names } = this.way;
-    const left = names.filter((name) => !updated.includes(name));
-    if (left.length > 0) {
-      await pulumi.log.warn(`${left.join(", ")}: not updated by this run; \`pulumi up\` without --target does it`);
-    }
-    // An `up` without a change also ends an expiry. Servers that --target left out may not trust the new authority yet.
-    const renewed = left.length === 0 ? this.renewal.renewDue() : undefined;
-    const [all] = await Promise.all([this.outdatedOnceWell(wanted, []), renewed]);
-    const outdated = all.filter((name) => updated.includes(name));
-    if (outdated.length === 0) return;
+  private async listMissingServers(): Promise<string[]> {
+    // If the ECS API fails, the quorum gate reports that as soon as it matters.
+    const instances = await this.way.list().catch(() => []);
+    return instances.filter(({ status }) => status === "missing").map(({ name }) => name);
+  }
+
+  private async updateServer(server: string, diff: InstanceDiff, userData: UserData): Promise<void> {
+    const { oldTags, newTags, stoppingInputs } = diff;
+    const effect = getUpdateEffect(oldTags, newTags, stoppingInputs);
+    if (effect === "none") return;
+
     await this.renewal.untilValid();
-    for (const server of outdated) {
-      const own = wanted[names.indexOf(server)];
-      if (own) await this.change.bring(server, own, "reload", () => this.untilSpared(server, {}, "configuration"));
+    // Certificates from a new CA must wait until all nodes trust it. Each server then gets its own in its turn, below.
+    if (!changesSigningCa(oldTags, this.target)) await this.renewal.renewExpiring();
+
+    const change = stoppingInputs.length > 0 ? stoppingInputs.join(", ") : "configuration";
+    const waitUntilSafeToStop = () => this.untilSpared(server, oldTags, change);
+    let mode: ApplyMode;
+    if (effect === "reload") {
+      // A reload stops nothing, so it needs no quorum check. It must still respect the order of a rotation.
+      await this.waitForRotationStep(server, oldTags);
+      mode = "reload";
+    } else {
+      await waitUntilSafeToStop();
+      mode = oldTags["consul-version"] === this.target["consul-version"] ? "restart" : "upgrade";
     }
-    await this.outdatedOnceWell(wanted, updated);
+
+    try {
+      await this.updater.applyConfig(server, userData, mode, waitUntilSafeToStop);
+    } catch (error) {
+      // A server in gate.skip must not hold up the rollout. Later runs check its configuration again.
+      if (!this.gate.skips(server)) throw error;
+      await pulumi.log.warn(`${(error as Error).message}; continuing because ${server} is listed in consul:gate.skip`);
+    }
+
+    // The provider stops the instance after this hook returns.
+    if (effect === "stop") logProgress(`${server}: stopping the instance`);
+  }
+
+  private async waitForRotationStep(server: string, oldTags: Tags): Promise<void> {
+    const rotationStep = this.stepFrom(oldTags);
+    if (!rotationStep) return;
+
+    await this.gate.until(`cannot update ${server} (configuration)`, server, async () => {
+      const peers = this.gate.counted(await this.way.list(), server);
+      return { reasons: await rotationStep(peers) };
+    });
+  }
+
+  /** @param userData for all servers, in the order of their names */
+  private async verifyAndRepair(userData: readonly UserData[], updatedServers: readonly string[]): Promise<void> {
+    const { names } = this.way;
+    const excluded = names.filter((name) => !updatedServers.includes(name));
+    if (excluded.length > 0) {
+      await pulumi.log.warn(`${excluded.join(", ")}: not updated by this run; run \`pulumi up\` without --target`);
+    }
+
+    // Even a run without changes replaces expiring certificates, unless --target excluded servers: those may not trust
+    // a new CA yet.
+    const renewal = excluded.length === 0 ? this.renewal.renewExpiring() : undefined;
+    const [outdated] = await Promise.all([this.waitUntilHealthy(userData, []), renewal]);
+    const drifted = outdated.filter((name) => updatedServers.includes(name));
+    if (drifted.length === 0) return;
+
+    await this.renewal.untilValid();
+    for (const server of drifted) {
+      const desired = userData[names.indexOf(server)];
+      if (!desired) continue;
+      await this.updater.applyConfig(server, desired, "reload", () => this.untilSpared(server, {}, "configuration"));
+    }
+    await this.waitUntilHealthy(userData, updatedServers);
   }
 
   /**
-   * Waits until every server is a healthy voter of the wanted version. @returns servers that run another configuration
-   * @param updated servers that have to run the wanted configuration, or this fails at the deadline
+   * Waits until every server is a healthy voter with the target version, and corrects autopilot's min_quorum.
+   * @param mustBeCurrent servers that must also run their desired configuration before the deadline
+   * @returns the other servers that run an outdated configuration
    */
-  private async outdatedOnceWell(wanted: readonly UserData[], updated: readonly string[]): Promise<readonly string[]> {
+  private async waitUntilHealthy(
+    userData: readonly UserData[],
+    mustBeCurrent: readonly string[],
+  ): Promise<readonly string[]> {
     const { names } = this.way;
-    const { version } = this.args.settings;
+    const targetVersion = this.args.settings.version;
     const expected = names.filter((name) => !this.gate.skips(name));
     let outdated: readonly string[] = [];
-    await this.gate.untilWell("the servers are not all well", undefined, async (verdict, machines) => {
-      const { minQuorum, runs, versions } = verdict;
-      if (minQuorum !== 0 && minQuorum !== names.length) await this.countServers(this.gate.counted(machines));
-      outdated = expected.filter((name) => runs.get(name) !== wanted[names.indexOf(name)]?.config);
-      const reasons = expected.flatMap((name) => {
-        const late = outdated.includes(name) ? [`${name} does not run its new configuration`] : [];
-        // Any other outdated server gets its version together with its configuration.
-        if (late.length > 0 && !updated.includes(name)) return [];
-        const own = versions.get(name) ?? version;
-        return sameVersion(own, version) ? late : [`${name} runs Consul ${own}, not ${version}`, ...late];
-      });
+
+    await this.gate.untilWell("not all servers are healthy", undefined, async (cluster, hosts) => {
+      const minQuorumIsWrong = cluster.minQuorum !== 0 && cluster.minQuorum !== names.length;
+      if (minQuorumIsWrong) await this.countServers(this.gate.counted(hosts));
+
+      outdated = expected.filter((name) => cluster.runs.get(name) !== userData[names.indexOf(name)]?.config);
+
+      const reasons: string[] = [];
+      for (const name of expected) {
+        const isOutdated = outdated.includes(name);
+        // This server gets the target version later, together with its configuration.
+        if (isOutdated && !mustBeCurrent.includes(name)) continue;
+
+        const version = cluster.versions.get(name) ?? targetVersion;
+        if (!sameVersion(version, targetVersion)) reasons.push(`${name} runs Consul ${version}, not ${targetVersion}`);
+        if (isOutdated) reasons.push(`${name} is not running its new configuration`);
+      }
       return { reasons };
     });
     return outdated;
   }
 }
+
+export { EcsRollout as MachineRollout }; // ALIAS

@@ -2,156 +2,190 @@ import * as pulumi from "@pulumi/pulumi";
 import { setTimeout as sleep } from "timers/promises";
 import { Applied, applyUserData, Command, install, readApplied } from "../../consul/machine/commands";
 import { encoded, UserData } from "../../consul/machine/user-data";
-import { serversReach } from "../../consul/quorum";
+import { serverConnectivityHint } from "../../consul/quorum";
 import { Settings } from "../../settings";
-import { Machine, machineOf, progress, Way } from "../servers/way";
+import { findHost, Host, logProgress, Transport } from "../servers/way";
 import { Cloud, MustBeStoppedError } from "./cloud";
 
-export interface ServerChangeArgs {
+export interface ServerUpdaterArgs {
   readonly cloud: Pick<Cloud, "storeUserData" | "power">;
-  readonly way: Way;
+  readonly transport: Transport;
   readonly settings: Pick<Settings, "version" | "downloadMirror" | "downloadSha256" | "gate">;
-  readonly pause: number;
+  readonly pollIntervalMs: number;
 }
 
-/** Seconds that a command may take. A download from a mirror that is far away is slow. */
-const installSeconds = 1800;
-const applySeconds = 400;
+/** How new configuration takes effect. "upgrade" installs the target version if it is missing, then restarts Consul. */
+export type ApplyMode = "reload" | "restart" | "upgrade";
 
-/** Brings a server to what it is to run, while its machine runs on. */
-export class ServerChange {
-  constructor(private readonly args: ServerChangeArgs) {}
+/** Generous, because a download from a distant mirror is slow. */
+const installTimeoutSeconds = 1800;
+const applyTimeoutSeconds = 400;
+
+const appliedMessages: Readonly<Record<Exclude<Applied, "restart needed">, string>> = {
+  reloaded: "Consul reloaded its configuration",
+  restarted: "Consul restarted with the new configuration",
+  unchanged: "Consul already runs this configuration",
+};
+
+/** Updates one server in place, through Cloud Assistant. The instance normally keeps running. */
+export class ServerUpdater {
+  constructor(private readonly args: ServerUpdaterArgs) {}
 
   /**
-   * Installs, stores, then applies: so nothing points to a version that is not installed, and a boot in between finds the
-   * new user data. Each step may be repeated.
-   * @param how "upgrade" installs the wanted version where the machine lacks it, then restarts Consul
-   * @param untilSpared returns once the server may go down, where the machine says that a reload is not enough
-   * @throws RunError what went wrong; the server runs as before, or with what it is to run
+   * Installs Consul, stores the user data, then applies it. In this order, the user data never refers to a version that
+   * is not installed, and a reboot between two steps picks up the new user data. Every step is idempotent, so an
+   * interrupted update can be repeated.
+   * @param mode for "restart" and "upgrade", the caller must already have passed the quorum gate
+   * @param waitUntilSafeToStop the quorum gate; called if a reload turns out to be insufficient
+   * @throws RunError with the cause and the fix. The server then has either its old or its new configuration.
    */
-  async bring(
+  async applyConfig(
     server: string,
-    wanted: UserData,
-    how: "reload" | "restart" | "upgrade",
-    untilSpared: () => Promise<void>,
+    userData: UserData,
+    mode: ApplyMode,
+    waitUntilSafeToStop: () => Promise<void>,
   ): Promise<void> {
-    const { cloud, way, settings } = this.args;
-    const machine = await machineOf(way, server);
-    if (machine.status !== "Running") return this.repair(server, machine, wanted);
-    const { version, downloadMirror, downloadSha256 } = settings;
-    if (how === "upgrade") {
-      progress(`${server}: installs Consul ${version}, where it is not there yet`);
+    const { cloud, transport, settings } = this.args;
+    const instance = await findHost(transport, server);
+    if (instance.status !== "Running") return this.repairByBooting(instance, userData);
+
+    if (mode === "upgrade") {
+      const { version, downloadMirror, downloadSha256 } = settings;
+      logProgress(`${server}: installing Consul ${version} if necessary`);
       const command = install(version, downloadMirror, downloadSha256);
-      const installed = await this.insist(server, machine, command, installSeconds);
-      if (installed === undefined) return this.repair(server, machine, wanted);
+      const installOutput = await this.runWithRetry(instance, command, installTimeoutSeconds);
+      if (installOutput === undefined) return this.repairByBooting(instance, userData);
     }
+
     try {
-      await cloud.storeUserData(machine.id, encoded(wanted));
+      await cloud.storeUserData(instance.id, encoded(userData));
     } catch (error) {
       if (!(error instanceof MustBeStoppedError)) throw error;
-      if (how === "reload") await untilSpared();
-      return this.storeWhileStopped(server, machine, wanted, error);
+      if (mode === "reload") await waitUntilSafeToStop();
+      return this.storeWhileStopped(instance, userData, error);
     }
-    const step = how === "reload" ? "reload" : "restart";
-    progress(`${server}: Consul ${step}s, the machine runs on`);
-    const output = await this.insist(server, machine, applyUserData(wanted.config, step), applySeconds);
-    if (output === undefined) return this.repair(server, machine, wanted);
+
+    const action = mode === "reload" ? "reload" : "restart";
+    logProgress(`${server}: ${action}ing Consul, the instance keeps running`);
+    const output = await this.runWithRetry(instance, applyUserData(userData.config, action), applyTimeoutSeconds);
+    if (output === undefined) return this.repairByBooting(instance, userData);
+
     const applied = readApplied(output);
     if (applied === "restart needed") {
-      await untilSpared();
-      return this.bring(server, wanted, "upgrade", untilSpared);
+      await waitUntilSafeToStop();
+      return this.applyConfig(server, userData, "upgrade", waitUntilSafeToStop);
     }
-    progress(`${server}: ${said[applied]}`);
+    logProgress(`${server}: ${appliedMessages[applied]}`);
   }
 
   /**
-   * What a command printed on a server's machine. One that takes no commands is asked again for gate.waitMinutes.
-   * @returns undefined where the machine cannot be asked and gate.skip names the server: the change is to repair it
-   * @throws RunError where the command fails, or nobody can be asked
+   * Runs a command on an instance. If it is unreachable, for example while booting, retries for gate.waitMinutes.
+   * @returns the output, or undefined if the instance is unreachable and gate.skip lists it for repair
+   * @throws RunError if the command fails or the instance stays unreachable
    */
-  private async insist(server: string, machine: Machine, command: Command, seconds: number) {
-    const { gate } = this.args.settings;
-    const deadline = Date.now() + gate.waitMinutes * 60_000;
+  private async runWithRetry(instance: Host, command: Command, timeoutSeconds: number): Promise<string | undefined> {
+    const { transport, settings, pollIntervalMs } = this.args;
+    const { id, name } = instance;
+    const deadline = Date.now() + settings.gate.waitMinutes * 60_000;
+
     for (;;) {
-      const outcomes = await this.args.way.run([machine], command, seconds);
-      const outcome = outcomes.get(machine.id) ?? { problem: "there was no answer" };
-      if ("output" in outcome) return outcome.output;
-      const { problem, ran = false } = outcome;
-      if (!ran && gate.skip.includes(server)) return undefined;
-      // A Consul that has just started has no tokens yet.
-      const final = ran && !problem.includes("ACL not found");
-      if (final || Date.now() >= deadline) {
-        const reboot = `\`aliyun ecs RebootInstance --InstanceId ${machine.id}\``;
-        // A Consul that others cannot reach answers nothing that takes a leader, and a restart does not help it.
-        const put = problem.includes("Consul does not answer")
-          ? `Restart it (${reboot}), once ${serversReach},`
-          : "Put that right";
-        const first = problem.includes("Timeout") ? `See that ${serversReach}. Start` : "Start";
-        const remedy = ran
-          ? `${put} and run \`pulumi up\` again: it goes on from there`
-          : `${first} or reboot it (${reboot}) and run \`pulumi up\` again, ` +
-            `or name ${server} in consul:gate.skip: then it is rebooted into its new user data`;
-        throw new pulumi.RunError(`${server} (${machine.id}) is not updated: ${problem}. ${remedy}`);
+      const results = await transport.run([instance], command, timeoutSeconds);
+      const result = results.get(id) ?? { problem: "no response" };
+      if ("output" in result) return result.output;
+
+      const { problem, ran = false } = result;
+      if (!ran && settings.gate.skip.includes(name)) return undefined;
+
+      // "ACL not found" is transient: a server that has just started has not loaded its tokens yet.
+      const isPermanent = ran && !problem.includes("ACL not found");
+      if (isPermanent || Date.now() >= deadline) {
+        const hint = ran ? getFailedCommandHint(instance, problem) : getUnreachableHint(instance, problem);
+        throw new pulumi.RunError(`failed to update ${name} (${id}): ${problem}. ${hint}`);
       }
-      progress(`${server}: waiting, ${problem}`);
-      await sleep(this.args.pause);
+
+      logProgress(`${name}: waiting: ${problem}`);
+      await sleep(pollIntervalMs);
     }
   }
 
-  /** For a machine that is off or takes no commands: a boot makes it read its new user data, where gate.skip names it. */
-  private async repair(server: string, { id, status }: Machine, wanted: UserData): Promise<void> {
+  /**
+   * Updates an instance that is not running or does not accept commands, by booting it with the new user data.
+   * @throws RunError unless gate.skip lists the server
+   */
+  private async repairByBooting({ id, name, status }: Host, userData: UserData): Promise<void> {
     const { cloud, settings } = this.args;
-    const runs = status === "Running";
-    if (!settings.gate.skip.includes(server)) {
-      const first =
-        status === "Stopped" ? `start it with \`aliyun ecs StartInstance --InstanceId ${id}\`` : "see that it runs";
+    if (!settings.gate.skip.includes(name)) {
+      const fix = status === "Stopped" ? `Start it with ${formatStartCommand(id)}` : "Make sure that it is running";
       throw new pulumi.RunError(
-        `${server} (${id}) is not updated: its machine is ${status}; ${first} and run \`pulumi up\` again, or name ${server} ` +
-          "in consul:gate.skip",
+        `cannot update ${name} (${id}): the instance is ${status}. ${fix} and run \`pulumi up\` again, ` +
+          `or add ${name} to consul:gate.skip`,
       );
     }
+
+    const isRunning = status === "Running";
+    const condition = isRunning ? "does not accept commands" : `is ${status}`;
     await pulumi.log.warn(
-      `${server} (${id}) ${runs ? "takes no commands" : `is ${status}`}, and consul:gate.skip names it: ` +
-        `it ${runs ? "is rebooted into" : "starts with"} its new user data`,
+      `${name} (${id}) ${condition} and is listed in consul:gate.skip: ` +
+        `it will ${isRunning ? "reboot" : "start"} with the new user data`,
     );
-    await cloud.storeUserData(id, encoded(wanted));
-    if (runs) await cloud.power(id, "reboot");
+
+    await cloud.storeUserData(id, encoded(userData));
+    if (isRunning) await cloud.power(id, "reboot");
     if (status === "Stopped") await cloud.power(id, "start");
   }
 
-  /** For a cloud that takes user data only for stopped machines: one stop and one start, as the provider would do. */
-  private async storeWhileStopped(server: string, machine: Machine, wanted: UserData, why: Error): Promise<void> {
-    const { cloud } = this.args;
+  /** The fallback if ECS accepts user data only for stopped instances: one stop and one start, like the provider. */
+  private async storeWhileStopped({ id, name }: Host, userData: UserData, cause: Error): Promise<void> {
     await pulumi.log.warn(
-      `${server} (${machine.id}) is stopped and started: the cloud does not store user data while it runs (${why.message})`,
+      `stopping and starting ${name} (${id}): ECS rejected new user data for the running instance (${cause.message})`,
     );
-    await this.power(server, "stop");
-    await cloud.storeUserData(machine.id, encoded(wanted));
-    await this.power(server, "start");
+    await this.changePowerState(name, "stop");
+    await this.args.cloud.storeUserData(id, encoded(userData));
+    await this.changePowerState(name, "start");
   }
 
-  private async power(server: string, action: "stop" | "start"): Promise<void> {
-    const { cloud, way, settings, pause } = this.args;
+  /** Stops or starts a server's instance and waits until that has finished. */
+  private async changePowerState(server: string, action: "stop" | "start"): Promise<void> {
+    const { cloud, transport, settings, pollIntervalMs } = this.args;
     const { waitMinutes } = settings.gate;
-    const [from, to] = action === "stop" ? ["Running", "Stopped"] : ["Stopped", "Running"];
+    const [initialStatus, targetStatus] = action === "stop" ? ["Running", "Stopped"] : ["Stopped", "Running"];
     const deadline = Date.now() + waitMinutes * 60_000;
+
     for (;;) {
-      const { id, status } = await machineOf(way, server);
-      if (status === to) return;
+      const { id, status } = await findHost(transport, server);
+      if (status === targetStatus) return;
       if (Date.now() >= deadline) {
         throw new pulumi.RunError(
-          `${server} (${id}) is ${status}, not ${to}, after ${waitMinutes} minutes: ` +
-            `start it with \`aliyun ecs StartInstance --InstanceId ${id}\`, then run \`pulumi up\` again`,
+          `${server} (${id}) is ${status} instead of ${targetStatus} after ${waitMinutes} minutes: ` +
+            `start it with ${formatStartCommand(id)}, then run \`pulumi up\` again`,
         );
       }
-      if (status === from) await cloud.power(id, action);
-      await sleep(pause);
+
+      if (status === initialStatus) await cloud.power(id, action);
+      await sleep(pollIntervalMs);
     }
   }
 }
 
-const said: Readonly<Record<Exclude<Applied, "restart needed">, string>> = {
-  reloaded: "Consul has reloaded its configuration",
-  restarted: "Consul runs with its new configuration",
-  unchanged: "Consul runs with this configuration already",
-};
+function getFailedCommandHint({ id }: Host, problem: string): string {
+  // A server that its peers cannot reach fails every request that needs the leader. A reboot alone does not fix that.
+  const fix = problem.includes("Consul does not answer")
+    ? `Check that ${serverConnectivityHint}, reboot the instance (${formatRebootCommand(id)}),`
+    : "Fix this";
+  return `${fix} and run \`pulumi up\` again to resume`;
+}
+
+function getUnreachableHint({ id, name }: Host, problem: string): string {
+  const hint =
+    `Start or reboot the instance (${formatRebootCommand(id)}) and run \`pulumi up\` again, ` +
+    `or add ${name} to consul:gate.skip to have it rebooted with the new user data`;
+  return problem.includes("Timeout") ? `Check that ${serverConnectivityHint}. ${hint}` : hint;
+}
+
+function formatStartCommand(id: string): string {
+  return `\`aliyun ecs StartInstance --InstanceId ${id}\``;
+}
+
+function formatRebootCommand(id: string): string {
+  return `\`aliyun ecs RebootInstance --InstanceId ${id}\``;
+}

@@ -6,18 +6,18 @@ import { SecurityGroup } from "@pulumi/alicloud/ecs/securityGroup";
 import * as pulumi from "@pulumi/pulumi";
 import { ServerConfig } from "../../consul/config";
 import { machineLayout } from "../../consul/machine/layout";
-import { stableJson } from "../../consul/node";
-import { encoded, renderUserData } from "../../consul/machine/user-data";
+import { encoded, renderUserData, UserData } from "../../consul/machine/user-data";
 import { EcsServersSettings, Settings } from "../../settings";
-import { usualPause } from "../servers/args";
+import { defaultPollIntervalMs } from "../servers/args";
+import { Transport } from "../servers/way";
 import { serverNodeOf } from "../server-node";
 import { Trust } from "../trust";
 import { registered } from "../value-of";
-import { configTags, Tags } from "./change";
+import { getConfigTags, Tags } from "./change";
 import { Cloud } from "./cloud";
-import { categoryOf, guardMoves } from "./moves";
+import { createPlacementGuard, getSystemDiskCategory } from "./moves";
 import { createSecurityGroup } from "./network";
-import { MachineRollout } from "./rollout";
+import { EcsRollout } from "./rollout";
 
 export interface EcsServersArgs {
   readonly settings: Settings;
@@ -25,84 +25,142 @@ export interface EcsServersArgs {
   readonly config: ServerConfig;
   readonly trust: Trust;
   readonly cloud: Cloud;
+  /** The RAM role of the instances. */
   readonly roleName: pulumi.Input<string> | undefined;
-  /** Let the nodes' networks reach the HTTPS API: for what runs in the cluster and needs the servers' own answers. */
+  /** Whether the Kubernetes nodes may reach the HTTPS API, for workloads that must query the servers directly. */
   readonly apiForNodes: boolean;
 }
 
-type Node = EcsServersSettings["nodes"][number];
+export interface EcsServers {
+  readonly way: Transport;
+  /** Depend on this to wait until the instances exist. */
+  readonly exist: pulumi.Output<pulumi.Resource[]>;
+  /** Depend on this to wait until every server is a healthy voter that runs its desired configuration. */
+  readonly ready: pulumi.Output<pulumi.Resource[]>;
+  /** Removes unused gossip keys and agent tokens once the servers are ready and `after` has resolved. */
+  readonly retire: (after: pulumi.Output<unknown>) => pulumi.Output<void>;
+}
 
-interface Shared extends EcsServersArgs {
+type NodeSettings = EcsServersSettings["nodes"][number];
+
+/** The arguments and resources that all servers share. */
+interface Context extends EcsServersArgs {
   readonly name: string;
   readonly parent: pulumi.Resource;
-  readonly rollout: MachineRollout;
+  readonly rollout: EcsRollout;
   readonly securityGroup: SecurityGroup;
   readonly deploymentSet: EcsDeploymentSet | undefined;
   readonly tags: Tags;
 }
 
-/** Consul servers on ECS machines: one after another, each with its own data disk and a fixed private address. */
-export function createEcsServers(name: string, args: EcsServersArgs, opts: pulumi.ComponentResourceOptions) {
+interface ServerResources {
+  readonly instance: Instance;
+  readonly attachment: EcsDiskAttachment;
+  readonly userData: pulumi.Output<UserData>;
+  /** Whether the instance in Pulumi's state matches the settings. It does not if `--target` excluded it. */
+  readonly upToDate: pulumi.Output<boolean>;
+}
+
+/** Creates Consul servers on ECS instances, one at a time. Each has its own data disk and a fixed private IP. */
+export function createEcsServers(
+  name: string,
+  args: EcsServersArgs,
+  opts: pulumi.ComponentResourceOptions,
+): EcsServers {
   const parent = new pulumi.ComponentResource("consul:index:EcsServers", name, {}, opts);
-  const { settings, servers, trust, cloud, apiForNodes, config } = args;
-  const { datacenter } = config;
-  const { vpcId, nodes } = servers;
-  const tag = { key: "consul-datacenter", value: datacenter };
-  const tags = { ...servers.tags, [tag.key]: tag.value };
-  const names = nodes.map((node) => node.name);
-  const rollout = new MachineRollout({ name, cloud, servers: names, vpcId, tag, settings, trust, pause: usualPause });
-  const moves = guardMoves(name, servers, settings.gate.skip, (server) =>
-    rollout.untilSpared(server, {}, "another machine or disk"),
+  const { settings, servers, trust, cloud, apiForNodes } = args;
+  const { datacenter } = args.config;
+  const datacenterTag = { key: "consul-datacenter", value: datacenter };
+  const tags = { ...servers.tags, [datacenterTag.key]: datacenterTag.value };
+
+  const rollout = new EcsRollout({
+    name,
+    cloud,
+    servers: servers.nodes.map((node) => node.name),
+    vpcId: servers.vpcId,
+    tag: datacenterTag,
+    settings,
+    trust,
+    pause: defaultPollIntervalMs,
+  });
+
+  const guard = createPlacementGuard(name, servers, settings.gate.skip, (server) =>
+    rollout.untilSpared(server, {}, "instance or disk replacement"),
   );
-  const group = { ...moves, servers, datacenter, apiForNodes, tags: { ...tags, ...moves.tags } };
-  const securityGroup = createSecurityGroup(name, group, { parent });
-  // Distinct physical hosts, where zones alone do not give them.
-  const hosts = { strategy: "Availability", deploymentSetName: `consul-${datacenter}-servers` };
-  const deploymentSet =
-    new Set(nodes.map(({ zone }) => zone)).size < nodes.length
-      ? new EcsDeploymentSet(`${name}-hosts`, hosts, { parent })
-      : undefined;
-  const machines = createInTurn({ ...args, name, parent, rollout, securityGroup, deploymentSet, tags });
+  const securityGroup = createSecurityGroup(
+    name,
+    { servers, datacenter, apiForNodes, tags: { ...tags, ...guard.tags }, beforeUpdate: guard.beforeUpdate },
+    { parent },
+  );
+  const deploymentSet = createDeploymentSet(name, args, parent);
+  const resources = createServersInOrder({ ...args, name, parent, rollout, securityGroup, deploymentSet, tags });
+
   const ready = rollout.ready(
-    machines.map(({ updated }) => updated),
-    machines.map(({ userData }) => userData),
+    resources.map(({ upToDate }) => upToDate),
+    resources.map(({ userData }) => userData),
   );
   return {
     way: rollout.way,
     exist: pulumi.output<pulumi.Resource[]>([parent]),
     ready: ready.apply((): pulumi.Resource[] => [parent]),
-    retire: (after: pulumi.Output<unknown>) => rollout.retire(pulumi.all([ready, after])),
+    retire: (after) => rollout.retire(pulumi.all([ready, after])),
   };
 }
 
-function createInTurn(shared: Shared) {
-  const { nodes } = shared.servers;
-  const order = shared.rollout.order();
-  const machines: ReturnType<typeof createMachine>[] = [];
-  for (const [i, node] of nodes.entries()) {
-    // The chain is dependsOn and nothing else: no input of one server comes from another, so the engine updates
-    // them one by one and never sweeps one away because of another.
-    const after = order.apply(async (names): Promise<pulumi.Resource[]> => {
-      const at = nodes.findIndex(({ name }) => name === names[names.indexOf(node.name) - 1]);
-      const previous = machines[at];
-      if (previous && at < i) return [previous.instance, previous.attachment];
-      // A dependency against the usual order would stay in the state, and the next `up --target` would fail by it.
-      if (previous) await registered(previous.attachment);
+/** Spreads the servers across physical hosts. Not needed if every server is in a different zone. */
+function createDeploymentSet(
+  name: string,
+  { servers, config }: EcsServersArgs,
+  parent: pulumi.Resource,
+): EcsDeploymentSet | undefined {
+  const zones = new Set(servers.nodes.map(({ zone }) => zone));
+  if (zones.size === servers.nodes.length) return undefined;
+
+  return new EcsDeploymentSet(
+    `${name}-hosts`,
+    { strategy: "Availability", deploymentSetName: `consul-${config.datacenter}-servers` },
+    { parent },
+  );
+}
+
+/**
+ * Chains the servers so that Pulumi updates them one at a time. The chain uses only dependsOn. No input of one server
+ * comes from another, so replacing one server never replaces another.
+ */
+function createServersInOrder(context: Context): ServerResources[] {
+  const { nodes } = context.servers;
+  const updateOrder = context.rollout.order();
+  const resources: ServerResources[] = [];
+
+  for (const [index, node] of nodes.entries()) {
+    const dependsOn = updateOrder.apply(async (names): Promise<pulumi.Resource[]> => {
+      const previousName = names[names.indexOf(node.name) - 1];
+      const previousIndex = nodes.findIndex(({ name }) => name === previousName);
+      const previous = resources[previousIndex];
+      if (!previous) return [];
+      if (previousIndex < index) return [previous.instance, previous.attachment];
+
+      // A dependency against the usual order would stay in the state and break the next `pulumi up --target`. Wait for
+      // the previous server without recording a dependency.
+      await registered(previous.attachment);
       return [];
     });
-    machines.push(createMachine(node, shared, after));
+    resources.push(createServer(node, context, dependsOn));
   }
-  return machines;
+  return resources;
 }
 
-function createMachine(node: Node, shared: Shared, after: pulumi.Input<pulumi.Resource[]>) {
-  const { name, parent, rollout, servers, settings, tags, roleName } = shared;
-  const disk = createDataDisk(node, shared);
-  const userData = userDataOf(node, disk.id, shared);
-  const hardware = {
-    imageId: node.imageId ?? servers.imageId,
-    instanceType: node.instanceType ?? servers.instanceType,
-  };
+function createServer(
+  node: NodeSettings,
+  context: Context,
+  dependsOn: pulumi.Input<pulumi.Resource[]>,
+): ServerResources {
+  const { name, parent, rollout, servers, settings, tags, roleName } = context;
+  const disk = createDataDisk(node, context);
+  const userData = buildUserData(node, disk.id, context);
+  const imageId = node.imageId ?? servers.imageId;
+  const instanceType = node.instanceType ?? servers.instanceType;
+
   const instance = new Instance(
     `${name}-${node.name}`,
     {
@@ -111,10 +169,11 @@ function createMachine(node: Node, shared: Shared, after: pulumi.Input<pulumi.Re
       availabilityZone: node.zone,
       vswitchId: node.vswitchId,
       privateIp: node.address,
-      securityGroups: [shared.securityGroup.id],
-      deploymentSetId: shared.deploymentSet?.id,
-      ...hardware,
-      systemDiskCategory: categoryOf(servers, node),
+      securityGroups: [context.securityGroup.id],
+      deploymentSetId: context.deploymentSet?.id,
+      imageId,
+      instanceType,
+      systemDiskCategory: getSystemDiskCategory(servers, node),
       systemDiskSize: servers.systemDisk.size,
       systemDiskEncrypted: true,
       instanceChargeType: "PostPaid",
@@ -124,44 +183,44 @@ function createMachine(node: Node, shared: Shared, after: pulumi.Input<pulumi.Re
       keyName: servers.keyName,
       roleName,
       userData: pulumi.secret(userData.apply(encoded)),
-      // A capacity that was given back with a stop may not be there for the start.
+      // Keep the capacity reserved. If a stop releases it, there may be none left when the instance starts again.
       stoppedMode: "KeepCharging",
-      // The digests give nothing away. Secret, they would make all tags secret, and the hook below compares tags.
-      tags: pulumi.unsecret(userData.apply((own) => ({ ...tags, ...rollout.target, ...configTags(own) }))),
+      // The digests reveal nothing. As secrets they would make all tags secret, and the update hook compares the tags.
+      tags: pulumi.unsecret(userData.apply((data) => ({ ...tags, ...rollout.target, ...getConfigTags(data) }))),
     },
     {
       parent,
       protect: settings.protect,
-      dependsOn: after,
+      dependsOn,
       hooks: { beforeUpdate: [rollout.updateHook(node.name, userData)] },
-      // The hook stores and applies other user data while the machine runs; the provider would stop the machine. The cloud
-      // says "Not-applicable" for the stopped mode of a machine that runs, which is no difference.
+      // userData: the hook applies it while the instance runs, whereas the provider would stop the instance.
+      // stoppedMode: ECS reports "Not-applicable" for a running instance, which would show up as a diff.
       ignoreChanges: ["userData", "stoppedMode"],
       additionalSecretOutputs: ["userData"],
       customTimeouts: { create: "20m", update: "20m", delete: "20m" },
     },
   );
+
   const attachment = new EcsDiskAttachment(
     `${name}-${node.name}-attachment`,
     { diskId: disk.id, instanceId: instance.id },
-    // Pulumi must not detach the disk from a running machine. The disk is detached when the machine is deleted.
+    // Pulumi must not detach the disk from a running instance. Deleting the instance detaches it.
     { parent, deletedWith: instance, deleteBeforeReplace: true },
   );
-  // Whether the engine has the machine as the settings want it: a run with --target leaves others as they were.
-  const made = pulumi.all([
-    instance.tags as pulumi.Output<Tags | undefined>,
-    instance.imageId,
-    instance.instanceType,
-    userData,
-  ]);
-  const updated = made.apply(([tags, imageId, instanceType, { config }]) => {
-    const asWanted = stableJson({ imageId, instanceType }) === stableJson(hardware);
-    return tags === undefined || (asWanted && tags["consul-config"] === config);
-  });
-  return { instance, attachment, userData, updated };
+
+  const upToDate = pulumi
+    .all([instance.tags as pulumi.Output<Tags | undefined>, instance.imageId, instance.instanceType, userData])
+    .apply(([actualTags, actualImageId, actualInstanceType, { config }]) => {
+      if (actualTags === undefined) return true;
+      const hardwareMatches = actualImageId === imageId && actualInstanceType === instanceType;
+      return hardwareMatches && actualTags["consul-config"] === config;
+    });
+
+  return { instance, attachment, userData, upToDate };
 }
 
-function createDataDisk(node: Node, { name, parent, servers: { dataDisk }, settings, tags }: Shared): EcsDisk {
+function createDataDisk(node: NodeSettings, { name, parent, servers, settings, tags }: Context): EcsDisk {
+  const { dataDisk } = servers;
   return new EcsDisk(
     `${name}-${node.name}-data`,
     {
@@ -172,7 +231,7 @@ function createDataDisk(node: Node, { name, parent, servers: { dataDisk }, setti
       performanceLevel: dataDisk.category === "cloud_essd" ? dataDisk.performanceLevel : undefined,
       encrypted: true,
       deleteWithInstance: false,
-      // Grows without a reboot; the default does not.
+      // Resize without a reboot. The default, "offline", needs one.
       type: "online",
       tags,
     },
@@ -180,10 +239,16 @@ function createDataDisk(node: Node, { name, parent, servers: { dataDisk }, setti
   );
 }
 
-/** Secret. */
-function userDataOf(node: Node, diskId: pulumi.Output<string>, { trust, config, settings }: Shared) {
+/** The result is a Pulumi secret, because it contains keys and tokens. */
+function buildUserData(
+  node: NodeSettings,
+  diskId: pulumi.Output<string>,
+  { trust, config, settings }: Context,
+): pulumi.Output<UserData> {
   const { managementToken, acl } = trust;
-  const described = serverNodeOf(trust, node.name, config, node, machineLayout(settings.version));
-  const parts = pulumi.output({ node: described, diskId, managementToken, acl });
-  return pulumi.secret(parts.apply((own) => renderUserData({ ...settings, ...own, snapshots: settings.backups })));
+  const consulNode = serverNodeOf(trust, node.name, config, node, machineLayout(settings.version));
+  const inputs = pulumi.output({ node: consulNode, diskId, managementToken, acl });
+  return pulumi.secret(
+    inputs.apply((resolved) => renderUserData({ ...settings, ...resolved, snapshots: settings.backups })),
+  );
 }

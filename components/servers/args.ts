@@ -2,22 +2,24 @@ import * as pulumi from "@pulumi/pulumi";
 import { Command } from "../../consul/machine/commands";
 import { Settings } from "../../settings";
 import { Trust } from "../trust";
-import { Way } from "./way";
+import { Transport } from "./way";
 
-/** What every part of a rollout goes by. */
+/** Arguments shared by all parts of a rollout. */
 export interface RolloutArgs {
-  readonly way: Way;
+  readonly way: Transport;
   readonly settings: Pick<Settings, "version" | "gossip" | "certificates" | "tokens" | "gate" | "migration">;
   readonly trust: Pick<
     Trust,
     "servers" | "certificatesFrom" | "caCertificate" | "gossipKeys" | "agentToken" | "managementToken"
   >;
-  /** Asks a server for the dates of its certificate. */
+  /** Prints the validity period of a server's certificate, and the server's current time. */
   readonly askDates: Command;
-  /** Revokes agents' tokens that are not this stack's any more. */
+  /** Revokes the agent tokens that this stack no longer uses. */
   readonly revokeTokens: pulumi.Input<Command>;
-  /** Milliseconds between two looks at servers that are not ready. */
+  /** Milliseconds between polls of servers that are not ready. */
   readonly pause: number;
 }
 
-export const usualPause = 2_000;
+export const defaultPollIntervalMs = 2_000;
+
+export { defaultPollIntervalMs as usualPause }; // ALIAS

@@ -1,168 +1,241 @@
 import * as pulumi from "@pulumi/pulumi";
 import { setTimeout as sleep } from "timers/promises";
-import { assess, Question, Reason, Server, told, Verdict } from "../../consul/quorum";
+import {
+  Blocker,
+  checkQuorum,
+  formatBlocker,
+  getSamples,
+  QuorumPassed,
+  QuorumQuery,
+  Server,
+} from "../../consul/quorum";
 import { handsOver } from "../../consul/releases";
-import { refusedVersion } from "../../consul/upgrade";
+import { validateVersionChange } from "../../consul/upgrade";
 import { RolloutArgs } from "./args";
-import { Renewal } from "./renewal";
-import { askOne, lookAt, Machine, progress, RefusedError } from "./way";
+import { RotationStep } from "./generations";
+import { CertificateRenewal } from "./renewal";
+import { Host, logProgress, NonRetryableError, probeServers, runOnAnyHost } from "./way";
 
-/** What speaks against going on; nothing where there is no reason. A reason that is a text is about all servers. */
-interface Objection {
-  readonly reasons: readonly (Reason | string)[];
-  /** Whether waiting does not help. */
+interface CheckResult {
+  /** Why the rollout cannot continue. Empty if it can. A plain string applies to the whole cluster. */
+  readonly reasons: readonly (Blocker | string)[];
+  /** True if waiting cannot resolve the problem. */
   readonly final?: boolean;
-  /** Whether the next look can follow at once. */
-  readonly atOnce?: boolean;
+  /** True if the check should be repeated without the usual delay. */
+  readonly retryImmediately?: boolean;
 }
 
-type Well = Extract<Verdict, { ok: true }>;
+/** How long the gate waits before it shows hints. A server that is merely starting is healthy by then. */
+const hintDelayMs = 60_000;
 
-/** Milliseconds after which a remedy is named while the gate waits: a server that starts is well by then. */
-const startTime = 60_000;
+const raftIdPattern = /^[\w-]{1,64}$/;
 
-/** The look itself failed. */
-const failure = (error: Error): Objection => ({ reasons: [error.message], final: error instanceof RefusedError });
-
-/** Lets a server go down only while the others carry the cluster. Whether they do, consul/quorum.ts decides. */
-export class Gate {
+/** Blocks a rollout until the cluster can keep quorum without the server to stop. `checkQuorum` has the rules. */
+export class QuorumGate {
   constructor(
     private readonly args: RolloutArgs,
-    private readonly renewal: Renewal,
+    private readonly renewal: CertificateRenewal,
   ) {}
 
   /**
-   * Returns once a server may go down. @throws RunError what is wrong and what to do; nothing was done to the server then
-   * @param objections asks for more that may be in the way, once the servers are well
+   * Waits until a server is safe to stop. If the server is the leader, transfers leadership first.
+   * @param change what is being changed, for the error message
+   * @param rotationStep runs once the cluster is healthy, and can block the stop
+   * @throws RunError with the cause and the fix. The server has not been stopped or reconfigured at that point.
    */
-  async untilSpared(
-    server: string,
-    changed: string,
-    objections?: (peers: readonly Machine[]) => Promise<readonly string[]>,
-  ): Promise<void> {
-    const problem = `${server} is not updated (${changed})`;
+  async waitUntilSafeToStop(server: string, change: string, rotationStep?: RotationStep): Promise<void> {
+    const errorTitle = `cannot update ${server} (${change})`;
+
     if (this.skips(server)) {
-      await this.until(problem, server, () => this.whyNotLost(server));
-      return pulumi.log.warn(`${server} is updated, whatever the other servers say: consul:gate.skip names it`);
+      await this.until(errorTitle, server, () => this.checkSkippedServer(server));
+      await pulumi.log.warn(`${server} is listed in consul:gate.skip: updating it without the usual health checks`);
+      return;
     }
-    return this.untilWell(problem, server, async (verdict, machines) => {
-      const versions = [...verdict.versions.values()];
+
+    await this.untilWell(errorTitle, server, async (cluster, hosts) => {
+      const versions = [...cluster.versions.values()];
       for (const version of new Set(versions)) {
-        const refusal = refusedVersion(version, this.args.settings.version);
-        if (refusal !== undefined) return { reasons: [refusal], final: true };
+        const error = validateVersionChange(version, this.args.settings.version);
+        if (error !== undefined) return { reasons: [error], final: true };
       }
-      const peers = this.counted(machines, server);
-      const reasons = (await objections?.(peers)) ?? [];
-      // Where Consul cannot hand the leadership over, the others elect a leader once this one has stopped.
-      if (reasons.length > 0 || verdict.leader !== server || !versions.every(handsOver)) return { reasons };
-      return { reasons: [await this.handOver(server, peers, verdict.raftIds)], atOnce: true };
+
+      const peers = this.counted(hosts, server);
+      const reasons = (await rotationStep?.(peers)) ?? [];
+      if (reasons.length > 0) return { reasons };
+
+      // If this Consul version cannot transfer leadership, the peers elect a new leader after the server stops.
+      const shouldTransferLeadership = cluster.leader === server && versions.every(handsOver);
+      if (!shouldTransferLeadership) return { reasons: [] };
+
+      const successor = await this.transferLeadership(server, peers, cluster.raftIds);
+      return { reasons: [`transferring leadership to ${successor}`], retryImmediately: true };
     });
   }
 
-  /** Returns once every server is a healthy voter and `then` does not object. @throws RunError at the deadline at last */
+  /**
+   * Waits until every server is a healthy voter and `whenHealthy` reports no blockers.
+   * @param candidate the server to stop, if any
+   * @throws RunError after gate.waitMinutes, or immediately if waiting cannot help
+   */
   untilWell(
-    problem: string,
+    errorTitle: string,
     candidate: string | undefined,
-    then: (verdict: Well, machines: readonly Machine[]) => Promise<Objection>,
-    { growing }: Pick<Question, "growing"> = {},
+    whenHealthy: (cluster: QuorumPassed, hosts: readonly Host[]) => Promise<CheckResult>,
+    options: Pick<QuorumQuery, "growing"> = {},
   ): Promise<void> {
-    const { way, settings } = this.args;
-    const { migration } = settings;
-    const lost = settings.gate.skip.filter((name) => name !== candidate);
-    return this.until(problem, candidate, async () => {
-      const machines = await way.list();
-      const question = { candidate, lost, guests: migration?.servers ?? [], moving: migration !== undefined, growing };
-      const verdict = assess(await lookAt(way, machines, question), question);
-      if (verdict.ok) return then(verdict, machines);
-      // The clock of a new machine may be behind: then its certificate is not valid there yet, and no wait helps.
-      const { refusal } = await this.renewal.early();
-      return refusal === undefined ? verdict : { reasons: [refusal], final: true };
+    const transport = this.args.way;
+    const { gate, migration } = this.args.settings;
+    const query: QuorumQuery = {
+      candidate,
+      // A candidate that is listed in gate.skip is being repaired, so it does not count as lost.
+      lost: gate.skip.filter((name) => name !== candidate),
+      guests: migration?.servers ?? [],
+      moving: migration !== undefined,
+      growing: options.growing,
+    };
+
+    return this.until(errorTitle, candidate, async () => {
+      const hosts = await transport.list();
+      const result = checkQuorum(await probeServers(transport, hosts, query), query);
+      if (result.ok) return whenHealthy(result, hosts);
+
+      // A new host receives its certificate before its clock can be checked. If that clock is far behind, the
+      // certificate is not valid there yet, and waiting does not help.
+      const { error } = await this.renewal.checkClockSkew();
+      return error === undefined ? result : { reasons: [error], final: true };
     });
   }
 
-  /** Looks until there is no objection, and says meanwhile what there is. @throws as `untilWell` */
-  async until(problem: string, candidate: string | undefined, look: () => Promise<Objection>): Promise<void> {
+  /**
+   * Polls `check` until it reports no blockers, and shows the current ones as progress.
+   * @param errorTitle the first line of the error message
+   * @throws RunError after gate.waitMinutes, or immediately if waiting cannot help
+   */
+  async until(errorTitle: string, candidate: string | undefined, check: () => Promise<CheckResult>): Promise<void> {
     const { waitMinutes, skip } = this.args.settings.gate;
-    const began = Date.now();
+    const startedAt = Date.now();
+
     for (;;) {
-      const { reasons: given, final = false, atOnce = false } = await look().catch(failure);
-      if (given.length === 0) return;
-      const reasons = given.map((reason) => (typeof reason === "string" ? { server: "", what: reason } : reason));
-      const waited = Date.now() - began;
-      const over = final || waited >= waitMinutes * 60_000;
-      const lines = reasons.map((reason: Reason) => {
-        const remedy = over || waited >= startTime ? reason.remedy : undefined;
-        return told(reason) + (remedy === undefined ? "" : `: ${remedy}`);
-      });
-      if (over) {
-        const again = "Put that right and run `pulumi up` again: it asks again, and goes on from there.";
-        const after = final ? "" : ` after ${waitMinutes} minutes`;
-        const ofOthers = final && reasons.every(({ server }) => server !== "" && server !== candidate);
-        const other = otherWay(candidate, skip, ofOthers);
-        throw new pulumi.RunError(
-          [`${problem}${after}:`, ...lines.map((line) => `  ${line}`), again, ...other].join("\n"),
-        );
+      const { reasons, final = false, retryImmediately = false } = await check().catch(toFailedCheck);
+      if (reasons.length === 0) return;
+
+      const blockers = reasons.map(toBlocker);
+      const elapsedMs = Date.now() - startedAt;
+      if (final || elapsedMs >= waitMinutes * 60_000) {
+        const lines = [
+          final ? `${errorTitle}:` : `${errorTitle}, timed out after ${waitMinutes} minutes:`,
+          ...blockers.map((blocker) => `  ${formatWithHint(blocker)}`),
+          "Fix this and run `pulumi up` again to resume.",
+        ];
+        const skipHint = suggestGateSkip(candidate, skip, blockers, final);
+        if (skipHint !== undefined) lines.push(skipHint);
+        throw new pulumi.RunError(lines.join("\n"));
       }
-      progress(`${candidate ?? "servers"}: waiting: ${lines.join("; ")}`);
-      if (!atOnce) await sleep(this.args.pause);
+
+      const format = elapsedMs >= hintDelayMs ? formatWithHint : formatBlocker;
+      logProgress(`${candidate ?? "servers"}: waiting: ${blockers.map(format).join("; ")}`);
+      if (!retryImmediately) await sleep(this.args.pause);
     }
   }
 
-  /** Looks whether the cluster lives by a server that gate.skip names. Waiting helps where the lost one still runs. */
-  private async whyNotLost(server: string): Promise<Objection> {
-    const { way } = this.args;
-    const machines = await way.list();
-    const off = machines.filter(({ status }) => status !== "Running").map(({ name }) => name);
-    const reasons = off.includes(server) ? [] : whyNeeded(server, await lookAt(way, machines, { lost: off }));
-    return { final: off.length > 0, reasons };
+  /** Returns the hosts that are running and not listed in gate.skip, excluding the candidate. */
+  counted(hosts: readonly Host[], candidate?: string): Host[] {
+    return hosts.filter(({ name, status }) => status === "Running" && !this.skips(name) && name !== candidate);
   }
 
-  /** Those that run, and of which something is expected. @param candidate is left out */
-  counted(machines: readonly Machine[], candidate?: string): Machine[] {
-    return machines.filter(({ name, status }) => status === "Running" && !this.skips(name) && name !== candidate);
-  }
-
-  /** Whether gate.skip names a server as lost: nothing is expected of it. */
+  /** Whether gate.skip lists the server as lost. Such a server is not required to be healthy. */
   skips(server: string): boolean {
     return this.args.settings.gate.skip.includes(server);
   }
 
-  /** Hands the leadership to the server that was updated just before. @returns what there is to wait for */
-  private async handOver(
+  /**
+   * Guards against a wrong entry in gate.skip: blocks if quorum depends on the listed server. Waiting can help only if
+   * all hosts are running, because the unhealthy server may then still recover.
+   */
+  private async checkSkippedServer(server: string): Promise<CheckResult> {
+    const transport = this.args.way;
+    const hosts = await transport.list();
+    const down = hosts.filter(({ status }) => status !== "Running").map(({ name }) => name);
+    if (down.includes(server)) return { reasons: [] };
+
+    const servers = await probeServers(transport, hosts, { lost: down });
+    return { reasons: checkNeededForQuorum(server, servers), final: down.length > 0 };
+  }
+
+  /**
+   * Transfers leadership to the most recently updated peer, so that it moves as rarely as possible during a rollout.
+   * The first server in the rollout order transfers it to the last.
+   * @returns the name of the new leader
+   */
+  private async transferLeadership(
     server: string,
-    peers: readonly Machine[],
+    peers: readonly Host[],
     raftIds: ReadonlyMap<string, string>,
   ): Promise<string> {
-    const { way } = this.args;
-    const before = peers.filter(({ name }) => way.names.indexOf(name) < way.names.indexOf(server));
-    const heir = (before.at(-1) ?? peers.at(-1))?.name ?? "";
-    const id = raftIds.get(heir) ?? "";
-    // The raft id comes from one machine and goes into a root command for another machine.
-    if (!/^[\w-]{1,64}$/.test(id)) throw new RefusedError(`${heir} has an impossible raft id: ${JSON.stringify(id)}`);
-    await askOne(way, peers, [{ script: "machine/hand-over.sh", args: [id] }]);
-    return `leadership goes to ${heir}`;
+    const transport = this.args.way;
+    const position = transport.names.indexOf(server);
+    const updatedPeers = peers.filter(({ name }) => transport.names.indexOf(name) < position);
+    const successor = (updatedPeers.at(-1) ?? peers.at(-1))?.name ?? "";
+
+    // The Raft ID is untrusted input: one host reports it, and it ends up in a root command on another host.
+    const raftId = raftIds.get(successor) ?? "";
+    if (!raftIdPattern.test(raftId)) {
+      throw new NonRetryableError(`${successor} has an invalid Raft ID: ${JSON.stringify(raftId)}`);
+    }
+
+    await runOnAnyHost(transport, peers, [{ script: "machine/hand-over.sh", args: [raftId] }]);
+    return successor;
   }
 }
 
-/** Why a server that gate.skip names may not go down: it is healthy, and the others are no majority without it. */
-function whyNeeded(server: string, all: readonly Server[]): Reason[] {
-  for (const { view } of all) {
-    const look = view && "samples" in view ? view.samples.findLast(({ leader }) => leader) : undefined;
-    const healthy = look?.health?.Servers.filter(({ Healthy, Voter }) => Healthy && Voter).map(({ Name }) => Name);
-    const voters = look?.raft?.Servers.filter(({ Voter }) => Voter).length ?? 0;
-    if (!healthy?.includes(server) || (healthy.length - 1) * 2 > voters) continue;
-    const what = `is healthy and cannot be spared: ${healthy.length - 1} of ${voters} servers would be left`;
-    return [{ server, what, remedy: `take ${server} out of consul:gate.skip` }];
+function toFailedCheck(error: Error): CheckResult {
+  return { reasons: [error.message], final: error instanceof NonRetryableError };
+}
+
+function toBlocker(reason: Blocker | string): Blocker {
+  return typeof reason === "string" ? { server: "", what: reason } : reason;
+}
+
+function formatWithHint(blocker: Blocker): string {
+  const message = formatBlocker(blocker);
+  return blocker.remedy === undefined ? message : `${message}: ${blocker.remedy}`;
+}
+
+/** Returns a blocker if any report shows that the server is a healthy voter and the others are not a majority. */
+function checkNeededForQuorum(server: string, servers: readonly Server[]): Blocker[] {
+  for (const { view } of servers) {
+    const sample = getSamples(view).findLast(({ leader }) => leader);
+    const healthyVoters = sample?.health?.Servers.filter(({ Healthy, Voter }) => Healthy && Voter) ?? [];
+    if (!healthyVoters.some(({ Name }) => Name === server)) continue;
+
+    const voterCount = sample?.raft?.Servers.filter(({ Voter }) => Voter).length ?? 0;
+    const remaining = healthyVoters.length - 1;
+    if (remaining * 2 > voterCount) continue;
+
+    return [
+      {
+        server,
+        what: `is healthy and needed for quorum: only ${remaining} of ${voterCount} servers would remain`,
+        remedy: `remove ${server} from consul:gate.skip`,
+      },
+    ];
   }
   return [];
 }
 
-/** What else can be done where the gate gives up. @param ofOthers whether nothing is in the way but other servers */
-function otherWay(candidate: string | undefined, skip: readonly string[], ofOthers: boolean): string[] {
-  if (candidate !== undefined && skip.includes(candidate)) return [];
-  if (skip.length > 0) return [`Once ${skip.join(", ")} is back, take it out of consul:gate.skip.`];
-  if (candidate !== undefined && !ofOthers) {
-    return [`To repair ${candidate} itself whatever the others say, name it in consul:gate.skip.`];
+/** The last line of the gate's error message: how gate.skip applies to this failure, if at all. */
+function suggestGateSkip(
+  candidate: string | undefined,
+  skip: readonly string[],
+  blockers: readonly Blocker[],
+  final: boolean,
+): string | undefined {
+  if (candidate !== undefined && skip.includes(candidate)) return undefined;
+  if (skip.length > 0) return `Once ${skip.join(", ")} has recovered, remove it from consul:gate.skip.`;
+
+  const blockedOnlyByPeers = final && blockers.every(({ server }) => server !== "" && server !== candidate);
+  if (candidate !== undefined && !blockedOnlyByPeers) {
+    return `If this update is meant to repair ${candidate}, add it to consul:gate.skip to bypass the health checks.`;
   }
-  return ["A server that is lost for longer: name it in consul:gate.skip, and all that does not need it goes on."];
+  return "If a server will be down for a long time, add it to consul:gate.skip to continue without it.";
 }

@@ -1,43 +1,66 @@
 import { trustPattern } from "../../consul/config";
 import { gossipPattern, onlyAddsKeys } from "../../consul/gossip";
 import { useGossipKeys } from "../../consul/machine/commands";
-import { signer, Target } from "../../consul/upgrade";
+import { getSigningCa, RolloutTarget } from "../../consul/upgrade";
 import { valueOf } from "../value-of";
 import { RolloutArgs } from "./args";
-import { agentsBehind, askOne, Machine, progress } from "./way";
+import { findOutdatedAgents, Host, logProgress, runOnAnyHost } from "./way";
 
-/** Whether another authority is to sign from now on. */
-export function isNewSigner(before: Partial<Target>, wanted: Target): boolean {
-  return signer(before) !== undefined && signer(before) !== signer(wanted);
+/**
+ * Prepares the cluster for one step of a CA or gossip key rotation. The quorum gate calls it repeatedly.
+ * @param peers the hosts on which it may run commands
+ * @returns why the servers cannot be updated yet; empty if they can
+ */
+export type RotationStep = (peers: readonly Host[]) => Promise<string[]>;
+
+/** Whether the update switches to a different signing CA. */
+export function changesSigningCa(current: Partial<RolloutTarget>, target: RolloutTarget): boolean {
+  const currentCa = getSigningCa(current);
+  return currentCa !== undefined && currentCa !== getSigningCa(target);
 }
 
 /**
- * Gossip keys and authorities change in an order among the nodes, so that nobody is locked out.
- * @returns a function for the gate, which says what is in the way of a server's change. Once every node is ready, the
- * function switches all of them to the wanted gossip key. Undefined where the change is no step of that order
+ * CAs and gossip keys must be rotated in a fixed order across nodes, or some nodes are locked out. The returned step
+ * blocks until every agent is ready, and then switches the whole cluster to the target gossip key.
+ * @returns undefined if the update changes neither the signing CA nor the gossip keys
  */
-export function stepOf({ way, trust }: RolloutArgs, before: Partial<Target>, target: Target) {
-  const wanted = target["consul-gossip"];
-  const { "consul-gossip": known = wanted } = before;
-  const newSigner = isNewSigner(before, target);
-  let gossipIsSet = known === wanted;
-  if (gossipIsSet && !newSigner) return undefined;
-  return async (peers: readonly Machine[]): Promise<string[]> => {
-    const ca = newSigner ? await valueOf(trust.caCertificate) : undefined;
-    const late = ca === undefined ? [] : await agentsBehind(way, peers, trustPattern(ca));
-    if (late.length > 0) return [`these nodes do not trust the new authority yet: ${late.join(", ")}`];
-    if (gossipIsSet) return [];
-    const keys = await valueOf(trust.gossipKeys);
-    // Once a key is switched or goes, an agent that does not know the keys would be alone after its next start.
-    const deaf = onlyAddsKeys(known, wanted) ? [] : await agentsBehind(way, peers, gossipPattern(keys));
-    if (deaf.length > 0) {
-      return [
-        `these nodes do not start with the gossip keys for this step yet: ${deaf.join(", ")}: run \`pulumi up\` for the stack of these nodes, then here again`,
-      ];
+export function planRotationStep(
+  args: RolloutArgs,
+  current: Partial<RolloutTarget>,
+  target: RolloutTarget,
+): RotationStep | undefined {
+  const { way: transport, trust } = args;
+  const targetGossip = target["consul-gossip"];
+  const currentGossip = current["consul-gossip"] ?? targetGossip;
+  const switchesCa = changesSigningCa(current, target);
+
+  let keyringIsUpToDate = currentGossip === targetGossip;
+  if (keyringIsUpToDate && !switchesCa) return undefined;
+
+  return async (peers) => {
+    if (switchesCa) {
+      const pattern = trustPattern(await valueOf(trust.caCertificate));
+      const outdated = await findOutdatedAgents(transport, peers, pattern);
+      if (outdated.length > 0) return [`these nodes do not trust the new CA yet: ${outdated.join(", ")}`];
     }
-    await askOne(way, peers, useGossipKeys(keys, await valueOf(trust.managementToken)));
-    progress("gossip: every member knows all keys and encrypts with the wanted one");
-    gossipIsSet = true;
+    if (keyringIsUpToDate) return [];
+
+    // After the primary key changes or a key is removed, an agent that is still configured with the old keys would be
+    // isolated at its next restart. Adding a key is always safe.
+    const keys = await valueOf(trust.gossipKeys);
+    if (!onlyAddsKeys(currentGossip, targetGossip)) {
+      const outdated = await findOutdatedAgents(transport, peers, gossipPattern(keys));
+      if (outdated.length > 0) {
+        return [
+          `these nodes are not configured with the gossip keys for this rotation step yet: ${outdated.join(", ")}: ` +
+            "run `pulumi up` on the stack that manages them, then on this stack again",
+        ];
+      }
+    }
+
+    await runOnAnyHost(transport, peers, useGossipKeys(keys, await valueOf(trust.managementToken)));
+    logProgress("gossip: all keys are installed on every member, and the primary key is set");
+    keyringIsUpToDate = true;
     return [];
   };
 }

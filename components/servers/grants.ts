@@ -4,21 +4,39 @@ import { AclObject } from "../../consul/acl";
 import { ConsulError, isSuccess, parseResponse, Request, Send } from "../../lib/consul-client";
 import { hookBeforeUpdate } from "../hook";
 import { valueOf } from "../value-of";
-import { usualPause } from "./args";
-import { progress, RefusedError } from "./way";
+import { defaultPollIntervalMs } from "./args";
+import { logProgress, NonRetryableError } from "./way";
 
 export interface GrantsArgs {
-  /** Whose policies and tokens these are (consul/acl.ts). */
+  /** The owner label in the descriptions of these policies and tokens. */
   readonly owner: string;
-  /** Makes a way to ask the servers. */
+  /** Creates a client for the servers' HTTP API. */
   readonly send: () => Promise<Send>;
-  /** For how long servers that do not answer are asked again. New servers answer after minutes. */
+  /** How long to retry if the servers do not respond. New servers take minutes to start. */
   readonly waitMinutes: number;
 }
 
+/** An entry in the response of GET /v1/acl/tokens or GET /v1/acl/policies. */
+interface AclListEntry {
+  readonly ID: string;
+  readonly AccessorID: string;
+  readonly Name: string;
+  readonly Description: string;
+}
+
+interface ExistingAclObject {
+  /** Its path in the HTTP API. */
+  readonly path: string;
+  readonly description: string;
+}
+
+/** Errors that mean the request itself is invalid. Same as in acl.sh (docs/facts/consul.md, "ACLs and tokens"). */
+const invalidRequestPattern = /: (\d+ )?(Failed to parse ACL rules|Invalid )|: 400 /;
+
 /**
- * Policies and tokens that `up` puts in place through a server. No resource below it, and nothing in the cloud: its inputs
- * are what was wanted last, without the secrets, and a hook has Consul follow before Pulumi notes a change.
+ * ACL policies and tokens that `pulumi up` applies through a server. The component has no children and creates nothing
+ * in the cloud. Its inputs record the desired objects without their secrets, and a hook applies them to Consul before
+ * Pulumi saves the change to its state.
  */
 export class Grants extends pulumi.ComponentResource {
   constructor(
@@ -27,71 +45,83 @@ export class Grants extends pulumi.ComponentResource {
     objects: pulumi.Output<AclObject[]>,
     opts: pulumi.ComponentResourceOptions,
   ) {
-    const preview = pulumi.runtime.isDryRun();
+    const isPreview = pulumi.runtime.isDryRun();
     const hook = hookBeforeUpdate(name, async () => {
-      if (!preview) await putWhenAnswered(name, args, await valueOf(objects));
+      if (!isPreview) await syncWithRetry(name, args, await valueOf(objects));
     });
-    const grants = pulumi.unsecret(objects.apply((all) => all.map(withoutSecret)));
+    const grants = pulumi.unsecret(objects.apply((resolved) => resolved.map(omitSecret)));
+
     super("consul:index:Grants", name, { grants }, { ...opts, hooks: { beforeCreate: [hook], beforeUpdate: [hook] } });
     this.registerOutputs();
   }
 }
 
-function withoutSecret({ content }: AclObject): unknown {
+function omitSecret({ content }: AclObject): unknown {
   return JSON.parse(content, (key, value: unknown) => (key === "SecretID" ? undefined : value));
 }
 
-async function putWhenAnswered(name: string, args: GrantsArgs, objects: readonly AclObject[]): Promise<void> {
+async function syncWithRetry(name: string, args: GrantsArgs, objects: readonly AclObject[]): Promise<void> {
   const deadline = Date.now() + args.waitMinutes * 60_000;
   for (;;) {
     try {
-      await putGrants(await args.send(), args.owner, objects);
+      await syncGrants(await args.send(), args.owner, objects);
       return;
     } catch (error) {
       const { message } = error as Error;
-      if (error instanceof RefusedError || Date.now() >= deadline) {
-        throw new pulumi.RunError(`${name}: not all policies and tokens are in place: ${message}`);
+      if (error instanceof NonRetryableError || Date.now() >= deadline) {
+        throw new pulumi.RunError(`${name}: failed to apply ACL policies and tokens: ${message}`);
       }
-      progress(`${name}: the servers are asked again: ${message}`);
-      await sleep(usualPause);
+      logProgress(`${name}: retrying: ${message}`);
+      await sleep(defaultPollIntervalMs);
     }
   }
 }
 
-interface Listed {
-  readonly ID: string;
-  readonly AccessorID: string;
-  readonly Name: string;
-  readonly Description: string;
-}
-
 /**
- * Puts an owner's policies and tokens in place, and revokes what else has the owner's mark, as scripts/acl.sh does where it
- * reaches the servers. What Consul refuses keeps nothing else from being done.
- * @throws what was not done; a RefusedError where Consul refuses something for what it says
+ * Creates or updates an owner's policies and tokens, and deletes all others that carry the owner's label. This is the
+ * equivalent of acl.sh, which needs direct access to the servers. A rejected request does not stop the remaining ones.
+ * @throws an error that lists the failed requests; a NonRetryableError if Consul rejected one as invalid
  */
-export async function putGrants(send: Send, owner: string, objects: readonly AclObject[]): Promise<void> {
-  const lists = ["acl/tokens", "acl/policies"].map((path): Request => ({ method: "GET", path }));
-  const [tokens = [], policies = []] = (await send(lists)).map((response) => parseResponse(response) as Listed[]);
-  // By the names of their files (consul/acl.ts).
-  const there = new Map<string, { readonly path: string; readonly Description: string }>();
-  for (const one of tokens) there.set(`token.${one.AccessorID}.json`, { ...one, path: `acl/token/${one.AccessorID}` });
-  for (const one of policies) there.set(`policy.${one.Name}.json`, { ...one, path: `acl/policy/${one.ID}` });
-  const wanted = new Set(objects.map(({ file }) => file));
-  const left = [...there].filter(([file, { Description }]) => Description.endsWith(`[${owner}]`) && !wanted.has(file));
-  const requests: Request[] = [
-    ...left.map(([, { path }]) => ({ method: "DELETE" as const, path })),
-    ...objects.map(({ file, content }) => {
-      const path = there.get(file)?.path ?? `acl/${file.replace(/\..*/, "")}`;
-      return { method: "PUT" as const, path, body: JSON.stringify(JSON.parse(content)) };
-    }),
-  ];
-  const done = await send(requests);
-  const problems = done.filter((response) => !isSuccess(response)).map((response) => new ConsulError(response).message);
-  if (problems.length === 0) return;
-  const Kind = problems.some((problem) => refused.test(problem)) ? RefusedError : Error;
-  throw new Kind(problems.join("; "));
+export async function syncGrants(send: Send, owner: string, objects: readonly AclObject[]): Promise<void> {
+  const existing = await listAclObjects(send);
+  const desiredFiles = new Set(objects.map(({ file }) => file));
+
+  const requests: Request[] = [];
+  for (const [file, { path, description }] of existing) {
+    const isOrphaned = description.endsWith(`[${owner}]`) && !desiredFiles.has(file);
+    if (isOrphaned) requests.push({ method: "DELETE", path });
+  }
+  for (const { file, content } of objects) {
+    const kind = file.replace(/\..*/, "");
+    const path = existing.get(file)?.path ?? `acl/${kind}`;
+    requests.push({ method: "PUT", path, body: JSON.stringify(JSON.parse(content)) });
+  }
+
+  const responses = await send(requests);
+  const failures = responses.filter((response) => !isSuccess(response));
+  if (failures.length === 0) return;
+
+  const messages = failures.map((response) => new ConsulError(response).message);
+  if (messages.some((message) => invalidRequestPattern.test(message))) throw new NonRetryableError(messages.join("; "));
+  throw new Error(messages.join("; "));
 }
 
-/** As scripts/acl.sh has it (docs/facts/consul.md, "ACLs and tokens"). */
-const refused = /: (\d+ )?(Failed to parse ACL rules|Invalid )|: 400 /;
+/** Lists all tokens and policies in Consul, keyed like `AclObject.file`. */
+async function listAclObjects(send: Send): Promise<Map<string, ExistingAclObject>> {
+  const responses = await send([
+    { method: "GET", path: "acl/tokens" },
+    { method: "GET", path: "acl/policies" },
+  ]);
+  const [tokens = [], policies = []] = responses.map((response) => parseResponse(response) as AclListEntry[]);
+
+  const objects = new Map<string, ExistingAclObject>();
+  for (const { AccessorID, Description } of tokens) {
+    objects.set(`token.${AccessorID}.json`, { path: `acl/token/${AccessorID}`, description: Description });
+  }
+  for (const { ID, Name, Description } of policies) {
+    objects.set(`policy.${Name}.json`, { path: `acl/policy/${ID}`, description: Description });
+  }
+  return objects;
+}
+
+export { syncGrants as putGrants }; // ALIAS

@@ -3,141 +3,189 @@ import * as pulumi from "@pulumi/pulumi";
 import { CertificateDates, readDates, renewCertificate } from "../../consul/machine/commands";
 import { valueOf } from "../value-of";
 import { RolloutArgs } from "./args";
-import { Machine, progress } from "./way";
+import { Host, logProgress } from "./way";
 
-/** What a server says of its certificate. */
-interface Dates extends CertificateDates {
-  readonly machine: Machine;
-  /** When the server said so, by the clock here: milliseconds. */
-  readonly at: number;
+/** The validity period of a server's current certificate, and the server's clock. */
+interface CertificateStatus extends CertificateDates {
+  readonly host: Host;
+  /** When the status was received, in milliseconds by the local clock. */
+  readonly receivedAt: number;
+}
+
+interface ClockSkew {
+  /** Seconds until the new certificates are valid by the slowest server clock; 0 if they already are. */
+  readonly seconds: number;
+  /** Set if that is too long to wait for. */
+  readonly error?: string;
 }
 
 const secondsPerDay = 86_400;
-/** Pulumi makes new certificates days before the end. A server whose own has less than this gets the new one first of all. */
-const urgentSeconds = secondsPerDay;
 
-/** By how much a server's clock may be behind the one that certificates are made by: that long is waited for. */
-const skewSeconds = 300;
+/** Pulumi reissues certificates days before they expire. One with less time left than this is replaced first. */
+const urgentRenewalSeconds = secondsPerDay;
+
+/** How far a server's clock may lag behind the clock that issued the certificates. The rollout waits this out. */
+const maxClockSkewSeconds = 300;
 
 /**
- * Sees to the dates of servers' certificates. After an expiry raft goes on over old connections, but a server that is
- * restarted can talk to no other server. So every server gets its new certificate, without a restart, before anything
- * else is done to any server; and no server gets one that is not valid yet by some server's clock.
+ * Keeps the servers' certificates valid during a rollout.
+ *
+ * After certificates expire, Raft keeps working over its existing connections, but a restarted server cannot connect to
+ * any peer. Expiring certificates are therefore replaced on all servers, without a restart, before any other change. A
+ * certificate is never installed while it is not yet valid by some server's clock, because peers would reject it too.
  */
-export class Renewal {
-  /** What servers have said, by the id of their machine: each is asked until it has answered, and then no more. */
-  private readonly said = new Map<string, Dates>();
-  private renewed: Promise<void> | undefined;
-  private asked: Promise<Dates[]> = Promise.resolve([]);
+export class CertificateRenewal {
+  /** By host ID. A host is queried until it has responded once. */
+  private readonly statusCache = new Map<string, CertificateStatus>();
+  private renewal: Promise<void> | undefined;
+  private lastQuery: Promise<CertificateStatus[]> = Promise.resolve([]);
 
   constructor(private readonly args: RolloutArgs) {}
 
-  /** Waits until the new certificates are valid by each server's clock. @throws RunError where that takes too long */
+  /**
+   * Waits until the new certificates are valid by every server's clock.
+   * @throws RunError if the clock skew is too large to wait out
+   */
   async untilValid(): Promise<void> {
     for (;;) {
-      const { refusal, seconds } = await this.early();
-      if (refusal !== undefined) throw new pulumi.RunError(`the servers are not updated: ${refusal}`);
+      const { error, seconds } = await this.checkClockSkew();
+      if (error !== undefined) throw new pulumi.RunError(`cannot update the servers: ${error}`);
       if (seconds === 0) return;
-      progress(`servers: waiting ${seconds} s, a clock there is behind the one that certificates are made by`);
+
+      logProgress(`servers: waiting ${seconds} s for the new certificates to become valid (clock skew)`);
       await sleep(seconds * 1000);
     }
   }
 
-  /** For how many seconds the certificates are not valid yet by some server's clock; where that is long, what to do. */
-  async early(): Promise<{ readonly seconds: number; readonly refusal?: string }> {
-    const { skip } = this.args.settings.gate;
-    const clocks = (await this.dates())
-      .filter(({ machine }) => !skip.includes(machine.name))
-      .map(({ machine, now, at }) => ({ machine, now: now + Math.floor((Date.now() - at) / 1000) }));
-    const [slow] = clocks.sort((a, b) => a.now - b.now);
-    if (!slow) return { seconds: 0 };
-    const from = Math.floor(Date.parse(await valueOf(this.args.trust.certificatesFrom)) / 1000);
-    const seconds = Math.max(0, from - slow.now);
-    if (seconds <= skewSeconds) return { seconds };
-    const { name, id } = slow.machine;
-    const refusal =
-      `servers' certificates were made by a clock that is ahead: they are valid from ${time(from)} on, and by the clock ` +
-      `of ${name} (${id}) it is ${time(slow.now)}. By the clock here, where \`pulumi up\` runs, it is ` +
-      `${time(Date.now() / 1000)}. No server was given them. Mend the clock that is wrong; where it is the one here, ` +
-      "make certificates anew with another number of consul:certificates.serverDays (docs/repair.md)";
-    return { seconds, refusal };
+  /** Compares the start of the new certificates' validity with the servers' clocks. Ignores servers in gate.skip. */
+  async checkClockSkew(): Promise<ClockSkew> {
+    const statuses = await this.getStatuses();
+    const clocks = statuses
+      .filter(({ host }) => !this.isSkipped(host.name))
+      .map(({ host, now, receivedAt }) => ({ host, now: now + Math.floor((Date.now() - receivedAt) / 1000) }));
+    const [slowest] = clocks.sort((a, b) => a.now - b.now);
+    if (!slowest) return { seconds: 0 };
+
+    const validFrom = Math.floor(Date.parse(await valueOf(this.args.trust.certificatesFrom)) / 1000);
+    const seconds = Math.max(0, validFrom - slowest.now);
+    if (seconds <= maxClockSkewSeconds) return { seconds };
+
+    const { name, id } = slowest.host;
+    const error =
+      `clock skew: the new server certificates are not valid until ${formatTime(validFrom)}, but the time on ` +
+      `${name} (${id}) is ${formatTime(slowest.now)}. The local time, where \`pulumi up\` runs, is ` +
+      `${formatTime(Date.now() / 1000)}. The certificates were not installed on any server. Correct the wrong clock. ` +
+      "If it is the local one, also reissue the certificates by changing consul:certificates.serverDays " +
+      "(docs/repair.md)";
+    return { seconds, error };
   }
 
   /**
-   * Gives all servers whose certificate is valid for less than a day, or not yet, their new one; once in an `up`, and not
-   * while the new ones are not valid by some server's clock. The gate reports machines that take no commands.
-   * @throws RunError where a Consul does not take its certificate; the others have got theirs
+   * Installs the new certificate on every server whose current one has less than a day left or is not valid yet. Runs
+   * once per `pulumi up`, and does nothing if the new certificates are not yet valid by some server's clock. Hosts that
+   * do not accept commands are left for the quorum gate to report.
+   * @throws RunError if a server fails to load its certificate. The other servers still get theirs.
    */
-  renewDue(): Promise<void> {
-    this.renewed ??= this.renew();
-    return this.renewed;
+  renewExpiring(): Promise<void> {
+    this.renewal ??= this.renew();
+    return this.renewal;
   }
 
-  /** Servers that present a certificate that has expired; without those that gate.skip names. */
+  /** Lists the servers whose current certificate has expired. Ignores servers in gate.skip. */
   async expired(): Promise<string[]> {
-    const late = (await this.dates()).filter(({ until, now }) => until <= now);
-    return late.map(({ machine }) => machine.name).filter((name) => !this.args.settings.gate.skip.includes(name));
+    const statuses = await this.getStatuses();
+    const expired = statuses.filter(({ until, now }) => until <= now);
+    return expired.map(({ host }) => host.name).filter((name) => !this.isSkipped(name));
+  }
+
+  /** Returns the certificate status of the running servers. Calls are serialized, so most are served from the cache. */
+  getStatuses(): Promise<CertificateStatus[]> {
+    this.lastQuery = this.lastQuery.then(() => this.queryStatuses());
+    return this.lastQuery;
   }
 
   private async renew(): Promise<void> {
-    const { way, trust, settings } = this.args;
-    const late = (await this.dates()).filter(({ from, until, now }) => until - now < urgentSeconds || from > now);
-    if (late.length === 0 || (await this.early()).seconds > 0) return;
-    const problems: string[] = [];
-    for (const { machine, from, until, now } of late) {
-      const { id, name } = machine;
-      const own = trust.servers.find((server) => server.name === name);
-      if (!own) continue;
-      const why = from > now ? "is not valid yet" : when(until - now);
-      await pulumi.log.info(`${name}: its certificate ${why}; it gets the new one before anything else is done`);
-      const pem = `${await valueOf(own.cert)}\n${await valueOf(own.key)}\n`;
-      const command = renewCertificate(pem, await valueOf(trust.managementToken));
-      const outcome = (await way.run([machine], command)).get(id) ?? { problem: "there was no answer" };
-      if ("output" in outcome) continue;
-      const problem = `${name} (${id}) has not got its new certificate: ${outcome.problem}`;
-      if (settings.gate.skip.includes(name)) await pulumi.log.warn(`${problem}; consul:gate.skip names ${name}`);
-      else problems.push(problem);
-    }
-    if (problems.length > 0) {
-      throw new pulumi.RunError(`${problems.join("; ")}. Put that right and run \`pulumi up\` again`);
-    }
-  }
+    const due = (await this.getStatuses()).filter(needsUrgentRenewal);
+    if (due.length === 0) return;
 
-  /** What the servers that run have said of their certificates. One question after another: most find the answers there. */
-  dates(): Promise<Dates[]> {
-    this.asked = this.asked.then(() => this.ask());
-    return this.asked;
-  }
+    const skew = await this.checkClockSkew();
+    if (skew.seconds > 0) return;
 
-  private async ask(): Promise<Dates[]> {
-    const { way } = this.args;
-    const known = [...this.said.values()];
-    if (way.names.every((name) => known.some(({ machine }) => machine.name === name))) return known;
-    try {
-      const running = (await way.list()).filter(({ status }) => status === "Running");
-      const silent = running.filter(({ id }) => !this.said.has(id));
-      const outcomes = silent.length === 0 ? undefined : await way.run(silent, this.args.askDates);
-      const at = Date.now();
-      for (const machine of silent) {
-        const outcome = outcomes?.get(machine.id);
-        const dates = outcome && "output" in outcome ? readDates(outcome.output) : undefined;
-        if (dates) this.said.set(machine.id, { machine, at, ...dates });
+    const failures: string[] = [];
+    for (const status of due) {
+      const failure = await this.installCertificate(status);
+      if (failure === undefined) continue;
+
+      const { name } = status.host;
+      if (this.isSkipped(name)) {
+        await pulumi.log.warn(`${failure}; continuing because ${name} is listed in consul:gate.skip`);
+      } else {
+        failures.push(failure);
       }
-      return running.flatMap(({ id }) => this.said.get(id) ?? []);
+    }
+    if (failures.length > 0) throw new pulumi.RunError(`${failures.join("; ")}. Fix this and run \`pulumi up\` again`);
+  }
+
+  /** @returns an error message if the installation failed */
+  private async installCertificate(status: CertificateStatus): Promise<string | undefined> {
+    const { way: transport, trust } = this.args;
+    const { id, name } = status.host;
+    const certificate = trust.servers.find((server) => server.name === name);
+    if (!certificate) return undefined;
+
+    await pulumi.log.info(`${name}: its certificate ${describeValidity(status)}; renewing it before any other change`);
+    const pem = `${await valueOf(certificate.cert)}\n${await valueOf(certificate.key)}\n`;
+    const results = await transport.run([status.host], renewCertificate(pem, await valueOf(trust.managementToken)));
+
+    const result = results.get(id) ?? { problem: "no response" };
+    if ("output" in result) return undefined;
+    return `failed to install the new certificate on ${name} (${id}): ${result.problem}`;
+  }
+
+  private async queryStatuses(): Promise<CertificateStatus[]> {
+    const transport = this.args.way;
+    const cached = [...this.statusCache.values()];
+    const allCached = transport.names.every((name) => cached.some(({ host }) => host.name === name));
+    if (allCached) return cached;
+
+    try {
+      const running = (await transport.list()).filter(({ status }) => status === "Running");
+      const uncached = running.filter(({ id }) => !this.statusCache.has(id));
+      const results = uncached.length === 0 ? undefined : await transport.run(uncached, this.args.askDates);
+
+      const receivedAt = Date.now();
+      for (const host of uncached) {
+        const result = results?.get(host.id);
+        const dates = result && "output" in result ? readDates(result.output) : undefined;
+        if (dates) this.statusCache.set(host.id, { host, receivedAt, ...dates });
+      }
+      return running.flatMap(({ id }) => this.statusCache.get(id) ?? []);
     } catch {
-      // The cloud does not answer. The gate asks it again next, and reports the failure.
-      this.renewed = undefined;
+      // The platform's API failed. The quorum gate calls it next and reports the error. Allow another renewal attempt.
+      this.renewal = undefined;
       return [];
     }
   }
+
+  private isSkipped(server: string): boolean {
+    return this.args.settings.gate.skip.includes(server);
+  }
 }
 
-function time(seconds: number): string {
-  return `${new Date(seconds * 1000).toISOString().slice(0, 19)}Z`;
+function needsUrgentRenewal({ from, until, now }: CertificateDates): boolean {
+  return until - now < urgentRenewalSeconds || from > now;
 }
 
-function when(seconds: number): string {
-  const days = Math.floor(Math.abs(seconds) / secondsPerDay);
-  if (seconds > 0) return "expires within a day";
-  return days === 0 ? "has expired today" : `has expired ${days} day${days === 1 ? "" : "s"} ago`;
+/** Describes a certificate that needs urgent renewal. */
+function describeValidity({ from, until, now }: CertificateDates): string {
+  if (from > now) return "is not valid yet";
+  if (until > now) return "expires within a day";
+
+  const days = Math.floor((now - until) / secondsPerDay);
+  if (days === 0) return "expired today";
+  return days === 1 ? "expired 1 day ago" : `expired ${days} days ago`;
+}
+
+function formatTime(epochSeconds: number): string {
+  return `${new Date(epochSeconds * 1000).toISOString().slice(0, 19)}Z`;
 }

@@ -1,78 +1,106 @@
 import * as pulumi from "@pulumi/pulumi";
 import { askQuorum, Command, readView } from "../../consul/machine/commands";
-import { looksFor, Question, Server } from "../../consul/quorum";
+import { HostState, QuorumQuery, requiredSamples, Server } from "../../consul/quorum";
 
-/** A machine, a pod or a process that a server runs on. */
-export interface Machine {
-  readonly id: string;
+/** An instance, pod or process that runs a Consul server. */
+export interface Host extends HostState {
+  /** Name of the Consul server on this host. */
   readonly name: string;
-  /** "Running" is what all are meant to be; "missing" where there is none, and `id` says why. */
-  readonly status: string;
-  /** The command with which somebody starts it again. */
-  readonly restart?: string;
-  /** Whether a missing one is made anew by itself, as a pod is. */
-  readonly comesBack?: boolean;
 }
 
-/** The outcome of a command on one machine. `ran` says that the machine ran the command, and that the command failed. */
-export type Outcome = { readonly output: string } | { readonly problem: string; readonly ran?: boolean };
+/**
+ * The result of a command on one host. On failure, `ran` is true if the command itself failed. Otherwise it could not
+ * be delivered, or its result is unknown.
+ */
+export type CommandResult = { readonly output: string } | { readonly problem: string; readonly ran?: boolean };
 
-/** An answer that trying again does not change: no permission, wrong credentials. */
-export class RefusedError extends Error {}
+/** An error that retrying cannot fix, such as missing permissions or invalid credentials. */
+export class NonRetryableError extends Error {}
 
-/** The way to the servers of a stack, wherever they run. */
-export interface Way {
-  /** Names of all servers, in the order in which they are changed. */
+/** Lists the hosts of a stack's servers and runs commands on them, on any platform. */
+export interface Transport {
+  /** Names of all servers, in rollout order. */
   readonly names: readonly string[];
-  list(): Promise<Machine[]>;
-  /** Runs a command on each of these, as a user that may read everything there. @returns outcomes by id, failures too */
-  run(machines: readonly Machine[], command: Command, seconds?: number): Promise<ReadonlyMap<string, Outcome>>;
+  list(): Promise<Host[]>;
+  /**
+   * Runs a command on each host, as a user that can read all of Consul's files.
+   * @returns the results by host ID, including failures
+   */
+  run(hosts: readonly Host[], command: Command, timeoutSeconds?: number): Promise<ReadonlyMap<string, CommandResult>>;
 }
 
-export async function machineOf(way: Way, server: string): Promise<Machine> {
-  const machine = (await way.list()).find(({ name }) => name === server);
-  if (!machine || machine.status === "missing") throw new Error(`${server} has no machine: ${machine?.id ?? ""}`);
-  return machine;
+/** @throws if the server has no host */
+export async function findHost(transport: Transport, server: string): Promise<Host> {
+  const hosts = await transport.list();
+  const host = hosts.find(({ name }) => name === server);
+  if (!host || host.status === "missing") throw new Error(`${server} has no host: ${host?.id ?? ""}`);
+  return host;
 }
 
-/** Runs a command on one of these machines, on the next one where that fails. @throws the last problem */
-export async function askOne(
-  way: Pick<Way, "run">,
-  machines: readonly Machine[],
+/**
+ * Tries a command on each host in turn until it succeeds.
+ * @returns the output of the successful run
+ * @throws the last failure, if the command fails on every host
+ */
+export async function runOnAnyHost(
+  transport: Pick<Transport, "run">,
+  hosts: readonly Host[],
   command: Command,
-  seconds?: number,
+  timeoutSeconds?: number,
 ): Promise<string> {
-  let problem = "there is no machine to ask";
-  for (const machine of machines) {
-    const outcome = (await way.run([machine], command, seconds)).get(machine.id);
-    if (outcome && "output" in outcome) return outcome.output;
-    problem = `${machine.name}: ${outcome?.problem ?? "no answer"}`;
+  let lastFailure = "no server is available to run the command";
+  for (const host of hosts) {
+    const results = await transport.run([host], command, timeoutSeconds);
+    const result = results.get(host.id);
+    if (result && "output" in result) return result.output;
+    lastFailure = `${host.name}: ${result?.problem ?? "no response"}`;
   }
-  throw new Error(problem);
+  throw new Error(lastFailure);
 }
 
-/** What each server knows of the cluster, except the candidate for going down and servers that are known to be lost. */
-export async function lookAt(way: Way, machines: readonly Machine[], question: Question): Promise<Server[]> {
-  const { candidate, lost = [] } = question;
-  const expected = machines.filter(({ name }) => !lost.includes(name));
-  const asked = expected.filter(({ name, status }) => name !== candidate && status === "Running");
-  // A machine that does not run already refuses the change, so the others are not asked. A machine that is missing is
-  // another matter: only the other servers know whether it ever existed.
-  const worthAsking = expected.every(({ status }) => ["Running", "missing"].includes(status));
-  const outcomes = worthAsking ? await way.run(asked, askQuorum(looksFor(question))) : undefined;
-  return machines.map((machine) => {
-    const outcome = outcomes?.get(machine.id);
-    return { name: machine.name, machine, view: outcome && "output" in outcome ? readView(outcome.output) : outcome };
+/** Collects each server's view of the cluster. The candidate for stopping and lost servers are not probed. */
+export async function probeServers(
+  transport: Transport,
+  hosts: readonly Host[],
+  query: QuorumQuery,
+): Promise<Server[]> {
+  const { candidate, lost = [] } = query;
+  const expected = hosts.filter(({ name }) => !lost.includes(name));
+  const targets = expected.filter(({ name, status }) => name !== candidate && status === "Running");
+
+  // A host that exists but is not running already blocks the change, so probing is pointless. A missing host is
+  // different: only the other servers know whether it was lost or has not been created yet.
+  const shouldProbe = expected.every(({ status }) => status === "Running" || status === "missing");
+  const results = shouldProbe ? await transport.run(targets, askQuorum(requiredSamples(query))) : undefined;
+
+  return hosts.map((host): Server => {
+    const result = results?.get(host.id);
+    const view = result && "output" in result ? readView(result.output) : result;
+    return { name: host.name, machine: host, view };
   });
 }
 
-/** Agents whose mark (node metadata "trust") does not match a pattern. */
-export async function agentsBehind(way: Way, machines: readonly Machine[], pattern: string): Promise<string[]> {
-  const output = await askOne(way, machines, [{ script: "scripts/behind.sh", args: [pattern] }]);
-  return output.split("\n").filter((name) => name !== "" && !way.names.includes(name));
+/** Lists the client agents whose trust fingerprint (the node metadata key "trust") does not match the pattern. */
+export async function findOutdatedAgents(
+  transport: Transport,
+  hosts: readonly Host[],
+  pattern: string,
+): Promise<string[]> {
+  const output = await runOnAnyHost(transport, hosts, [{ script: "scripts/behind.sh", args: [pattern] }]);
+  return output.split("\n").filter((name) => name !== "" && !transport.names.includes(name));
 }
 
-/** A line of the progress display that the next one replaces. */
-export function progress(line: string): void {
+/** Shows an ephemeral status line in Pulumi's progress display. The next line replaces it. */
+export function logProgress(line: string): void {
   void pulumi.log.info(line, undefined, undefined, true);
 }
+
+export type { Host as Machine }; // ALIAS
+export type { CommandResult as Outcome }; // ALIAS
+export type { Transport as Way }; // ALIAS
+export { NonRetryableError as RefusedError }; // ALIAS
+export { findHost as machineOf }; // ALIAS
+export { runOnAnyHost as askOne }; // ALIAS
+export { probeServers as lookAt }; // ALIAS
+export { findOutdatedAgents as agentsBehind }; // ALIAS
+export { logProgress as progress }; // ALIAS
