@@ -2,90 +2,119 @@ import type Credential from "@alicloud/credentials";
 import type { CredentialsProvider } from "@alicloud/credentials";
 import { readFileSync } from "fs";
 import { Block, CloudConfig } from "../../settings";
-import { RefusedError } from "../servers/way";
-import { Failure, Fields, rpc } from "./rpc";
+import { NonRetryableError } from "../servers/way";
+import { enableProxy } from "./credentials-proxy";
+import { createRpcClient, RpcError, RpcParams } from "./rpc";
 
-type Library = typeof import("@alicloud/credentials");
-type Session = typeof import("@alicloud/credentials/dist/src/providers/session");
-type Profile = typeof import("@alicloud/credentials/dist/src/providers/cli_profile");
+type CredentialsModule = typeof import("@alicloud/credentials");
+type SessionModule = typeof import("@alicloud/credentials/dist/src/providers/session");
+type CliProfileModule = typeof import("@alicloud/credentials/dist/src/providers/cli_profile");
 
-/** The provider's credentials: those of its configuration, then those of the role that is taken with them. */
-export function credentials(config: CloudConfig): Credential {
-  const own = ownCredentials(config);
-  const { assumeRole: role } = config;
-  if (role === undefined) return own;
-  return ofRole(config, role, own, "AssumeRole", () => ({
-    RoleSessionName: role.sessionName ?? "consul-pulumi",
-    ExternalId: role.externalId,
+/** A private method of the library's CLI profile provider. Its public API reads only the default configuration file. */
+interface ProfileResolver {
+  getCredentialsProvider(configuration: object, profile: string): CredentialsProvider;
+}
+
+const defaultSessionName = "consul-pulumi";
+const defaultSessionSeconds = 3600;
+
+/** Resolves credentials the same way as the alicloud provider, including its assumeRole setting. */
+export function resolveCredentials(config: CloudConfig): Credential {
+  const baseCredential = resolveBaseCredentials(config);
+  const { assumeRole } = config;
+  if (assumeRole === undefined) return baseCredential;
+
+  return createRoleCredentials(config, assumeRole, baseCredential, "AssumeRole", () => ({
+    RoleSessionName: assumeRole.sessionName ?? defaultSessionName,
+    ExternalId: assumeRole.externalId,
   }));
 }
 
-/** The first that there are, in the provider's order (docs/facts/cloud.md). */
-function ownCredentials(config: CloudConfig): Credential {
-  const { default: Credential, Config } = require("@alicloud/credentials") as Library;
+/** Uses the first configured source, in the provider's order of precedence (docs/facts/cloud.md). */
+function resolveBaseCredentials(config: CloudConfig): Credential {
+  const library = require("@alicloud/credentials") as CredentialsModule;
+  const { default: Credential, Config, DefaultCredentialsProvider, URICredentialsProvider } = library;
   const { accessKey, secretKey, securityToken, profile, credentialsUri, ecsRoleName, assumeRoleWithOidc } = config;
+
   if (accessKey !== undefined && secretKey !== undefined) {
     const type = securityToken === undefined ? "access_key" : "sts";
     return new Credential(new Config({ type, accessKeyId: accessKey, accessKeySecret: secretKey, securityToken }));
   }
-  if (profile !== undefined) return ofProfile(profile);
-  if (credentialsUri !== undefined) {
-    return new Credential(new Config({ type: "credentials_uri", credentialsURI: credentialsUri }));
+  if (profile !== undefined) {
+    return new Credential(null, createProfileProvider(profile));
   }
-  if (ecsRoleName !== undefined) return new Credential(new Config({ type: "ecs_ram_role", roleName: ecsRoleName }));
-  if (assumeRoleWithOidc === undefined) return new Credential();
-  const { oidcProviderArn, oidcToken, oidcTokenFile, roleSessionName } = assumeRoleWithOidc;
-  return ofRole(config, assumeRoleWithOidc, undefined, "AssumeRoleWithOIDC", () => ({
-    RoleSessionName: roleSessionName ?? "consul-pulumi",
-    OIDCProviderArn: oidcProviderArn,
-    OIDCToken: oidcToken ?? readFileSync(String(oidcTokenFile), "utf8"),
-  }));
+  if (credentialsUri !== undefined) {
+    const provider = URICredentialsProvider.builder().withCredentialsURI(credentialsUri).build();
+    return new Credential(null, enableProxy(provider));
+  }
+  if (ecsRoleName !== undefined) {
+    return new Credential(new Config({ type: "ecs_ram_role", roleName: ecsRoleName }));
+  }
+  if (assumeRoleWithOidc !== undefined) {
+    const { oidcProviderArn, oidcToken, oidcTokenFile, roleSessionName } = assumeRoleWithOidc;
+    return createRoleCredentials(config, assumeRoleWithOidc, undefined, "AssumeRoleWithOIDC", () => ({
+      RoleSessionName: roleSessionName ?? defaultSessionName,
+      OIDCProviderArn: oidcProviderArn,
+      OIDCToken: oidcToken ?? readFileSync(String(oidcTokenFile), "utf8"),
+    }));
+  }
+  return new Credential(null, enableProxy(DefaultCredentialsProvider.builder().build()));
 }
 
-/** Credentials that the cloud makes for a role, and makes anew before they end. */
-function ofRole(
+/**
+ * Returns temporary STS credentials for a RAM role. They are refreshed before they expire.
+ * @param baseCredential signs the STS request; OIDC needs none
+ * @param getActionParams called for each refresh, so that a rotated OIDC token file is read again
+ */
+function createRoleCredentials(
   { stsEndpoint, region }: CloudConfig,
   { roleArn, policy, sessionExpiration }: Block,
-  own: Credential | undefined,
-  action: string,
-  more: () => Fields,
+  baseCredential: Credential | undefined,
+  action: "AssumeRole" | "AssumeRoleWithOIDC",
+  getActionParams: () => RpcParams,
 ): Credential {
-  const { SessionCredentialProvider, Session } = require("@alicloud/credentials/dist/src/providers/session") as Session;
-  const { default: Credential } = require("@alicloud/credentials") as Library;
-  const send = rpc(stsEndpoint ?? `sts.${region}.aliyuncs.com`, "2015-04-01", own);
-  const session = new SessionCredentialProvider();
-  session.refresher = async () => {
+  const { SessionCredentialProvider, Session } =
+    require("@alicloud/credentials/dist/src/providers/session") as SessionModule;
+  const { default: Credential } = require("@alicloud/credentials") as CredentialsModule;
+  const callSts = createRpcClient(stsEndpoint ?? `sts.${region}.aliyuncs.com`, "2015-04-01", baseCredential);
+
+  const provider = new SessionCredentialProvider();
+  provider.refresher = async () => {
     try {
-      const fields = { RoleArn: roleArn, Policy: policy, DurationSeconds: sessionExpiration ?? 3600, ...more() };
-      const { Credentials: made } = (await send(action, fields)) as { Credentials: Record<string, string> };
-      const { AccessKeyId = "", AccessKeySecret = "", SecurityToken = "", Expiration = "" } = made;
+      const response = (await callSts(action, {
+        RoleArn: roleArn,
+        Policy: policy,
+        DurationSeconds: sessionExpiration ?? defaultSessionSeconds,
+        ...getActionParams(),
+      })) as { Credentials: Record<string, string> };
+      const { AccessKeyId = "", AccessKeySecret = "", SecurityToken = "", Expiration = "" } = response.Credentials;
       return new Session(AccessKeyId, AccessKeySecret, SecurityToken, Expiration);
     } catch (error) {
-      const { code, statusCode, message } = error as Failure;
-      if (statusCode === undefined || statusCode >= 500) throw error;
-      throw new RefusedError(`the cloud gives no credentials for ${roleArn}: ${code ?? ""}, ${message}`);
+      const { code, statusCode, message } = error as RpcError;
+      const isTransient = statusCode === undefined || statusCode >= 500;
+      if (isTransient) throw error;
+      throw new NonRetryableError(`failed to assume role ${roleArn}: ${code ?? ""}, ${message}`);
     }
   };
-  return new Credential(null, session);
+  return new Credential(null, provider);
 }
 
-/** The library's way from a profile to credentials. Its public way knows one file alone. */
-interface Profiles {
-  getCredentialsProvider(of: object, name: string): CredentialsProvider;
-}
+/** Returns a provider for an aliyun CLI profile in any configuration file. The file is read on first use. */
+function createProfileProvider({ name, file }: NonNullable<CloudConfig["profile"]>): CredentialsProvider {
+  const { default: CliProfileProvider, getConfiguration } =
+    require("@alicloud/credentials/dist/src/providers/cli_profile") as CliProfileModule;
+  const resolver = enableProxy(
+    CliProfileProvider.builder().withProfileName(name).build(),
+  ) as unknown as ProfileResolver;
 
-/** The credentials of a profile of the aliyun CLI, in whichever file. */
-function ofProfile({ name, file }: NonNullable<CloudConfig["profile"]>): Credential {
-  const { default: Provider, getConfiguration } =
-    require("@alicloud/credentials/dist/src/providers/cli_profile") as Profile;
-  const { default: Credential } = require("@alicloud/credentials") as Library;
-  const library = Provider.builder().withProfileName(name).build() as unknown as Profiles;
-  let made: CredentialsProvider | undefined;
-  return new Credential(null, {
+  let provider: CredentialsProvider | undefined;
+  return {
     getProviderName: () => "cli_profile",
     getCredentials: async () => {
-      made ??= library.getCredentialsProvider(await getConfiguration(file), name);
-      return made.getCredentials();
+      provider ??= resolver.getCredentialsProvider(await getConfiguration(file), name);
+      return provider.getCredentials();
     },
-  });
+  };
 }
+
+export { resolveCredentials as credentials }; // ALIAS

@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from "timers/promises";
 import { CloudConfig } from "../../settings";
-import { RefusedError } from "../servers/way";
-import { credentials } from "./credentials";
-import { Failure, Fields, rpc } from "./rpc";
+import { NonRetryableError } from "../servers/way";
+import { resolveCredentials } from "./credentials";
+import { createRpcClient, RpcClient, RpcError, RpcParams } from "./rpc";
 
-/** Actions that the gate needs. RAM's right to each has the same name. */
+/** The ECS actions that a rollout calls. Each has a RAM permission of the same name. */
 const actions = [
   "DescribeInstances",
   "DescribeCloudAssistantStatus",
@@ -16,10 +16,10 @@ const actions = [
   "StartInstance",
 ] as const;
 
-export const rights = actions.map((action) => `ecs:${action}`);
+export const requiredPermissions = actions.map((action) => `ecs:${action}`);
 
-/** The fields of all answers that this program reads. */
-interface Answer {
+/** The response fields that this program reads, across all actions. */
+interface EcsResponse {
   Instances?: {
     Instance?: { InstanceId?: string; InstanceName?: string; Status?: string }[];
   };
@@ -35,63 +35,93 @@ export interface InvocationResult {
   readonly InstanceId?: string;
   readonly InvocationStatus?: string;
   readonly ExitCode?: number;
-  /** In base64. */
+  /** Base64-encoded. */
   readonly Output?: string;
   readonly ErrorCode?: string;
   readonly ErrorInfo?: string;
 }
 
 /**
- * Calls an action of the ECS API. What does not come through, or is refused for the moment, is tried again ever later.
- * @throws RefusedError where the credentials are wrong or lack a right; Error where the API fails for good
+ * Calls an ECS action. Retries network errors, throttling and other transient failures with exponential backoff.
+ * @throws NonRetryableError if the credentials are invalid or lack a permission
+ * @throws Error for any other permanent failure, or when the retries run out. Its cause is the last RpcError.
  */
-export type Call = (action: (typeof actions)[number], fields: Fields) => Promise<Answer>;
+export type EcsClient = (action: (typeof actions)[number], params: RpcParams) => Promise<EcsResponse>;
 
-/** The host of a region's API. Some regions have kept an older name (docs/facts/cloud.md). */
-export function hostOf(region: string): string {
-  const older: Readonly<Record<string, string>> = {
-    "cn-hangzhou": "ecs-cn-hangzhou",
-    "cn-hangzhou-finance": "ecs",
-    "cn-shanghai-finance-1": "ecs-cn-hangzhou",
-    "cn-shenzhen-finance-1": "ecs-cn-hangzhou",
-    "cn-north-2-gov-1": "ecs",
-  };
-  return `${older[region] ?? `ecs.${region}`}.aliyuncs.com`;
+/** Regions whose endpoint does not follow the `ecs.<region>` pattern (docs/facts/cloud.md). */
+const legacyEndpoints: Readonly<Record<string, string>> = {
+  "cn-hangzhou": "ecs-cn-hangzhou",
+  "cn-hangzhou-finance": "ecs",
+  "cn-shanghai-finance-1": "ecs-cn-hangzhou",
+  "cn-shenzhen-finance-1": "ecs-cn-hangzhou",
+  "cn-north-2-gov-1": "ecs",
+};
+
+/** HTTP 403 does not identify an auth error: ECS also returns it for instance states, locks and overdue payments. */
+const authErrorCodes =
+  /^(Forbidden|NoPermission|AccessDenied|Unauthorized)|AccessKey|Signature|SecurityToken|Credentials/;
+
+/** The resource is still busy with an earlier request. */
+const busyErrorCodes = /Conflict|Initializing|Processing|NotReady/;
+
+export function getEcsEndpoint(region: string): string {
+  const prefix = legacyEndpoints[region] ?? `ecs.${region}`;
+  return `${prefix}.aliyuncs.com`;
 }
 
-/** Codes of a right that is missing. A machine's state, a lock or a debt comes with status 403 as well. */
-const noRight = /^(Forbidden|NoPermission|AccessDenied|Unauthorized)|AccessKey|Signature|SecurityToken|Credentials/;
-/** Codes of what is still busy with an earlier request. */
-const busy = /Conflict|Initializing|Processing|NotReady/;
+/** How long to keep retrying a call that failed with this error. Zero means that the error is permanent. */
+export function getRetryWindowMs({ code = "", statusCode }: RpcError): number {
+  if (busyErrorCodes.test(code)) return 5 * 60_000;
 
-/** Milliseconds for which a failed call is tried again. */
-export function patience({ code = "", statusCode }: Failure): number {
-  if (busy.test(code)) return 5 * 60_000;
-  return code.includes("Throttling") || statusCode === undefined || statusCode >= 500 ? 60_000 : 0;
+  const isTransient = code.includes("Throttling") || statusCode === undefined || statusCode >= 500;
+  return isTransient ? 60_000 : 0;
 }
 
-/** The ECS API, with the endpoint and credentials that the alicloud provider takes from the same places. */
-export function ecsCaller(config: CloudConfig): Call {
-  let send: ReturnType<typeof rpc> | undefined;
-  return async (action, fields) => {
-    // Not before the first call: only an update of a server or its last check makes one.
-    send ??= rpc(config.endpoint ?? hostOf(config.region), "2014-05-26", credentials(config));
-    const started = Date.now();
+/** Creates a client with the same endpoint and credentials as the alicloud provider. */
+export function createEcsClient(config: CloudConfig): EcsClient {
+  let client: RpcClient | undefined;
+
+  return async (action, params) => {
+    // Created on first use. A preview makes no calls, so it does not have to load the SDK or resolve credentials.
+    client ??= createRpcClient(
+      config.endpoint ?? getEcsEndpoint(config.region),
+      "2014-05-26",
+      resolveCredentials(config),
+    );
+
+    const startedAt = Date.now();
     for (let attempt = 1; ; attempt++) {
       try {
-        return (await send(action, fields)) as Answer;
+        return (await client(action, params)) as EcsResponse;
       } catch (error) {
-        if (error instanceof RefusedError) throw error;
-        const { code = "", statusCode, message } = error as Failure;
-        if (statusCode === 401 || noRight.test(code)) {
-          throw new RefusedError(`the cloud refuses: ${code}, ${message}; the credentials need ${rights.join(", ")}`);
-        }
-        if (Date.now() - started >= patience(error as Failure)) {
-          // The library names the address of the request, with the key's id and the signature in it.
-          throw new Error(`the ECS API fails: ${code} ${message.replace(/\?\S*/g, "")}`, { cause: error });
-        }
+        throwUnlessRetryable(error, Date.now() - startedAt);
       }
-      await sleep(Math.min(500 * 2 ** attempt, 15_000) * (0.5 + Math.random() / 2));
+      await sleep(getBackoffMs(attempt));
     }
   };
 }
+
+function throwUnlessRetryable(error: unknown, elapsedMs: number): void {
+  if (error instanceof NonRetryableError) throw error;
+
+  const { code = "", statusCode, message } = error as RpcError;
+  if (statusCode === 401 || authErrorCodes.test(code)) {
+    throw new NonRetryableError(
+      `ECS API access denied: ${code}, ${message}; the credentials need ${requiredPermissions.join(", ")}`,
+    );
+  }
+  if (elapsedMs >= getRetryWindowMs(error as RpcError)) {
+    // Errors from the credentials library can contain a request URL, whose query has the key ID and the signature.
+    const redacted = message.replace(/\?\S*/g, "");
+    throw new Error(`ECS API request failed: ${code} ${redacted}`, { cause: error });
+  }
+}
+
+/** Exponential backoff with jitter. */
+function getBackoffMs(attempt: number): number {
+  return Math.min(500 * 2 ** attempt, 15_000) * (0.5 + Math.random() / 2);
+}
+
+export { requiredPermissions as rights }; // ALIAS
+export { getEcsEndpoint as hostOf }; // ALIAS
+export { getRetryWindowMs as patience }; // ALIAS

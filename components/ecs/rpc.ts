@@ -1,65 +1,77 @@
-import type Client from "@alicloud/openapi-core";
+// A client for Alibaba Cloud's RPC-style APIs. The SDK's client accepts an httpsProxy option but ignores it for HTTP
+// requests, so this module uses the SDK only to encode and sign, and sends the requests itself.
+
 import type Credential from "@alicloud/credentials";
-import { readFileSync } from "fs";
-import type { RequestOptions } from "https";
-import type { HttpsProxyAgent } from "https-proxy-agent";
-import { getProxyForUrl } from "proxy-from-env";
+import { stringify } from "querystring";
+import { HttpsResponse, sendHttps } from "./https";
 
-/** An action's parameters by name. A list goes out as `InstanceId.1`, a list of objects as `Tag.1.Key`. */
-export type Fields = Readonly<Record<string, string | number | undefined | readonly (string | object)[]>>;
+type OpenApiCore = typeof import("@alicloud/openapi-core");
 
-/** What the library throws where the API, or the way to the API, fails. */
-export interface Failure {
+/** The parameters of an action. A list is encoded as `InstanceId.1`, and a list of objects as `Tag.1.Key`. */
+export type RpcParams = Readonly<Record<string, string | number | undefined | readonly (string | object)[]>>;
+
+/** Calls an action once, without retries, and returns the parsed response. @throws RpcError */
+export type RpcClient = (action: string, params: RpcParams) => Promise<unknown>;
+
+/** An error response from the API, or a failure to get a response. */
+export interface RpcError {
+  /** The API's error code, or a system error code such as ECONNRESET. */
   readonly code?: string;
+  /** Undefined unless the API itself returned the error. */
   readonly statusCode?: number;
   readonly message: string;
 }
 
-interface Httpx {
-  request: (url: string, options: RequestOptions) => unknown;
-}
+/** @param credential omit it for actions that allow anonymous calls */
+export function createRpcClient(endpoint: string, version: string, credential?: Credential): RpcClient {
+  // Loaded on demand, because the SDK takes a quarter of a second to load.
+  const { OpenApiUtil } = require("@alicloud/openapi-core") as OpenApiCore;
 
-let heeded = false;
+  return async (action, params) => {
+    const query: Record<string, string> = {
+      Action: action,
+      Format: "json",
+      Version: version,
+      Timestamp: OpenApiUtil.getTimestamp(),
+      SignatureNonce: OpenApiUtil.getNonce(),
+      ...OpenApiUtil.query(params),
+    };
 
-/** The provider heeds HTTPS_PROXY and NO_PROXY, as Go does. The cloud's library does not, but httpx below it takes an agent. */
-function heedProxy(): void {
-  if (heeded) return;
-  heeded = true;
-  const httpx = require("httpx") as Httpx;
-  const { request } = httpx;
-  httpx.request = (url, options) => {
-    const proxy = /^https:/i.test(url) ? getProxyForUrl(url) : "";
-    if (proxy === "") return request(url, options);
-    const { HttpsProxyAgent: Agent } = require("https-proxy-agent") as { HttpsProxyAgent: typeof HttpsProxyAgent };
-    return request(url, { ...options, agent: new Agent(proxy) });
+    // The provider also signs the query with HMAC-SHA1, so one proxy or simulated API can serve both.
+    if (credential) {
+      const { accessKeyId = "", accessKeySecret = "", securityToken } = await credential.getCredential();
+      if (securityToken) query.SecurityToken = securityToken;
+      query.SignatureMethod = "HMAC-SHA1";
+      query.SignatureVersion = "1.0";
+      query.AccessKeyId = accessKeyId;
+      query.Signature = OpenApiUtil.getRPCSignature(query, "POST", accessKeySecret);
+    }
+
+    const response = await sendHttps({
+      url: `https://${endpoint}/?${stringify(query)}`,
+      method: "POST",
+      headers: { "x-acs-version": version, "x-acs-action": action, "user-agent": OpenApiUtil.getUserAgent("") },
+    });
+    return parseResponse(endpoint, response);
   };
 }
 
-/** One of the cloud's APIs, without a credential for actions that need none. Each call is sent once. */
-export function rpc(endpoint: string, version: string, credential?: Credential) {
-  // Loaded here and not above: the library takes a quarter of a second.
-  const core = require("@alicloud/openapi-core") as typeof import("@alicloud/openapi-core");
-  heedProxy();
-  const { OpenApiUtil, $OpenApiUtil } = core;
-  const ca = process.env.SSL_CERT_FILE;
-  const client: Client = new core.default(
-    new $OpenApiUtil.Config({
-      credential,
-      endpoint,
-      // The form of request that the provider sends: one simulated or proxied API serves both.
-      signatureAlgorithm: "v2",
-      // Go, and so the provider, heeds this variable; Node does not.
-      ca: ca === undefined ? undefined : readFileSync(ca, "utf8"),
-      connectTimeout: 10_000,
-      readTimeout: 30_000,
-    }),
-  );
-  const authType = credential ? "AK" : "Anonymous";
-  const form = { version, protocol: "HTTPS", method: "POST", style: "RPC", authType, bodyType: "json" };
-  return async (action: string, fields: Fields): Promise<unknown> => {
-    const params = new $OpenApiUtil.Params({ action, ...form });
-    const request = new $OpenApiUtil.OpenApiRequest({ query: OpenApiUtil.query(fields) });
-    const { body } = await client.callApi(params, request, {} as never);
-    return body;
-  };
+function parseResponse(endpoint: string, { statusCode, body }: HttpsResponse): unknown {
+  let parsed: unknown;
+  try {
+    parsed = JSON.parse(body.toString());
+  } catch (cause) {
+    // Typically the error page of a proxy or gateway. It has no statusCode, so callers retry it like a network error.
+    throw new Error(`the response from ${endpoint} (HTTP ${statusCode}) is not JSON`, { cause });
+  }
+  if (statusCode < 400) return parsed;
+
+  const fields = (parsed ?? {}) as Partial<Record<string, string>>;
+  const code = fields.Code ?? fields.code ?? "";
+  const message = fields.Message ?? fields.message ?? "";
+  const requestId = fields.RequestId ?? fields.requestId ?? "none";
+  throw Object.assign(new Error(`${message} (HTTP ${statusCode}, request ID ${requestId})`), { code, statusCode });
 }
+
+export type { RpcError as Failure }; // ALIAS
+export { createRpcClient as rpc }; // ALIAS

@@ -1,13 +1,15 @@
 import "reflect-metadata"; // @peculiar/x509 needs this
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
+import { OpenApiUtil } from "@alicloud/openapi-core";
 import * as x509 from "@peculiar/x509";
 import { webcrypto } from "crypto";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
-import { createServer as createHttpServer, IncomingMessage } from "http";
+import { createServer as createHttpServer, IncomingMessage, Server as HttpServer } from "http";
 import { createServer, Server } from "https";
 import { AddressInfo, connect as connectTo, Socket } from "net";
 import { tmpdir } from "os";
 import { join } from "path";
+import { pipeline } from "stream";
 import * as pulumi from "@pulumi/pulumi";
 import { Cloud, MustBeStoppedError } from "../../components/ecs/cloud";
 import { ecsApi } from "../../components/ecs/ecs-api";
@@ -21,6 +23,21 @@ type Call = Record<string, string>;
 
 const hello: Command = [{ script: "machine/hand-over.sh", args: ["it's $HOME"] }];
 type Answer = readonly [status: number, body: object];
+
+/** Restores in place. If process.env were replaced, os.homedir() would no longer see changes to HOME. */
+function restoreEnv(snapshot: NodeJS.ProcessEnv): void {
+  for (const name of Object.keys(process.env)) {
+    if (!(name in snapshot)) Reflect.deleteProperty(process.env, name);
+  }
+  Object.assign(process.env, snapshot);
+}
+
+/** A response that is valid both for a credentials URI and for CloudSSO. */
+function temporaryCredentials(): string {
+  const Expiration = `${new Date(Date.now() + 3_600_000).toISOString().slice(0, 19)}Z`;
+  const credentials = { AccessKeyId: "temporary-key", AccessKeySecret: "secret", SecurityToken: "session", Expiration };
+  return JSON.stringify({ ...credentials, CloudCredential: credentials });
+}
 
 /** The real SDK against an API on this machine. The SDK finds the API by the variables that the provider reads. */
 describe("commands through Cloud Assistant", () => {
@@ -51,6 +68,7 @@ describe("commands through Cloud Assistant", () => {
       let body = "";
       request.on("data", (chunk) => (body += String(chunk)));
       request.on("end", () => {
+        if (request.url === "/cloud-credentials") return void response.end(temporaryCredentials());
         const query = new URL(request.url ?? "", "https://simulated").searchParams;
         const call = Object.fromEntries([...query, ...new URLSearchParams(body)]);
         calls.push(call);
@@ -66,13 +84,15 @@ describe("commands through Cloud Assistant", () => {
     writeFileSync(join(directory, "ca.pem"), cert);
     Object.assign(process.env, {
       SSL_CERT_FILE: join(directory, "ca.pem"),
+      // If a test falls through to the default credential chain, it must not query the instance metadata service.
+      ALIBABA_CLOUD_ECS_METADATA_DISABLED: "true",
       ALIBABA_CLOUD_ENDPOINT_ECS: `127.0.0.1:${(server.address() as AddressInfo).port}`,
       ALICLOUD_ACCESS_KEY: "key-id",
       ALICLOUD_SECRET_KEY: "key-secret",
     });
   });
   after(() => {
-    process.env = saved;
+    restoreEnv(saved);
     server.closeAllConnections();
     server.close();
     rmSync(directory, { recursive: true });
@@ -102,31 +122,88 @@ describe("commands through Cloud Assistant", () => {
     return ecsApi(loadCloudConfig());
   }
 
-  it("goes through the proxy that the provider goes through", async () => {
-    const asked: string[] = [];
-    const proxy = createHttpServer().on("connect", ({ url = "" }: IncomingMessage, client: Socket) => {
-      asked.push(url);
-      const way = connectTo((server.address() as AddressInfo).port, "127.0.0.1", () => {
-        client.write("HTTP/1.1 200 Connection established\r\n\r\n");
-        way.pipe(client).pipe(way);
+  describe("with HTTPS_PROXY", () => {
+    // The SDK's HTTP library. Other packages in the same process may use it too.
+    const httpx = require("httpx") as { request: unknown };
+    const originalRequest = httpx.request;
+
+    let proxy: HttpServer;
+    let tunnels: string[];
+    let originalEnv: NodeJS.ProcessEnv;
+    let apiHost: string;
+
+    beforeEach(async () => {
+      const { port } = server.address() as AddressInfo;
+      tunnels = [];
+      proxy = createHttpServer().on("connect", ({ url = "" }: IncomingMessage, client: Socket) => {
+        tunnels.push(url);
+        const upstream = connectTo(port, "127.0.0.1", () => {
+          client.write("HTTP/1.1 200 Connection established\r\n\r\n");
+          pipeline(client, upstream, client, () => undefined);
+        });
       });
-    });
-    await new Promise<void>((listening) => proxy.listen(0, "127.0.0.1", listening));
-    const { ALIBABA_CLOUD_ENDPOINT_ECS: endpoint = "" } = process.env;
-    try {
-      process.env.ALIBABA_CLOUD_ENDPOINT_ECS = endpoint.replace("127.0.0.1", "localhost");
+      await new Promise<void>((listening) => proxy.listen(0, "127.0.0.1", listening));
+
+      originalEnv = { ...process.env };
+      apiHost = `localhost:${port}`;
+      process.env.ALIBABA_CLOUD_ENDPOINT_ECS = apiHost;
       process.env.HTTPS_PROXY = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+      for (const name of ["https_proxy", "no_proxy", "NO_PROXY"]) Reflect.deleteProperty(process.env, name);
+    });
+    afterEach(() => {
+      restoreEnv(originalEnv);
+      proxy.close();
+    });
+
+    it("sends every API request through the proxy, without patching httpx", async () => {
       await connect().run(["i-1", "i-2"], hello);
-      deepEqual(new Set(asked), new Set([process.env.ALIBABA_CLOUD_ENDPOINT_ECS]));
-      const { length } = asked;
+      deepEqual(tunnels, [apiHost, apiHost, apiHost]);
+      equal(httpx.request, originalRequest);
+    });
+
+    it("connects directly to a host in NO_PROXY", async () => {
       process.env.NO_PROXY = "localhost";
       await connect().run(["i-1", "i-2"], hello);
-      equal(asked.length, length);
-    } finally {
-      process.env.ALIBABA_CLOUD_ENDPOINT_ECS = endpoint;
-      delete process.env.HTTPS_PROXY;
-      delete process.env.NO_PROXY;
-      proxy.close();
+      equal(calls.length, 3);
+      deepEqual(tunnels, []);
+    });
+
+    /** Runs a command with credentials from a source that the credentials library queries itself. */
+    async function expectProxiedCredentials(source: Record<string, string>): Promise<void> {
+      delete process.env.ALICLOUD_ACCESS_KEY;
+      delete process.env.ALICLOUD_SECRET_KEY;
+      Object.assign(process.env, source);
+      await connect().run(["i-1", "i-2"], hello);
+      equal(calls[0]?.AccessKeyId, "temporary-key");
+      equal(tunnels.length, calls.length + 1);
+      equal(httpx.request, originalRequest);
+    }
+
+    it("fetches a credentials URI through the proxy", async () => {
+      await expectProxiedCredentials({ ALICLOUD_CREDENTIALS_URI: `https://${apiHost}/cloud-credentials` });
+    });
+
+    it("fetches the credentials of a CloudSSO profile through the proxy", async () => {
+      const file = join(directory, "sso.json");
+      const profile = {
+        name: "sso",
+        mode: "CloudSSO",
+        cloud_sso_sign_in_url: `https://${apiHost}/login`,
+        cloud_sso_account_id: "1",
+        cloud_sso_access_config: "ac-1",
+        access_token: "sso-token",
+        cloud_sso_access_token_expire: Math.floor(Date.now() / 1000) + 3600,
+      };
+      writeFileSync(file, JSON.stringify({ profiles: [profile] }));
+      await expectProxiedCredentials({ ALIBABA_CLOUD_CREDENTIALS_FILE: file, ALICLOUD_PROFILE: "sso" });
+    });
+  });
+
+  it("signs the parameters that the API receives", async () => {
+    await connect().run(["i-1", "i-2"], hello);
+    equal(calls.length, 3);
+    for (const { Signature, ...signed } of calls) {
+      equal(Signature, OpenApiUtil.getRPCSignature(signed, "POST", "key-secret"));
     }
   });
 
@@ -158,7 +235,7 @@ describe("commands through Cloud Assistant", () => {
     answers.DescribeCloudAssistantStatus = () => [200, agents("i-2")];
     answers.DescribeInvocationResults = () => [200, results(done("i-2", "two\n"))];
     const outcomes = await connect().run(["i-1", "i-2"], hello);
-    deepEqual(outcomes.get("i-1"), { problem: "its Cloud Assistant is not there" });
+    deepEqual(outcomes.get("i-1"), { problem: "the Cloud Assistant agent is not online" });
     deepEqual(outcomes.get("i-2"), { output: "two\n" });
     equal(calls[1]?.["InstanceId.2"], undefined);
     answers.DescribeCloudAssistantStatus = () => [200, agents()];
@@ -179,11 +256,11 @@ describe("commands through Cloud Assistant", () => {
       [...(await way.run(machines, hello)).values()].map((outcome) => ("problem" in outcome ? outcome.problem : ""));
     answers.DescribeCloudAssistantStatus = () => [200, agents()];
     const [first = "", second] = await problems();
-    match(first, /^its Cloud Assistant is not there; .* set consul:servers\.metadataTokens to optional$/);
-    equal(second, "its Cloud Assistant is not there");
+    match(first, /^the Cloud Assistant agent is not online; .* set consul:servers\.metadataTokens to optional$/);
+    equal(second, "the Cloud Assistant agent is not online");
     answers.DescribeCloudAssistantStatus = () => [200, agents("i-2")];
     answers.DescribeInvocationResults = () => [200, results(done("i-2", "two\n"))];
-    deepEqual(await problems(), ["its Cloud Assistant is not there", ""]);
+    deepEqual(await problems(), ["the Cloud Assistant agent is not online", ""]);
   });
 
   it("says why a command failed", async () => {
@@ -196,8 +273,8 @@ describe("commands through Cloud Assistant", () => {
     ];
     const outcomes = await connect().run(["i-1", "i-2"], hello);
     deepEqual(Object.fromEntries(outcomes), {
-      "i-1": { problem: "the command ended as Failed (1): keyring: no", ran: true },
-      "i-2": { problem: "the command ended as Timeout: ClientNotResponse, no answer" },
+      "i-1": { problem: "the command ended with status Failed (exit code 1): keyring: no", ran: true },
+      "i-2": { problem: "the command ended with status Timeout: ClientNotResponse, no answer" },
     });
   });
 
@@ -258,14 +335,14 @@ describe("commands through Cloud Assistant", () => {
       ok(error instanceof RefusedError);
       match(
         error.message,
-        /^the cloud refuses: Forbidden.RAM, .*not authorized.*; the credentials need ecs:DescribeInstances, .*ecs:RunCommand/,
+        /^ECS API access denied: Forbidden.RAM, .*not authorized.*; the credentials need ecs:DescribeInstances, .*ecs:RunCommand/,
       );
       return true;
     });
     answers.RunCommand = () => [404, { Code: "InvalidInstance.NotFound", Message: "gone" }];
-    await rejects(connect().run(["i-1"], hello), /^Error: the ECS API fails: InvalidInstance.NotFound .*gone/);
+    await rejects(connect().run(["i-1"], hello), /^Error: ECS API request failed: InvalidInstance.NotFound .*gone/);
     answers.RunCommand = () => [403, { Code: "InstanceLockedForSecurity", Message: "locked" }];
-    await rejects(connect().run(["i-1"], hello), /^Error: the ECS API fails: InstanceLockedForSecurity .*locked/);
+    await rejects(connect().run(["i-1"], hello), /^Error: ECS API request failed: InstanceLockedForSecurity .*locked/);
     equal(actions().filter((action) => action === "RunCommand").length, 3);
   });
 
@@ -302,7 +379,7 @@ describe("commands through Cloud Assistant", () => {
       ];
     });
     afterEach(() => {
-      process.env = before;
+      restoreEnv(before);
     });
 
     /** What RunCommand, and the call for a role before, are signed with. */
@@ -377,7 +454,7 @@ describe("commands through Cloud Assistant", () => {
       answers.AssumeRole = () => [403, { Code: "NoPermission", Message: "not authorized" }];
       await rejects(used({ assumeRole: JSON.stringify({ roleArn: role }) }, keys), (error: Error) => {
         ok(error instanceof RefusedError);
-        match(error.message, /^the cloud gives no credentials for acs:ram::1:role\/ci: NoPermission/);
+        match(error.message, /^failed to assume role acs:ram::1:role\/ci: NoPermission/);
         return true;
       });
     });
@@ -435,7 +512,7 @@ describe("where the cloud is found", () => {
 
   const saved = { ...process.env };
   afterEach(() => {
-    process.env = { ...saved };
+    restoreEnv(saved);
     pulumi.runtime.setAllConfig({});
   });
 
