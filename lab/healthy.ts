@@ -8,7 +8,7 @@ import { formatErrorWithCause } from "./load";
 
 const healthTimeoutMs = 120_000;
 
-/** The part of a cluster that health checks need. The benchmarks also run clusters that this program does not manage. */
+/** The part of a cluster that health checks need. Benchmarks also run clusters that this program does not manage. */
 export type ObservableCluster = Pick<Cluster, "api" | "leaderName" | "node" | "nodes">;
 
 export function listNodeNames(cluster: Pick<Cluster, "nodes">, role: "server" | "agent"): string[] {

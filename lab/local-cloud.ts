@@ -192,7 +192,7 @@ export class LocalCloud implements Cloud {
       const child = spawn("sh", { stdio: ["pipe", "pipe", "pipe"], detached: true });
       const timeout = setTimeout(() => {
         if (child.pid !== undefined) process.kill(-child.pid, "SIGKILL");
-        resolve({ problem: `the command ended as Timeout: it takes longer than ${timeoutSeconds} s` });
+        resolve({ problem: `the command ended with status Timeout: exceeded ${timeoutSeconds} s` });
       }, timeoutSeconds * 1000);
 
       let stdout = "";
@@ -216,6 +216,6 @@ function toServerName(instanceId: string): string {
 
 /** Mirrors the message that converge.sh prints when a reload fails. */
 function formatReloadError(error: unknown): string {
-  const failure = error instanceof ApiError ? "refuses to reload" : "does not answer";
+  const failure = error instanceof ApiError ? "failed to reload" : "does not answer";
   return `exit 1: consul-converge: Consul ${failure}: ${formatErrorWithCause(error)}`;
 }

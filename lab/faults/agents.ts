@@ -12,7 +12,7 @@ export interface AgentRestartResult {
   readonly away: number;
   /** Seconds that a service with a TTL check on the restarted agent was missing from discovery. */
   readonly restart: number;
-  /** The same for a service with a 10 s HTTP check. After a start, Consul treats a check as critical until it passes. */
+  /** The same with a 10 s HTTP check. After each start, Consul treats a check as critical until it passes. */
   readonly restartHttp: number;
   /** The same for an agent that runs `consul leave` before it stops, as in the manually built cluster. */
   readonly leave: number;

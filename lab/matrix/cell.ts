@@ -118,6 +118,7 @@ async function runWithFault(
   const lastWarning = toSingleLine(testbed.warnings.at(-1) ?? "");
 
   if (errorMessage !== undefined) {
+    if (!fault.expectedHint) throw new Error(`the operation stopped unexpectedly: ${errorMessage}`);
     if (!fault.expectedHint.test(errorMessage)) {
       throw new Error(`the error message does not give the expected fix: ${errorMessage}`);
     }

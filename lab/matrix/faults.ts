@@ -21,8 +21,8 @@ export interface Fault {
   /** consul:gate.waitMinutes while the fault is present. Defaults to 2. */
   readonly waitMinutes?: number;
   inject(testbed: Testbed): Promise<void> | void;
-  /** If the operation stops, its error message must match this. */
-  readonly expectedHint: RegExp;
+  /** If the operation stops, its error message must match this. If unset, the operation must not stop. */
+  readonly expectedHint?: RegExp;
   /** The operator's fix. It runs even if the fault did not stop the operation. */
   repair(testbed: Testbed): Promise<void> | void;
 }
@@ -71,7 +71,6 @@ export const faults: Readonly<Record<string, Fault>> = {
       testbed.cluster.wipe(targetServer);
       testbed.cluster.start(targetServer);
     },
-    expectedHint: /where that stays so for a minute/,
     repair: noop,
   },
   missing: {
@@ -163,7 +162,7 @@ export const faults: Readonly<Record<string, Fault>> = {
     inject: ({ rollout }) => {
       rollout.elsewhere = [outdatedAgent];
     },
-    expectedHint: /stack|trust the new authority yet/,
+    expectedHint: /stack|trust the new CA yet/,
     repair: ({ rollout }) => {
       rollout.elsewhere = [];
     },

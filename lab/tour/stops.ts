@@ -182,8 +182,8 @@ function buildApplicationStep(cluster: Cluster, shell: TourShell, onSpawn: (chil
   return {
     title: "Run an application that registers itself",
     text:
-      "The application registers with its local agent when it starts and deregisters before it stops, so nothing like\n" +
-      "Registrator has to watch Docker for it. The source is in examples/stack-typescript.",
+      "The application registers with its local agent when it starts and deregisters before it stops,\n" +
+      "so it needs no Docker watcher such as Registrator. The source is in examples/stack-typescript.",
     commands: [
       shell.consul(/Success/, "kv", "put", "config/greeter/data", "greeting: hello"),
       { shown: `SERVICE_NAME=greeter POD_IP=${address} node ${script} &`, run: start },
