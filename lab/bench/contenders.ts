@@ -2,99 +2,81 @@ import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { Cluster, onLoopback } from "../../local/supervisor";
-import { writers } from "../faults/lookups";
 import { eventually, healthy, Observed } from "../healthy";
-import { quantile } from "../load";
-import { WalkThrough } from "./walk-through";
+import { BaselineCluster } from "./walk-through";
 
-/** A cluster of three servers and one agent that is measured beside another cluster. */
-export interface Contender extends Observed {
+/** A cluster under test: three servers and one client agent. */
+export interface BenchmarkCluster extends Observed {
   readonly managementToken?: string;
   start(name: string): void;
   kill(name: string): Promise<void>;
   stop(): Promise<void>;
 }
 
-/** A contender that has just been started from nothing. */
-export interface Started {
-  readonly contender: Contender;
-  /** Seconds from the first process to a leader. */
-  readonly leader: number;
-  /** Seconds from the first process to all four nodes in the catalog. */
-  readonly members: number;
+/** A cluster that has just started with empty data directories. Times count from the start of its first process. */
+export interface ColdStart {
+  readonly cluster: BenchmarkCluster;
+  readonly secondsToLeader: number;
+  /** Until all four nodes are in the catalog. */
+  readonly secondsToAllNodes: number;
 }
 
-export type Name = "this program" | "the Docker walk-through";
+/** The clusters that are compared. These names are stored in results.md and data/timeline.json. */
+export const clusterNames = ["this program", "the Docker walk-through"] as const;
+export type ClusterName = (typeof clusterNames)[number];
 
-/** Starts a contender from nothing, by its name. @param consul path of the binary */
-export const contenders: Readonly<Record<Name, (consul: string) => Promise<Started>>> = {
-  "this program": startOurs,
-  "the Docker walk-through": startTheirs,
-};
-export const names = Object.keys(contenders) as Name[];
-
-/** An empty list for each contender. */
-export function ofEach<T>(): Record<Name, T[]> {
+export function createListPerCluster<T>(): Record<ClusterName, T[]> {
   return { "this program": [], "the Docker walk-through": [] };
 }
 
-async function startOurs(consul: string): Promise<Started> {
-  const cluster = new Cluster({ dir: temporary(), binary: consul, config: onLoopback("127.36.0", 3, 1) });
-  let began = 0;
-  let leader = 0;
+/** Starts the named cluster with empty data directories and waits until it is healthy. */
+export function startCluster(name: ClusterName, consulBinary: string): Promise<ColdStart> {
+  return name === "this program" ? startProgramCluster(consulBinary) : startBaselineCluster(consulBinary);
+}
+
+async function startProgramCluster(consulBinary: string): Promise<ColdStart> {
+  const cluster = new Cluster({ dir: createTempDir(), binary: consulBinary, config: onLoopback("127.36.0", 3, 1) });
+
+  let secondsToLeader = 0;
   for (const step of cluster.steps()) {
-    if (step.title === "Start the servers") began = Date.now();
+    const startedAt = Date.now();
     await step.run(() => undefined);
-    if (step.title === "Start the servers") leader = (Date.now() - began) / 1000;
+    if (step.title === "Start the servers") secondsToLeader = secondsSince(startedAt);
   }
+
   await healthy(cluster);
-  return { contender: cluster, leader, members: cluster.startSeconds };
+  return { cluster, secondsToLeader, secondsToAllNodes: cluster.startSeconds };
 }
 
-async function startTheirs(consul: string): Promise<Started> {
-  const cluster = new WalkThrough(consul, temporary());
-  const began = Date.now();
+async function startBaselineCluster(consulBinary: string): Promise<ColdStart> {
+  const cluster = new BaselineCluster(consulBinary, createTempDir());
+  const startedAt = Date.now();
   for (const { name } of cluster.nodes) cluster.start(name);
-  const leader = await cluster.leaderName().then(() => (Date.now() - began) / 1000);
-  await eventually(
-    "not every node is in the catalog",
-    async () => {
-      const passing = await cluster.api("consul_server1").get<{ CheckID: string }[]>("health/state/passing");
-      if (passing.filter(({ CheckID }) => CheckID === "serfHealth").length < 4) throw new Error("not all four");
-    },
-    120,
-  );
-  const members = (Date.now() - began) / 1000;
+
+  await cluster.leaderName();
+  const secondsToLeader = secondsSince(startedAt);
+
+  const checkAllNodesJoined = async () => {
+    const checks = await cluster.api("consul_server1").get<{ CheckID: string }[]>("health/state/passing");
+    const alive = checks.filter(({ CheckID }) => CheckID === "serfHealth").length;
+    if (alive < cluster.nodes.length) throw new Error(`${alive} of ${cluster.nodes.length} nodes are alive`);
+  };
+  await eventually("some nodes are missing from the catalog", checkAllNodesJoined, 120);
+  const secondsToAllNodes = secondsSince(startedAt);
+
   await healthy(cluster);
-  return { contender: cluster, leader, members };
+  return { cluster, secondsToLeader, secondsToAllNodes };
 }
 
-/** Kills the leader and starts it again. @returns seconds until a write at some server succeeded */
-export async function writeGap(cluster: Contender): Promise<number> {
-  await healthy(cluster);
-  const leader = await cluster.leaderName();
-  const writes = writers(cluster);
-  const killed = Date.now();
-  await cluster.kill(leader);
-  const gap = await writes.succeeds(killed, 120);
-  cluster.start(leader);
-  await writes.stop();
-  return gap;
+function secondsSince(timestamp: number): number {
+  return (Date.now() - timestamp) / 1000;
 }
 
-/** A directory that is gone when this process is, or before. */
-export function temporary(): string {
+/** Creates a temporary directory that is removed when this process exits. */
+export function createTempDir(): string {
   const dir = mkdtempSync(join(tmpdir(), "bench-"));
   process.once("exit", () => rmSync(dir, { recursive: true, force: true, maxRetries: 3 }));
   return dir;
 }
 
-/** minimum / median / maximum */
-export function spreadOf(values: readonly number[], digits = 1): string {
-  return [Math.min(...values), quantile(values), Math.max(...values)].map((value) => value.toFixed(digits)).join(" / ");
-}
-
-/** Markdown of a table. */
-export function markdown(head: readonly string[], rows: readonly (readonly string[])[]): string {
-  return [head, head.map(() => "---"), ...rows].map((row) => `| ${row.join(" | ")} |`).join("\n");
-}
+export { formatMarkdownTable as markdown } from "./markdown"; // ALIAS

@@ -1,52 +1,91 @@
 import type { Progress } from "../../tools/progress";
+import { writers } from "../faults/lookups";
+import { healthy } from "../healthy";
 import { quantile } from "../load";
-import { times as plotOf } from "../pictures/plots";
-import type { Measured } from "./measured";
-import { Contender, contenders, markdown, Name, names, ofEach, spreadOf, Started, writeGap } from "./contenders";
+import { plotDurations } from "../pictures/plots";
+import {
+  BenchmarkCluster,
+  ClusterName,
+  clusterNames,
+  ColdStart,
+  createListPerCluster,
+  startCluster,
+} from "./contenders";
+import { formatMarkdownTable, formatMinMedianMax } from "./markdown";
+import type { BenchmarkResult } from "./measured";
 
-const starts = 5;
-const kills = 20;
+const startCount = 5;
+const killCount = 20;
 
 /**
- * `npm run bench -- failover`: time to a leader and to all members, from nothing, and how long writes stop when the
- * leader is killed; this program's cluster and that of the Docker walk-through in turn.
- * @param consul path of the binary
+ * `npm run bench -- failover`: measures the time from a cold start to a leader and to full membership, and how long
+ * writes are unavailable after the leader is killed. Alternates between this program's cluster and the baseline.
  */
-export async function benchFailover(consul: string, progress: Progress): Promise<Measured> {
-  const times = ofEach<Omit<Started, "contender">>();
-  const running = {} as Record<Name, Contender>;
-  for (let i = 1; i <= starts; i++) {
-    for (const name of names) {
-      const started = await contenders[name](consul);
-      times[name].push(started);
-      progress(`start ${i} of ${starts}, ${name}: ${started.members.toFixed(1)} s`);
-      if (i < starts) await started.contender.stop();
-      else running[name] = started.contender;
+export async function benchmarkFailover(consulBinary: string, progress: Progress): Promise<BenchmarkResult> {
+  const starts = createListPerCluster<ColdStart>();
+  const running = {} as Record<ClusterName, BenchmarkCluster>;
+  for (let i = 1; i <= startCount; i++) {
+    for (const name of clusterNames) {
+      const start = await startCluster(name, consulBinary);
+      starts[name].push(start);
+      progress(`start ${i} of ${startCount}, ${name}: ${start.secondsToAllNodes.toFixed(1)} s`);
+
+      // The clusters of the last round keep running for the failover measurements.
+      if (i < startCount) await start.cluster.stop();
+      else running[name] = start.cluster;
     }
   }
-  const gaps = ofEach<number>();
+
+  const writeGaps = createListPerCluster<number>();
   try {
-    for (let i = 1; i <= kills; i++) {
-      for (const name of names) {
-        gaps[name].push(await writeGap(running[name]));
-        progress(`kill ${i} of ${kills}, ${name}: ${gaps[name].at(-1)?.toFixed(1) ?? ""} s`);
+    for (let i = 1; i <= killCount; i++) {
+      for (const name of clusterNames) {
+        const seconds = await measureWriteGap(running[name]);
+        writeGaps[name].push(seconds);
+        progress(`kill ${i} of ${killCount}, ${name}: ${seconds.toFixed(1)} s`);
       }
     }
   } finally {
-    for (const name of names) await running[name].stop();
+    for (const name of clusterNames) await running[name].stop();
   }
-  const row = (what: string, of: (name: Name) => number[]) => {
-    const [ours = NaN, theirs = NaN] = names.map((name) => quantile(of(name)));
-    return [what, ...names.map((name) => `${spreadOf(of(name))} s`), `1/${(theirs / ours).toFixed(1)}`];
-  };
-  const text = markdown(
-    ["minimum / median / maximum", ...names, "ratio of the medians"],
+
+  // `plotWriteGaps` finds this table by its first header cell, and the last row by "leader killed".
+  const text = formatMarkdownTable(
+    ["minimum / median / maximum", ...clusterNames, "ratio of the medians"],
     [
-      row(`nothing to a leader (${starts} times)`, (name) => times[name].map(({ leader }) => leader)),
-      row("nothing to all four nodes in the catalog", (name) => times[name].map(({ members }) => members)),
-      row(`leader killed, until a write succeeds (${kills} times)`, (name) => gaps[name]),
+      formatRow(`cold start to a leader (${startCount} times)`, (name) =>
+        starts[name].map((start) => start.secondsToLeader),
+      ),
+      formatRow("cold start to all four nodes in the catalog", (name) =>
+        starts[name].map((start) => start.secondsToAllNodes),
+      ),
+      formatRow(`leader killed, until a write succeeds (${killCount} times)`, (name) => writeGaps[name]),
     ],
   );
-  const each = Object.fromEntries(names.map((name) => [name, gaps[name]]));
-  return { text, plots: [await plotOf("Leader killed, seconds until a write succeeds: each time", each)] };
+  const chart = await plotDurations("Seconds until a write succeeds after each leader kill", writeGaps);
+  return { text, plots: [chart] };
+}
+
+/**
+ * Kills the leader, waits for a write to succeed on any server, and restarts the killed server.
+ * @returns seconds from the kill to that write
+ */
+async function measureWriteGap(cluster: BenchmarkCluster): Promise<number> {
+  await healthy(cluster);
+  const leader = await cluster.leaderName();
+  const writes = writers(cluster);
+
+  const killedAt = Date.now();
+  await cluster.kill(leader);
+  const seconds = await writes.succeeds(killedAt, 120);
+
+  cluster.start(leader);
+  await writes.stop();
+  return seconds;
+}
+
+function formatRow(label: string, getSamples: (name: ClusterName) => number[]): string[] {
+  const cells = clusterNames.map((name) => `${formatMinMedianMax(getSamples(name))} s`);
+  const [programMedian = NaN, baselineMedian = NaN] = clusterNames.map((name) => quantile(getSamples(name)));
+  return [label, ...cells, `1/${(baselineMedian / programMedian).toFixed(1)}`];
 }

@@ -1,11 +1,10 @@
-import type { Plotted } from "../pictures/plots";
+import type { Chart } from "../pictures/plots";
 
-/** What a bench has found. */
-export interface Measured {
-  /** Markdown, for lab/bench/results.md. */
+export interface BenchmarkResult {
+  /** Markdown for lab/bench/results.md. */
   readonly text: string;
-  /** For the report that people look at. */
-  readonly plots?: readonly Plotted[];
-  /** What pictures are made of and no table has, for a file in lab/bench/data. */
+  /** Charts for the HTML report. */
+  readonly plots?: readonly Chart[];
+  /** Raw data that an image needs and that no table holds. Saved as JSON in lab/bench/data/. */
   readonly data?: unknown;
 }

@@ -3,105 +3,122 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { environments, FixtureProviders, prodOutputs } from "../../local/fixtures";
 import { programDir } from "../../local/program";
-import { quantile } from "../load";
-import { markdown, spreadOf } from "./contenders";
-import { ProcessRun, runProcess } from "./process";
 import { isUserPath } from "../../local/user-folders";
+import { quantile } from "../load";
+import { formatMarkdownTable, formatMinMedianMax } from "./markdown";
+import { ProcessOptions, ProcessRun, runProcess } from "./process";
 
-const runs = 3;
+const runCount = 3;
+
+const sourceFolders = ["components", "consul", "lib", "monitoring", "settings", "stacks"];
+const projectFilePattern = /^(index\.ts|Pulumi.*\.yaml|(package|tsconfig)\.json)$/;
+
+/** Matches any import path below the root of a provider package. */
+const deepImportPath = /"@pulumi\/(alicloud|kubernetes|random|tls)\//;
+/** Matches the deep import statements that `rewriteDeepImports` supports. */
+const deepImportStatement =
+  /^import (?:type )?(?:\* as (\w+)|\{([^}]+)\}) from "@pulumi\/(alicloud|kubernetes|random|tls)\/([\w/]+)";$/gm;
 
 /**
- * `npm run bench -- program`: what the program costs in each environment, in a process of its own as the Pulumi CLI
- * starts it, beside the same program as Pulumi loads TypeScript by default: type-checked at each run by ts-node, with
- * whole providers imported. The two take turns, since machines are noisy; CPU seconds are the figure.
- * @returns Markdown
+ * `npm run bench -- program`: measures the CPU time and memory of a preview in each environment. The baseline is the
+ * same program loaded with Pulumi's defaults: ts-node type-checks it on every run, and whole providers are imported.
+ * To reduce the effect of other load on the machine, the two alternate and are compared by CPU time.
+ * @returns a Markdown table
  */
-export async function benchProgram(progress: (line: string) => void): Promise<string> {
-  const usual = defaultWay();
+export async function benchmarkProgram(progress: (line: string) => void): Promise<string> {
+  const baselineDir = createBaselineProgram();
   try {
     const rows: string[][] = [];
     for (const environment of environments) {
-      const ours: ProcessRun[] = [];
-      const theirs: ProcessRun[] = [];
-      for (let i = 1; i <= runs; i++) {
-        progress(`${environment}, ${i} of ${runs}`);
-        ours.push(await measured(environment, false, programDir));
-        theirs.push(await measured(environment, true, usual));
+      const programRuns: ProcessRun[] = [];
+      const baselineRuns: ProcessRun[] = [];
+      for (let i = 1; i <= runCount; i++) {
+        progress(`${environment}, run ${i} of ${runCount}`);
+        programRuns.push(await runPreview(environment, { directory: programDir, pulumiDefault: false }));
+        baselineRuns.push(await runPreview(environment, { directory: baselineDir, pulumiDefault: true }));
       }
-      const ratio = quantile(theirs.map(({ cpu }) => cpu)) / quantile(ours.map(({ cpu }) => cpu));
-      rows.push([environment, figures(ours), figures(theirs), `1/${ratio.toFixed(1)}`]);
+
+      const ratio = quantile(baselineRuns.map(({ cpu }) => cpu)) / quantile(programRuns.map(({ cpu }) => cpu));
+      rows.push([environment, formatUsage(programRuns), formatUsage(baselineRuns), `1/${ratio.toFixed(1)}`]);
     }
-    return markdown(["environment", "this program: CPU s, MB", "Pulumi's default: CPU s, MB", "CPU ratio"], rows);
+
+    const header = ["environment", "this program: CPU s, MB", "Pulumi's default: CPU s, MB", "CPU ratio"];
+    return formatMarkdownTable(header, rows);
   } finally {
-    rmSync(usual, { recursive: true, force: true });
+    rmSync(baselineDir, { recursive: true, force: true });
   }
 }
 
-async function measured(environment: string, pulumiDefault: boolean, directory: string): Promise<ProcessRun> {
-  const run = await runProcess(environment, new FixtureProviders(prodOutputs), { directory, pulumiDefault });
-  if (run.exitCode !== 0) throw new Error(`the program failed for ${environment}: ${run.log}${run.printed}`);
+async function runPreview(environment: string, options: ProcessOptions): Promise<ProcessRun> {
+  const run = await runProcess(environment, new FixtureProviders(prodOutputs), options);
+  if (run.exitCode !== 0) throw new Error(`the preview of ${environment} failed: ${run.log}${run.printed}`);
   return run;
 }
 
-/** minimum / median / maximum of CPU, and the median of memory. */
-function figures(all: readonly ProcessRun[]): string {
-  const cpu = all.map((run) => run.cpu);
-  const memory = all.map((run) => run.memory);
-  return `${spreadOf(cpu, 2)}, ${quantile(memory).toFixed(0)}`;
+/** Formats the minimum, median and maximum CPU time, followed by the median memory. */
+function formatUsage(runs: readonly ProcessRun[]): string {
+  const cpu = runs.map((run) => run.cpu);
+  const memory = runs.map((run) => run.memory);
+  return `${formatMinMedianMax(cpu, 2)}, ${quantile(memory).toFixed(0)}`;
 }
 
 /**
- * A copy of the program as tutorials have it: whole providers are imported, and tsconfig has no `noCheck`.
- * @returns the copy's directory, for the caller to delete
- * @throws where a file imports a part of a provider in a way that is not translated
+ * Creates a copy of the program in the style of Pulumi's tutorials: it imports whole providers, and its tsconfig has
+ * no `noCheck`.
+ * @returns the directory of the copy, which the caller must delete
+ * @throws if a file has a deep provider import that cannot be rewritten
  */
-export function defaultWay(): string {
-  const copy = mkdtempSync(join(tmpdir(), "consul-default-"));
-  for (const name of ["components", "consul", "lib", "monitoring", "settings", "stacks"]) {
-    cpSync(join(programDir, name), join(copy, name), { recursive: true });
-  }
-  const files = readdirSync(programDir).filter((name) =>
-    /^(index\.ts|Pulumi.*\.yaml|(package|tsconfig)\.json)$/.test(name),
-  );
-  for (const name of files) cpSync(join(programDir, name), join(copy, name));
-  symlinkSync(join(programDir, "node_modules"), join(copy, "node_modules"));
+export function createBaselineProgram(): string {
+  const copyDir = mkdtempSync(join(tmpdir(), "consul-default-"));
+  const projectFiles = readdirSync(programDir).filter((name) => projectFilePattern.test(name));
+  for (const name of sourceFolders) cpSync(join(programDir, name), join(copyDir, name), { recursive: true });
+  for (const name of projectFiles) cpSync(join(programDir, name), join(copyDir, name));
+  symlinkSync(join(programDir, "node_modules"), join(copyDir, "node_modules"));
+
   for (const folder of ["components", "stacks"]) {
-    for (const name of readdirSync(join(copy, folder), { encoding: "utf8", recursive: true })) {
+    for (const name of readdirSync(join(copyDir, folder), { encoding: "utf8", recursive: true })) {
       if (!name.endsWith(".ts") || isUserPath(join(folder, name))) continue;
-      const path = join(copy, folder, name);
-      const source = withNamespaces(readFileSync(path, "utf8"));
-      if (deepImport.test(source)) throw new Error(`${folder}/${name} imports a part of a provider in an unknown way`);
+
+      const path = join(copyDir, folder, name);
+      const source = rewriteDeepImports(readFileSync(path, "utf8"));
+      if (deepImportPath.test(source)) {
+        throw new Error(`${folder}/${name} has a deep provider import that rewriteDeepImports does not support`);
+      }
       writeFileSync(path, source);
     }
   }
-  return copy;
+  return copyDir;
 }
 
-const deepImport = /"@pulumi\/(alicloud|kubernetes|random|tls)\//;
-const packages: Record<string, string> = { alicloud: "alicloud", kubernetes: "k8s", random: "random", tls: "tls" };
-
 /**
- * `import { Instance } from "@pulumi/alicloud/ecs/instance"` as `import * as alicloud` and `alicloud.ecs.Instance`;
- * `import type * as inputs from "@pulumi/kubernetes/types/input"` as `k8s.types.input`.
+ * Replaces deep provider imports with an import of the whole provider, plus aliases:
+ * - `import { Instance } from "@pulumi/alicloud/ecs/instance"` becomes an alias of `alicloud.ecs.Instance`
+ * - `import type * as inputs from "@pulumi/kubernetes/types/input"` becomes an alias of `k8s.types.input`
  */
-function withNamespaces(source: string): string {
-  const seen = new Set<string>();
+function rewriteDeepImports(source: string): string {
+  const importedProviders = new Set<string>();
   return source.replace(
-    /^import (?:type )?(?:\* as (\w+)|\{([^}]+)\}) from "@pulumi\/(alicloud|kubernetes|random|tls)\/([\w/]+)";$/gm,
-    (_, whole: string | undefined, names: string | undefined, provider: string, path: string) => {
-      const namespace = packages[provider] ?? provider;
-      const all = seen.has(provider) ? [] : [`import * as ${namespace} from "@pulumi/${provider}";`];
-      seen.add(provider);
-      const parts = path.split("/");
-      if (whole !== undefined) return [...all, `import ${whole} = ${[namespace, ...parts].join(".")};`].join("\n");
-      const aliases = (names ?? "")
-        .split(",")
-        .filter((name) => name.trim() !== "")
-        .map((name) => {
-          const [exported = "", local = exported] = name.trim().split(" as ");
-          return `import ${local} = ${[namespace, ...parts.slice(0, -1), exported].join(".")};`;
-        });
-      return [...all, ...aliases].join("\n");
+    deepImportStatement,
+    (_, moduleAlias: string | undefined, namedImports: string | undefined, provider: string, path: string) => {
+      const namespace = provider === "kubernetes" ? "k8s" : provider;
+      const modulePath = [namespace, ...path.split("/")];
+      const statements: string[] = [];
+
+      if (!importedProviders.has(provider)) {
+        importedProviders.add(provider);
+        statements.push(`import * as ${namespace} from "@pulumi/${provider}";`);
+      }
+
+      if (moduleAlias !== undefined) statements.push(`import ${moduleAlias} = ${modulePath.join(".")};`);
+
+      for (const specifier of namedImports?.split(",") ?? []) {
+        if (specifier.trim() === "") continue;
+        const [exported = "", local = exported] = specifier.trim().split(" as ");
+        statements.push(`import ${local} = ${modulePath.slice(0, -1).join(".")}.${exported};`);
+      }
+      return statements.join("\n");
     },
   );
 }
+
+export { createBaselineProgram as defaultWay }; // ALIAS

@@ -2,121 +2,149 @@ import { Agent, request, RequestOptions } from "http";
 import { ports } from "../../consul/config";
 import { Resolver } from "../../local/dns";
 import { quantile } from "../load";
-import { Contender, contenders, markdown, Name, names, ofEach, spreadOf } from "./contenders";
+import { BenchmarkCluster, ClusterName, clusterNames, createListPerCluster, startCluster } from "./contenders";
+import { formatMarkdownTable, formatMinMedianMax } from "./markdown";
 
-const clients = 32;
-const rounds = 3;
+const clientCount = 32;
+const roundCount = 3;
+const warmUpSeconds = 0.5;
+const roundSeconds = 3;
+const kvValue = "x".repeat(100);
 
-interface Load {
-  readonly rate: number;
-  /** Milliseconds below which 99 of 100 requests were answered. */
-  readonly p99: number;
+const httpAgent = new Agent({ keepAlive: true, maxSockets: clientCount });
+const resolver = new Resolver();
+
+interface Workload {
+  readonly label: string;
+  readonly sendRequest: () => Promise<unknown>;
 }
 
-/** Runs 32 clients, each with one request at a time. @throws where any request fails */
-async function load(seconds: number, attempt: () => Promise<unknown>): Promise<Load> {
-  const took: number[] = [];
-  const began = performance.now();
-  const client = async () => {
-    while (performance.now() < began + seconds * 1000) {
-      const at = performance.now();
-      await attempt();
-      took.push(performance.now() - at);
-    }
-  };
-  await Promise.all(Array.from({ length: clients }, client));
-  return { rate: took.length / ((performance.now() - began) / 1000), p99: quantile(took, 0.99) };
+interface LoadResult {
+  readonly requestsPerSecond: number;
+  readonly p99LatencyMs: number;
 }
+
+/** The result of each round, by workload label and cluster. */
+type Results = Map<string, Record<ClusterName, LoadResult[]>>;
 
 /**
- * `npm run bench -- throughput`: requests per second and the slowest in a hundred, at an agent and straight at a server;
- * this program's cluster (TLS, ACLs, encrypted gossip) and that of the Docker walk-through (none of these) in turn.
- * @param consul path of the binary
+ * `npm run bench -- throughput`: measures requests per second and p99 latency, through a client agent and directly
+ * against a server. Alternates between this program's cluster (TLS, ACLs and gossip encryption) and the baseline (none
+ * of these).
  * @returns Markdown
  */
-export async function benchThroughput(consul: string, progress: (line: string) => void): Promise<string> {
-  const running = {} as Record<Name, Contender>;
-  const results = new Map<string, Record<Name, Load[]>>();
+export async function benchmarkThroughput(consulBinary: string, progress: (line: string) => void): Promise<string> {
+  const running = {} as Record<ClusterName, BenchmarkCluster>;
+  const results: Results = new Map();
   try {
-    for (const name of names) running[name] = (await contenders[name](consul)).contender;
-    for (const name of names) await registerWeb(running[name]);
-    for (let round = 1; round <= rounds; round++) {
-      for (const name of names) {
-        for (const { what, attempt } of await measures(running[name])) {
-          await load(0.5, attempt);
-          const result = await load(3, attempt);
-          const all = results.get(what) ?? ofEach<Load>();
-          all[name].push(result);
-          results.set(what, all);
-          progress(`round ${round} of ${rounds}, ${name}, ${what}: ${result.rate.toFixed(0)} per second`);
+    for (const name of clusterNames) running[name] = (await startCluster(name, consulBinary)).cluster;
+    for (const name of clusterNames) await seedCluster(running[name]);
+
+    for (let round = 1; round <= roundCount; round++) {
+      for (const name of clusterNames) {
+        for (const { label, sendRequest } of await createWorkloads(running[name])) {
+          await runLoad(warmUpSeconds, sendRequest);
+          const result = await runLoad(roundSeconds, sendRequest);
+
+          const byCluster = results.get(label) ?? createListPerCluster<LoadResult>();
+          byCluster[name].push(result);
+          results.set(label, byCluster);
+          progress(
+            `round ${round} of ${roundCount}, ${name}, ${label}: ${result.requestsPerSecond.toFixed(0)} per second`,
+          );
         }
       }
     }
   } finally {
     resolver.close();
-    connections.destroy();
-    for (const contender of Object.values(running)) await contender.stop();
+    httpAgent.destroy();
+    for (const cluster of Object.values(running)) await cluster.stop();
   }
-  const rows = [...results].map(([what, of]) => [
-    what,
-    ...names.flatMap((name) => [
-      spreadOf(
-        of[name].map(({ rate }) => rate),
-        0,
-      ),
-      spreadOf(of[name].map(({ p99 }) => p99)),
-    ]),
-  ]);
-  const head = names.flatMap((name) => [`${name}: per second`, `${name}: p99, ms`]);
-  return `${clients} clients, one Node process; minimum / median / maximum of ${rounds} rounds of 3 s\n\n${markdown(["", ...head], rows)}`;
+  return formatResults(results);
 }
 
-async function registerWeb(cluster: Contender): Promise<void> {
+/** Registers the service and writes the key that the workloads read. */
+async function seedCluster(cluster: BenchmarkCluster): Promise<void> {
   const agent = cluster.nodes.find(({ role }) => role === "agent")?.name ?? "";
   for (const ID of ["web-1", "web-2", "web-3"]) {
     await cluster.api(agent).put("agent/service/register", { ID, Name: "web", Port: 80 });
   }
-  await cluster.api(agent).put("kv/bench/read", "x".repeat(100));
+  await cluster.api(agent).put("kv/bench/read", kvValue);
 }
 
-interface Measure {
-  readonly what: string;
-  readonly attempt: () => Promise<unknown>;
-}
-
-async function measures(cluster: Contender): Promise<Measure[]> {
+/** Creates each workload twice: against the client agent and against a follower. */
+async function createWorkloads(cluster: BenchmarkCluster): Promise<Workload[]> {
   const leader = await cluster.leaderName();
   const agent = cluster.nodes.find(({ role }) => role === "agent");
   const follower = cluster.nodes.find(({ name, role }) => role === "server" && name !== leader);
-  return [...at(agent?.address ?? "", "at the agent"), ...at(follower?.address ?? "", "at a server")];
-
-  function at(host: string, place: string): Measure[] {
-    const headers = cluster.managementToken === undefined ? {} : { "X-Consul-Token": cluster.managementToken };
-    const http = (method: string, path: string, body = "") =>
-      ask({ agent: connections, method, host, port: ports.http, path: `/v1/${path}`, headers }, body);
-    const lookup = "health/service/web?passing";
-    let turn = 0;
-    return [
-      { what: `KV writes ${place}`, attempt: () => http("PUT", `kv/bench/${turn++ % 1000}`, "x".repeat(100)) },
-      { what: `KV reads ${place}`, attempt: () => http("GET", "kv/bench/read") },
-      { what: `lookups, HTTP, ${place}`, attempt: () => http("GET", lookup) },
-      { what: `lookups, DNS, ${place}`, attempt: () => resolver.addresses(host, "web.service.consul") },
-    ];
-  }
+  return [
+    ...createNodeWorkloads(agent?.address ?? "", "at the agent", cluster.managementToken),
+    ...createNodeWorkloads(follower?.address ?? "", "at a server", cluster.managementToken),
+  ];
 }
 
-const connections = new Agent({ keepAlive: true, maxSockets: clients });
-const resolver = new Resolver();
+function createNodeWorkloads(host: string, location: string, token: string | undefined): Workload[] {
+  const headers = token === undefined ? {} : { "X-Consul-Token": token };
+  const callApi = (method: string, path: string, body = "") =>
+    sendHttpRequest({ agent: httpAgent, method, host, port: ports.http, path: `/v1/${path}`, headers }, body);
 
-/** One request, as cheap for the client as Node has it. @throws where the answer is not 200 */
-function ask(options: RequestOptions, body: string): Promise<void> {
-  return new Promise((answered, reject) => {
-    const sent = request(options, (response) => {
+  let writeCount = 0;
+  return [
+    { label: `KV writes ${location}`, sendRequest: () => callApi("PUT", `kv/bench/${writeCount++ % 1000}`, kvValue) },
+    { label: `KV reads ${location}`, sendRequest: () => callApi("GET", "kv/bench/read") },
+    { label: `lookups, HTTP, ${location}`, sendRequest: () => callApi("GET", "health/service/web?passing") },
+    { label: `lookups, DNS, ${location}`, sendRequest: () => resolver.addresses(host, "web.service.consul") },
+  ];
+}
+
+/**
+ * Runs `clientCount` concurrent clients, each with one request in flight.
+ * @throws if any request fails
+ */
+async function runLoad(seconds: number, sendRequest: () => Promise<unknown>): Promise<LoadResult> {
+  const latenciesMs: number[] = [];
+  const startedAt = performance.now();
+  const runClient = async () => {
+    while (performance.now() < startedAt + seconds * 1000) {
+      const sentAt = performance.now();
+      await sendRequest();
+      latenciesMs.push(performance.now() - sentAt);
+    }
+  };
+  await Promise.all(Array.from({ length: clientCount }, runClient));
+
+  const elapsedSeconds = (performance.now() - startedAt) / 1000;
+  return { requestsPerSecond: latenciesMs.length / elapsedSeconds, p99LatencyMs: quantile(latenciesMs, 0.99) };
+}
+
+/**
+ * Sends a request and discards the response body. Uses `http.request`, which has the least client overhead in Node.js.
+ * @throws if the status is not 200
+ */
+function sendHttpRequest(options: RequestOptions, body: string): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const outgoing = request(options, (response) => {
       response.resume().once("end", () => {
-        if (response.statusCode === 200) answered();
-        else reject(new Error(`${options.method ?? ""} ${options.path ?? ""}: ${response.statusCode ?? ""}`));
+        if (response.statusCode === 200) resolve();
+        else reject(new Error(`${options.method ?? ""} ${options.path ?? ""}: HTTP ${response.statusCode ?? ""}`));
       });
     });
-    sent.once("error", reject).end(body);
+    outgoing.once("error", reject).end(body);
   });
+}
+
+function formatResults(results: Results): string {
+  const header = ["", ...clusterNames.flatMap((name) => [`${name}: per second`, `${name}: p99, ms`])];
+  const rows = [...results].map(([label, byCluster]) => {
+    const cells = clusterNames.flatMap((name) => {
+      const rates = byCluster[name].map((result) => result.requestsPerSecond);
+      const latencies = byCluster[name].map((result) => result.p99LatencyMs);
+      return [formatMinMedianMax(rates, 0), formatMinMedianMax(latencies)];
+    });
+    return [label, ...cells];
+  });
+
+  const rounds = `${roundCount} rounds of ${roundSeconds} s`;
+  const caption = `${clientCount} clients, one Node process; minimum / median / maximum of ${rounds}`;
+  return `${caption}\n\n${formatMarkdownTable(header, rows)}`;
 }

@@ -3,97 +3,112 @@ import { Resolver } from "../../local/dns";
 import type { Progress } from "../../tools/progress";
 import { eventually, healthy } from "../healthy";
 import { Stream } from "../load";
-import { Contender, contenders, markdown, Name, names, spreadOf } from "./contenders";
+import { BenchmarkCluster, ClusterName, clusterNames, startCluster } from "./contenders";
+import { formatMarkdownTable, formatMinMedianMax } from "./markdown";
 
-/** How often the leader is killed in each cluster. */
-const kills = 3;
-/** Seconds that are shown before the kill, and after it. */
-const [before, after] = [5, 20];
-/** Milliseconds between two requests of a kind, and the length of an interval that answers are counted in. */
-const pace = 25;
-const interval = 500;
+/** How many times the leader of each cluster is killed. */
+const killCount = 3;
+const secondsBeforeKill = 5;
+const secondsAfterKill = 20;
+/** The first requests are slower, so they are not recorded. */
+const warmUpSeconds = 1;
+const requestIntervalMs = 25;
+/** Successful requests are counted in buckets of this length. */
+const bucketMs = 500;
 
-/** What clients of one cluster saw of one kill. */
+/** What the clients of one cluster observed around one leader kill. Stored in data/timeline.json. */
 export interface Timeline {
-  readonly cluster: Name;
+  readonly cluster: ClusterName;
   readonly kill: number;
-  /** Answers per second in each interval of half a second, the first of them five seconds before the kill. */
+  /** Successful requests per second in each bucket, starting `secondsBeforeKill` before the kill. */
   readonly writes: readonly number[];
   readonly lookups: readonly number[];
-  /** Seconds of the longest time without an answer. */
+  /** The longest time without a successful request, in seconds. */
   readonly writeGap: number;
   readonly lookupGap: number;
 }
 
-/** The middle of an interval, in seconds since the kill. @param i its place in `writes` and `lookups` */
-export function secondOf(i: number): number {
-  return -before + ((i + 0.5) * interval) / 1000;
+/**
+ * Returns the midpoint of a bucket, in seconds since the kill.
+ * @param index the bucket's position in `writes` and `lookups`
+ */
+export function getBucketMidpoint(index: number): number {
+  return -secondsBeforeKill + ((index + 0.5) * bucketMs) / 1000;
 }
 
 /**
- * `npm run bench -- timeline`: writes and lookups over DNS per second at an agent, while the leader is killed and stays
- * away; this program's cluster and that of the Docker walk-through in turn.
- * @param consul path of the binary
+ * `npm run bench -- timeline`: records writes and DNS lookups per second through a client agent while the leader is
+ * killed and stays down. Measures this program's cluster, then the baseline.
  */
-export async function measureTimeline(consul: string, progress: Progress): Promise<Timeline[]> {
+export async function measureTimelines(consulBinary: string, progress: Progress): Promise<Timeline[]> {
   const timelines: Timeline[] = [];
-  for (const cluster of names) {
-    const { contender } = await contenders[cluster](consul);
+  for (const name of clusterNames) {
+    const { cluster } = await startCluster(name, consulBinary);
     try {
-      for (let kill = 1; kill <= kills; kill++) {
-        timelines.push({ cluster, kill, ...(await watchKill(contender)) });
-        progress(
-          `${cluster}, kill ${kill} of ${kills}: ${timelines.at(-1)?.writeGap.toFixed(1) ?? ""} s without a write`,
-        );
+      for (let kill = 1; kill <= killCount; kill++) {
+        const recorded = await recordLeaderKill(cluster);
+        timelines.push({ cluster: name, kill, ...recorded });
+        progress(`${name}, kill ${kill} of ${killCount}: writes unavailable for ${recorded.writeGap.toFixed(1)} s`);
       }
     } finally {
-      await contender.stop();
+      await cluster.stop();
     }
   }
   return timelines;
 }
 
-async function watchKill(cluster: Contender) {
+async function recordLeaderKill(cluster: BenchmarkCluster): Promise<Omit<Timeline, "cluster" | "kill">> {
   const agent = cluster.nodes.find(({ role }) => role === "agent");
-  if (!agent) throw new Error("a cluster without an agent has no clients");
+  if (!agent) throw new Error("the cluster has no client agent to send requests to");
+
   const api = cluster.api(agent.name);
   const resolver = new Resolver();
-  const lookup = async () => {
-    const found = await resolver.addresses(agent.address, "web.service.consul");
-    if (found.length === 0) throw new Error("web is not found");
+  const resolveService = async () => {
+    const addresses = await resolver.addresses(agent.address, "web.service.consul");
+    if (addresses.length === 0) throw new Error("the DNS response has no addresses");
   };
   await api.put("agent/service/register", { Name: "web", Port: 80 });
-  await eventually("web is not found", lookup);
+  await eventually("web.service.consul does not resolve", resolveService);
   await healthy(cluster);
   const leader = await cluster.leaderName();
-  const writes = new Stream(pace, (turn) => api.put("kv/bench/timeline", `${turn}`));
-  const lookups = new Stream(pace, lookup);
-  // One second more: the first answers take longer.
-  await sleep((before + 1) * 1000);
-  const killed = Date.now();
+
+  const writes = new Stream(requestIntervalMs, (sequence) => api.put("kv/bench/timeline", `${sequence}`));
+  const lookups = new Stream(requestIntervalMs, resolveService);
+  await sleep((warmUpSeconds + secondsBeforeKill) * 1000);
+
+  const killedAt = Date.now();
   await cluster.kill(leader);
-  await sleep(after * 1000);
-  const [from, to] = [killed - before * 1000, killed + after * 1000];
+  await sleep(secondsAfterKill * 1000);
+
   await Promise.all([writes.stop(), lookups.stop()]);
   resolver.close();
   cluster.start(leader);
-  const count = ((before + after) * 1000) / interval;
+
+  const from = killedAt - secondsBeforeKill * 1000;
+  const to = killedAt + secondsAfterKill * 1000;
+  const bucketCount = (to - from) / bucketMs;
   return {
-    writes: writes.rates(from, count, interval),
-    lookups: lookups.rates(from, count, interval),
+    writes: writes.rates(from, bucketCount, bucketMs),
+    lookups: lookups.rates(from, bucketCount, bucketMs),
     writeGap: writes.longestGap(from, to),
     lookupGap: lookups.longestGap(from, to),
   };
 }
 
-/** The longest times without an answer as Markdown. */
-export function timelineTable(timelines: readonly Timeline[]): string {
-  const row = (what: string, gap: (of: Timeline) => number) => [
-    what,
-    ...names.map((name) => `${spreadOf(timelines.filter(({ cluster }) => cluster === name).map(gap))} s`),
-  ];
-  return markdown(
-    [`longest time without an answer at the agent, leader killed ${kills} times: minimum / median / maximum`, ...names],
-    [row("writes", ({ writeGap }) => writeGap), row("lookups over DNS", ({ lookupGap }) => lookupGap)],
+/** Formats the longest write and lookup gaps as a Markdown table. */
+export function formatTimelineTable(timelines: readonly Timeline[]): string {
+  const formatCells = (field: "writeGap" | "lookupGap") =>
+    clusterNames.map((name) => {
+      const gaps = timelines.filter(({ cluster }) => cluster === name).map((timeline) => timeline[field]);
+      return `${formatMinMedianMax(gaps)} s`;
+    });
+
+  const caption = `longest time without a response at the agent, leader killed ${killCount} times`;
+  return formatMarkdownTable(
+    [`${caption}: minimum / median / maximum`, ...clusterNames],
+    [
+      ["writes", ...formatCells("writeGap")],
+      ["lookups over DNS", ...formatCells("lookupGap")],
+    ],
   );
 }
