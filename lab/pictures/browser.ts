@@ -1,16 +1,18 @@
 import type { Browser } from "playwright-core";
 import { findOnPath } from "../../local/consul-binary";
 
+const executableNames = ["chromium", "chromium-browser", "google-chrome"];
+
 /**
- * A real browser without a window: the Chromium that is on PATH. None is downloaded.
- * @returns undefined where there is none
+ * Launches the Chromium on PATH in headless mode. Never downloads a browser.
+ * @returns undefined if Chromium is not installed
  */
 export async function openBrowser(): Promise<Browser | undefined> {
-  const executablePath = ["chromium", "chromium-browser", "google-chrome"]
-    .map((name) => findOnPath(name))
-    .find(Boolean);
+  const executablePath = executableNames.map((name) => findOnPath(name)).find(Boolean);
   if (executablePath === undefined) return undefined;
+
   const { chromium } = await import("playwright-core");
-  // Chromium refuses to run as root with its sandbox, as in a container. It opens pages of our own alone.
-  return chromium.launch({ executablePath, chromiumSandbox: process.getuid?.() !== 0 });
+  // Chromium's sandbox does not work as root, which is common in containers. Only our own pages are opened.
+  const isRoot = process.getuid?.() === 0;
+  return chromium.launch({ executablePath, chromiumSandbox: !isRoot });
 }

@@ -1,85 +1,100 @@
+import { Command } from "@commander-js/extra-typings";
 import { mkdirSync, readFileSync, writeFileSync } from "fs";
 import { join, relative } from "path";
-import { defineTask, showProgress } from "../../local/command";
+import { defineCommand } from "../../cli/framework/command";
+import { showProgress } from "../../cli/framework/output";
 import { programDir } from "../../local/program";
-import { chosen, listed } from "../chosen";
+import { formatCatalog, selectEntries } from "../chosen";
 import type { Timeline } from "../bench/timeline";
-import { architecture } from "./architecture";
-import { leaderKilled, newService, writeGaps } from "./plots";
-import { recording } from "./recording";
-import { rollingChange } from "./rolling";
-import { screens } from "./screens";
+import { drawArchitecture } from "./architecture";
+import { plotLeaderFailure, plotServicePropagation, plotWriteGaps } from "./plots";
+import { recordTerminalSession } from "./recording";
+import { drawRollingUpdate } from "./rolling";
+import { captureScreenshots } from "./screens";
 
-const results = "lab/bench/results.md";
-const read = (file: string) => readFileSync(join(programDir, file), "utf8");
+const resultsFile = "lab/bench/results.md";
+const readProjectFile = (file: string) => readFileSync(join(programDir, file), "utf8");
 
-interface Picture {
+interface ImageGenerator {
   readonly title: string;
-  /** What goes into files of docs/pictures/, by the files' names. */
-  readonly make: () => Promise<Readonly<Record<string, string | Buffer>>>;
+  /** Returns the contents of each file for docs/pictures/, keyed by file name. */
+  readonly generate: () => Promise<Readonly<Record<string, string | Buffer>>>;
 }
 
-/** Every picture by its name. Those of `drawn` are made from what is committed alone: the same each time. */
-export const drawn: Readonly<Record<string, Picture>> = {
+/** Images that depend only on committed files, so the output is reproducible. */
+export const reproducibleImages: Readonly<Record<string, ImageGenerator>> = {
   architecture: {
-    title: "servers, agents and what is between them, as the program describes prod",
-    make: async () => ({
-      "architecture.svg": await architecture("en"),
-      "architecture.zh-CN.svg": await architecture("zh-CN"),
+    title: "architecture diagram of the prod stack",
+    generate: async () => ({
+      "architecture.svg": await drawArchitecture("en"),
+      "architecture.zh-CN.svg": await drawArchitecture("zh-CN"),
     }),
   },
   rolling: {
-    title: "what happens in a rolling change, as a sequence",
-    make: async () => ({
-      "rolling-change.svg": await rollingChange("en"),
-      "rolling-change.zh-CN.svg": await rollingChange("zh-CN"),
+    title: "sequence diagram of a rolling update",
+    generate: async () => ({
+      "rolling-change.svg": await drawRollingUpdate("en"),
+      "rolling-change.zh-CN.svg": await drawRollingUpdate("zh-CN"),
     }),
   },
   leader: {
-    title: "writes and lookups per second while the leader is killed, as lab/bench/data/timeline.json has them",
-    make: async () => {
-      const timelines = JSON.parse(read("lab/bench/data/timeline.json")) as Timeline[];
-      return { "leader-killed.svg": (await leaderKilled(timelines)).svg };
+    title: "writes and lookups per second during a leader failure, from lab/bench/data/timeline.json",
+    generate: async () => {
+      const timelines = JSON.parse(readProjectFile("lab/bench/data/timeline.json")) as Timeline[];
+      return { "leader-killed.svg": (await plotLeaderFailure(timelines)).svg };
     },
   },
   gaps: {
-    title: "longest time without a write, per operation, as docs/figures.md and lab/bench/results.md have them",
-    make: async () => ({ "write-gaps.svg": (await writeGaps(read("docs/figures.md"), read(results))).svg }),
+    title: "longest write gap per operation, from docs/figures.md and lab/bench/results.md",
+    generate: async () => {
+      const chart = await plotWriteGaps(readProjectFile("docs/figures.md"), readProjectFile(resultsFile));
+      return { "write-gaps.svg": chart.svg };
+    },
   },
   agents: {
-    title: "time until every agent sees a new service, as lab/bench/results.md has it",
-    make: async () => ({ "new-service.svg": (await newService(read(results))).svg }),
+    title: "time until every agent sees a new service, from lab/bench/results.md",
+    generate: async () => ({ "new-service.svg": (await plotServicePropagation(readProjectFile(resultsFile))).svg }),
   },
 };
 
-/** Pictures of a cluster that runs: others each time. */
-const taken: Readonly<Record<string, Picture>> = {
+/** Images captured from a running cluster. They differ on every run. */
+const capturedImages: Readonly<Record<string, ImageGenerator>> = {
   screens: {
-    title: "Consul's UI of a running cluster, by the Chromium on PATH",
-    make: () => screens(showProgress),
+    title: "screenshots of the Consul UI (requires Chromium on PATH)",
+    generate: () => captureScreenshots(showProgress),
   },
-  recording: { title: "npm start in a terminal, from the command to Ctrl-C", make: recording },
+  recording: { title: "terminal recording of npm start, from launch to Ctrl-C", generate: recordTerminalSession },
 };
 
 export const pictureDirectory = join(programDir, "docs/pictures");
 
-export const task = defineTask({
-  name: "pictures",
-  usage: "[-- [OPTION…] NAME…]",
-  about: "makes the pictures of the documents anew, in docs/pictures/",
-  before: `Made of what is committed, all of them unless named:\n${listed(drawn)}\n\nTaken of a cluster that is started for it:\n${listed(taken)}`,
-  flags: {
-    dir: { type: "string", value: "DIRECTORY", default: pictureDirectory, about: "put them there instead" },
-  },
-  takesNames: true,
-  run: async ({ flags: { dir }, names, write }) => {
+const description = `Regenerate the images in docs/pictures/.
+
+Drawn from committed data (the default):
+${formatCatalog(reproducibleImages)}
+
+Captured from a local cluster:
+${formatCatalog(capturedImages)}`;
+
+export const command = defineCommand(
+  () =>
+    new Command("pictures")
+      .description(description)
+      .argument("[names...]", "the images to generate")
+      .option("--dir <directory>", "write them to this directory instead"),
+
+  async ({ args: [names], options: { dir = pictureDirectory }, write }) => {
     mkdirSync(dir, { recursive: true });
-    for (const [, { make }] of chosen("picture", names.length === 0 ? drawn : { ...drawn, ...taken }, names)) {
-      for (const [file, content] of Object.entries(await make())) {
+
+    const catalog = names.length === 0 ? reproducibleImages : { ...reproducibleImages, ...capturedImages };
+    for (const [, { generate }] of selectEntries("picture", catalog, names)) {
+      for (const [file, content] of Object.entries(await generate())) {
         writeFileSync(join(dir, file), content);
         write(`${relative(process.cwd(), join(dir, file))}\n`);
       }
     }
     return 0;
   },
-});
+);
+
+export { reproducibleImages as drawn }; // ALIAS

@@ -1,97 +1,94 @@
 import type { Markish, PlotOptions } from "@observablehq/plot";
-import { names } from "../bench/contenders";
-import { secondOf, Timeline } from "../bench/timeline";
-import { colours, escaped, font, of } from "./svg";
+import { clusterNames } from "../bench/contenders";
+import { getBucketMidpoint, Timeline } from "../bench/timeline";
+import { cssColor, escapeXml, font, renderSvg } from "./svg";
 
-// Plots of what was measured. They take tables as the documents have them: a figure stands in one place.
+// Charts of benchmark and drill results. Where the documentation has a Markdown table, the chart is drawn from that
+// table, so that each number has a single source.
 
 const width = 800;
 
-export interface Plotted {
+export interface Chart {
   readonly title: string;
   readonly svg: string;
-  /** How many points it shows. */
+  /** The number of data points in the chart. */
   readonly points: number;
 }
 
-/** Draws a plot with its title, on a ground of its own. */
-async function plotted(title: string, points: number, height: number, options: PlotOptions): Promise<Plotted> {
-  // Both are typed for browsers, whose types this program does not have.
+/** Renders an Observable Plot chart as a standalone SVG with a title and a background. */
+async function renderChart(title: string, points: number, height: number, options: PlotOptions): Promise<Chart> {
+  // Both libraries are typed against the DOM, whose types this project does not include.
   const { plot } = (await import("@observablehq/plot")) as unknown as {
     plot: (options: PlotOptions) => { readonly outerHTML: string };
   };
   const { parseHTML } = await import("linkedom");
   const { document } = parseHTML("<!doctype html><html><body></body></html>") as unknown as { document: never };
-  const drawn = plot({
+
+  const figure = plot({
     ...options,
     width: width - 32,
     height,
     document,
-    style: { background: "none", color: of("ink"), fontFamily: font, fontSize: "12px", overflow: "visible" },
+    style: { background: "none", color: cssColor("ink"), fontFamily: font, fontSize: "12px", overflow: "visible" },
   });
-  const total = height + 64;
-  const svg = [
-    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${total}" width="${width}" height="${total}" role="img">`,
-    `<title>${escaped(title)}</title>`,
-    `<style>${colours("svg")}</style>`,
-    `<rect x="0.5" y="0.5" width="${width - 1}" height="${total - 1}" rx="8" style="fill:${of("ground")};stroke:${of("frame")}"/>`,
-    `<text x="16" y="28" style="font:600 14px ${font};fill:${of("ink")}">${escaped(title)}</text>`,
-    drawn.outerHTML.replace("<svg ", '<svg x="16" y="48" '),
-    "</svg>\n",
-  ];
-  return { title, svg: svg.join("\n"), points };
+
+  const headingStyle = `font:600 14px ${font};fill:${cssColor("ink")}`;
+  const heading = `<text x="16" y="28" style="${headingStyle}">${escapeXml(title)}</text>`;
+  const body = figure.outerHTML.replace("<svg ", '<svg x="16" y="48" ');
+  const svg = renderSvg({ width, height: height + 64, title, elements: [heading, body] });
+  return { title, svg, points };
 }
 
-/** The rows of the first Markdown table with a head that begins with these cells. */
-export function tableRows(markdown: string, ...head: string[]): string[][] {
-  const tables = [...markdown.matchAll(/(?:^\|.*(?:\n|$))+/gm)].map(([table]) =>
-    table
-      .trim()
-      .split("\n")
-      .map((line) =>
-        line
-          .split("|")
-          .slice(1, -1)
-          .map((cell) => cell.trim()),
-      ),
-  );
-  const found = tables.find(([first]) => head.every((cell, i) => first?.[i] === cell));
-  if (!found) throw new Error(`there is no table with the head ${head.join(", ")}`);
-  return found.slice(2);
+/** Returns the body rows of the first Markdown table whose header starts with the given cells. */
+function findTableRows(markdown: string, ...headerPrefix: string[]): string[][] {
+  for (const [table] of markdown.matchAll(/(?:^\|.*(?:\n|$))+/gm)) {
+    const [header, , ...rows] = table.trim().split("\n").map(parseTableRow);
+    if (headerPrefix.every((cell, i) => header?.[i] === cell)) return rows;
+  }
+  throw new Error(`found no Markdown table whose header starts with: ${headerPrefix.join(", ")}`);
 }
 
-/** Numbers of a cell such as "1.8 / 2.2 / 3.0 s". */
-const numbers = (cell = "") => (cell.replace(/(\d),(\d)/g, "$1$2").match(/[\d.]+/g) ?? []).map(Number);
+function parseTableRow(line: string): string[] {
+  const cells = line.split("|").slice(1, -1);
+  return cells.map((cell) => cell.trim());
+}
 
-const labelOf = {
+/** Extracts the numbers from a table cell such as "1.8 / 2.2 / 3.0 s". */
+function parseNumbers(cell = ""): number[] {
+  const withoutThousandsSeparators = cell.replace(/(\d),(\d)/g, "$1$2");
+  return (withoutThousandsSeparators.match(/[\d.]+/g) ?? []).map(Number);
+}
+
+const clusterLabels = {
   "this program": "this program",
   "the Docker walk-through": "by hand: the Docker walk-through",
 } as const;
 
-/** Writes and lookups per second over time while the leader is killed, one cluster above the other. */
-export async function leaderKilled(timelines: readonly Timeline[]): Promise<Plotted> {
+/** Plots writes and lookups per second around a leader failure, with one panel per cluster. */
+export async function plotLeaderFailure(timelines: readonly Timeline[]): Promise<Chart> {
   const Plot = await import("@observablehq/plot");
   const rows = timelines.flatMap((timeline) =>
-    (["lookups", "writes"] as const).flatMap((what) =>
-      timeline[what].map((rate, i) => ({
-        cluster: labelOf[timeline.cluster],
-        what: what === "writes" ? "writes" : "lookups, DNS",
-        run: `${what} ${timeline.kill}`,
-        second: secondOf(i),
+    (["lookups", "writes"] as const).flatMap((kind) =>
+      timeline[kind].map((rate, i) => ({
+        cluster: clusterLabels[timeline.cluster],
+        kind,
+        run: `${kind} ${timeline.kill}`,
+        second: getBucketMidpoint(i),
         rate,
       })),
     ),
   );
-  const most = Math.max(...rows.map(({ rate }) => rate));
-  const colour = ({ what }: { what: string }) => (what === "writes" ? of("pink") : of("blue"));
+
+  const maxRate = Math.max(...rows.map(({ rate }) => rate));
+  const color = ({ kind }: { kind: string }) => (kind === "writes" ? cssColor("pink") : cssColor("blue"));
   const channels = { x: "second", y: "rate", fy: "cluster", z: "run" } as const;
   const marks: Markish[] = [
-    Plot.ruleY([0], { stroke: of("frame") }),
-    Plot.ruleX([0], { stroke: of("amber"), strokeWidth: 1.5 }),
-    Plot.line(rows, { ...channels, stroke: colour, strokeWidth: 1, strokeOpacity: 0.8 }),
-    Plot.dot(rows, { ...channels, fill: colour, r: 1.6 }),
+    Plot.ruleY([0], { stroke: cssColor("frame") }),
+    Plot.ruleX([0], { stroke: cssColor("amber"), strokeWidth: 1.5 }),
+    Plot.line(rows, { ...channels, stroke: color, strokeWidth: 1, strokeOpacity: 0.8 }),
+    Plot.dot(rows, { ...channels, fill: color, r: 1.6 }),
     Plot.text(
-      names.map((name) => labelOf[name]),
+      clusterNames.map((name) => clusterLabels[name]),
       {
         fy: (label: string) => label,
         text: (label: string) => label,
@@ -100,18 +97,19 @@ export async function leaderKilled(timelines: readonly Timeline[]): Promise<Plot
         fontWeight: 600,
       },
     ),
-    Plot.text([labelOf["this program"]], {
+    Plot.text([clusterLabels["this program"]], {
       fy: (label: string) => label,
       x: 0,
-      y: most,
+      y: maxRate,
       text: () => "the leader is killed",
       textAnchor: "start",
       dx: 6,
       dy: -6,
-      fill: of("amber"),
+      fill: cssColor("amber"),
     }),
   ];
-  return plotted(
+
+  return renderChart(
     "Answers per second at an agent: lookups over DNS (blue), writes (pink); three kills of the leader",
     rows.length,
     400,
@@ -126,29 +124,38 @@ export async function leaderKilled(timelines: readonly Timeline[]): Promise<Plot
         labelAnchor: "center",
         labelArrow: "none",
         grid: true,
-        domain: [0, most],
+        domain: [0, maxRate],
         ticks: 4,
       },
-      fy: { axis: null, domain: names.map((name) => labelOf[name]), padding: 0.22 },
+      fy: { axis: null, domain: clusterNames.map((name) => clusterLabels[name]), padding: 0.22 },
       marks,
     },
   );
 }
 
-/** The longest time without a write of each operation, as docs/figures.md has it, and of a killed leader. */
-export async function writeGaps(operations: string, results: string): Promise<Plotted> {
+/**
+ * Plots the longest write gap of each operation and of a leader failure.
+ * @param figures the contents of docs/figures.md
+ * @param results the contents of lab/bench/results.md
+ */
+export async function plotWriteGaps(figures: string, results: string): Promise<Chart> {
   const Plot = await import("@observablehq/plot");
-  const killed = tableRows(results, "minimum / median / maximum").find(([what]) => what?.startsWith("leader killed"));
-  const rows = [
-    ...tableRows(operations, "operation", "how long", "longest time without a write").map(([what = "", , gap]) => ({
-      what,
-      gap: numbers(gap)[0] ?? NaN,
-      colour: of("blue"),
-    })),
-    { what: "the leader is killed", gap: numbers(killed?.[1])[1] ?? NaN, colour: of("blue") },
-    { what: "the same, by hand", gap: numbers(killed?.[2])[1] ?? NaN, colour: of("pink") },
-  ];
-  return plotted(
+  const operations = findTableRows(figures, "operation", "how long", "longest time without a write");
+  const failover = findTableRows(results, "minimum / median / maximum");
+  const [, programCell, baselineCell] = failover.find(([label]) => label?.startsWith("leader killed")) ?? [];
+  const parseMedian = (cell?: string) => parseNumbers(cell)[1] ?? NaN;
+
+  const rows = operations.map(([label = "", , gap]) => ({
+    label,
+    gap: parseNumbers(gap)[0] ?? NaN,
+    color: cssColor("blue"),
+  }));
+  rows.push(
+    { label: "the leader is killed", gap: parseMedian(programCell), color: cssColor("blue") },
+    { label: "the same, by hand", gap: parseMedian(baselineCell), color: cssColor("pink") },
+  );
+
+  return renderChart(
     "Longest time without a write: each operation under load, and a killed leader (median)",
     rows.length,
     rows.length * 28 + 44,
@@ -166,12 +173,12 @@ export async function writeGaps(operations: string, results: string): Promise<Pl
         ticks: [0, 0.1, 0.5, 1, 2, 5, 10],
         tickFormat: String,
       },
-      y: { label: null, domain: rows.map(({ what }) => what) },
+      y: { label: null, domain: rows.map(({ label }) => label) },
       marks: [
-        Plot.barX(rows, { y: "what", x: "gap", fill: "colour", insetTop: 5, insetBottom: 5 }),
-        Plot.dot(rows, { y: "what", x: "gap", fill: "colour", r: 4 }),
+        Plot.barX(rows, { y: "label", x: "gap", fill: "color", insetTop: 5, insetBottom: 5 }),
+        Plot.dot(rows, { y: "label", x: "gap", fill: "color", r: 4 }),
         Plot.text(rows, {
-          y: "what",
+          y: "label",
           x: "gap",
           text: ({ gap }: { gap: number }) => `${gap} s`,
           textAnchor: "start",
@@ -182,20 +189,23 @@ export async function writeGaps(operations: string, results: string): Promise<Pl
   );
 }
 
-/** How long it takes until every agent sees a new service, over the number of agents. */
-export async function newService(results: string): Promise<Plotted> {
+/** Plots the time until every agent sees a new service against the number of agents. */
+export async function plotServicePropagation(results: string): Promise<Chart> {
   const Plot = await import("@observablehq/plot");
-  const rows = tableRows(results, "agents").map(([agents, services, seen]) => {
-    const [least = NaN, median = NaN, most = NaN] = numbers(seen);
-    return { agents: Number(agents), services: services ?? "", least, median, most };
+  const rows = findTableRows(results, "agents").map(([agents, services, milliseconds]) => {
+    const [min = NaN, median = NaN, max = NaN] = parseNumbers(milliseconds);
+    return { agents: Number(agents), services: services ?? "", min, median, max };
   });
-  const services = [...new Set(rows.map((row) => row.services))];
-  const palette = [of("blue"), of("green"), of("pink")];
-  const colour = (row: { services: string }) => palette[services.indexOf(row.services) % palette.length] ?? "";
-  // Side by side, where several are measured at the same number of agents.
-  const x = (row: { agents: number; services: string }) => row.agents + (services.indexOf(row.services) - 1) * 0.6;
-  const last = rows.filter(({ agents }) => agents === Math.max(...rows.map((row) => row.agents)));
-  return plotted(
+
+  const serviceCounts = [...new Set(rows.map((row) => row.services))];
+  const palette = [cssColor("blue"), cssColor("green"), cssColor("pink")];
+  const color = (row: { services: string }) => palette[serviceCounts.indexOf(row.services) % palette.length] ?? "";
+  // Offset the series horizontally, so that points with the same number of agents do not overlap.
+  const x = (row: { agents: number; services: string }) => row.agents + (serviceCounts.indexOf(row.services) - 1) * 0.6;
+  const maxAgents = Math.max(...rows.map((row) => row.agents));
+  const rightmostRows = rows.filter(({ agents }) => agents === maxAgents);
+
+  return renderChart(
     "Time until every agent sees a new service: median, from the fastest to the slowest of ten",
     rows.length,
     300,
@@ -212,17 +222,17 @@ export async function newService(results: string): Promise<Plotted> {
       },
       y: { label: "milliseconds", labelAnchor: "center", labelArrow: "none", grid: true, zero: true },
       marks: [
-        Plot.ruleY([0], { stroke: of("frame") }),
-        Plot.ruleX(rows, { x, y1: "least", y2: "most", stroke: colour }),
-        Plot.line(rows, { x, y: "median", z: "services", stroke: colour }),
-        Plot.dot(rows, { x, y: "median", fill: colour, r: 4 }),
-        ...last.map((row, i) =>
+        Plot.ruleY([0], { stroke: cssColor("frame") }),
+        Plot.ruleX(rows, { x, y1: "min", y2: "max", stroke: color }),
+        Plot.line(rows, { x, y: "median", z: "services", stroke: color }),
+        Plot.dot(rows, { x, y: "median", fill: color, r: 4 }),
+        ...rightmostRows.map((row, i) =>
           Plot.text([row], {
             x: () => 52,
             y: "median",
             dy: (i - 1) * 16,
             text: () => `${row.services} services`,
-            fill: colour(row),
+            fill: color(row),
             textAnchor: "start",
             dx: 8,
           }),
@@ -232,53 +242,65 @@ export async function newService(results: string): Promise<Plotted> {
   );
 }
 
-/** Seconds that something took, each time it was done: a row of dots for each kind. */
-export async function times(title: string, kinds: Readonly<Record<string, readonly number[]>>): Promise<Plotted> {
+/** Plots durations in seconds, with one row per series and one dot per sample. */
+export async function plotDurations(
+  title: string,
+  series: Readonly<Record<string, readonly number[]>>,
+): Promise<Chart> {
   const Plot = await import("@observablehq/plot");
-  const all = Object.keys(kinds);
-  const palette = [of("blue"), of("pink"), of("green")];
-  const rows = Object.entries(kinds).flatMap(([kind, values]) =>
-    values.map((seconds) => ({ kind, seconds, colour: palette[all.indexOf(kind) % palette.length] ?? "" })),
+  const labels = Object.keys(series);
+  const palette = [cssColor("blue"), cssColor("pink"), cssColor("green")];
+  const rows = Object.entries(series).flatMap(([label, values]) =>
+    values.map((seconds) => ({ label, seconds, color: palette[labels.indexOf(label) % palette.length] ?? "" })),
   );
-  return plotted(title, rows.length, all.length * 44 + 48, {
+
+  return renderChart(title, rows.length, labels.length * 44 + 48, {
     marginLeft: 230,
     marginBottom: 40,
     marginTop: 4,
     marginRight: 16,
     x: { label: "seconds", labelAnchor: "center", labelArrow: "none", grid: true, zero: true, nice: true },
-    y: { label: null, domain: all },
+    y: { label: null, domain: labels },
     marks: [
-      Plot.ruleX([0], { stroke: of("frame") }),
-      Plot.dot(rows, { x: "seconds", y: "kind", fill: "colour", fillOpacity: 0.6, r: 5 }),
+      Plot.ruleX([0], { stroke: cssColor("frame") }),
+      Plot.dot(rows, { x: "seconds", y: "label", fill: "color", fillOpacity: 0.6, r: 5 }),
     ],
   });
 }
 
-/** Shares of requests that failed: a row for each kind of request, a dot for each place. */
-export async function failures(
+/** Plots the percentage of failed requests, with one row per request kind and location, colored by location. */
+export async function plotFailureRates(
   title: string,
   rows: readonly { readonly kind: string; readonly place: string; readonly failed: number; readonly total: number }[],
-): Promise<Plotted> {
+): Promise<Chart> {
   const Plot = await import("@observablehq/plot");
   const places = [...new Set(rows.map(({ place }) => place))];
-  const palette = [of("pink"), of("blue"), of("green")];
-  const shares = rows.map(({ kind, place, failed, total }) => ({
-    what: `${kind}, ${place}`,
-    share: (100 * failed) / total,
-    colour: palette[places.indexOf(place) % palette.length] ?? "",
-    words: `${failed} of ${total}`,
+  const palette = [cssColor("pink"), cssColor("blue"), cssColor("green")];
+  const rates = rows.map(({ kind, place, failed, total }) => ({
+    label: `${kind}, ${place}`,
+    percent: (100 * failed) / total,
+    color: palette[places.indexOf(place) % palette.length] ?? "",
+    caption: `${failed} of ${total}`,
   }));
-  return plotted(title, shares.length, shares.length * 30 + 48, {
+
+  return renderChart(title, rates.length, rates.length * 30 + 48, {
     marginLeft: 260,
     marginBottom: 40,
     marginTop: 4,
     marginRight: 110,
-    x: { label: "percent that failed", labelAnchor: "center", labelArrow: "none", grid: true, zero: true, nice: true },
-    y: { label: null, domain: shares.map(({ what }) => what) },
+    x: { label: "failed requests (%)", labelAnchor: "center", labelArrow: "none", grid: true, zero: true, nice: true },
+    y: { label: null, domain: rates.map(({ label }) => label) },
     marks: [
-      Plot.ruleX([0], { stroke: of("frame") }),
-      Plot.dot(shares, { x: "share", y: "what", fill: "colour", r: 5 }),
-      Plot.text(shares, { x: "share", y: "what", text: "words", textAnchor: "start", dx: 10 }),
+      Plot.ruleX([0], { stroke: cssColor("frame") }),
+      Plot.dot(rates, { x: "percent", y: "label", fill: "color", r: 5 }),
+      Plot.text(rates, { x: "percent", y: "label", text: "caption", textAnchor: "start", dx: 10 }),
     ],
   });
 }
+
+export type { Chart as Plotted }; // ALIAS
+export { plotLeaderFailure as leaderKilled }; // ALIAS
+export { plotWriteGaps as writeGaps }; // ALIAS
+export { plotServicePropagation as newService }; // ALIAS
+export { plotDurations as times }; // ALIAS
+export { plotFailureRates as failures }; // ALIAS

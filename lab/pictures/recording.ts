@@ -6,88 +6,103 @@ import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { programDir } from "../../local/program";
 import { onLoopback } from "../../local/supervisor";
-import { Colour, colours, escaped, of } from "./svg";
+import { Color, cssColor, escapeXml, renderSvg } from "./svg";
 
-const [columns, rows] = [112, 30];
-/** Seconds that an overview stays, to be read. */
-const reading = 6;
+const columns = 112;
+const rows = 30;
+const framesPerSecond = 4;
+/** How long the animation pauses on the cluster summary, so that it can be read. */
+const summaryPauseSeconds = 6;
+/** How long the last frame stays before the animation loops. */
+const endPauseSeconds = 2;
+/** Text in the summary that `npm start` prints when the cluster is ready. */
+const readyMarker = "Press Ctrl-C to stop";
 
-/** What a terminal was sent, and when: seconds since the start. As asciinema's cast format, version 2, has it. */
-type Events = readonly (readonly [seconds: number, text: string])[];
+/** Terminal output and its time since the start of the recording, as in asciicast v2. */
+type OutputEvent = readonly [seconds: number, text: string];
+
+interface Frame {
+  readonly seconds: number;
+  /** Each terminal line as SVG `<tspan>` elements. */
+  readonly lines: readonly string[];
+}
 
 /**
- * A recording of `npm start` in a terminal, from the command to Ctrl-C.
- * @returns asciinema's cast, and the same as an animated SVG, by file name
+ * Records `npm start` in a terminal, from launch to Ctrl-C.
+ * @returns the recording as an asciicast file and as an animated SVG, keyed by file name
  */
-export async function recording(): Promise<Record<string, string>> {
-  const events = await recorded();
+export async function recordTerminalSession(): Promise<Record<string, string>> {
+  const events = await captureOutput();
   const header = { version: 2, width: columns, height: rows, title: "npm start" };
   const cast = [header, ...events.map(([seconds, text]) => [seconds, "o", text])];
   return {
     "npm-start.cast": cast.map((line) => `${JSON.stringify(line)}\n`).join(""),
-    "npm-start.svg": await animated(events),
+    "npm-start.svg": renderAnimation(await replayFrames(events)),
   };
 }
 
-async function recorded(): Promise<Events> {
+async function captureOutput(): Promise<OutputEvent[]> {
   const dir = mkdtempSync(join(tmpdir(), "recording-"));
-  const settings = Object.entries(onLoopback("127.24.0")).map(([key, value]) => `--config '${key}=${value}'`);
-  const start = `npm start --silent -- --dir ${join(dir, "cluster-local")} ${settings.join(" ")}`;
-  // `script` of util-linux gives it a terminal.
-  const child = spawn("script", ["-qefc", `stty cols ${columns} rows ${rows}; exec ${start}`, "/dev/null"], {
+  const configFlags = Object.entries(onLoopback("127.24.0")).map(([key, value]) => `--config '${key}=${value}'`);
+  const command = `npm start --silent -- --dir ${join(dir, "cluster-local")} ${configFlags.join(" ")}`;
+
+  // `script` from util-linux runs the command in a pseudo-terminal.
+  const child = spawn("script", ["-qefc", `stty cols ${columns} rows ${rows}; exec ${command}`, "/dev/null"], {
     cwd: programDir,
     env: { ...process.env, TERM: "xterm-256color", NO_COLOR: undefined },
     stdio: ["pipe", "pipe", "inherit"],
   });
-  const ended = new Promise<void>((resolve, reject) => child.once("error", reject).once("close", () => resolve()));
-  const events: [number, string][] = [[0, "$ npm start\r\n"]];
-  const began = Date.now();
-  let last = "";
+  const closed = new Promise<void>((resolve, reject) => child.once("error", reject).once("close", () => resolve()));
+
+  const events: OutputEvent[] = [[0, "$ npm start\r\n"]];
+  const startedAt = Date.now();
   child.stdout.on("data", (data: Buffer) => {
-    // Nothing that says whose machine it is.
-    last = data
+    // Redact paths that identify the machine's owner.
+    const text = data
       .toString()
       .replaceAll(dir, "~/consul/.local")
       .replaceAll(programDir, "~/consul")
       .replaceAll(homedir(), "~");
-    events.push([(Date.now() - began) / 1000, last]);
+    events.push([(Date.now() - startedAt) / 1000, text]);
   });
+
   try {
-    const isUp = () => events.some(([, text]) => text.includes("Ctrl-C stops every node"));
-    while (child.exitCode === null && !isUp()) await sleep(100);
+    const isReady = () => events.some(([, text]) => text.includes(readyMarker));
+    while (child.exitCode === null && !isReady()) await sleep(100);
     await sleep(500);
-    child.stdin.write("\x03");
-    await ended;
+    child.stdin.write("\x03"); // Ctrl-C
+    await closed;
   } finally {
     child.kill();
     rmSync(dir, { recursive: true, force: true, maxRetries: 3 });
   }
-  const all = events.map(([, text]) => text).join("");
-  if (!all.includes("Ctrl-C stops every node")) throw new Error(`npm start did not come up: ${all.slice(-500)}`);
-  for (const own of [programDir, homedir(), dir]) if (all.includes(own)) throw new Error(`${own} is in the recording`);
+
+  const output = events.map(([, text]) => text).join("");
+  if (!output.includes(readyMarker)) throw new Error(`npm start exited before it was ready: ${output.slice(-500)}`);
+  for (const path of [programDir, homedir(), dir]) {
+    if (output.includes(path)) throw new Error(`the recording contains the unredacted local path ${path}`);
+  }
   return events;
 }
 
-interface Frame {
-  readonly at: number;
-  readonly lines: readonly string[];
-}
-
-/** The screen at each moment at which it had changed; at most four a second. */
-async function frames(events: Events): Promise<Frame[]> {
+/** Replays the output in a headless terminal and captures the screen as it changes, at most `framesPerSecond` times. */
+async function replayFrames(events: readonly OutputEvent[]): Promise<Frame[]> {
   const terminal = new Terminal({ cols: columns, rows, allowProposedApi: true });
-  const result: Frame[] = [];
-  for (const [i, [at, text]] of events.entries()) {
-    await new Promise<void>((done) => terminal.write(text, done));
-    const next = events[i + 1]?.[0] ?? Infinity;
-    if (Math.floor(next * 4) === Math.floor(at * 4)) continue;
-    result.push({ at, lines: screen(terminal) });
+  const frames: Frame[] = [];
+  for (const [i, [seconds, text]] of events.entries()) {
+    await new Promise<void>((resolve) => terminal.write(text, resolve));
+
+    const nextSeconds = events[i + 1]?.[0] ?? Infinity;
+    const isLastInFrame = Math.floor(nextSeconds * framesPerSecond) !== Math.floor(seconds * framesPerSecond);
+    if (isLastInFrame) {
+      frames.push({ seconds, lines: Array.from({ length: rows }, (_, row) => renderLine(terminal, row)) });
+    }
   }
-  return result;
+  return frames;
 }
 
-/** Colours of a terminal that are used here, by their numbers. */
-const colourOf: Readonly<Record<number, Colour>> = {
+/** Maps the ANSI color numbers that `npm start` uses to the palette. */
+const ansiColors: Readonly<Record<number, Color>> = {
   1: "pink",
   2: "green",
   3: "amber",
@@ -97,57 +112,67 @@ const colourOf: Readonly<Record<number, Colour>> = {
   8: "soft",
 };
 
-/** Each line of the screen as SVG's tspans. */
-function screen(terminal: Terminal): string[] {
+/** Renders a line of the screen as one `<tspan>` per run of equally colored text. */
+function renderLine(terminal: Terminal, row: number): string {
   const { active } = terminal.buffer;
-  return Array.from({ length: rows }, (_, row) => {
-    const line = active.getLine(active.viewportY + row);
-    const runs: { colour: string; text: string }[] = [];
-    for (let x = 0; line !== undefined && x < columns; x++) {
-      const cell = line.getCell(x);
-      if (!cell || cell.getWidth() === 0) continue;
-      const number = cell.isFgPalette() ? cell.getFgColor() : -1;
-      const colour = of(cell.isDim() ? "soft" : (colourOf[number] ?? "ink"));
-      const text = cell.getChars() || " ";
-      const run = runs.at(-1);
-      if (run?.colour === colour || (run && text === " ")) run.text += text;
-      else runs.push({ colour, text });
-    }
-    const end = runs.at(-1);
-    if (end) end.text = end.text.trimEnd();
-    return runs
-      .filter(({ text }) => text !== "")
-      .map(({ colour, text }) => `<tspan style="fill:${colour}">${escaped(text)}</tspan>`)
-      .join("");
-  });
+  const line = active.getLine(active.viewportY + row);
+  if (line === undefined) return "";
+
+  const spans: { color: Color; text: string }[] = [];
+  for (let column = 0; column < columns; column++) {
+    const cell = line.getCell(column);
+    if (!cell || cell.getWidth() === 0) continue;
+
+    const ansiColor = cell.isFgPalette() ? ansiColors[cell.getFgColor()] : undefined;
+    const color = cell.isDim() ? "soft" : (ansiColor ?? "ink");
+    const text = cell.getChars() || " ";
+
+    const span = spans.at(-1);
+    if (span && (span.color === color || text === " ")) span.text += text;
+    else spans.push({ color, text });
+  }
+
+  const lastSpan = spans.at(-1);
+  if (lastSpan) lastSpan.text = lastSpan.text.trimEnd();
+  return spans
+    .filter(({ text }) => text !== "")
+    .map(({ color, text }) => `<tspan style="fill:${cssColor(color)}">${escapeXml(text)}</tspan>`)
+    .join("");
 }
 
-async function animated(events: Events): Promise<string> {
-  const all = await frames(events);
-  const [cell, lineHeight] = [7.85, 17];
-  const [width, height] = [Math.round(columns * cell) + 32, rows * lineHeight + 32];
-  // The overview stays for a while; the last screen too, before it begins again.
-  const overview = all.findIndex(({ lines }) => lines.some((line) => line.includes("Ctrl-C stops every node")));
-  const times = all.map(({ at }, i) => at + (i > overview ? reading : 0));
-  const total = (times.at(-1) ?? 0) + 2;
-  const keys = times.map((at, i) => `${((100 * at) / total).toFixed(2)}%{transform:translateY(${-i * height}px)}`);
-  const still = `transform:translateY(${-overview * height}px)`;
-  const pictures = all.map(({ lines }, i) => {
+/** Stacks the frames vertically and steps through them with a CSS animation. */
+function renderAnimation(frames: readonly Frame[]): string {
+  const cellWidth = 7.85;
+  const lineHeight = 17;
+  const width = Math.round(columns * cellWidth) + 32;
+  const height = rows * lineHeight + 32;
+
+  const summaryIndex = frames.findIndex(({ lines }) => lines.some((line) => line.includes(readyMarker)));
+  const startTimes = frames.map(({ seconds }, i) => seconds + (i > summaryIndex ? summaryPauseSeconds : 0));
+  const duration = (startTimes.at(-1) ?? 0) + endPauseSeconds;
+
+  const scrollToFrame = (index: number) => `transform:translateY(${-index * height}px)`;
+  const keyframes = startTimes.map((seconds, i) => `${((100 * seconds) / duration).toFixed(2)}%{${scrollToFrame(i)}}`);
+  const css = [
+    "text{font:13px ui-monospace,'DejaVu Sans Mono',monospace;white-space:pre}",
+    `@keyframes play{${keyframes.join("")}}`,
+    // If animations are disabled, the image shows the summary.
+    `.film{${scrollToFrame(summaryIndex)};animation:play ${duration.toFixed(1)}s step-end infinite}`,
+    "@media(prefers-reduced-motion:reduce){.film{animation:none}}",
+  ].join("");
+
+  const renderedFrames = frames.map(({ lines }, i) => {
     const texts = lines.flatMap((line, row) =>
       line === "" ? [] : [`<text x="16" y="${i * height + 28 + row * lineHeight}" xml:space="preserve">${line}</text>`],
     );
     return texts.join("\n");
   });
-  return [
-    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" width="${width}" height="${height}" role="img">`,
-    "<title>npm start: three servers and three agents on this machine, then Ctrl-C</title>",
-    `<style>${colours("svg")}text{font:13px ui-monospace,'DejaVu Sans Mono',monospace;white-space:pre}` +
-      `@keyframes play{${keys.join("")}}.film{${still};animation:play ${total.toFixed(1)}s step-end infinite}` +
-      `@media(prefers-reduced-motion:reduce){.film{animation:none}}</style>`,
-    `<rect x="0.5" y="0.5" width="${width - 1}" height="${height - 1}" rx="8" style="fill:${of("ground")};stroke:${of("frame")}"/>`,
-    `<g class="film">`,
-    ...pictures,
-    "</g>",
-    "</svg>\n",
-  ].join("\n");
+
+  return renderSvg({
+    width,
+    height,
+    title: "npm start: three servers and three agents on this machine, then Ctrl-C",
+    css,
+    elements: ['<g class="film">', ...renderedFrames, "</g>"],
+  });
 }

@@ -8,69 +8,77 @@ import { Cluster, onLoopback } from "../../local/supervisor";
 import type { Progress } from "../../tools/progress";
 import { openBrowser } from "./browser";
 
-/** Services that the pictures show: name, tag, and how many instances. */
+/** The sample services in the screenshots. */
 const services = [
-  ["orders", "v2", 3],
-  ["payments", "v1", 2],
-  ["stock", "v1", 3],
-  ["users", "v3", 2],
+  { name: "orders", tag: "v2", instances: 3 },
+  { name: "payments", tag: "v1", instances: 2 },
+  { name: "stock", tag: "v1", instances: 3 },
+  { name: "users", tag: "v3", instances: 2 },
 ] as const;
 
 /**
- * Pictures of Consul's UI of a running cluster, by a real browser.
- * @returns PNG by file name
- * @throws where no Chromium is on PATH, or the UI is not part of the consul that runs
+ * Starts a local cluster and takes screenshots of the Consul UI.
+ * @returns PNG images, keyed by file name
+ * @throws if Chromium is not on PATH, or the Consul binary was built without the UI
  */
-export async function screens(progress: Progress): Promise<Record<string, Buffer>> {
+export async function captureScreenshots(progress: Progress): Promise<Record<string, Buffer>> {
   const browser = await openBrowser();
-  if (!browser) throw new Error("no chromium is on PATH: install it (Debian: apt-get install chromium)");
+  if (!browser) throw new Error("Chromium was not found on PATH. Install it (on Debian: apt-get install chromium)");
+
   const dir = mkdtempSync(join(tmpdir(), "screens-"));
   const cluster = new Cluster({ dir, config: onLoopback("127.24.0"), onCrash: progress });
-  const work = async () => {
+  const capture = async () => {
     for (const step of cluster.steps()) await step.run(progress);
-    await register(cluster);
+    await registerServices(cluster);
+
     const page = await browser.newPage({ viewport: { width: 1280, height: 760 }, deviceScaleFactor: 1 });
-    await page.addInitScript(`localStorage.setItem("consul:token", '${JSON.stringify(await ownToken(cluster))}')`);
-    const ui = `http://${cluster.node("server-1").address}:${ports.http}/ui/${cluster.datacenter}`;
+    const token = JSON.stringify(await readUiToken(cluster));
+    await page.addInitScript(`localStorage.setItem("consul:token", '${token}')`);
+
+    const uiUrl = `http://${cluster.node("server-1").address}:${ports.http}/ui/${cluster.datacenter}`;
     return {
-      "ui-services.png": await taken(page, `${ui}/services`, "payments"),
-      "ui-nodes.png": await taken(page, `${ui}/nodes`, "agent-3"),
+      "ui-services.png": await screenshotPage(page, `${uiUrl}/services`, "payments"),
+      "ui-nodes.png": await screenshotPage(page, `${uiUrl}/nodes`, "agent-3"),
     };
   };
+
   try {
-    const made = await untilInterrupted(cluster, work);
-    if (typeof made === "string") throw new Error(`ended by ${made}`);
-    return made;
+    const result = await untilInterrupted(cluster, capture);
+    if (typeof result === "string") throw new Error(`interrupted by ${result}`);
+    return result;
   } finally {
     await browser.close();
     rmSync(dir, { recursive: true, force: true });
   }
 }
 
-async function register(cluster: Cluster): Promise<void> {
-  for (const [Name, tag, count] of services) {
-    for (let i = 1; i <= count; i++) {
+async function registerServices(cluster: Cluster): Promise<void> {
+  for (const { name, tag, instances } of services) {
+    for (let i = 1; i <= instances; i++) {
       const Check = { TTL: "24h", Status: "passing", Name: "heartbeat" };
-      const body = { ID: `${Name}-${i}`, Name, Tags: [tag], Port: 8080, Check };
+      const body = { ID: `${name}-${i}`, Name: name, Tags: [tag], Port: 8080, Check };
       await cluster.api(`agent-${i}`).put("agent/service/register", body);
     }
   }
-  await cluster.until("not every service is in the catalog", async () => {
-    const found = await cluster.api("server-1").get<object>("catalog/services");
-    for (const [name] of services) if (!(name in found)) throw new Error(name);
+
+  await cluster.until("some services are missing from the catalog", async () => {
+    const catalog = await cluster.api("server-1").get<object>("catalog/services");
+    for (const { name } of services) {
+      if (!(name in catalog)) throw new Error(`${name} is not registered`);
+    }
   });
 }
 
-/** The management token as the UI keeps it once somebody has logged in with it. */
-async function ownToken(cluster: Cluster): Promise<object> {
+/** Returns the management token in the format that the UI keeps in local storage after a login. */
+async function readUiToken(cluster: Cluster): Promise<object> {
   const { AccessorID } = await cluster.api("server-1").get<{ AccessorID: string }>("acl/token/self");
   return { AccessorID, SecretID: cluster.managementToken };
 }
 
-async function taken(page: Page, url: string, shows: string): Promise<Buffer> {
+async function screenshotPage(page: Page, url: string, expectedText: string): Promise<Buffer> {
   await page.goto(url);
-  await page.getByText(shows, { exact: true }).first().waitFor();
-  // What slides in is still moving when its words are there.
+  await page.getByText(expectedText, { exact: true }).first().waitFor();
+  // The text appears before the slide-in animation has finished.
   await page.waitForTimeout(1000);
   return page.screenshot();
 }

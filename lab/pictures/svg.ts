@@ -1,7 +1,7 @@
-// Drawings as SVG text. Each has a ground of its own and follows the reader's light or dark scheme, so that it can be read
-// on any page, on GitHub too, where pictures are embedded without a style sheet.
+// SVG helpers. Every image has its own background and follows the reader's light or dark color scheme, so it is legible
+// on any page, including GitHub, which embeds images without a style sheet.
 
-/** Colours by what they are for: in the light scheme, and in the dark one. */
+/** Each color as [light scheme, dark scheme]. The keys are the names of the CSS variables in the generated images. */
 const palette = {
   ground: ["#ffffff", "#0d1117"],
   frame: ["#d1d9e0", "#3d444d"],
@@ -16,108 +16,145 @@ const palette = {
   "green-area": ["#dafbe1", "#12261e"],
   amber: ["#9a6700", "#d29922"],
 } as const;
-export type Colour = keyof typeof palette;
+export type Color = keyof typeof palette;
 
-/** The style that a picture has in it: a variable for each colour. @param root selector of the picture */
-export function colours(root: string): string {
-  const scheme = (i: 0 | 1) =>
+/** Renders the CSS that defines a variable for each color, in both schemes, on the elements that match `selector`. */
+export function renderColorStyles(selector: string): string {
+  const renderVariables = (scheme: 0 | 1) =>
     Object.entries(palette)
-      .map(([name, pair]) => `--${name}:${pair[i]}`)
+      .map(([name, values]) => `--${name}:${values[scheme]}`)
       .join(";");
-  return `${root}{${scheme(0)};color-scheme:light dark}@media(prefers-color-scheme:dark){${root}{${scheme(1)}}}`;
+
+  const light = `${selector}{${renderVariables(0)};color-scheme:light dark}`;
+  const dark = `@media(prefers-color-scheme:dark){${selector}{${renderVariables(1)}}}`;
+  return light + dark;
 }
 
-/** As a style sheet has it. */
-export const of = (colour: Colour) => `var(--${colour})`;
+/** Returns the CSS expression for a palette color. */
+export function cssColor(color: Color): string {
+  return `var(--${color})`;
+}
 
 export const font = "system-ui,-apple-system,'Segoe UI','Noto Sans','Noto Sans CJK SC','PingFang SC',sans-serif";
 
-export function escaped(text: string): string {
-  return text.replace(/[&<>"]/g, (sign) => ({ "&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;" })[sign] ?? "");
+const xmlEntities: Readonly<Record<string, string>> = { "&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;" };
+
+export function escapeXml(text: string): string {
+  return text.replace(/[&<>"]/g, (character) => xmlEntities[character] ?? "");
+}
+
+export interface SvgDocument {
+  readonly width: number;
+  readonly height: number;
+  /** Alternative text for screen readers. */
+  readonly title: string;
+  /** CSS rules in addition to the color variables. */
+  readonly css?: string;
+  /** The contents of the `<defs>` element. */
+  readonly defs?: string;
+  readonly elements: readonly string[];
+}
+
+/** Renders a complete SVG file, with the color variables and a framed background. */
+export function renderSvg({ width, height, title, css = "", defs, elements }: SvgDocument): string {
+  const size = `viewBox="0 0 ${width} ${height}" width="${width}" height="${height}"`;
+  const lines = [
+    `<svg xmlns="http://www.w3.org/2000/svg" ${size} role="img">`,
+    `<title>${escapeXml(title)}</title>`,
+    `<style>${renderColorStyles("svg")}${css}</style>`,
+  ];
+  if (defs !== undefined) lines.push(`<defs>${defs}</defs>`);
+
+  const background =
+    `<rect x="0.5" y="0.5" width="${width - 1}" height="${height - 1}" rx="8" ` +
+    `style="fill:${cssColor("ground")};stroke:${cssColor("frame")}"/>`;
+  return [...lines, background, ...elements, "</svg>\n"].join("\n");
 }
 
 export interface TextStyle {
   readonly size?: number;
-  readonly colour?: Colour;
+  readonly color?: Color;
   readonly anchor?: "start" | "middle" | "end";
   readonly bold?: boolean;
   readonly code?: boolean;
-  /** With some ground around the letters, where lines pass below them. */
+  /** Outlines the text in the background color, so that it stays legible on top of lines. */
   readonly halo?: boolean;
 }
 
 export interface BoxStyle {
-  readonly fill?: Colour;
-  readonly line?: Colour;
+  readonly fill?: Color;
+  readonly stroke?: Color;
   readonly dashed?: boolean;
 }
 
 export interface LineStyle {
-  readonly colour?: Colour;
-  readonly heads?: "none" | "end" | "both";
+  readonly color?: Color;
+  readonly arrowheads?: "none" | "end" | "both";
   readonly dashed?: boolean;
 }
 
-/** A drawing of boxes, lines and words. Lengths are pixels. */
-export class Drawing {
-  private readonly parts: string[] = [];
+/** A diagram of boxes, lines and text. All lengths are in pixels. */
+export class Diagram {
+  private readonly elements: string[] = [];
 
-  /** @param title what the picture shows, for who cannot see it */
+  /** @param title alternative text for screen readers */
   constructor(
     private readonly width: number,
     private readonly height: number,
     private readonly title: string,
   ) {}
 
-  box(x: number, y: number, width: number, height: number, { fill = "area", line = "frame", dashed }: BoxStyle = {}) {
-    this.parts.push(
-      `<rect x="${x}" y="${y}" width="${width}" height="${height}" rx="6" style="fill:${of(fill)};stroke:${of(line)}"` +
-        `${dashed ? ' stroke-dasharray="4 4"' : ""}/>`,
+  box(x: number, y: number, width: number, height: number, style: BoxStyle = {}): void {
+    const { fill = "area", stroke = "frame" } = style;
+    const css = `fill:${cssColor(fill)};stroke:${cssColor(stroke)}`;
+    const dashes = style.dashed ? ' stroke-dasharray="4 4"' : "";
+    this.elements.push(`<rect x="${x}" y="${y}" width="${width}" height="${height}" rx="6" style="${css}"${dashes}/>`);
+  }
+
+  /** @param y the position of the text's baseline */
+  text(x: number, y: number, text: string, style: TextStyle = {}): void {
+    const { size = 13, color = "ink", anchor = "start" } = style;
+    let css = `fill:${cssColor(color)};font-size:${size}px`;
+    if (style.code) css += ";font-family:ui-monospace,'DejaVu Sans Mono',monospace";
+    if (style.bold) css += ";font-weight:600";
+
+    const halo = style.halo ? ' class="halo"' : "";
+    this.elements.push(
+      `<text${halo} x="${x}" y="${y}" text-anchor="${anchor}" style="${css}">${escapeXml(text)}</text>`,
     );
   }
 
-  /** @param y of the line that the letters stand on */
-  text(
-    x: number,
-    y: number,
-    text: string,
-    { size = 13, colour = "ink", anchor = "start", bold, code, halo }: TextStyle = {},
-  ) {
-    const family = code ? ";font-family:ui-monospace,'DejaVu Sans Mono',monospace" : "";
-    this.parts.push(
-      `<text${halo ? ' class="halo"' : ""} x="${x}" y="${y}" text-anchor="${anchor}" style="fill:${of(colour)};font-size:${size}px${family}` +
-        `${bold ? ";font-weight:600" : ""}">${escaped(text)}</text>`,
-    );
-  }
-
-  /** A line with a head at its end, at both ends, or none. @param way as SVG's path has it: "M0,0H10V5" */
-  path(way: string, { colour = "soft", heads = "end", dashed = false }: LineStyle) {
-    const end = heads === "none" ? "" : ` marker-end="url(#head-${colour})"`;
-    const start = heads === "both" ? ` marker-start="url(#head-${colour})"` : "";
-    this.parts.push(
-      `<path d="${way}" style="fill:none;stroke:${of(colour)};stroke-width:1.5"` +
-        `${dashed ? ' stroke-dasharray="5 4"' : ""}${start}${end}/>`,
-    );
+  /** @param pathData SVG path commands, such as "M0,0H10V5" */
+  path(pathData: string, { color = "soft", arrowheads = "end", dashed = false }: LineStyle = {}): void {
+    let attributes = `d="${pathData}" style="fill:none;stroke:${cssColor(color)};stroke-width:1.5"`;
+    if (dashed) attributes += ' stroke-dasharray="5 4"';
+    if (arrowheads === "both") attributes += ` marker-start="url(#head-${color})"`;
+    if (arrowheads !== "none") attributes += ` marker-end="url(#head-${color})"`;
+    this.elements.push(`<path ${attributes}/>`);
   }
 
   toString(): string {
-    const markers = (["soft", "blue", "pink", "green", "amber"] as const)
-      .filter((colour) => this.parts.some((part) => part.includes(`#head-${colour})`)))
-      .map(
-        (colour) =>
-          `<marker id="head-${colour}" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="7" markerHeight="7" ` +
-          `orient="auto-start-reverse"><path d="M0,0L8,4L0,8Z" style="fill:${of(colour)}"/></marker>`,
-      );
-    return [
-      `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${this.width} ${this.height}" width="${this.width}" ` +
-        `height="${this.height}" role="img">`,
-      `<title>${escaped(this.title)}</title>`,
-      `<style>${colours("svg")}text{font-family:${font}}.halo{paint-order:stroke;stroke:${of("ground")};stroke-width:6px}</style>`,
-      `<defs>${markers.join("")}</defs>`,
-      `<rect x="0.5" y="0.5" width="${this.width - 1}" height="${this.height - 1}" rx="8" ` +
-        `style="fill:${of("ground")};stroke:${of("frame")}"/>`,
-      ...this.parts,
-      "</svg>\n",
-    ].join("\n");
+    const arrowColors = (["soft", "blue", "pink", "green", "amber"] as const).filter((color) =>
+      this.elements.some((element) => element.includes(`#head-${color})`)),
+    );
+    return renderSvg({
+      width: this.width,
+      height: this.height,
+      title: this.title,
+      css: `text{font-family:${font}}.halo{paint-order:stroke;stroke:${cssColor("ground")};stroke-width:6px}`,
+      defs: arrowColors.map(renderArrowhead).join(""),
+      elements: this.elements,
+    });
   }
 }
+
+function renderArrowhead(color: Color): string {
+  return (
+    `<marker id="head-${color}" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="7" markerHeight="7" ` +
+    `orient="auto-start-reverse"><path d="M0,0L8,4L0,8Z" style="fill:${cssColor(color)}"/></marker>`
+  );
+}
+
+export { renderColorStyles as colours }; // ALIAS
+export { escapeXml as escaped }; // ALIAS
+export { cssColor as of }; // ALIAS
