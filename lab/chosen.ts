@@ -1,19 +1,24 @@
-import { aligned, Misuse } from "../local/command";
+import { UsageError } from "../cli/framework/command";
+import { formatTable } from "../cli/framework/output";
 
 /**
- * The entries of a catalogue that a command is to do: those that are named, or all where none is.
- * @param what the kind of thing in the catalogue, for the message
- * @throws Misuse, where a name is not in the catalogue
+ * Selects the named entries of a catalog, or all of them if none is named.
+ * @param kind what an entry is, for the error message
+ * @throws UsageError if a name is not in the catalog
  */
-export function chosen<T>(what: string, catalogue: Readonly<Record<string, T>>, names: readonly string[]) {
-  const unknown = names.filter((name) => !Object.hasOwn(catalogue, name));
+export function selectEntries<T>(
+  kind: string,
+  catalog: Readonly<Record<string, T>>,
+  names: readonly string[],
+): [string, T][] {
+  const unknown = names.filter((name) => !Object.hasOwn(catalog, name));
   if (unknown.length > 0) {
-    throw new Misuse(`no ${what} is called ${unknown.join(", ")}: ${Object.keys(catalogue).join(", ")}`);
+    throw new UsageError(`unknown ${kind} ${unknown.join(", ")}. Choose from: ${Object.keys(catalog).join(", ")}`);
   }
-  return Object.entries(catalogue).filter(([name]) => names.length === 0 || names.includes(name));
+  return Object.entries(catalog).filter(([name]) => names.length === 0 || names.includes(name));
 }
 
-/** The lines of a command's help that list what there is in a catalogue. */
-export function listed(catalogue: Readonly<Record<string, { readonly title: string }>>): string {
-  return aligned(Object.entries(catalogue).map(([name, { title }]) => [`  ${name}`, title])).join("\n");
+/** Lists the entries of a catalog for a help page. */
+export function formatCatalog(catalog: Readonly<Record<string, { readonly title: string }>>): string {
+  return formatTable(Object.entries(catalog).map(([name, { title }]) => [`  ${name}`, title])).join("\n");
 }

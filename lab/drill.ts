@@ -1,10 +1,13 @@
+import { Command } from "@commander-js/extra-typings";
 import { rmSync } from "fs";
 import { join } from "path";
-import { aligned, defineTask, showProgress, untilInterrupted } from "../local/command";
-import { programDir } from "../local/program";
+import { defineCommand, formatExamples } from "../cli/framework/command";
+import { formatTable, showProgress } from "../cli/framework/output";
+import { runUntilInterrupted } from "../cli/framework/signals";
+import { programDir } from "../local/project-dir";
 import { Cluster, onLoopback } from "../local/supervisor";
 import { markdown } from "./bench/contenders";
-import { chosen, listed } from "./chosen";
+import { formatCatalog, selectEntries } from "./chosen";
 import { accidentDrill } from "./faults/accident";
 import { agentsDrill } from "./faults/agents";
 import { clientsDrill } from "./faults/bad-clients";
@@ -12,10 +15,10 @@ import { blackoutDrill } from "./faults/blackout";
 import { leaderDrill } from "./faults/leader";
 import { Drill, Shown } from "./faults/report";
 import { serversDrill } from "./faults/servers";
-import { matrixFlags, matrixHelp, runMatrix } from "./matrix/command";
+import { matrixHelp, runMatrix } from "./matrix/command";
 import { Part, writeReport } from "./report";
 
-/** Every drill by the name that the command takes, in the order in which they are done. */
+/** The drills by name, in the order in which they run. */
 const drills: Readonly<Record<string, Drill>> = {
   accident: accidentDrill,
   leader: leaderDrill,
@@ -25,77 +28,105 @@ const drills: Readonly<Record<string, Drill>> = {
   clients: clientsDrill,
 };
 
-/** What `npm run drill` leaves to be looked at in a browser. */
-const report = join(programDir, ".local", "drill.html");
+const reportFile = join(programDir, ".local", "drill.html");
 
-const passing = (line: string) => showProgress(line, true);
+const showTransient = (line: string) => showProgress(line, true);
 
-async function drillAll(names: readonly string[], json: boolean): Promise<number> {
-  const wanted = chosen("drill", drills, names);
+/** Runs drills one after another on a single local cluster. @returns the exit code */
+async function runDrills(names: readonly string[], json: boolean): Promise<number> {
+  const selected = selectEntries("drill", drills, names);
   const cluster = new Cluster({
     dir: join(programDir, ".local", "drill"),
     config: onLoopback("127.23.0"),
     reset: true,
     onCrash: (reason) => console.error(reason),
   });
-  const work = async () => {
+
+  const run = async (): Promise<number> => {
     for (const step of cluster.steps()) {
-      passing(step.title);
+      showTransient(step.title);
       await step.run(showProgress);
     }
-    const shown: Record<string, Shown> = {};
-    for (const [name, drill] of wanted) {
-      passing(drill.title);
-      shown[name] = await drill.run(cluster, (line) => passing(`${drill.title}: ${line}`));
-      passing("");
-      if (!json) console.log(`\n${drill.title}\n\n${asText(shown[name])}`);
+
+    const results = new Map<string, Shown>();
+    const sections: Part[] = [];
+    for (const [name, drill] of selected) {
+      showTransient(drill.title);
+      const result = await drill.run(cluster, (line) => showTransient(`${drill.title}: ${line}`));
+      showTransient("");
+
+      if (!json) console.log(`\n${drill.title}\n\n${formatResult(result)}`);
+      results.set(name, result);
+      sections.push(toReportSection(drill.title, result));
     }
-    const parts = Object.entries(shown).map(([name, part]) => asPart(drills[name]?.title ?? name, part));
-    writeReport(report, "What still works while something is broken", parts);
-    const broken = Object.values(shown).flatMap((drill) => drill.broken);
-    const seconds = Math.round(process.uptime());
-    const figures = Object.fromEntries(Object.entries(shown).map(([name, drill]) => [name, drill.figures]));
-    if (json) console.log(JSON.stringify({ ok: broken.length === 0, seconds, broken, drills: figures }, null, 2));
-    else if (broken.length === 0) console.log(`\nEvery promise is kept, ${seconds} s`);
-    else console.log(`\n${broken.length} promises are broken, ${seconds} s; logs: ${cluster.dir}/*/consul.log`);
-    return broken.length === 0 ? 0 : 1;
+
+    writeReport(reportFile, "Fault drill results", sections);
+    return printSummary(results, cluster.dir, json);
   };
-  const outcome = await untilInterrupted(cluster, work);
-  if (typeof outcome === "number") console.error(`A page with tables and plots: ${report}`);
-  if (outcome === 0) rmSync(cluster.dir, { recursive: true });
-  if (typeof outcome === "number") return outcome;
-  console.error(`${outcome}: every node is stopped; logs are in ${cluster.dir}`);
-  return 130;
+
+  const result = await runUntilInterrupted(cluster, run);
+  if (typeof result === "string") {
+    console.error(`${result}: stopped all nodes. Logs are in ${cluster.dir}`);
+    return 130;
+  }
+
+  console.error(`Report with tables and plots: ${reportFile}`);
+  if (result === 0) rmSync(cluster.dir, { recursive: true });
+  return result;
 }
 
-function asPart(title: string, { table: [head = [], ...rows], broken, plots = [] }: Shown): Part {
-  const promises = broken.map((promise) => `BROKEN: ${promise}`);
-  return { title, markdown: [markdown(head, rows), ...promises].join("\n\n"), plots };
+/** @returns the exit code */
+function printSummary(results: ReadonlyMap<string, Shown>, clusterDir: string, json: boolean): number {
+  const broken = [...results.values()].flatMap((result) => result.broken);
+  const ok = broken.length === 0;
+  const seconds = Math.round(process.uptime());
+
+  if (json) {
+    const figures = Object.fromEntries([...results].map(([name, result]) => [name, result.figures]));
+    console.log(JSON.stringify({ ok, seconds, broken, drills: figures }, null, 2));
+  } else if (ok) {
+    console.log(`\nAll guarantees held (${seconds} s)`);
+  } else {
+    console.log(`\n${broken.length} guarantees were violated (${seconds} s). Logs: ${clusterDir}/*/consul.log`);
+  }
+  return ok ? 0 : 1;
 }
 
-function asText({ table, broken }: Shown): string {
-  return [...aligned(table).map((row) => `  ${row}`), ...broken.map((promise) => `  BROKEN: ${promise}`)].join("\n");
+function toReportSection(title: string, { table: [header = [], ...rows], broken, plots = [] }: Shown): Part {
+  const paragraphs = [markdown(header, rows), ...broken.map((guarantee) => `VIOLATED: ${guarantee}`)];
+  return { title, markdown: paragraphs.join("\n\n"), plots };
 }
 
-export const task = defineTask({
-  name: "drill",
-  usage: "[-- [OPTION…] NAME…]",
-  about: "breaks a cluster on this machine on purpose and shows what still works",
-  before: `${listed(drills)}
+function formatResult({ table, broken }: Shown): string {
+  const lines = [...formatTable(table), ...broken.map((guarantee) => `VIOLATED: ${guarantee}`)];
+  return lines.map((line) => `  ${line}`).join("\n");
+}
 
-${matrixHelp}`,
-  after: `All of them unless named; .local/drill.html has what came of it, with plots.
-About four minutes on two idle cores. Exit status 1 where a promise is not kept.
-Ctrl-C stops everything. CONSUL_BIN names the consul to run; else it is looked for, downloaded or built.`,
-  flags: {
-    json: {
-      type: "boolean",
-      default: false,
-      about: "one JSON object on standard output at the end, progress on standard error",
-    },
-    ...matrixFlags,
+const description = `Inject faults into a local cluster and measure what keeps working. All drills together take about \
+four minutes on two cores. The report is written to .local/drill.html.
+
+${formatCatalog(drills)}
+
+${matrixHelp}`;
+
+const examples = formatExamples(
+  ["npm run drill", "npm run drill -- leader blackout", "npm run drill -- matrix --jobs 1"],
+  "Exit code: 1 if a guarantee is violated. Set CONSUL_BIN to choose the Consul binary.",
+);
+
+export const command = defineCommand(
+  () =>
+    new Command("drill")
+      .description(description)
+      .argument("[names...]", "the drills to run (default: all), or matrix")
+      .option("--only <operations>", "matrix: run only these comma-separated operations")
+      .option("--cell <cells>", "matrix: run only these comma-separated OPERATION/FAULT cells")
+      .option("--jobs <n>", "matrix: number of cells to run in parallel", Number, 2)
+      .option("--json", "print one JSON object at the end")
+      .addHelpText("after", examples),
+
+  ({ args: [names], options }) => {
+    const isMatrix = names.length === 1 && names[0] === "matrix";
+    return isMatrix ? runMatrix(options) : runDrills(names, options.json === true);
   },
-  takesNames: true,
-  run: ({ flags, names }) =>
-    names[0] === "matrix" && names.length === 1 ? runMatrix(flags) : drillAll(names, flags.json),
-});
+);

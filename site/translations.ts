@@ -1,99 +1,115 @@
+import { Command } from "@commander-js/extra-typings";
 import { createHash } from "crypto";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "fs";
 import { join, posix } from "path";
-import { defineTask, Misuse } from "../local/command";
-import { programDir } from "../local/program";
-import { words } from "./words";
+import { defineCommand, UsageError } from "../cli/framework/command";
+import { programDir } from "../local/project-dir";
 import { isUserPath } from "../local/user-folders";
+import { words } from "./words";
 
-// A translated page begins with the revision of the English page that it translates. A commit may change an English page
-// alone: its translations are older than it then, the site says so, and the next release waits for them.
+// A translation starts with a comment that names the revision of its English source. A commit may change only the English
+// page. The translation is then stale: the site says so, and a release is blocked until it is updated.
 
+const revisionHeader = /^<!-- translates \S+ at (\w+) -->\n\n/;
+
+const exists = (file: string) => existsSync(join(programDir, file));
 const read = (file: string) => readFileSync(join(programDir, file), "utf8");
 
-/** The English page of a translated one; undefined for every other file. */
-export function englishOf(file: string): string | undefined {
+/** Returns the English page that a file translates, or undefined if the file is not a translation. */
+export function findEnglishSource(file: string): string | undefined {
   if (/^README\.[\w-]+\.md$/.test(file)) return "README.md";
   return /^docs\/zh\/.+\.md$/.test(file) ? file.replace("docs/zh/", "docs/") : undefined;
 }
 
-/** The translations that an English page is to have. */
-const translationsOf = (english: string): string[] =>
-  english === "README.md" ? ["README.zh-CN.md", "README.ja.md"] : [english.replace("docs/", "docs/zh/")];
+function listRequiredTranslations(englishFile: string): string[] {
+  if (englishFile === "README.md") return ["README.zh-CN.md", "README.ja.md"];
+  return [englishFile.replace("docs/", "docs/zh/")];
+}
 
-/** A text's revision as `git diff` takes it: the beginning of its blob's name. */
-export function revisionOf(text: string): string {
+/** Returns the abbreviated git blob ID of a text, so that `git diff` can show what changed since. */
+export function hashRevision(text: string): string {
   const hash = createHash("sha1")
     .update(`blob ${Buffer.byteLength(text)}\0`)
     .update(text);
   return hash.digest("hex").slice(0, 12);
 }
 
-const mark = /^<!-- translates \S+ at (\w+) -->\n\n/;
-
-/** A translated page with the revision of its English page as it is now. */
-export const marked = (text: string, english: string, of: string): string =>
-  `<!-- translates ${english} at ${revisionOf(of)} -->\n\n${text.replace(mark, "")}`;
-
-/** Whether a translated page translates its English page as that is now. */
-export const isCurrent = (text: string, of: string): boolean => mark.exec(text)?.[1] === revisionOf(of);
-
-/** Whether a file is a translated page that is older than its English page, or has none any more. */
-export function isOlder(file: string): boolean {
-  const english = englishOf(file);
-  return english !== undefined && !(existsSync(join(programDir, english)) && isCurrent(read(file), read(english)));
+/** Sets a translation's header to the revision of the given English text. */
+export function stampRevision(translation: string, englishFile: string, englishText: string): string {
+  const header = `<!-- translates ${englishFile} at ${hashRevision(englishText)} -->`;
+  return `${header}\n\n${translation.replace(revisionHeader, "")}`;
 }
 
-/** A translated page as the site shows it: one that is older than the English page says so. */
-export function withNote(file: string, text: string): string {
-  const english = englishOf(file);
-  if (english === undefined || isCurrent(text, read(english))) return text;
-  const link = posix.relative(posix.dirname(file), english);
-  return text.replace(mark, "").replace(/^# .*\n/, (title) => `${title}\n${words.zh.older(link)}\n`);
+export function isCurrent(translation: string, englishText: string): boolean {
+  return revisionHeader.exec(translation)?.[1] === hashRevision(englishText);
 }
 
-/** Every English page that has translations. */
-function englishPages(): string[] {
-  const inDocs = readdirSync(join(programDir, "docs"), { recursive: true, encoding: "utf8" })
+/** Whether a file is a translation whose English source has changed or been removed. */
+export function isStale(file: string): boolean {
+  const englishFile = findEnglishSource(file);
+  if (englishFile === undefined) return false;
+
+  return !exists(englishFile) || !isCurrent(read(file), read(englishFile));
+}
+
+/** Adds a notice below the title of a stale translation. Returns any other page unchanged. */
+export function addStaleNotice(file: string, text: string): string {
+  const englishFile = findEnglishSource(file);
+  if (englishFile === undefined || isCurrent(text, read(englishFile))) return text;
+
+  const link = posix.relative(posix.dirname(file), englishFile);
+  return text.replace(revisionHeader, "").replace(/^# .*\n/, (title) => `${title}\n${words.zh.older(link)}\n`);
+}
+
+function listEnglishPages(): string[] {
+  const docs = readdirSync(join(programDir, "docs"), { recursive: true, encoding: "utf8" })
     .map((name) => `docs/${name}`)
-    .filter((name) => name.endsWith(".md") && !isUserPath(name) && englishOf(name) === undefined);
-  return ["README.md", ...inDocs.sort()];
+    .filter((name) => name.endsWith(".md") && !isUserPath(name) && findEnglishSource(name) === undefined);
+
+  return ["README.md", ...docs.sort()];
 }
 
-/** What is left to translate, a line for each page. */
-export function leftToTranslate(): string[] {
-  return englishPages().flatMap((english) =>
-    translationsOf(english).flatMap((file) => {
-      if (!existsSync(join(programDir, file))) return [`${file} is missing: translate ${english}`];
-      const revision = mark.exec(read(file))?.[1];
-      return isOlder(file) ? [`${file} is older than ${english}: git diff ${revision ?? "?"} HEAD:${english}`] : [];
+/** Returns one line per missing or stale translation. */
+function listPendingTranslations(): string[] {
+  return listEnglishPages().flatMap((englishFile) =>
+    listRequiredTranslations(englishFile).flatMap((file) => {
+      if (!exists(file)) return [`${file} is missing: translate ${englishFile}`];
+      if (!isStale(file)) return [];
+
+      const revision = revisionHeader.exec(read(file))?.[1] ?? "?";
+      return [`${file} is older than ${englishFile}: git diff ${revision} HEAD:${englishFile}`];
     }),
   );
 }
 
-export const task = defineTask({
-  name: "translations",
-  about: "lists the translated pages that are older than their English page",
-  after: `Each line ends with the command that shows what has changed. The exit status is 1 where a page is listed.
-A release waits for translations, a commit does not.`,
-  flags: {
-    done: {
-      type: "string",
-      value: "PAGE[,…]",
-      default: "",
-      about: "notes that these pages translate the present English page",
-    },
+function markAsCurrent(file: string): void {
+  const englishFile = findEnglishSource(file);
+  if (englishFile === undefined || !exists(file)) throw new UsageError(`${file} is not a translated page`);
+
+  writeFileSync(join(programDir, file), stampRevision(read(file), englishFile, read(englishFile)));
+}
+
+const description = `List missing and stale translations, each with the command that shows what changed in English. Exits \
+with 1 if there are any. They block a release, but not a commit.`;
+
+export const command = defineCommand(
+  () =>
+    new Command("translations")
+      .description(description)
+      .option("--done <pages>", "mark these comma-separated translations as up to date"),
+
+  ({ options: { done = "" }, write }) => {
+    for (const file of done.split(",").filter((name) => name !== "")) markAsCurrent(file);
+
+    const pending = listPendingTranslations();
+    write(pending.length === 0 ? "Every translation is current\n" : `${pending.join("\n")}\n`);
+    return Promise.resolve(pending.length === 0 ? 0 : 1);
   },
-  run: ({ flags: { done }, write }) => {
-    for (const file of done.split(",").filter((name) => name !== "")) {
-      const english = englishOf(file);
-      if (english === undefined || !existsSync(join(programDir, file))) {
-        throw new Misuse(`${file} is no translated page`);
-      }
-      writeFileSync(join(programDir, file), marked(read(file), english, read(english)));
-    }
-    const left = leftToTranslate();
-    write(left.length === 0 ? "Every translation is current\n" : `${left.join("\n")}\n`);
-    return Promise.resolve(left.length === 0 ? 0 : 1);
-  },
-});
+);
+
+export { findEnglishSource as englishOf }; // ALIAS
+export { hashRevision as revisionOf }; // ALIAS
+export { stampRevision as marked }; // ALIAS
+export { isStale as isOlder }; // ALIAS
+export { addStaleNotice as withNote }; // ALIAS
+export { command as task }; // ALIAS

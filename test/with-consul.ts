@@ -1,75 +1,88 @@
+import { Command } from "@commander-js/extra-typings";
 import { execFileSync, spawn } from "child_process";
 import { once } from "events";
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { dirname, join, resolve } from "path";
+import { defineCommand, formatExamples, UsageError } from "../cli/framework/command";
 import { pinnedVersion, refusedRelease } from "../consul/releases";
-import { defineTask, Misuse } from "../local/command";
 import { versionOf } from "../local/consul-binary";
 import { tablesFile } from "../local/expected-settings";
-import { programDir } from "../local/program";
+import { programDir } from "../local/project-dir";
 
-const levels: Readonly<Record<string, readonly string[]>> = {
-  unit: ["run", "test:unit"],
-  program: ["run", "test:program"],
-  local: ["test"],
-  system: ["run", "test:system"],
-  engine: ["run", "test:engine"],
+/** The npm script of each suite. */
+const suiteScripts: Readonly<Record<string, string>> = {
+  unit: "test:unit",
+  program: "test:program",
+  local: "test",
+  system: "test:system",
+  engine: "test:engine",
 };
-const all = ["local", "system", "engine"];
+const defaultSuites = ["local", "system", "engine"];
 
-/** Runs npm. @returns its exit code; 130 where somebody wanted an end to it, which is passed on */
-async function npm(args: readonly string[], cwd: string, env: NodeJS.ProcessEnv): Promise<number> {
-  const child = spawn("npm", ["--silent", ...args], { cwd, env, stdio: "inherit" });
-  const seen: boolean[] = [];
-  const end = () => void seen.push(child.kill("SIGTERM"));
+/** Runs an npm script and forwards termination signals to it. @returns its exit code, or 130 after a signal */
+async function runNpmScript(script: string, cwd: string, env: NodeJS.ProcessEnv): Promise<number> {
+  const child = spawn("npm", ["--silent", "run", script], { cwd, env, stdio: "inherit" });
+
+  const terminate = () => void child.kill("SIGTERM");
   const signals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
-  for (const signal of signals) process.on(signal, end);
-  const [status] = (await once(child, "exit")) as [number | null];
-  for (const signal of signals) process.off(signal, end);
-  return seen.length > 0 ? 130 : (status ?? 1);
+  for (const signal of signals) process.on(signal, terminate);
+  const [exitCode] = (await once(child, "exit")) as [number | null];
+  for (const signal of signals) process.off(signal, terminate);
+
+  return child.killed ? 130 : (exitCode ?? 1);
 }
 
-/** A copy of the working tree that pins another version, with the packages of this one. */
-function copyWith(version: string): string {
+function listGitFiles(...filters: string[]): string[] {
+  const output = execFileSync("git", ["ls-files", "-z", ...filters], { cwd: programDir, encoding: "utf8" });
+  return output.split("\0").filter((file) => file !== "");
+}
+
+/** Copies the working tree and pins another Consul version in the copy. @returns its directory */
+function copyTreeWithVersion(version: string): string {
   const copy = mkdtempSync(join(tmpdir(), "with-consul-"));
-  const list = ["ls-files", "-z", "--cached", "--others", "--exclude-standard", "--deduplicate"];
-  const deleted = execFileSync("git", ["ls-files", "-z", "--deleted"], { cwd: programDir, encoding: "utf8" }).split(
-    "\0",
-  );
-  for (const file of execFileSync("git", list, { cwd: programDir, encoding: "utf8" }).split("\0")) {
-    if (file === "" || deleted.includes(file)) continue;
+
+  const deleted = listGitFiles("--deleted");
+  for (const file of listGitFiles("--cached", "--others", "--exclude-standard", "--deduplicate")) {
+    if (deleted.includes(file)) continue;
     mkdirSync(dirname(join(copy, file)), { recursive: true });
     cpSync(join(programDir, file), join(copy, file));
   }
   symlinkSync(join(programDir, "node_modules"), join(copy, "node_modules"));
-  const replace = (file: string, text: string, by: string) =>
-    writeFileSync(join(copy, file), readFileSync(join(copy, file), "utf8").replace(text, by));
-  replace("consul/releases.ts", `"${pinnedVersion}"`, `"${version}"`);
-  // A test compares the tables of settings with the default.
-  replace(tablesFile, `\`${pinnedVersion}\``, `\`${version}\``);
+
+  const replaceInCopy = (file: string, from: string, to: string) =>
+    writeFileSync(join(copy, file), readFileSync(join(copy, file), "utf8").replace(from, to));
+  replaceInCopy("consul/releases.ts", `"${pinnedVersion}"`, `"${version}"`);
+  // A test compares the settings reference with the default version.
+  replaceInCopy(tablesFile, `\`${pinnedVersion}\``, `\`${version}\``);
+
   return copy;
 }
 
-/** Runs levels of tests with a Consul. @returns the exit status */
-async function testWith(binary: string, wanted: readonly string[]): Promise<number> {
-  const unknown = wanted.find((level) => !Object.hasOwn(levels, level));
-  if (unknown !== undefined) throw new Misuse(`no level ${unknown}: one of ${Object.keys(levels).join(", ")}`);
-  const consul = resolve(binary);
-  const version = await versionOf(consul);
-  const refusal = refusedRelease(version);
-  if (refusal !== undefined) throw new Error(`${binary} is Consul ${version}: ${refusal}`);
-  const copy = copyWith(version);
+/** @returns the exit code */
+async function runSuites(binary: string, suites: readonly string[]): Promise<number> {
+  const unknown = suites.find((suite) => !Object.hasOwn(suiteScripts, suite));
+  if (unknown !== undefined) {
+    throw new UsageError(`unknown suite ${unknown}. Choose from: ${Object.keys(suiteScripts).join(", ")}`);
+  }
+
+  const env = { ...process.env, CONSUL_BIN: resolve(binary) };
+  const version = await versionOf(env.CONSUL_BIN);
+  const unsupportedReason = refusedRelease(version);
+  if (unsupportedReason !== undefined) throw new Error(`${binary} is Consul ${version}: ${unsupportedReason}`);
+
+  const copy = copyTreeWithVersion(version);
   try {
-    const env = { ...process.env, CONSUL_BIN: consul };
     const failed: string[] = [];
-    for (const level of ["expected", ...(wanted.length > 0 ? wanted : all)]) {
-      console.log(`== Consul ${version}: ${level}`);
-      const status = await npm(levels[level] ?? ["run", "expected"], copy, env);
-      if (status === 130) return 130;
-      if (status !== 0) failed.push(level);
+    for (const step of ["expected", ...suites]) {
+      console.log(`== Consul ${version}: ${step}`);
+      const exitCode = await runNpmScript(suiteScripts[step] ?? step, copy, env);
+
+      if (exitCode === 130) return 130;
+      if (exitCode !== 0) failed.push(step);
       if (failed.includes("expected")) break;
     }
+
     console.log(`Consul ${version}: ${failed.length === 0 ? "nothing failed" : `failed: ${failed.join(", ")}`}`);
     return failed.length === 0 ? 0 : 1;
   } finally {
@@ -77,20 +90,16 @@ async function testWith(binary: string, wanted: readonly string[]): Promise<numb
   }
 }
 
-export const task = defineTask({
-  name: "test:consul",
-  usage: "-- CONSUL [LEVEL…]",
-  about: `runs the tests with another Consul than the pinned one: CONSUL is the path of the
-binary. A copy of the working tree pins its version, with test/expected anew; nothing in the
-working tree changes.`,
-  after: `LEVEL is unit, program, local (with unit and program), system or engine; without one the last three. system needs root on
-Linux, engine Pulumi's CLI.`,
-  flags: {},
-  takesNames: true,
-  run: ({ names: [binary, ...wanted] }) => {
-    if (binary === undefined) {
-      throw new Misuse("the path of a consul is needed, such as: npm run test:consul -- ./consul");
-    }
-    return testWith(binary, wanted);
-  },
-});
+const description = `Run the tests against another Consul version. They run in a copy of the working tree that pins that \
+version. The system suite needs root on Linux, and the engine suite needs the Pulumi CLI.`;
+
+export const command = defineCommand(
+  () =>
+    new Command("test:consul")
+      .description(description)
+      .argument("<consul>", "path of the Consul binary")
+      .argument("[suites...]", "unit, program, local (includes unit and program), system or engine", defaultSuites)
+      .addHelpText("after", formatExamples(["npm run test:consul -- ./consul local"])),
+
+  ({ args: [binary, suites] }) => runSuites(binary, suites),
+);

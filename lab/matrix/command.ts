@@ -1,10 +1,13 @@
 import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
-import { aligned, Flags, Misuse, untilInterrupted } from "../../local/command";
+import { UsageError } from "../../cli/framework/command";
+import { formatTable } from "../../cli/framework/output";
+import { runUntilInterrupted } from "../../cli/framework/signals";
 import { findConsul, wantedConsul } from "../../local/consul-binary";
-import { programDir, stackConfig } from "../../local/program";
+import { programDir } from "../../local/project-dir";
+import { stackConfig } from "../../local/stack-file";
 import { buildTool } from "../../tools/build";
-import { chosen } from "../chosen";
+import { selectEntries } from "../chosen";
 import { consulBefore } from "../consul-before";
 import type { Cell } from "./cell";
 import { faults } from "./faults";
@@ -12,77 +15,79 @@ import { Matrix, nameOf, Place, places } from "./matrix";
 import { operations } from "./operations";
 import { details, writeOutcomes, writeRecords } from "./table";
 
-const words = (catalogue: object) => Object.keys(catalogue).join(", ");
+export const matrixHelp = `\`matrix\` runs every operation under every fault, each on its own cluster, in about two hours \
+on two cores. It records each cell in lab/matrix/results.md and the outcomes in docs/faults.md. Network and disk faults \
+need root on Linux. The files of a failed cell are kept in .local/matrix.
 
-/** What `npm run drill -- matrix` is, for --help. */
-export const matrixHelp = `npm run drill -- matrix   every operation with every fault, each on a cluster of its own; about two hours on two cores
+Operations: ${Object.keys(operations).join(", ")}
+Faults: ${Object.keys(faults).join(", ")}`;
 
-  operations   ${words(operations).replace(", more", ",\n               more")}
-  faults       ${words(faults).replace(", clock", ",\n               clock")}
-
-It writes a record of each cell to lab/matrix/results.md, and the outcomes to docs/faults.md. Faults of the network and of
-disks need root on Linux. The files of a cell that failed stay in .local/matrix.`;
-
-/** Its options. */
-export const matrixFlags = {
-  only: { type: "string", value: "OPERATION[,…]", default: "", about: "with matrix: these rows" },
-  cell: { type: "string", value: "OPERATION/FAULT[,…]", default: "", about: "with matrix: these cells" },
-  jobs: { type: "string", value: "N", default: "2", about: "with matrix: cells side by side; 2 unless given" },
-} as const satisfies Flags;
-
-/** `npm run drill -- matrix`. @returns the exit status */
-export async function runMatrix(flags: Readonly<Record<keyof typeof matrixFlags, string>> & { json: boolean }) {
-  const wanted = wantedPlaces(list(flags.only), list(flags.cell));
-  const jobs = Number(flags.jobs);
-  if (!Number.isInteger(jobs) || jobs < 1 || jobs > 50) throw new Misuse("--jobs: a number of cells from 1 to 50");
-  await prepare(wanted);
-  const matrix = new Matrix(join(programDir, ".local", "matrix"), "127.90", (line) => console.error(line));
-  const cells = await untilInterrupted(matrix, () =>
-    matrix.run(wanted, jobs, (cell) => {
-      console.error(`${nameOf(cell)}: ${cell.outcome} ${cell.said}`);
-      if (!flags.json) writeDocuments([cell]);
-    }),
-  );
-  if (typeof cells === "string") {
-    console.error(`${cells}: every cluster is stopped`);
-    return 130;
-  }
-  const failed = cells.filter(({ outcome }) => outcome === "failed").length;
-  if (flags.json) console.log(JSON.stringify({ ok: failed === 0, cells }, null, 2));
-  else {
-    const rows = cells.map((cell) => [nameOf(cell), ...details(cell).slice(1)]);
-    console.log(aligned(rows).join("\n"));
-    console.log(failed === 0 ? "\nNo cell failed" : `\n${failed} of ${cells.length} cells failed`);
-  }
-  return failed === 0 ? 0 : 1;
-}
-
-/** Has the programs made that cells run: a cell has no way to the internet. */
-async function prepare(wanted: readonly Place[]): Promise<void> {
-  const progress = (line: string) => console.error(line);
-  await buildTool("porcupine", progress);
-  const { version } = await findConsul(wantedConsul(stackConfig("local")), { progress });
-  if (wanted.some(({ operation }) => operations[operation]?.beginning?.earlierVersion)) {
-    await consulBefore(version, progress);
-  }
+interface MatrixOptions {
+  readonly only?: string;
+  readonly cell?: string;
+  readonly jobs: number;
+  readonly json?: boolean;
 }
 
 const recordsFile = join(programDir, "lab/matrix/results.md");
 const outcomesFile = join(programDir, "docs/faults.md");
 
-/** Writes cells into the records, and the outcomes of all into the manual. */
-function writeDocuments(cells: readonly Cell[]): void {
-  const records = writeRecords(readFileSync(recordsFile, "utf8"), cells);
+const log = (line: string) => console.error(line);
+
+/** Implements `npm run drill -- matrix`. @returns the exit code */
+export async function runMatrix({ only = "", cell = "", jobs, json = false }: MatrixOptions): Promise<number> {
+  const selected = selectCells(splitList(only), splitList(cell));
+  if (!Number.isInteger(jobs) || jobs < 1 || jobs > 50) throw new UsageError("--jobs: expected a number from 1 to 50");
+  await buildTools(selected);
+
+  const matrix = new Matrix(join(programDir, ".local", "matrix"), "127.90", log);
+  const onCellDone = (result: Cell) => {
+    log(`${nameOf(result)}: ${result.outcome} ${result.said}`);
+    if (!json) recordCell(result);
+  };
+
+  const cells = await runUntilInterrupted(matrix, () => matrix.run(selected, jobs, onCellDone));
+  if (typeof cells === "string") {
+    log(`${cells}: stopped all clusters`);
+    return 130;
+  }
+
+  const failed = cells.filter(({ outcome }) => outcome === "failed").length;
+  if (json) {
+    console.log(JSON.stringify({ ok: failed === 0, cells }, null, 2));
+  } else {
+    console.log(formatTable(cells.map((result) => [nameOf(result), ...details(result).slice(1)])).join("\n"));
+    console.log(failed === 0 ? "\nNo cell failed" : `\n${failed} of ${cells.length} cells failed`);
+  }
+  return failed === 0 ? 0 : 1;
+}
+
+/** Builds the binaries up front, because a cell runs in a network namespace with no route to a module proxy. */
+async function buildTools(selected: readonly Place[]): Promise<void> {
+  await buildTool("porcupine", log);
+  const { version } = await findConsul(wantedConsul(stackConfig("local")), { progress: log });
+
+  const needsPreviousVersion = selected.some(({ operation }) => operations[operation]?.beginning?.earlierVersion);
+  if (needsPreviousVersion) await consulBefore(version, log);
+}
+
+function recordCell(cell: Cell): void {
+  const records = writeRecords(readFileSync(recordsFile, "utf8"), [cell]);
+
   writeFileSync(recordsFile, records);
   writeFileSync(outcomesFile, writeOutcomes(readFileSync(outcomesFile, "utf8"), records));
 }
 
-const list = (text: string) => text.split(",").filter((name) => name !== "");
+function splitList(text: string): string[] {
+  return text.split(",").filter((name) => name !== "");
+}
 
-/** @throws Misuse, where a name is none */
-function wantedPlaces(rows: readonly string[], cells: readonly string[]): readonly Place[] {
-  const all = Object.fromEntries(places.map((place) => [nameOf(place), place]));
-  const named = new Set(chosen("cell", all, cells).map(([name]) => name));
-  const operationsOf = new Set(chosen("operation", operations, rows).map(([name]) => name));
-  return places.filter((place) => named.has(nameOf(place)) && operationsOf.has(place.operation));
+/** @throws UsageError if a name is unknown */
+function selectCells(operationNames: readonly string[], cellNames: readonly string[]): readonly Place[] {
+  const allCells = Object.fromEntries(places.map((cell) => [nameOf(cell), cell]));
+  const selectedOperations = new Map(selectEntries("operation", operations, operationNames));
+
+  return selectEntries("cell", allCells, cellNames)
+    .map(([, cell]) => cell)
+    .filter(({ operation }) => selectedOperations.has(operation));
 }

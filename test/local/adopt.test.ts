@@ -6,7 +6,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { stableJson } from "../../consul/node";
 import { Api } from "../../local/api";
-import { perform } from "../../local/command";
+import { runCommand } from "../support/run-command";
 import { NodeProcess } from "../../local/processes";
 import { adoptTask } from "../../operate/adopt";
 import type { Cluster } from "../../operate/adopt-look";
@@ -28,7 +28,7 @@ describe("npm run adopt", function () {
   /** Runs the task as its command line does. */
   async function adopt(args: readonly string[], environment: Record<string, string> = {}) {
     const said = { text: "", problem: "" };
-    const status = await perform(
+    const status = await runCommand(
       adoptTask(directory, environment),
       [...args],
       (text) => void (said.text += text),

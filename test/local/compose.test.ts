@@ -6,7 +6,7 @@ import { join } from "path";
 import { promisify } from "util";
 import { parse } from "yaml";
 import { pinnedVersion } from "../../consul/releases";
-import { perform } from "../../local/command";
+import { runCommand } from "../support/run-command";
 import { task } from "../../local/compose";
 import { buildTool } from "../../tools/build";
 import { toStderr } from "../../tools/progress";
@@ -34,7 +34,7 @@ describe("npm run compose", function () {
   async function write(...args: string[]): Promise<string> {
     let said = "";
     const say = (text: string) => void (said += text);
-    const status = await perform(task, ["--dir", dir(), ...args], say, say);
+    const status = await runCommand(task, ["--dir", dir(), ...args], say, say);
     if (status !== 0) throw new Error(said);
     return said;
   }

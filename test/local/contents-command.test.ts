@@ -4,11 +4,11 @@ import { execFileSync } from "child_process";
 import { setMaxListeners } from "events";
 import { existsSync, readdirSync, readFileSync } from "fs";
 import { join, relative } from "path";
-import { perform } from "../../local/command";
+import { runCommand } from "../support/run-command";
 import { contentsSteps } from "../../local/contents";
 import { knownConfig } from "../../local/stack-file";
 import { onLoopback } from "../../local/supervisor";
-import { task } from "../../operate/contents";
+import { createContentsCommand } from "../../cli/commands/contents/command";
 import { useContentsCluster } from "../support/contents-cluster";
 import { Files, writeFiles } from "../support/files";
 
@@ -45,7 +45,12 @@ describe("contents, through npm start and npm run contents", () => {
     const write = (text: string): void => void (output += text);
     const config = Object.entries(settings).flatMap(([key, value]) => ["--config", `${key}=${value}`]);
     equal(
-      await perform(task, [action, "local", ...args, "--dir", test.cluster.dir, ...config], write, write),
+      await runCommand(
+        createContentsCommand(),
+        [action, "local", ...args, "--dir", test.cluster.dir, ...config],
+        write,
+        write,
+      ),
       status,
       output,
     );

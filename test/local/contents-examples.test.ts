@@ -6,10 +6,10 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { healthy } from "../../lab/healthy";
 import { readFolder } from "../../lib/contents/folder/read";
-import { perform } from "../../local/command";
+import { runCommand } from "../support/run-command";
 import { programDir } from "../../local/program";
 import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
-import { task } from "../../operate/contents";
+import { createContentsCommand } from "../../cli/commands/contents/command";
 import { buildTool } from "../../tools/build";
 import { buildExample, NotInstalled } from "../../tools/examples";
 import { toStderr } from "../../tools/progress";
@@ -84,7 +84,7 @@ describe("a folder of contents, in a cluster of this machine", function () {
   async function contents(...args: string[]): Promise<string> {
     let said = "";
     const write = (text: string) => void (said += text);
-    equal(await perform(task, [...args, ...options], write, write), 0, said);
+    equal(await runCommand(createContentsCommand(), [...args, ...options], write, write), 0, said);
     return said;
   }
 

@@ -5,10 +5,10 @@ import { once } from "events";
 import { appendFileSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { perform } from "../../local/command";
+import { runCommand } from "../support/run-command";
 import { programDir } from "../../local/program";
 import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
-import { task } from "../../operate/debug";
+import { createDebugCommand } from "../../cli/commands/debug/command";
 import { toStderr } from "../../tools/progress";
 
 const config = onLoopback("127.57.0");
@@ -32,7 +32,12 @@ describe("npm run debug, on a cluster of this machine", function () {
   async function run(...args: string[]) {
     let [out, said] = ["", ""];
     const write = (text: string) => void (out += text);
-    const code = await perform(task, ["local", ...options, ...args], write, (text) => void (said += text));
+    const code = await runCommand(
+      createDebugCommand(),
+      ["local", ...options, ...args],
+      write,
+      (text) => void (said += text),
+    );
     return { code, out, said };
   }
   const temporary = () => readdirSync(tmpdir()).filter((name) => name.startsWith("consul-debug-"));

@@ -3,9 +3,10 @@ import { execFileSync } from "child_process";
 import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { delimiter, join } from "path";
-import { perform } from "../../local/command";
-import { task as debug } from "../../operate/debug";
-import { task as status } from "../../operate/status";
+import { runCommand } from "../support/run-command";
+import { Subcommand } from "../../cli/framework/command";
+import { createDebugCommand } from "../../cli/commands/debug/command";
+import { createStatusCommand } from "../../cli/commands/status/command";
 import { testedConfig } from "../consul";
 import { fakePulumi } from "../fake-pulumi";
 import { FakeKubectl } from "./fake-kubectl";
@@ -37,9 +38,9 @@ describe("servers in the cluster, asked through kubectl", function () {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  async function run(task: typeof status | typeof debug, ...args: string[]) {
+  async function run(task: Subcommand, ...args: string[]) {
     let [out, error] = ["", ""];
-    const code = await perform(
+    const code = await runCommand(
       task,
       args,
       (text) => void (out += text),
@@ -51,7 +52,7 @@ describe("servers in the cluster, asked through kubectl", function () {
   it("say how they are: `npm run status`", async () => {
     // A server that has just come back is unhealthy to autopilot for some seconds.
     const out = await eventually("all is well", async () => {
-      const { out: said, error, code } = await run(status, "dev");
+      const { out: said, error, code } = await run(createStatusCommand(), "dev");
       assert.equal(code, 0, `${said}${error}`);
       return said;
     });
@@ -64,7 +65,7 @@ describe("servers in the cluster, asked through kubectl", function () {
 
   it("give logs and state, and no secret: `npm run debug`", async () => {
     const file = join(directory, "dev.tar.gz");
-    const { out, error, code } = await run(debug, "dev", "--output", file);
+    const { out, error, code } = await run(createDebugCommand(), "dev", "--output", file);
     assert.equal(code, 0, error);
     assert.doesNotMatch(out, /^Missing/m);
     const names = execFileSync("tar", ["-tzf", file], { encoding: "utf8" }).split("\n");
@@ -85,7 +86,7 @@ describe("servers in the cluster, asked through kubectl", function () {
     const { servers } = dev;
     const { address } = servers.get(2);
     await servers.stop(2, "kill");
-    const { out, code } = await run(status, "dev");
+    const { out, code } = await run(createStatusCommand(), "dev");
     assert.equal(code, 1, out);
     assert.match(out, /^- consul-server-2 has no machine: the StatefulSet consul-server has no pod of this name now$/m);
     for (const n of [0, 1]) assert.match(out, new RegExp(`^consul-server-${n} .* no$`, "m"));

@@ -4,12 +4,12 @@ import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { healthy } from "../../lab/healthy";
-import { perform } from "../../local/command";
+import { runCommand } from "../support/run-command";
 import { programDir } from "../../local/program";
 import { testedVersion } from "../consul";
 import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
 import type { Status } from "../../operate/judge";
-import { task } from "../../operate/status";
+import { createStatusCommand } from "../../cli/commands/status/command";
 import { toStderr } from "../../tools/progress";
 
 const config = onLoopback("127.56.0");
@@ -34,7 +34,12 @@ describe("npm run status, on a cluster of this machine", function () {
   async function run(...args: string[]) {
     let [out, error] = ["", ""];
     const write = (text: string) => void (out += text);
-    const code = await perform(task, ["local", ...options, ...args], write, (text) => void (error += text));
+    const code = await runCommand(
+      createStatusCommand(),
+      ["local", ...options, ...args],
+      write,
+      (text) => void (error += text),
+    );
     return { code, out, error };
   }
   const status = async () => {

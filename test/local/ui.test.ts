@@ -5,7 +5,7 @@ import { request } from "http";
 import { AddressInfo, connect } from "net";
 import { tmpdir } from "os";
 import { delimiter, join } from "path";
-import { perform } from "../../local/command";
+import { runCommand } from "../support/run-command";
 import { programDir } from "../../local/program";
 import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
 import { readStack, Stack } from "../../operate/stack";
@@ -180,7 +180,7 @@ describe("npm run ui", function () {
   it("says what is wrong in one line", async () => {
     const run = async (...args: string[]) => {
       let said = "";
-      const status = await perform(
+      const status = await runCommand(
         uiTask({}, () => Promise.resolve()),
         args,
         () => undefined,

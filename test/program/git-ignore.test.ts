@@ -3,7 +3,7 @@ import { execFileSync } from "child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { devNull, tmpdir } from "os";
 import { dirname, join } from "path";
-import { perform } from "../../local/command";
+import { runCommand } from "../support/run-command";
 import { compose, task as composeTask } from "../../local/compose";
 import { programDir } from "../../local/project-dir";
 import { Cluster, onLoopback } from "../../local/supervisor";
@@ -81,7 +81,7 @@ describe("generated secrets in a user's git repository", () => {
     writeUserFile("docker/notes.md");
     const discard = (): void => undefined;
 
-    equal(await perform(composeTask, ["--reset", "--dir", join(project, "docker")], discard, discard), 0);
+    equal(await runCommand(composeTask, ["--reset", "--dir", join(project, "docker")], discard, discard), 0);
 
     deepEqual(listUntrackedFiles(), ["docker/.gitignore", "docker/notes.md"]);
   });

@@ -5,7 +5,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { promisify } from "util";
 import { pinnedVersion } from "../../consul/releases";
-import { perform } from "../../local/command";
+import { runCommand } from "../support/run-command";
 import { preview, task } from "../../local/preview";
 import { render } from "../../local/preview-text";
 import { programDir } from "../../local/program";
@@ -18,7 +18,7 @@ import { copyStackFiles, readProjectFile } from "../project-files";
 async function run(...args: string[]) {
   let out = "";
   let error = "";
-  const code = await perform(
+  const code = await runCommand(
     task,
     args,
     (text) => void (out += text),

@@ -6,7 +6,7 @@ import { delimiter, join } from "path";
 import { gunzipSync } from "zlib";
 import { Outcome } from "../../components/servers/way";
 import { Command } from "../../consul/machine/commands";
-import { perform } from "../../local/command";
+import { runCommand } from "../support/run-command";
 import { stackConfig } from "../../local/program";
 import type { Status } from "../../operate/judge";
 import { debugTask } from "../../operate/debug";
@@ -85,7 +85,7 @@ describe("npm run status and npm run debug, on machines", function () {
   async function run(...args: string[]) {
     let [out, error] = ["", ""];
     const write = (text: string) => void (out += text);
-    const code = await perform(statusTask(cloud), ["prod", ...args], write, (text) => void (error += text));
+    const code = await runCommand(statusTask(cloud), ["prod", ...args], write, (text) => void (error += text));
     assert.ok(!out.includes(secret));
     return { code, out, error };
   }
@@ -169,7 +169,7 @@ describe("npm run status and npm run debug, on machines", function () {
 
     const file = join(directory, "a.tar.gz");
     let [out, said] = ["", ""];
-    const code = await perform(
+    const code = await runCommand(
       debugTask(cloud),
       ["prod", "--output", file],
       (text) => (out += text),

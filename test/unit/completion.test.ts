@@ -3,7 +3,7 @@ import { spawnSync } from "child_process";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { perform, Task } from "../../local/command";
+import { runCommand } from "../support/run-command";
 import { task } from "../../library/completion";
 
 // What shells complete, by the shells themselves.
@@ -16,7 +16,7 @@ describe("completion of consul-alicloud", function () {
   /** What the task prints, in a file. */
   async function script(shell: string): Promise<string> {
     let text = "";
-    equal(await perform(task as Task, [shell], (part) => (text += part), console.error), 0);
+    equal(await runCommand(task as Task, [shell], (part) => (text += part), console.error), 0);
     const file = join(directory, `completion.${shell}`);
     writeFileSync(file, text);
     return file;

@@ -1,7 +1,7 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { existsSync, readFileSync } from "fs";
 import { join } from "path";
-import { perform } from "../../local/command";
+import { runCommand } from "../support/run-command";
 import { programDir } from "../../local/program";
 import { fileOf, languages, linkOf, pageOf, sidebarOf } from "../../site/links";
 import { documentsOfSite, task } from "../../site/site";
@@ -61,7 +61,7 @@ describe("the site", () => {
       [["--port", "x"], /^site: --port x: a number is wanted/],
     ] as const) {
       let complaint = "";
-      equal(await perform(task, [...args], ok, (text) => void (complaint += text)), 2);
+      equal(await runCommand(task, [...args], ok, (text) => void (complaint += text)), 2);
       match(complaint, why);
     }
   });

@@ -6,7 +6,7 @@ import { delimiter, join } from "path";
 import * as pulumi from "@pulumi/pulumi";
 import { FakeCloud, MutableSample } from "../../local/fake-cloud";
 import { askQuorum, Command } from "../../consul/machine/commands";
-import { perform } from "../../local/command";
+import { runCommand } from "../support/run-command";
 import { privateKey, selfSignedCert } from "../../local/certificates";
 import { stackConfig } from "../../local/program";
 import { AskedServer, Agents, Answers, Facts, readAgents, readFacts } from "../../operate/answers";
@@ -393,7 +393,7 @@ describe("npm run status", () => {
 
   const run = async (args: string[], cloud?: AnsweringCloud) => {
     let [out, error] = ["", ""];
-    const code = await perform(
+    const code = await runCommand(
       statusTask(cloud, () => now),
       args,
       (text) => (out += text),

@@ -2,7 +2,7 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { execFileSync } from "child_process";
 import { readFileSync } from "fs";
 import { join } from "path";
-import { perform, Task } from "../../local/command";
+import { runCommand } from "../support/run-command";
 import { programDir } from "../../local/program";
 
 const { scripts } = JSON.parse(readFileSync(join(programDir, "package.json"), "utf8")) as {
@@ -19,7 +19,7 @@ async function said(task: Task, ...args: string[]) {
   let out = "";
   let error = "";
   const write = (text: string) => void (out += text);
-  const status = await perform(task, args, write, (text) => void (error += text));
+  const status = await runCommand(task, args, write, (text) => void (error += text));
   return { status, out, error };
 }
 

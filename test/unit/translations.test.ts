@@ -2,7 +2,7 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { execFileSync } from "child_process";
 import { existsSync, readFileSync } from "fs";
 import { dirname, join, relative } from "path";
-import { perform } from "../../local/command";
+import { runCommand } from "../support/run-command";
 import { programDir } from "../../local/program";
 import { englishOf, isCurrent, isOlder, marked, revisionOf, task, withNote } from "../../site/translations";
 import { codes, documents, rows } from "../documents";
@@ -86,11 +86,11 @@ describe("documents in other languages", () => {
 
   it("are listed by npm run translations where they are older or missing; only what is a translation is marked", async () => {
     let out = "";
-    const status = await perform(task, [], (text) => void (out += text), ok);
+    const status = await runCommand(task, [], (text) => void (out += text), ok);
     equal(status, out === "Every translation is current\n" ? 0 : 1);
     for (const file of translations) equal(out.includes(`${file} is older`), isOlder(file), file);
     let complaint = "";
-    equal(await perform(task, ["--done=docs/dns.md"], ok, (text) => void (complaint += text)), 2);
+    equal(await runCommand(task, ["--done=docs/dns.md"], ok, (text) => void (complaint += text)), 2);
     equal(complaint, "translations: docs/dns.md is no translated page\n");
   });
 

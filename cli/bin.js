@@ -1,0 +1,14 @@
+#!/usr/bin/env node
+// The consul-alicloud executable. Plain JavaScript, because in a fresh clone nothing is installed yet. The command runs
+// in this process so that it receives signals directly.
+"use strict";
+const { existsSync } = require("fs");
+const { join } = require("path");
+
+const isClone = existsSync(join(__dirname, "main.ts"));
+if (isClone) {
+  require("../local/setup").setUp();
+  require("../local/typescript");
+}
+
+require(isClone ? "./main" : "../dist/cli/main").main();

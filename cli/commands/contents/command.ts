@@ -1,0 +1,65 @@
+import { Argument, Command } from "@commander-js/extra-typings";
+import type { WayOptions } from "../../../operate/servers";
+import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
+import { collectValues, resolveStack, withDeploymentOptions } from "../../framework/options";
+import { showProgress } from "../../framework/output";
+import { waitForInterrupt } from "../../framework/signals";
+
+const description = `Manage KV and config entries as code. See docs/contents.md.
+
+  pull  copy from Consul into the folder
+  diff  show how Consul differs from the folder
+  push  write each PATH to Consul, overwriting drift
+
+FOLDER defaults to consul:contents and the folders of consul:apps. A PATH is an item, file or directory in a folder, such \
+as kv/config/orders, entries/web.hcl or entries/service-defaults/web. If a PATH names exactly one item \
+and that item has no file, push deletes it.`;
+
+const examples = formatExamples(
+  [
+    "consul-alicloud contents diff",
+    "consul-alicloud contents pull prod contents/prod",
+    "consul-alicloud contents push --stack prod kv/config/orders",
+  ],
+  "Exit code: 0 on success, 1 if something differs or a pull is incomplete, 2 on an error, 130 after Ctrl-C.",
+);
+
+/** @param cloud replaces the ECS API in tests */
+export function createContentsCommand(cloud?: WayOptions["cloud"]): Subcommand {
+  return defineCommand(
+    () =>
+      withDeploymentOptions(new Command("contents"))
+        .summary("manage KV and config entries as code")
+        .description(description)
+        .usage("[options] pull|diff|push [stack] [folder] [path...]")
+        .addArgument(new Argument("<action>").choices(["pull", "diff", "push"] as const))
+        .argument("[operands...]")
+        .option("--names", "diff: print only names, for shared logs")
+        .option("--overwrite", "pull: replace files that differ from Consul")
+        .option("--prune", "push: also delete managed items under PATH that no longer have a file")
+        .option("--without <prefix>", "skip keys with this prefix in this run; repeatable", collectValues)
+        .option("--json", "print JSON, without values; a list if there are several folders")
+        .addHelpText("after", examples),
+
+    async ({ args: [action, operands], options, write }) => {
+      const { parseOperands, runAction } = await import("./run");
+      const target = parseOperands(action, operands, options.stack);
+      const stack = await resolveStack(target.stack, options.stack);
+
+      const running = runAction(action, { ...target, stack }, { ...options, cloud }).catch(throwAsUsageError);
+      const reports = await Promise.race([waitForInterrupt(), running]);
+      showProgress("", true);
+      if (typeof reports === "string") {
+        showProgress(`${action} was interrupted. It is safe to run it again`);
+        return 130;
+      }
+
+      const json = reports.map((report) => report.json);
+      const lines = options.json
+        ? [JSON.stringify(json.length === 1 ? json[0] : json, null, 2)]
+        : reports.flatMap((report) => report.lines);
+      write(`${lines.join("\n")}\n`);
+      return Math.max(...reports.map(({ status }) => status));
+    },
+  );
+}

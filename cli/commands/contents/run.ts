@@ -1,0 +1,70 @@
+import { formatSection } from "../../../lib/contents/format";
+import { stackNames } from "../../../local/stack-file";
+import { connect, loadFolders, Report } from "../../../operate/contents-actions/context";
+import { diff } from "../../../operate/contents-actions/diff";
+import { pull } from "../../../operate/contents-actions/pull";
+import { push } from "../../../operate/contents-actions/push";
+import { kindOfPath, select } from "../../../operate/contents-actions/selection";
+import { WayOptions } from "../../../operate/servers";
+import { readStack, StackOptions } from "../../../operate/stack";
+import { UsageError } from "../../framework/command";
+import { showProgress } from "../../framework/output";
+
+type Action = "pull" | "diff" | "push";
+
+/** What an action applies to. */
+interface Target {
+  readonly stack: string | undefined;
+  readonly folder: string | undefined;
+  readonly paths: readonly string[];
+}
+
+interface ActionOptions extends StackOptions, WayOptions {
+  readonly names?: boolean;
+  readonly overwrite?: boolean;
+  readonly prune?: boolean;
+  readonly without?: readonly string[];
+}
+
+const pathHint = "A PATH is relative to the folder and starts with kv, entries, queries or services";
+
+/**
+ * Splits `[stack] [folder] [path...]`. With `--stack`, no operand is a stack.
+ * @throws UsageError if there are several folders, or if `push` has no path
+ */
+export function parseOperands(action: Action, operands: readonly string[], stackOption: string | undefined): Target {
+  const [first] = operands;
+  const startsWithStack = stackOption === undefined && first !== undefined && isStackOperand(first);
+  const rest = startsWithStack ? operands.slice(1) : operands;
+
+  const paths = rest.filter((operand) => kindOfPath(operand) !== undefined);
+  const folders = rest.filter((operand) => kindOfPath(operand) === undefined);
+  if (folders.length > 1) throw new UsageError(`expected one folder, got ${folders.join(", ")}. ${pathHint}`);
+  if (action === "push" && paths.length === 0) throw new UsageError(`push needs a PATH. ${pathHint}`);
+
+  return { stack: startsWithStack ? first : undefined, folder: folders[0], paths };
+}
+
+/** The first operand is a stack unless it is a PATH. A stack that is named like one, such as `services`, wins. */
+function isStackOperand(operand: string): boolean {
+  return kindOfPath(operand) === undefined || stackNames().includes(operand);
+}
+
+/** @returns one report per folder */
+export async function runAction(
+  action: Action,
+  target: Target & { readonly stack: string },
+  options: ActionOptions,
+): Promise<Report[]> {
+  const stack = await readStack(target.stack, options);
+  const desired = loadFolders(stack, target.folder, action === "pull");
+  for (const line of formatSection("Check these files:", desired.warnings)) showProgress(line);
+
+  const client = connect(stack, options);
+  const context = { client, desired, selection: select(desired, target.paths, options.without ?? []) };
+  showProgress(`reading the contents of ${stack.name}`);
+
+  if (action === "pull") return pull(context, options.overwrite === true);
+  if (action === "diff") return diff(context, options.names === true);
+  return push(context, options.prune === true);
+}

@@ -1,0 +1,114 @@
+import { execFileSync } from "child_process";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "fs";
+import { tmpdir } from "os";
+import { basename, dirname, join, resolve } from "path";
+import { collect, Collected } from "../../../operate/collect";
+import { redact } from "../../../operate/redact";
+import { serversOf, WayOptions } from "../../../operate/servers";
+import { readStack, Stack, StackOptions } from "../../../operate/stack";
+import { showProgress } from "../../framework/output";
+
+export interface Bundle {
+  /** Absolute path of the archive. */
+  readonly file: string;
+  /** The list of files in it, and of what could not be collected. */
+  readonly index: string;
+}
+
+const indexFile = "contents.txt";
+
+/**
+ * Collects logs and state, redacts secrets and writes the archive.
+ * @throws if the output file exists, or the stack cannot be read
+ */
+export async function createBundle(
+  stackName: string,
+  output: string | undefined,
+  options: StackOptions & WayOptions,
+): Promise<Bundle> {
+  const now = new Date();
+  const stack = withKubeContext(await readStack(stackName, options), options.context);
+
+  const timestamp = now.toISOString().replace(/[-:]|\.\d+/g, "");
+  const file = resolve(output ?? `consul-${stack.name}-${timestamp}.tar.gz`);
+  if (existsSync(file)) throw new Error(`${file} already exists. Choose another file with --output`);
+
+  const collected = await collect(stack, serversOf(stack, options), showProgress);
+  const unredacted = new Map([...collected.texts, [indexFile, formatIndex(stack.name, collected, now)]]);
+  const files = redact(unredacted, listKnownSecrets(stack));
+
+  writeArchive(file, files);
+  return { file, index: files.get(indexFile) ?? "" };
+}
+
+function withKubeContext(stack: Stack, context: string | undefined): Stack {
+  const { settings } = stack;
+  if (!settings.cluster || context === undefined) return stack;
+
+  return { ...stack, settings: { ...settings, cluster: { ...settings.cluster, context } } };
+}
+
+function formatIndex(stackName: string, { texts, missing }: Collected, now: Date): string {
+  const lines = [
+    `Consul debug bundle of stack ${stackName}, ${now.toISOString()}. Secrets are replaced with [secret].`,
+    "",
+    ...[...texts.keys()].sort(),
+  ];
+  if (missing.length > 0) lines.push("", "Missing:", ...missing.map((item) => `- ${item}`));
+
+  return `${lines.join("\n")}\n`;
+}
+
+/** The secrets in the stack's outputs and settings and, for a local cluster, in its state file. */
+function listKnownSecrets({ outputs, settings, directory }: Stack): string[] {
+  const secrets = [
+    ...outputs.gossipKeys,
+    outputs.agentToken,
+    outputs.managementToken,
+    settings.gossip.existingKey,
+    settings.cluster?.kubeconfig,
+  ].filter((secret) => secret !== undefined);
+
+  const stateFile = directory === undefined ? undefined : join(directory, "state.json");
+  if (stateFile !== undefined && existsSync(stateFile)) {
+    secrets.push(...findGeneratedSecrets(JSON.parse(readFileSync(stateFile, "utf8"))));
+  }
+  return secrets;
+}
+
+/** Finds the outputs of RandomPassword and PrivateKey resources. */
+function findGeneratedSecrets(value: unknown, key = ""): string[] {
+  if (typeof value === "string") return /^(result|.*privateKeyPem.*)$/i.test(key) ? [value] : [];
+  if (value === null || typeof value !== "object") return [];
+
+  return Object.entries(value).flatMap(([name, entry]) => findGeneratedSecrets(entry, name));
+}
+
+/** Writes a .tar.gz atomically. Temporary files are removed even if the process exits midway. */
+function writeArchive(file: string, files: ReadonlyMap<string, string>): void {
+  const topFolder = basename(file).replace(/\.tar\.gz$|\.tgz$/, "");
+  const staging = mkdtempSync(join(tmpdir(), "consul-debug-"));
+  const partialFile = `${file}.partial`;
+
+  const cleanUp = () => {
+    rmSync(staging, { recursive: true, force: true });
+    rmSync(partialFile, { force: true });
+  };
+  process.once("exit", cleanUp);
+
+  try {
+    for (const [path, text] of files) {
+      const target = join(staging, topFolder, path);
+      mkdirSync(dirname(target), { recursive: true });
+      writeFileSync(target, text);
+    }
+
+    // Create the file first, so that tar keeps the restrictive mode.
+    writeFileSync(partialFile, "", { mode: 0o600 });
+    execFileSync("tar", ["-czf", partialFile, "-C", staging, topFolder], { stdio: ["ignore", "ignore", "pipe"] });
+    renameSync(partialFile, file);
+  } finally {
+    cleanUp();
+    process.off("exit", cleanUp);
+  }
+}

@@ -1,0 +1,56 @@
+import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import { defineCommand, formatExamples, Streams, throwAsUsageError } from "../../framework/command";
+import { componentOption, resolveStack, stackOption } from "../../framework/options";
+import { showProgress } from "../../framework/output";
+
+const description = `List the maintenance that is due on a deployed stack: certificates to renew, keys to rotate, and a \
+Consul version that was merged but not deployed. Read-only.
+
+Also shows whether the window of consul:maintenance is open. The scheduled pipeline (.ci/maintain) runs \`pulumi up\` only \
+inside that window.`;
+
+const examples = formatExamples(
+  ["consul-alicloud due --stack prod", "consul-alicloud due --stack prod --at 2027-06-01T02:30:00Z"],
+  "Exit code: 0 if nothing is due, 1 if something is, 2 if the stack or, with --open, a stack file could not be read.",
+);
+
+function parseTime(text: string): Date {
+  const time = new Date(text);
+  if (Number.isNaN(time.getTime())) throw new InvalidArgumentError("Expected a time such as 2027-06-01T02:30:00Z.");
+  return time;
+}
+
+async function printOpenStacks(now: Date, write: Streams["write"]): Promise<number> {
+  const { findStacksWithOpenWindow } = await import("./open-windows");
+  const { stacks, errors } = findStacksWithOpenWindow(now);
+
+  write(`${JSON.stringify(stacks)}\n`);
+  for (const error of errors) showProgress(`due: ${error}`);
+  return errors.length > 0 ? 2 : 0;
+}
+
+export const dueCommand = defineCommand(
+  () =>
+    new Command("due")
+      .summary("list renewals, rotations and upgrades that are due")
+      .description(description)
+      .argument("[stack]", "same as --stack")
+      .addOption(stackOption())
+      .addOption(componentOption())
+      .option("--at <time>", "evaluate at this time instead of now", parseTime)
+      .option("--open", "only list the stacks whose maintenance window is open, as JSON; reads just the stack files")
+      .option("--json", "print JSON")
+      .addHelpText("after", examples),
+
+  async ({ args: [argument], options, write }) => {
+    const now = options.at ?? new Date();
+    if (options.open) return printOpenStacks(now, write);
+
+    const stack = await resolveStack(argument, options.stack);
+    const { createDueReport, formatDueReport } = await import("./report");
+    const report = await createDueReport(stack, now, options.component).catch(throwAsUsageError);
+
+    write(options.json ? `${JSON.stringify(report, null, 2)}\n` : formatDueReport(report));
+    return report.due.length > 0 ? 1 : 0;
+  },
+);

@@ -1,0 +1,85 @@
+import { Deployed, Due, dueAt, isPatch } from "../../../operate/due-list";
+import { askPulumi, readDeployed } from "../../../operate/stack";
+import { isOpen, nextOpening } from "../../../operate/window";
+import { Settings } from "../../../settings";
+
+/** The output of `due --json`, which the scheduled pipeline acts on. */
+export interface DueReport {
+  readonly stack: string;
+  readonly due: readonly Due[];
+  /** Undefined if no maintenance window is configured, in which case the pipeline never runs `up`. */
+  readonly window: { readonly open: boolean; readonly next: string } | undefined;
+  /** Whether `up` has work to do and the window is open. */
+  readonly run: boolean;
+  /**
+   * KEY=VALUE overrides for that `up`: the deployed Consul version, or a newer patch release that was merged. Empty for
+   * a `ConsulCluster` component, whose settings are in the user's code.
+   */
+  readonly config: readonly string[];
+  /** The commit that was last deployed. The pipeline runs that commit, not what was merged since. */
+  readonly commit: string | undefined;
+}
+
+/** One entry of `pulumi stack history --json`. */
+interface HistoryEntry {
+  readonly kind?: string;
+  readonly result?: string;
+  readonly environment?: Readonly<Record<string, string | undefined>>;
+}
+
+/** @throws if the Pulumi CLI cannot read the stack */
+export async function createDueReport(stack: string, now: Date, componentName?: string): Promise<DueReport> {
+  const { settings, outputs, component } = await readDeployed(stack, componentName);
+  const { consulVersion, expiry } = outputs as unknown as Deployed;
+  const history = await askPulumi("stack", "history", "--json", "--page-size", "50", "-s", stack);
+
+  const due = dueAt(settings, { consulVersion, expiry }, now);
+  const window = settings.maintenance && {
+    open: isOpen(settings.maintenance, now),
+    next: nextOpening(settings.maintenance, now).toISOString(),
+  };
+
+  return {
+    stack,
+    due,
+    window,
+    run: window?.open === true && due.some(({ by }) => by === "up"),
+    config: component === undefined ? listVersionOverrides(settings, consulVersion) : [],
+    commit: findDeployedCommit(JSON.parse(history)),
+  };
+}
+
+function listVersionOverrides({ version, downloadSha256, imageDigest }: Settings, deployedVersion: string): string[] {
+  if (!isPatch(version, deployedVersion)) return [`consul:version=${deployedVersion}`];
+
+  // The checksum and the image digest belong to the version, so all three change together (docs/mainland.md).
+  return [`consul:version=${version}`, `consul:downloadSha256=${downloadSha256}`, `consul:imageDigest=${imageDigest}`];
+}
+
+/** Returns the commit of the last successful update. Pulumi lists the history newest first. */
+export function findDeployedCommit(history: unknown): string | undefined {
+  const lastUpdate = (history as HistoryEntry[]).find(
+    ({ kind, result }) => kind === "update" && result === "succeeded",
+  );
+  const commit = lastUpdate?.environment?.["git.head"];
+
+  return commit !== undefined && /^[0-9a-f]{40}$/.test(commit) ? commit : undefined;
+}
+
+export function formatDueReport({ stack, due, window, commit }: DueReport): string {
+  const lines = [due.length === 0 ? `${stack}: nothing is due` : `${stack}: ${due.length} due`];
+
+  for (const { what, by, remedy } of due) {
+    lines.push(`- ${what}: ${remedy}${by === "up" ? ", in the maintenance window" : ""}`);
+  }
+
+  if (window === undefined) {
+    lines.push("No maintenance window is set (consul:maintenance), so the pipeline never runs `pulumi up`");
+  } else {
+    lines.push(window.open ? "The maintenance window is open" : `The maintenance window opens ${window.next}`);
+  }
+
+  if (commit === undefined) lines.push("Pulumi's history has no deployed commit. Deploy once from the pipeline");
+
+  return `${lines.join("\n")}\n`;
+}

@@ -1,0 +1,38 @@
+import { Command } from "@commander-js/extra-typings";
+import { defineCommand, formatExamples } from "../../framework/command";
+import { mirrorDefaults } from "./defaults";
+
+const description = `Copy a Consul release and its container image to where your servers and nodes can reach them, then \
+print the settings to use. HashiCorp's signature is verified before the release is written.
+
+OSS credentials come from the standard Alibaba Cloud credential chain, registry credentials from \`docker login\`. See \
+docs/mainland.md for the bucket policy.`;
+
+const examples = formatExamples([
+  "consul-alicloud mirror --to oss://example-mirror/consul --region cn-hangzhou",
+  "consul-alicloud mirror --image registry.example.com/platform",
+]);
+
+export const mirrorCommand = defineCommand(
+  () =>
+    new Command("mirror")
+      .summary("copy a Consul release and image to your own mirror")
+      .description(description)
+      .option("--to <destination>", "oss://BUCKET/PREFIX, or a directory that you serve over HTTPS")
+      .option("--image <registry>", "copy the image, for every architecture, to REGISTRY/consul:VERSION")
+      .option("--version <version>", "Consul version", mirrorDefaults.version)
+      .option("--arch <arch>", "architecture of the servers, amd64 or arm64", mirrorDefaults.arch)
+      .option("--region <region>", "region of the bucket, such as cn-hangzhou")
+      .option("--endpoint <url>", "OSS endpoint (default: https://oss-REGION.aliyuncs.com)")
+      .option("--from <url>", "source of the release, which must still be signed by HashiCorp", mirrorDefaults.from)
+      .option("--image-from <name>", "source of the image", mirrorDefaults.imageFrom)
+      .addHelpText("after", examples),
+
+  async ({ options, write }) => {
+    const { mirror } = await import("./mirror");
+
+    const settings = await mirror(options, (line) => console.error(line));
+    write(settings.map((line) => `${line}\n`).join(""));
+    return 0;
+  },
+);

@@ -1,0 +1,71 @@
+import { checkSignature, SigningKey } from "../../../local/mirror/signature";
+import { fetched, releaseFiles, sha256, sumIn } from "../../../local/release";
+import type { Progress } from "../../../tools/progress";
+
+/** A download is abandoned after this long without data. */
+const idleTimeoutMs = 30_000;
+
+export interface VerifiedRelease {
+  /** The zip, the checksums and their signature, by file name, in the order in which to publish them. */
+  readonly files: ReadonlyMap<string, Uint8Array>;
+  /** SHA-256 of the zip. */
+  readonly checksum: string;
+}
+
+/**
+ * Downloads a release and verifies its signature and checksum.
+ * @param platform such as linux_amd64
+ * @throws if a download or a verification fails
+ */
+export async function downloadVerifiedRelease(
+  source: string,
+  version: string,
+  platform: string,
+  key: SigningKey,
+  progress: Progress,
+): Promise<VerifiedRelease> {
+  const baseUrl = `${source.replace(/\/$/, "")}/${version}`;
+  const sumsName = releaseFiles.sums(version);
+  const signatureName = releaseFiles.signature(version);
+  const zipName = releaseFiles.zip(version, platform);
+
+  const sums = await downloadFile(baseUrl, sumsName, progress);
+  const signature = await downloadFile(baseUrl, signatureName, progress);
+  await checkSignature(sums, signature, key).catch((cause: unknown) => {
+    const reason = (cause as Error).message;
+    throw new Error(`${baseUrl}/${sumsName} is not signed by HashiCorp's key (${reason}). Nothing was written`, {
+      cause,
+    });
+  });
+  progress(`${sumsName} has a valid signature from ${key.fingerprint}`);
+
+  const expected = sumIn(Buffer.from(sums).toString(), zipName);
+  if (expected === undefined) throw new Error(`${baseUrl}/${sumsName} does not list ${zipName}. Check --arch`);
+
+  const zip = await downloadFile(baseUrl, zipName, progress);
+  const checksum = sha256(zip);
+  if (checksum !== expected) {
+    throw new Error(
+      `checksum mismatch for ${baseUrl}/${zipName}: expected ${expected}, got ${checksum}. Nothing was written`,
+    );
+  }
+
+  // The zip comes first, so that a server which finds the checksums also finds the zip.
+  const files = new Map([
+    [zipName, zip],
+    [sumsName, sums],
+    [signatureName, signature],
+  ]);
+  return { files, checksum };
+}
+
+async function downloadFile(baseUrl: string, name: string, progress: Progress): Promise<Uint8Array> {
+  try {
+    return await fetched(`${baseUrl}/${name}`, idleTimeoutMs, (percentage) => progress(`${name} ${percentage}`));
+  } catch (error) {
+    const { message, cause } = error as Error & { cause?: Error };
+    throw new Error(`cannot download ${baseUrl}/${name} (${cause?.message ?? message}). Check --version and --from`, {
+      cause: error,
+    });
+  }
+}

@@ -1,0 +1,110 @@
+import { execFile } from "child_process";
+import { mkdir, rename, writeFile } from "fs/promises";
+import { dirname, join, resolve } from "path";
+import { promisify } from "util";
+import { pinnedVersion, refusedRelease } from "../../../consul/releases";
+import { bucketPlace, bucketWriter } from "../../../local/mirror/bucket";
+import { hashicorpKey } from "../../../local/mirror/signature";
+import { buildTool } from "../../../tools/build";
+import type { Progress } from "../../../tools/progress";
+import { UsageError } from "../../framework/command";
+import { mirrorDefaults } from "./defaults";
+import { downloadVerifiedRelease } from "./download";
+
+/** The options of `mirror`; see command.ts. */
+export interface MirrorOptions extends Partial<typeof mirrorDefaults> {
+  readonly to?: string;
+  readonly image?: string;
+  readonly region?: string;
+  readonly endpoint?: string;
+}
+
+interface Destination {
+  readonly write: (name: string, body: Uint8Array) => Promise<void>;
+  /** The URL from which the servers download. */
+  readonly url: string;
+}
+
+/**
+ * Copies a release, an image or both.
+ * @param key the key that must have signed the release; tests use their own
+ * @returns the settings to add to the stack file, one per line
+ * @throws UsageError if the options are invalid
+ */
+export async function mirror(options: MirrorOptions, progress: Progress, key = hashicorpKey): Promise<string[]> {
+  const { to, image, version, arch, region, endpoint, from, imageFrom } = { ...mirrorDefaults, ...options };
+  if (to === undefined && image === undefined) throw new UsageError("nothing to copy. Pass --to, --image or both");
+  validateRelease(version, arch);
+
+  const settings = version === pinnedVersion ? [] : [`consul:version: ${version}`];
+
+  if (to !== undefined) {
+    const destination = to.startsWith("oss://") ? await openBucket(to, region, endpoint) : openDirectory(resolve(to));
+    const { files, checksum } = await downloadVerifiedRelease(from, version, `linux_${arch}`, key, progress);
+
+    for (const [name, body] of files) await destination.write(`${version}/${name}`, body);
+    progress(`copied Consul ${version} for linux_${arch} to ${to}`);
+    settings.push(`consul:downloadMirror: ${destination.url}`, `consul:downloadSha256: ${checksum}`);
+  }
+
+  if (image !== undefined) {
+    const registry = image.replace(/\/$/, "");
+    const digest = await copyImage(`${imageFrom}:${version}`, `${registry}/consul:${version}`, progress);
+    settings.push(`consul:imageRegistry: ${registry}`, `consul:imageDigest: ${digest}`);
+  }
+  return settings;
+}
+
+function validateRelease(version: string, arch: string): void {
+  if (!/^\d+\.\d+\.\d+$/.test(version)) {
+    throw new UsageError(`--version ${version}: expected a version such as ${pinnedVersion}`);
+  }
+
+  const unsupportedReason = refusedRelease(version);
+  if (unsupportedReason !== undefined) throw new UsageError(`--version ${version}: ${unsupportedReason}`);
+
+  if (!["amd64", "arm64"].includes(arch)) throw new UsageError(`--arch ${arch}: expected amd64 or arm64`);
+}
+
+function openDirectory(directory: string): Destination {
+  const writeAtomically = async (name: string, body: Uint8Array) => {
+    const file = join(directory, name);
+    await mkdir(dirname(file), { recursive: true });
+    await writeFile(`${file}.part`, body);
+    await rename(`${file}.part`, file);
+  };
+
+  return { write: writeAtomically, url: "https://<where you serve that directory>" };
+}
+
+async function openBucket(to: string, region: string | undefined, endpoint: string | undefined): Promise<Destination> {
+  const location = bucketPlace(to);
+  if (location === undefined) throw new UsageError(`--to ${to}: expected a bucket such as oss://example-mirror/consul`);
+  if (region === undefined) throw new UsageError(`--region is required for ${to}, such as --region cn-hangzhou`);
+
+  const origin = `https://${location.bucket}.oss-${region}-internal.aliyuncs.com`;
+  return {
+    write: await bucketWriter(location, region, endpoint),
+    url: location.prefix ? `${origin}/${location.prefix}` : origin,
+  };
+}
+
+/** Copies an image with crane. @returns its digest */
+async function copyImage(from: string, to: string, progress: Progress): Promise<string> {
+  const crane = await buildTool("crane", progress);
+
+  const runCrane = async (...args: string[]): Promise<string> => {
+    try {
+      const { stdout } = await promisify(execFile)(crane, args, { maxBuffer: 1 << 26 });
+      return stdout.trim();
+    } catch (cause) {
+      const { stderr, message } = cause as Error & { stderr?: string };
+      const reason = stderr?.trim().split("\n").at(-1) ?? message;
+      throw new Error(`cannot copy ${from} to ${to}: ${reason}. Check \`docker login\` for both registries`, { cause });
+    }
+  };
+
+  progress(`copying ${from} to ${to}`);
+  await runCrane("copy", from, to);
+  return runCrane("digest", to);
+}

@@ -1,0 +1,74 @@
+import { join } from "path";
+import { checks } from "../../../local/check";
+import { contentsSteps } from "../../../local/contents";
+import { RunDirectory } from "../../../local/directory";
+import { projectDir } from "../../../local/project-dir";
+import { knownConfig } from "../../../local/stack-file";
+import { Cluster } from "../../../local/supervisor";
+import { adaptInvocations } from "../../framework/output";
+import { runUntilInterrupted } from "../../framework/signals";
+import { formatWelcome, getOverview } from "./overview";
+import { runSteps } from "./steps";
+
+export interface StartOptions {
+  readonly stack: string;
+  readonly config?: Readonly<Record<string, string>>;
+  readonly check?: boolean;
+  readonly reset?: boolean;
+  readonly dir?: string;
+  readonly json?: boolean;
+}
+
+/**
+ * Starts a local cluster and keeps it running until interrupted or, with `check`, until its smoke tests are done.
+ * @returns the exit code
+ */
+export async function start(options: StartOptions): Promise<number> {
+  const { stack, config = {}, check = false, reset = false, json = false } = options;
+  const cluster = new Cluster({
+    dir: options.dir ?? join(projectDir, ".local", check ? "check" : `cluster-${stack}`),
+    stack,
+    config,
+    reset: reset || check,
+    onCrash: (reason) => console.error(reason),
+  });
+
+  // Ctrl-C is the normal way to stop a running cluster, but it aborts a start or a check.
+  let exitCodeOnInterrupt = 130;
+
+  const run = async (): Promise<number> => {
+    const steps = [...cluster.steps(), ...contentsSteps(cluster, { ...knownConfig(stack), ...config }, check)];
+    await runSteps(steps, { json, stopOnFailure: true });
+    if (check) return runSmokeTests(cluster, json);
+
+    const overview = await getOverview(cluster);
+    console.log(json ? JSON.stringify(overview, null, 2) : adaptInvocations(await formatWelcome(cluster, overview)));
+    exitCodeOnInterrupt = 0;
+    return new Promise<never>(() => undefined);
+  };
+
+  const result = await runUntilInterrupted(cluster, run, (signal) =>
+    console.error(`${signal}: stopping all nodes. Keys and data are kept in ${cluster.dir}`),
+  );
+  return typeof result === "number" ? result : exitCodeOnInterrupt;
+}
+
+/** Checks the cluster and stops it. Its directory is kept only if a check fails. */
+async function runSmokeTests(cluster: Cluster, json: boolean): Promise<number> {
+  const results = await runSteps(checks(cluster), { json, stopOnFailure: false });
+  const overview = await getOverview(cluster);
+  const ok = results.every((result) => result.ok);
+
+  await cluster.stop();
+  if (ok) new RunDirectory(cluster.dir).remove();
+
+  const seconds = Math.round(process.uptime() * 10) / 10;
+  if (json) {
+    console.log(JSON.stringify({ ok, seconds, checks: results, ...overview }, null, 2));
+  } else if (ok) {
+    console.log(`All checks passed in ${seconds} s`);
+  } else {
+    console.log(`Checks FAILED after ${seconds} s. Logs: ${cluster.dir}/*/consul.log`);
+  }
+  return ok ? 0 : 1;
+}

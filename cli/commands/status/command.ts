@@ -1,0 +1,43 @@
+import { Command } from "@commander-js/extra-typings";
+import type { WayOptions } from "../../../operate/servers";
+import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
+import { resolveStack, withDeploymentOptions } from "../../framework/options";
+import { stdoutHasColours } from "../../framework/output";
+
+const description = `Show the current health of a deployment: leader and voters, versions, certificate and key expiry, the \
+last snapshot, outdated agents, and whether each server is safe to stop. Read-only.
+
+Servers on ECS are queried through Cloud Assistant, so no route into the VPC is needed. Servers in Kubernetes are \
+queried through kubectl. Settings and outputs are read with the Pulumi CLI.`;
+
+const examples = formatExamples(
+  ["consul-alicloud status", "consul-alicloud status --stack prod --json", "consul-alicloud status local"],
+  "Exit code: 0 if healthy, 1 if there is a problem, 2 if the servers could not be queried.\nSet NO_COLOR to turn colours off.",
+);
+
+/**
+ * @param cloud replaces the ECS API in tests
+ * @param now replaces the clock in tests
+ */
+export function createStatusCommand(cloud?: WayOptions["cloud"], now?: () => Date): Subcommand {
+  return defineCommand(
+    () =>
+      withDeploymentOptions(new Command("status"))
+        .summary("show the health of a deployment")
+        .description(description)
+        .argument("[stack]", "same as --stack")
+        .option("--json", "print JSON")
+        .addHelpText("after", examples),
+
+    async ({ args: [argument], options, write }) => {
+      const stack = await resolveStack(argument, options.stack);
+      const { getStatus } = await import("./status");
+      const { print } = await import("../../../operate/print");
+
+      const status = await getStatus(stack, { ...options, cloud }, now).catch(throwAsUsageError);
+
+      write(options.json ? `${JSON.stringify(status, null, 2)}\n` : print(status, stdoutHasColours()));
+      return status.ok ? 0 : 1;
+    },
+  );
+}

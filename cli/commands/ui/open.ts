@@ -1,0 +1,78 @@
+import { RunDirectory } from "../../../local/directory";
+import { readStack, Stack, StackOptions } from "../../../operate/stack";
+import { startProxy, UiProxy } from "../../../operate/ui-proxy";
+import { uiWays, UiWayOptions } from "../../../operate/ui-ways";
+import { showProgress } from "../../framework/output";
+
+export interface UiOptions extends StackOptions {
+  readonly context?: string;
+  readonly port?: number;
+}
+
+export interface OpenUi {
+  readonly url: string;
+  /** Which server the proxy is connected to, and how. */
+  readonly server: string;
+  /** How to get a token. The token itself is never printed. */
+  readonly token: string;
+  readonly close: () => void;
+}
+
+/** A fixed port keeps the origin stable, so the browser remembers the login. */
+const defaultPort = 18500;
+const lastFallbackPort = defaultPort + 20;
+
+/**
+ * Starts a local proxy to the servers and checks that they serve the UI.
+ * @throws if no server can be reached or the UI is disabled
+ */
+export async function openUi(stackName: string, options: UiOptions, overrides: UiWayOptions): Promise<OpenUi> {
+  const stack = await readStack(stackName, options);
+
+  const [first, ...others] = await uiWays(stack, { ...overrides, context: options.context }, showProgress);
+  if (!first) throw new Error("no server is running");
+
+  const listen = (port: number) => startProxy([first, ...others], port);
+  const proxy = options.port === undefined ? await listenOnFreePort(listen) : await listen(options.port);
+
+  try {
+    await checkUiEnabled(proxy, stack, stackName);
+  } catch (error) {
+    proxy.close();
+    throw error;
+  }
+
+  return {
+    url: proxy.url,
+    server: proxy.way().about,
+    token: formatTokenHint(stack, stackName),
+    close: () => proxy.close(),
+  };
+}
+
+async function listenOnFreePort(listen: (port: number) => Promise<UiProxy>): Promise<UiProxy> {
+  for (let port = defaultPort; ; port++) {
+    try {
+      return await listen(port);
+    } catch (error) {
+      if (port === lastFallbackPort) throw error;
+    }
+  }
+}
+
+async function checkUiEnabled(proxy: UiProxy, { directory, settings }: Stack, stackName: string): Promise<void> {
+  if ((await proxy.ask("/ui/")).status === 200) return;
+
+  if (settings.servers?.platform === "existing") {
+    throw new Error("the UI is disabled on the servers. Ask their operator to set `ui_config { enabled = true }`");
+  }
+  const apply = directory === undefined ? `run \`pulumi up -s ${stackName}\`` : "restart the cluster";
+  throw new Error(`the UI is disabled on the servers. Set \`consul:servers.ui\` to true and ${apply}`);
+}
+
+function formatTokenHint({ directory, outputs }: Stack, stackName: string): string {
+  if (directory !== undefined) return `cat '${new RunDirectory(directory).tokenFile}'`;
+  if (outputs.managementToken === "") return "if ACLs are enabled, ask the servers' operator for a token";
+
+  return `pulumi stack output managementToken --show-secrets -s ${stackName}`;
+}

@@ -1,0 +1,144 @@
+import { Command, CommanderError, OptionValues } from "@commander-js/extra-typings";
+import { adaptInvocations } from "./output";
+
+/** Where a command writes. Results go to `write` (stdout); errors and progress go to stderr. */
+export interface Streams {
+  readonly write: (text: string) => void;
+  readonly writeError: (text: string) => void;
+}
+
+/** A parsed command line. */
+export interface Invocation<Args, Options> {
+  readonly args: Args;
+  readonly options: Options;
+  readonly write: Streams["write"];
+}
+
+/** A subcommand: its Commander definition, and what to run once that has parsed a command line. */
+export interface Subcommand {
+  /** Creates a new Commander command, without an action. */
+  readonly create: () => Command<unknown[]>;
+  /** @returns the exit code */
+  readonly run: (parsed: Command<unknown[]>, write: Streams["write"]) => Promise<number>;
+}
+
+/** The command could not start its work: an invalid command line or stack, or unreachable servers. Exit code 2. */
+export class UsageError extends Error {}
+
+/** Rethrows any error as a UsageError. For commands whose exit code 1 means "ran, and found a problem". */
+export function throwAsUsageError(cause: unknown): never {
+  throw new UsageError((cause as Error).message, { cause });
+}
+
+/** Pairs a Commander definition with a handler whose arguments and options are typed from that definition. */
+export function defineCommand<Args extends unknown[], Options extends OptionValues>(
+  create: () => Command<Args, Options>,
+  run: (invocation: Invocation<Args, Options>) => Promise<number>,
+): Subcommand {
+  return {
+    create: create as unknown as Subcommand["create"],
+    run: (parsed, write) => run({ args: parsed.processedArgs as Args, options: parsed.opts() as Options, write }),
+  };
+}
+
+/** Formats the end of a help page: example command lines, then notes such as exit codes. */
+export function formatExamples(examples: readonly string[], notes?: string): string {
+  const sections = [["Examples:", ...examples.map((example) => `  ${example}`)].join("\n")];
+  if (notes !== undefined) sections.push(notes);
+
+  return `\n${sections.join("\n\n")}`;
+}
+
+/**
+ * Parses a command line and runs the subcommand that it names.
+ * @param program the root command; its name is the prefix of the usage lines
+ * @returns the subcommand's exit code, 2 for a usage error, or 1 for any other error
+ */
+export async function runCli(
+  program: Command,
+  subcommands: readonly Subcommand[],
+  argv: readonly string[],
+  streams: Streams,
+): Promise<number> {
+  program
+    .exitOverride()
+    .enablePositionalOptions()
+    .configureHelp({ subcommandTerm: (command) => command.name() })
+    // Errors are reported below, in one format for Commander and for the commands themselves.
+    .configureOutput({ writeOut: streams.write, writeErr: streams.writeError, outputError: () => undefined });
+
+  let exitCode = 0;
+  for (const subcommand of subcommands) {
+    const command = subcommand.create().copyInheritedSettings(program);
+    command.action(async () => {
+      rejectOptionsConsumedByNpm(command);
+      exitCode = await subcommand.run(command, streams.write);
+    });
+    program.addCommand(command);
+  }
+
+  try {
+    await program.parseAsync(argv, { from: "user" });
+    return exitCode;
+  } catch (error) {
+    const printedHelpOrVersion = error instanceof CommanderError && /^commander\.(help|version)/.test(error.code);
+    if (printedHelpOrVersion) return error.exitCode === 0 ? 0 : 2;
+
+    return reportError(error, program, argv, streams);
+  }
+}
+
+function reportError(error: unknown, program: Command, argv: readonly string[], streams: Streams): number {
+  const command = program.commands.find((candidate) => candidate.name() === argv[0]);
+
+  let message = error instanceof Error ? error.message : String(error);
+  if (error instanceof CommanderError) {
+    const helpCommand = command === undefined ? `${program.name()} --help` : formatHelpCommand(program, command.name());
+    message = `${message.replace(/^error: /, "")}\nRun \`${helpCommand}\` for usage.`;
+  }
+  streams.writeError(adaptInvocations(`${(command ?? program).name()}: ${message}\n`));
+
+  // A script that parses the output must get JSON on failure too.
+  const supportsJson = command?.options.some(({ long }) => long === "--json") === true;
+  if (supportsJson && argv.includes("--json")) streams.write(`${JSON.stringify({ ok: false, error: message })}\n`);
+
+  return error instanceof UsageError || error instanceof CommanderError ? 2 : 1;
+}
+
+function formatHelpCommand(program: Command, name: string): string {
+  return program.name() === "npm run" ? `npm run ${name} -- --help` : `${program.name()} ${name} --help`;
+}
+
+/** npm's own settings, which are in the environment whether or not the user passed them. */
+const npmOptions = ["json", "yes", "prefix"];
+
+/** In `npm start --reset`, npm consumes the option. Running without it would silently do something else. */
+function rejectOptionsConsumedByNpm(command: Command<unknown[]>): void {
+  const consumed = command.options
+    .map((option) => option.name())
+    .filter((name) => !npmOptions.includes(name) && `npm_config_${name.replaceAll("-", "_")}` in process.env)
+    .map((name) => `--${name}`);
+  if (consumed.length === 0) return;
+
+  const example = `npm run ${command.name()} -- ${consumed.join(" ")}`;
+  throw new UsageError(`npm consumed ${consumed.join(", ")}. Put -- before the options: ${example}`);
+}
+
+/** Runs the process's command line, then exits with the command's exit code. */
+export function runCliAndExit(program: Command, subcommands: readonly Subcommand[]): void {
+  for (const stream of [process.stdout, process.stderr]) {
+    // A closed pipe, as in `consul-alicloud preview | head`, is not an error.
+    stream.on("error", (error: NodeJS.ErrnoException) => {
+      if (error.code !== "EPIPE") throw error;
+    });
+  }
+
+  const streams: Streams = {
+    write: (text) => void process.stdout.write(text),
+    writeError: (text) => void process.stderr.write(text),
+  };
+  void runCli(program, subcommands, process.argv.slice(2), streams).then((exitCode) => {
+    // Writes to a pipe are asynchronous, so flush before exiting.
+    process.stdout.write("", () => process.exit(exitCode));
+  });
+}

@@ -1,0 +1,65 @@
+import { Command, InvalidArgumentError, Option, OptionValues } from "@commander-js/extra-typings";
+import { UsageError } from "./command";
+
+// Options that several commands share.
+
+/** Collects the values of a repeatable option. */
+export function collectValues(value: string, previous: readonly string[] = []): string[] {
+  return [...previous, value];
+}
+
+/** Collects `KEY=VALUE` options as Pulumi config. A key without a namespace belongs to `consul:`. */
+function collectConfig(text: string, previous: Record<string, string> | undefined): Record<string, string> {
+  const [, key, value] = /^([^=]+)=(.*)$/s.exec(text) ?? [];
+  if (key === undefined || value === undefined) throw new InvalidArgumentError("Expected KEY=VALUE.");
+
+  return { ...previous, [key.includes(":") ? key : `consul:${key}`]: value };
+}
+
+export function parsePort(text: string): number {
+  if (!/^\d{1,5}$/.test(text) || Number(text) > 65535) throw new InvalidArgumentError("Expected a port, 1 to 65535.");
+  return Number(text);
+}
+
+export const configOption = (description: string) =>
+  new Option("-c, --config <key=value>", description).argParser(collectConfig);
+
+export const stackOption = () => new Option("-s, --stack <stack>", "Pulumi stack (default: the selected stack)");
+
+export const componentOption = () =>
+  new Option("--component <name>", "name of the ConsulCluster, if the program has several");
+
+/** Adds the options that select a deployment and say how to reach its servers. */
+export function withDeploymentOptions<Args extends unknown[], Options extends OptionValues>(
+  command: Command<Args, Options>,
+) {
+  return command
+    .addOption(stackOption())
+    .addOption(componentOption())
+    .option("--context <name>", "kubectl context of the Kubernetes cluster")
+    .option("--dir <directory>", "local cluster only: the --dir that was passed to start")
+    .addOption(configOption("local cluster only: a --config that was passed to start; repeatable"));
+}
+
+/**
+ * Returns the stack that a command acts on: its argument, its `--stack`, or the one chosen with `pulumi stack select`.
+ * @throws UsageError if the first two disagree, or if there is none
+ */
+export async function resolveStack(argument: string | undefined, option: string | undefined): Promise<string> {
+  if (argument !== undefined && option !== undefined && argument !== option) {
+    throw new UsageError(`two stacks given, ${argument} and --stack ${option}. Pass only one`);
+  }
+
+  const stack = argument ?? option ?? (await findSelectedStack());
+  if (stack === undefined) {
+    throw new UsageError("no stack selected. Pass --stack NAME, or run `pulumi stack select NAME`");
+  }
+  return stack;
+}
+
+async function findSelectedStack(): Promise<string | undefined> {
+  const { askPulumi } = await import("../../operate/stack");
+  const name = (await askPulumi("stack", "--show-name").catch(() => "")).trim();
+
+  return name === "" ? undefined : name;
+}

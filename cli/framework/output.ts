@@ -1,0 +1,40 @@
+import { packaged } from "../../local/project-dir";
+import type { Progress } from "../../tools/progress";
+
+const npmAlias = /npm (?:run )?(start|preview|status|debug|contents|due|adopt|ui|compose|mirror)\b(?: --(?= |$))?/g;
+
+/** Rewrites `npm run COMMAND -- …` in a message for an installed package, where the npm aliases do not exist. */
+export function adaptInvocations(text: string): string {
+  return packaged ? text.replace(npmAlias, "npx consul-alicloud $1") : text;
+}
+
+/** Prints progress to stderr. On a terminal, the next line overwrites a transient one. */
+export const showProgress: Progress = (text, transient = false) => {
+  const line = adaptInvocations(text);
+  const { stderr } = process;
+
+  if (stderr.isTTY) {
+    const clearLine = "\r\x1b[K";
+    stderr.write(clearLine + (transient ? line.slice(0, stderr.columns - 1) : `${line}\n`));
+  } else if (line !== "") {
+    stderr.write(`${line}\n`);
+  }
+};
+
+/** Whether stdout is a terminal that shows colours. Honours NO_COLOR. */
+export function stdoutHasColours(): boolean {
+  return process.stdout.isTTY && process.stdout.hasColors();
+}
+
+/**
+ * Formats rows as lines with aligned columns.
+ * @param gap spaces between the widest cell of a column and the next column
+ */
+export function formatTable(rows: readonly (readonly string[])[], gap = 3): string[] {
+  const columnWidth = (column: number) => Math.max(...rows.map((row) => (row[column] ?? "").length));
+
+  return rows.map((row) => {
+    const cells = row.map((cell, column) => cell.padEnd(columnWidth(column) + gap));
+    return cells.join("").trimEnd();
+  });
+}

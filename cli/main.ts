@@ -1,0 +1,61 @@
+import { Command } from "@commander-js/extra-typings";
+import { ignoreExistingState } from "../local/git-ignore";
+import { packaged } from "../local/project-dir";
+import { version } from "../package.json";
+import { createAdoptCommand } from "./commands/adopt/command";
+import { createCompletionCommand } from "./commands/completion/command";
+import { composeCommand } from "./commands/compose/command";
+import { createContentsCommand } from "./commands/contents/command";
+import { createDebugCommand } from "./commands/debug/command";
+import { dueCommand } from "./commands/due/command";
+import { mirrorCommand } from "./commands/mirror/command";
+import { previewCommand } from "./commands/preview/command";
+import { startCommand } from "./commands/start/command";
+import { createStatusCommand } from "./commands/status/command";
+import { createUiCommand } from "./commands/ui/command";
+import { formatExamples, runCliAndExit, Subcommand } from "./framework/command";
+
+// Each command.ts holds only a definition and imports its implementation when it runs. Loading Pulumi takes most of a
+// second, which --help and usage errors should not wait for.
+
+export const subcommands: readonly Subcommand[] = [
+  startCommand,
+  previewCommand,
+  createStatusCommand(),
+  createDebugCommand(),
+  createUiCommand(),
+  createContentsCommand(),
+  dueCommand,
+  createAdoptCommand(),
+  mirrorCommand,
+  composeCommand,
+  createCompletionCommand(() => subcommands),
+];
+
+export function createProgram(): Command {
+  const examples = [
+    "consul-alicloud start --check",
+    "consul-alicloud status --stack prod",
+    "consul-alicloud help contents",
+  ];
+
+  return new Command("consul-alicloud")
+    .description("Run and operate HashiCorp Consul on Alibaba Cloud with Pulumi.")
+    .version(version)
+    .addHelpText("after", formatExamples(examples, "In a clone, `npm run COMMAND -- OPTIONS` does the same."));
+}
+
+export function main(): void {
+  if (packaged) excludeLocalStateFromGit();
+  runCliAndExit(createProgram(), subcommands);
+}
+
+/** A user's project may not ignore .local/, where earlier releases left private keys. */
+function excludeLocalStateFromGit(): void {
+  try {
+    ignoreExistingState(process.cwd());
+  } catch (error) {
+    // Commands that write nothing must still work in a read-only checkout.
+    process.stderr.write(`warning: cannot exclude the keys in .local/ from git: ${(error as Error).message}\n`);
+  }
+}

@@ -1,0 +1,7 @@
+// Entry point of the development commands in package.json: node hack/run.js COMMAND [OPTION...]
+// Plain JavaScript, because in a fresh clone nothing is installed yet.
+"use strict";
+
+require("../local/setup").setUp();
+require("../local/typescript");
+require("./main").main();
