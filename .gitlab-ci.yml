@@ -104,7 +104,7 @@ preview:
       allow=
       case ",$CI_MERGE_REQUEST_LABELS," in *,allow-replacement,*) allow=--allow ;; esac
       pulumi preview --stack "$STACK" --non-interactive --json --policy-pack policy >preview.json || failed=1
-      node --require sucrase/register/ts policy/precious.ts preview.json --stack "$STACK" --comment comment.md $allow || failed=1
+      node --require sucrase/register/ts policy/check-preview.ts preview.json --stack "$STACK" --comment comment.md $allow || failed=1
       [ ! -f comment.md ] || node --require sucrase/register/ts policy/comment.ts comment.md
       exit "$failed"
 
@@ -117,7 +117,7 @@ pages:
     - if: $CI_PIPELINE_SOURCE != "schedule" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH && $SITE_BASE
   script:
     - npm run site -- --base "$SITE_BASE" --sources "$CI_PROJECT_URL/-/blob/$CI_COMMIT_SHA"
-    - mv site/dist public
+    - mv hack/site/dist public
   artifacts:
     paths: [public]
 
@@ -167,7 +167,7 @@ pages:
       allow=
       if printf '%s\n' "$labels" | grep -qx allow-replacement; then allow=--allow; fi
       pulumi preview --stack "$STACK" --non-interactive --json --policy-pack policy >preview.json
-      node --require sucrase/register/ts policy/precious.ts preview.json --stack "$STACK" $allow
+      node --require sucrase/register/ts policy/check-preview.ts preview.json --stack "$STACK" $allow
     - pulumi up --stack "$STACK" --yes --non-interactive --suppress-outputs --policy-pack policy
 
 dev:

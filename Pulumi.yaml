@@ -7,7 +7,7 @@ runtime:
     # For faster previews, TypeScript is transpiled without type checking; `npm run check` checks the types.
     # Sucrase keeps line numbers, so stack traces need no source maps.
     typescript: false
-    nodeargs: --require ./local/typescript.js
+    nodeargs: --require ./lib/typescript-loader.js
 main: index.ts
 # No `config` here: `pulumi new` would write each answer, and each default, over the settings in the stack's own file.
 template:

@@ -1,7 +1,7 @@
 const tseslint = require("typescript-eslint");
 
-require("./local/typescript");
-const { userFolderGlobs } = require("./local/user-folders");
+require("./lib/typescript-loader");
+const { userFolderGlobs } = require("./hack/user-folders");
 
 module.exports = tseslint.config(
   // The template's package is there once somebody has made a program of it: test/system/package.test.ts compiles that one.
@@ -34,6 +34,6 @@ module.exports = tseslint.config(
     files: ["components/**", "stacks/**", "examples/**"],
     rules: { "no-new": "off" },
   },
-  { files: ["local/**", "lab/**", "tools/**", "test/**", "examples/**/*.js"], rules: { "no-console": "off" } },
+  { files: ["cli/**", "hack/**", "test/**", "examples/**/*.js"], rules: { "no-console": "off" } },
   { files: ["**/*.js", "**/*.cjs", "**/*.mjs"], ...tseslint.configs.disableTypeChecked },
 );

@@ -1,8 +1,8 @@
 import * as pulumi from "@pulumi/pulumi";
 import { explainCreateFailures } from "./components/create-failures";
-import { ecsApi } from "./components/ecs/ecs-api";
 import { exitWhenOrphaned, repairUncaughtStackTraces, withRejectionHandlers } from "./components/error-reporting";
 import { replaceDefaultProviders } from "./components/providers";
+import { ecsApi } from "./lib/alicloud/ecs-api";
 import { loadCloudConfig, loadSettings } from "./settings";
 import { createConsulStack } from "./stacks/consul";
 import { withReadme } from "./stacks/readme";

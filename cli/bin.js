@@ -7,8 +7,8 @@ const { join } = require("path");
 
 const isClone = existsSync(join(__dirname, "main.ts"));
 if (isClone) {
-  require("../local/setup").setUp();
-  require("../local/typescript");
+  require("./setup").setUp();
+  require("../lib/typescript-loader");
 }
 
 require(isClone ? "./main" : "../dist/cli/main").main();

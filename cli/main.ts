@@ -1,6 +1,4 @@
 import { Command } from "@commander-js/extra-typings";
-import { ignoreExistingState } from "../local/git-ignore";
-import { packaged } from "../local/project-dir";
 import { version } from "../package.json";
 import { createAdoptCommand } from "./commands/adopt/command";
 import { createCompletionCommand } from "./commands/completion/command";
@@ -14,6 +12,8 @@ import { startCommand } from "./commands/start/command";
 import { createStatusCommand } from "./commands/status/command";
 import { createUiCommand } from "./commands/ui/command";
 import { formatExamples, runCliAndExit, Subcommand } from "./framework/command";
+import { ignoreExistingState } from "./project/git-ignore";
+import { packaged } from "./project/paths";
 
 // Each command.ts holds only a definition and imports its implementation when it runs. Loading Pulumi takes most of a
 // second, which --help and usage errors should not wait for.

@@ -1,7 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
-import { AgentConfig, agentNode, Identity } from "../consul/config";
-import { ConsulNode, NodeLayout } from "../consul/node";
-import { swept } from "../consul/sweep";
+import { AgentConfig, buildAgentNode, NodeIdentity } from "../lib/consul/config";
+import { ConsulNode, NodeLayout } from "../lib/consul/node";
+import { addSweepScript } from "../lib/consul/sweep";
 
 /** The server outputs that an agent needs to join the cluster. */
 export interface JoinConfig {
@@ -24,11 +24,11 @@ export function combineJoinConfig(servers: JoinConfig): pulumi.Output<pulumi.Unw
 export function describeAgent(
   config: Omit<AgentConfig, "datacenter" | "retryJoin">,
   servers: JoinConfig,
-  identity: Identity,
+  identity: NodeIdentity,
   layout: NodeLayout,
 ): pulumi.Output<ConsulNode> {
   return combineJoinConfig(servers).apply(({ datacenter, retryJoin, caCertificate, ...secrets }) => {
-    const node = agentNode({ ...config, datacenter, retryJoin }, caCertificate, secrets, identity, layout);
-    return swept(node, layout);
+    const node = buildAgentNode({ ...config, datacenter, retryJoin }, caCertificate, secrets, identity, layout);
+    return addSweepScript(node, layout);
   });
 }

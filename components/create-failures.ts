@@ -116,5 +116,3 @@ function describeInstanceConflict({ instanceName, privateIp }: Inputs): Conflict
       "delete it with `aliyun ecs DeleteInstance --Force true --InstanceId ID`",
   };
 }
-
-export { formatCreateHint as remedyFor }; // ALIAS

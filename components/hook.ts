@@ -8,5 +8,3 @@ import { AsyncResource } from "async_hooks";
 export function createResourceHook(name: string, callback: pulumi.ResourceHookFunction): pulumi.ResourceHook {
   return new pulumi.ResourceHook(name, AsyncResource.bind(callback), { onDryRun: true });
 }
-
-export { createResourceHook as hookBeforeUpdate }; // ALIAS

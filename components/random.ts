@@ -1,6 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 import { RandomPassword } from "@pulumi/random/randomPassword";
-import { tokenUuid } from "../consul/secrets";
+import { formatTokenUuid } from "../lib/consul/secrets";
 
 /**
  * Generates secret hex digits. Uses RandomPassword because RandomBytes and RandomUuid put their result in the resource
@@ -21,5 +21,5 @@ export function createRandomHex(
 
 /** Generates the SecretID of an ACL token: a random, secret UUID. */
 export function createRandomToken(name: string, opts: pulumi.CustomResourceOptions): pulumi.Output<string> {
-  return pulumi.secret(createRandomHex(name, 32, opts).apply(tokenUuid));
+  return pulumi.secret(createRandomHex(name, 32, opts).apply(formatTokenUuid));
 }

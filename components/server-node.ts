@@ -1,6 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
-import { Identity, ServerConfig, serverNode } from "../consul/config";
-import { ConsulNode, NodeLayout } from "../consul/node";
+import { buildServerNode, NodeIdentity, ServerConfig } from "../lib/consul/config";
+import { ConsulNode, NodeLayout } from "../lib/consul/node";
 import { Trust } from "./trust";
 
 /**
@@ -11,7 +11,7 @@ export function describeServer(
   { servers, caCertificate, gossipKeys, managementToken }: Trust,
   serverName: string,
   config: ServerConfig,
-  identity: Identity,
+  identity: NodeIdentity,
   layout: NodeLayout,
 ): pulumi.Output<ConsulNode> {
   const server = servers.find(({ name }) => name === serverName);
@@ -20,7 +20,5 @@ export function describeServer(
   const { cert, key, agentToken } = server;
   return pulumi
     .output({ caCertificate, gossipKeys, cert, key, managementToken, agentToken })
-    .apply(({ caCertificate, ...secrets }) => serverNode(config, caCertificate, secrets, identity, layout));
+    .apply(({ caCertificate, ...secrets }) => buildServerNode(config, caCertificate, secrets, identity, layout));
 }
-
-export { describeServer as serverNodeOf }; // ALIAS

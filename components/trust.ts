@@ -4,9 +4,9 @@ import { CertRequest } from "@pulumi/tls/certRequest";
 import { LocallySignedCert } from "@pulumi/tls/locallySignedCert";
 import { PrivateKey } from "@pulumi/tls/privateKey";
 import { SelfSignedCert } from "@pulumi/tls/selfSignedCert";
-import { AclObject, serverAclObjects } from "../consul/acl";
-import { hasAcls } from "../consul/migration";
-import { gossipKey, uuid7Time } from "../consul/secrets";
+import { AclObject, buildServerAclObjects } from "../lib/consul/acl";
+import { areAclsEnabled } from "../lib/consul/migration";
+import { encodeGossipKey, parseUuid7Time } from "../lib/consul/secrets";
 import { Settings } from "../settings";
 import { createRandomHex, createRandomToken } from "./random";
 
@@ -33,7 +33,7 @@ export interface ServerTrust {
   readonly key: pulumi.Output<string>;
   /** Secret. */
   readonly agentToken: pulumi.Output<string>;
-  readonly certFrom: pulumi.Output<string>;
+  readonly certValidFrom: pulumi.Output<string>;
   readonly certExpires: pulumi.Output<string>;
 }
 
@@ -47,7 +47,7 @@ export interface Trust {
   /** The PEM bundle of all trusted CAs, ordered by generation. */
   readonly caCertificate: pulumi.Output<string>;
   /** The time from which the signing CA and all server certificates are valid. */
-  readonly certificatesFrom: pulumi.Output<string>;
+  readonly certificatesValidFrom: pulumi.Output<string>;
   /** Secret. */
   readonly managementToken: pulumi.Output<string>;
   /** Secret. The token that all client agents share. */
@@ -83,7 +83,7 @@ export function createTrust(name: string, args: TrustArgs, opts: pulumi.Componen
   const trustedCas = [signingCa, ...otherCas].sort((a, b) => a.generation - b.generation);
 
   const servers = args.servers.map((server) => createServerTrust(name, args, server, signingCa, parent));
-  const startDates = sortDates([signingCa.cert.validityStartTime, ...servers.map((server) => server.certFrom)]);
+  const startDates = sortDates([signingCa.cert.validityStartTime, ...servers.map((server) => server.certValidFrom)]);
   const serverEndDates = sortDates(servers.map((server) => server.certExpires));
 
   const agentToken = createRandomToken(`${name}-agent-token-${tokens.agentGeneration}`, { parent });
@@ -94,7 +94,7 @@ export function createTrust(name: string, args: TrustArgs, opts: pulumi.Componen
     gossipKey: primaryKey.key,
     gossipKeys: pulumi.all([primaryKey, ...secondaryKeys].map(({ key }) => key)),
     caCertificate: pulumi.all(trustedCas.map(({ cert }) => cert.certPem)).apply((pems) => pems.join("")),
-    certificatesFrom: startDates.apply((dates) => dates.at(-1) ?? ""),
+    certificatesValidFrom: startDates.apply((dates) => dates.at(-1) ?? ""),
     managementToken,
     agentToken,
     acl: buildAclObjects(args, servers, agentToken),
@@ -120,8 +120,8 @@ function buildAclObjects(
 
   const objects = pulumi.output({ servers: serverTokens, agents: [agentToken] }).apply((tokens) => {
     // Consul rejects policies and tokens while ACLs are disabled.
-    if (migration && !hasAcls(migration)) return [];
-    return serverAclObjects({ ...args, ...tokens, migrating: migration !== undefined });
+    if (migration && !areAclsEnabled(migration)) return [];
+    return buildServerAclObjects({ ...args, ...tokens, migrating: migration !== undefined });
   });
   return pulumi.secret(objects);
 }
@@ -138,9 +138,11 @@ function createGossipKey(
   // A version 7 UUID is the only resource of the random provider that records its creation time.
   const timestamp = new RandomUuid7(`${name}-gossip-since-${generation}`, {}, { parent });
   const lifetime = gossip.lifetimeDays * millisecondsPerDay;
-  const rotationDue = timestamp.result.apply((uuid) => new Date(uuid7Time(uuid).getTime() + lifetime).toISOString());
+  const rotationDue = timestamp.result.apply((uuid) =>
+    new Date(parseUuid7Time(uuid).getTime() + lifetime).toISOString(),
+  );
 
-  return { key: pulumi.secret(existingKey ?? hex.apply(gossipKey)), rotationDue };
+  return { key: pulumi.secret(existingKey ?? hex.apply(encodeGossipKey)), rotationDue };
 }
 
 function createCa(name: string, args: TrustArgs, generation: number, parent: pulumi.Resource): CertificateAuthority {
@@ -208,7 +210,7 @@ function createServerTrust(
     cert: cert.certPem,
     key: keyPem,
     agentToken: createRandomToken(`${name}-${server.name}-token`, { parent }),
-    certFrom: cert.validityStartTime,
+    certValidFrom: cert.validityStartTime,
     certExpires: cert.validityEndTime,
   };
 }

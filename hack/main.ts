@@ -3,15 +3,15 @@ import { runCliAndExit, Subcommand } from "../cli/framework/command";
 
 /** The development commands, by npm script name. Only the one that runs is loaded. */
 export const devCommands: Readonly<Record<string, () => Promise<{ readonly command: Subcommand }>>> = {
-  bench: () => import("../lab/bench/bench"),
-  drill: () => import("../lab/drill"),
-  expected: () => import("../local/expected"),
-  pictures: () => import("../lab/pictures/pictures"),
-  site: () => import("../site/site"),
-  "test:ahead": () => import("../test/ahead"),
-  "test:consul": () => import("../test/with-consul"),
-  tour: () => import("../lab/tour"),
-  translations: () => import("../site/translations"),
+  bench: () => import("./bench/command"),
+  drill: () => import("./drills/command"),
+  expected: () => import("./generate/command"),
+  pictures: () => import("./pictures/command"),
+  site: () => import("./site/command"),
+  "test:ahead": () => import("./test-ahead"),
+  "test:consul": () => import("./test-consul"),
+  tour: () => import("./tour/command"),
+  translations: () => import("./site/translations"),
 };
 
 export async function main(): Promise<void> {

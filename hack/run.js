@@ -2,6 +2,6 @@
 // Plain JavaScript, because in a fresh clone nothing is installed yet.
 "use strict";
 
-require("../local/setup").setUp();
-require("../local/typescript");
+require("../cli/setup").setUp();
+require("../lib/typescript-loader");
 require("./main").main();

@@ -4,5 +4,5 @@
 
 // Pulumi's language host registers ts-node, which would spend half a minute on type checking.
 delete require.extensions[".ts"];
-require("../local/typescript");
-require("../library/provider");
+require("../lib/typescript-loader");
+require("./provider");

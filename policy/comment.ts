@@ -91,6 +91,3 @@ if (require.main === module) {
       process.exitCode = 1;
     });
 }
-
-export { detectCommentApi as forge }; // ALIAS
-export { upsertComment as putComment }; // ALIAS

@@ -17,5 +17,3 @@ export function countDeletions(diff: string): number {
   const summaries = diff.matchAll(/^\S*contents\S*: (?:\d+ \w+, )*(\d+) removed$/gm);
   return [...summaries].reduce((sum, [, count]) => sum + Number(count), 0);
 }
-
-export { extractContentsDiff as contentsChange }; // ALIAS

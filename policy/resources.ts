@@ -117,6 +117,3 @@ export function collectStrings(value: unknown, key = ""): StringField[] {
   if (isRecord(value)) return Object.entries(value).flatMap(([childKey, child]) => collectStrings(child, childKey));
   return [];
 }
-
-export type { ResourceView as Seen }; // ALIAS
-export { getPath as at }; // ALIAS

@@ -299,6 +299,3 @@ function checkUiExposure({ type }: ResourceView, { environment }: StackSettings)
   if (environment !== "prod" || kind === undefined) return [];
   return [`${kind} resources are not allowed in prod: use kubectl port-forward to reach the UI`];
 }
-
-export { readStackSettings as stackSettings }; // ALIAS
-export { findViolations as violations }; // ALIAS

@@ -1,9 +1,9 @@
 import { dirname } from "path/posix";
 import { z } from "zod";
-import { snapshotMetricsKey } from "../consul/applications";
-import { reservedServices } from "../consul/logins";
+import { snapshotMetricsKey } from "../lib/consul/applications";
+import { reservedServices } from "../lib/consul/logins";
 import { contents } from "./contents";
-import { reportDuplicates, rule } from "./mistakes";
+import { reportDuplicates, rule } from "./validation";
 import { dnsLabel, flag, generation, list, text } from "./values";
 
 /** Compares case-insensitively, as Consul's catalog does. */

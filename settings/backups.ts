@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { bytes } from "./kubernetes-values";
-import { rule } from "./mistakes";
+import { rule } from "./validation";
 import { integer, text } from "./values";
 
 /** Extracts the ACK cluster ID from an OIDC provider ARN. Undefined if ACK did not create the provider. */

@@ -2,9 +2,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { existsSync, readFileSync } from "fs";
 import { homedir } from "os";
 import { join } from "path";
-
-/** A nested block of the alicloud provider's configuration, such as `assumeRole`, with the provider's field names. */
-export type ProviderBlock = Readonly<Record<string, string | number | undefined>>;
+import { ProviderBlock, ResolvedCloudConfig } from "../lib/alicloud/config";
 
 /** Modes of aliyun CLI profiles whose credentials are obtained at run time instead of being stored in the file. */
 const dynamicModes: readonly unknown[] = ["ChainableRamRoleArn", "CloudSSO", "External", "OAuth"];
@@ -23,26 +21,6 @@ const envFallbacks = {
 
 /** The provider settings that `loadCloudConfig` reads. */
 export const cloudKeys = [...Object.keys(envFallbacks), "endpoints", "assumeRole", "assumeRoleWithOidc"];
-
-interface ResolvedCloudConfig {
-  region: string;
-  /** host:port of the ECS API, if it is not the regional default. */
-  endpoint: string | undefined;
-  /** host:port of the STS API, which issues role credentials. */
-  stsEndpoint: string | undefined;
-  accessKey: string | undefined;
-  secretKey: string | undefined;
-  securityToken: string | undefined;
-  /** An aliyun CLI profile whose credentials the CLI's credentials library obtains at run time. */
-  profile: { name: string; file: string } | undefined;
-  credentialsUri: string | undefined;
-  ecsRoleName: string | undefined;
-  assumeRoleWithOidc: ProviderBlock | undefined;
-  assumeRole: ProviderBlock | undefined;
-}
-
-/** The region, endpoints and credentials for calling the ECS API directly, without the alicloud provider. */
-export type CloudConfig = { readonly region: string } & Readonly<Partial<ResolvedCloudConfig>>;
 
 /**
  * Resolves the alicloud provider's configuration as the provider does (docs/facts/cloud.md). Each value independently

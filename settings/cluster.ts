@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { podMetadata } from "./kubernetes-values";
-import { rule } from "./mistakes";
+import { rule } from "./validation";
 import { dnsLabel, flag, integer, ipv4, oneOf, secret, text } from "./values";
 
 export const clusterAccessError =

@@ -29,5 +29,3 @@ export function connectsThroughAgents({
 }): boolean {
   return servers === undefined || servers.platform === "existing";
 }
-
-export { connectsThroughAgents as throughAgents }; // ALIAS

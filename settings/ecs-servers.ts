@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { extraConfig } from "./extra-config";
 import { cidrContains, getAddressRange } from "./ip";
-import { IssueReporter, Path, rule } from "./mistakes";
+import { IssueReporter, Path, rule } from "./validation";
 import {
   cidr,
   cloudId,
@@ -236,7 +236,7 @@ function validateUiAccess({ ui, allowedCidrs }: EcsServers, report: IssueReporte
 
 const maxSecurityRules = 1000;
 
-/** Counts the most rules that components/ecs/network.ts can create. Agent nodes may need every port. */
+/** Counts the most rules that components/ecs/security-group.ts can create. Agent nodes may need every port. */
 function validateSecurityRuleCount({ nodes, allowedCidrs, grpc }: EcsServers, report: IssueReporter): void {
   const clusterPorts = 3; // RPC, TCP gossip and UDP gossip
   const apiPorts = grpc ? 2 : 1; // HTTPS and gRPC
@@ -301,5 +301,3 @@ function validateDiskCategories(
     validate(["nodes", i, "systemDiskCategory"], node.instanceType ?? instanceType, category);
   }
 }
-
-export { managedTagCount as ownTags }; // ALIAS

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { reportDuplicates, rule } from "./mistakes";
+import { reportDuplicates, rule } from "./validation";
 import { flag, gossipKey, ipv4, list, oneOf, secret, text } from "./values";
 
 const token = secret(text("an ACL token with no whitespace", /^[\x21-\x7e]+$/));
@@ -65,5 +65,3 @@ export const existingServers = z
       }
     }),
   );
-
-export { caCertificatePem as authority }; // ALIAS

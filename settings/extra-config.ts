@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { refusedConfig } from "../consul/extra-config";
-import { rule } from "./mistakes";
+import { validateExtraConfig } from "../lib/consul/extra-config";
+import { rule } from "./validation";
 
 /** Additional Consul configuration for servers or agents. Keys that this program manages are rejected. */
 export const extraConfig = (role: "server" | "agent") =>
@@ -8,7 +8,7 @@ export const extraConfig = (role: "server" | "agent") =>
     .record(z.string(), z.unknown(), { error: "must be a map of Consul configuration options" })
     .check(
       rule((config, report) => {
-        for (const { path, reason } of refusedConfig(config, role)) report(path, reason);
+        for (const { path, reason } of validateExtraConfig(config, role)) report(path, reason);
       }),
     )
     .default({})

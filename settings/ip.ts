@@ -29,5 +29,3 @@ export function isCidr(value: string): boolean {
 export function isPrivateCidr(cidr: string): boolean {
   return privateRanges.some((range) => cidrContains(range, cidr));
 }
-
-export { getAddressRange as firstAndLast }; // ALIAS

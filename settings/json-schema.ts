@@ -35,5 +35,3 @@ export function listSettings(parent: JsonSchema, parentKey = "", platform?: stri
     return schema.type === "object" ? children : [setting, ...children];
   });
 }
-
-export type { JsonSchema as Json }; // ALIAS

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { extraConfig } from "./extra-config";
 import { bytes, image, podMetadata, resources, secretName, tolerations } from "./kubernetes-values";
-import { rule } from "./mistakes";
+import { rule } from "./validation";
 import { cidr, expectedServerCount, flag, grpc, list, oneOf, stringMap, text } from "./values";
 
 const storage = z.strictObject({

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { rule } from "./mistakes";
+import { rule } from "./validation";
 import { list, oneOf, stringMap, text } from "./values";
 
 // Reusable schemas for Kubernetes values: quantities, images, tolerations and pod metadata.

@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { longestNames, reservedServices } from "../consul/logins";
+import { maxLoginNameLength, reservedServices } from "../lib/consul/logins";
 import { permissions } from "./apps";
-import { reportDuplicates, rule } from "./mistakes";
+import { reportDuplicates, rule } from "./validation";
 import { dnsLabel, list, text } from "./values";
 
 export const expectedApiServer =
@@ -30,8 +30,8 @@ const login = z
         if (services === undefined && reservedServices.includes(name)) {
           report(path, "requires `services`: by default this account could register the reserved service of that name");
         }
-        if (namespace.length + name.length > longestNames) {
-          report(path, `the namespace and service account names must total at most ${longestNames} characters`);
+        if (namespace.length + name.length > maxLoginNameLength) {
+          report(path, `the namespace and service account names must total at most ${maxLoginNameLength} characters`);
         }
       }
     }),

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { rule } from "./mistakes";
+import { rule } from "./validation";
 import { list, oneOf, text } from "./values";
 
 /** The values of `maintenance.days`, starting with Sunday. */
@@ -47,5 +47,3 @@ export const maintenance = z
       }
     }),
   );
-
-export { parseTimeOfDay as minutesOf }; // ALIAS

@@ -1,10 +1,10 @@
-import { whileMoving } from "../consul/migration";
-import { merged } from "../consul/tree";
+import { mergeConfig } from "../lib/consul/config-tree";
+import { getMigrationOverrides } from "../lib/consul/migration";
 import { dns } from "./cluster";
-import { rule, SettingsError, toValidationIssues } from "./mistakes";
 import { crossBlockRules } from "./rules";
 import { jsonSchema, ParsedSettings, PlainSettings, schema } from "./schema";
 import { describeUnknownKey } from "./suggestion";
+import { rule, SettingsError, toValidationIssues } from "./validation";
 
 /**
  * Validates settings and applies defaults.
@@ -45,10 +45,10 @@ function applyMigrationConfig(settings: ParsedSettings): Pick<ParsedSettings, "s
   const { servers, agents, migration, gossip } = settings;
   if (!migration || servers?.platform === "existing") return {};
 
-  const overrides = whileMoving(migration, gossip.existingKey !== undefined);
+  const overrides = getMigrationOverrides(migration, gossip.existingKey !== undefined);
   return {
-    servers: servers && { ...servers, extraConfig: merged(servers.extraConfig, overrides.servers) },
-    agents: agents && { ...agents, extraConfig: merged(agents.extraConfig, overrides.agents) },
+    servers: servers && { ...servers, extraConfig: mergeConfig(servers.extraConfig, overrides.servers) },
+    agents: agents && { ...agents, extraConfig: mergeConfig(agents.extraConfig, overrides.agents) },
   };
 }
 

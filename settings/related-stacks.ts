@@ -57,5 +57,3 @@ function readOtherSettings(file: string): z.output<typeof otherSettings> {
     throw new Error(`cannot check ${file} for keys that moved to that stack: ${(cause as Error).message}`, { cause });
   }
 }
-
-export { findRelatedContentsFolders as foldersOfRelatedStacks }; // ALIAS

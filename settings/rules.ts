@@ -1,12 +1,12 @@
-import { hasAcls } from "../consul/migration";
-import { serverPods } from "../consul/pod/pod";
-import { bindsPolicies, isNewer, oldestDeployed } from "../consul/releases";
+import { areAclsEnabled } from "../lib/consul/migration";
+import { listServerPods } from "../lib/consul/pod/pod";
+import { isNewer, oldestSupportedVersion, supportsPolicyBinding } from "../lib/consul/releases";
 import { parseRrsaClusterId } from "./backups";
-import { cluster as clusterSchema, clusterAccessError } from "./cluster";
-import { rejectUnquotedDates } from "./dates";
+import { clusterAccessError, cluster as clusterSchema } from "./cluster";
 import { expectedApiServer } from "./logins";
-import { IssueReporter, reportDuplicates } from "./mistakes";
 import type { ParsedSettings } from "./schema";
+import { rejectUnquotedDates } from "./unquoted-dates";
+import { IssueReporter, reportDuplicates } from "./validation";
 
 /** @param region alicloud:region, if set */
 type CrossBlockRule = (settings: ParsedSettings, report: IssueReporter, region: string | undefined) => void;
@@ -101,7 +101,7 @@ function validateStackLayout(
 }
 
 function validateMigrationAcls({ migration, apps, logins, monitoring }: ParsedSettings, report: IssueReporter): void {
-  if (!migration || hasAcls(migration)) return;
+  if (!migration || areAclsEnabled(migration)) return;
 
   for (const [key, block] of Object.entries({ apps, logins, monitoring })) {
     if (!block) continue;
@@ -110,8 +110,8 @@ function validateMigrationAcls({ migration, apps, logins, monitoring }: ParsedSe
 }
 
 function validateVersion({ version, servers }: ParsedSettings, report: IssueReporter): void {
-  if (!isNewer(oldestDeployed, version) || servers?.platform === "local") return;
-  report(["version"], `must be ${oldestDeployed} or later: older versions run only locally, to test upgrades`);
+  if (!isNewer(oldestSupportedVersion, version) || servers?.platform === "local") return;
+  report(["version"], `must be ${oldestSupportedVersion} or later: older versions run only locally, to test upgrades`);
 }
 
 function validateDownloadMirror({ downloadMirror, downloadSha256 }: ParsedSettings, report: IssueReporter): void {
@@ -186,7 +186,7 @@ function validateLogins({ version, servers, logins }: ParsedSettings, report: Is
   if (logins.apiServer === undefined && servers?.platform !== "kubernetes") {
     report(["logins", "apiServer"], `required unless the servers run on Kubernetes; must be ${expectedApiServer}`);
   }
-  if (servers && logins.namespaces.length > 0 && !bindsPolicies(version)) {
+  if (servers && logins.namespaces.length > 0 && !supportsPolicyBinding(version)) {
     report(["logins"], `requires Consul 1.18.0 or later (consul:version): ${version} cannot bind a policy to a login`);
   }
 }
@@ -236,7 +236,7 @@ function validateUniqueNodes({ servers, agents, migration }: ParsedSettings, rep
 function validateGateSkip({ servers, gate }: ParsedSettings, report: IssueReporter): void {
   if (servers?.platform === "existing") return;
 
-  const pods = servers?.platform === "kubernetes" ? serverPods(servers.count, "") : [];
+  const pods = servers?.platform === "kubernetes" ? listServerPods(servers.count, "") : [];
   const nodes = servers && "nodes" in servers ? servers.nodes : [];
   const serverNames = new Set([...pods, ...nodes].map(({ name }) => name));
   const expected =

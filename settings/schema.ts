@@ -1,18 +1,18 @@
 import type * as pulumi from "@pulumi/pulumi";
 import { z } from "zod";
-import { makers, pinnedVersion } from "../consul/releases";
+import { officialSources, pinnedVersion } from "../lib/consul/releases";
 import { agents, machines } from "./agents";
 import { apps } from "./apps";
 import { backups } from "./backups";
 import { cluster, dns } from "./cluster";
 import { contents, contentsAllowDeletions, contentsSecrets, secretKeys } from "./contents";
+import { certificates, gossip, tokens } from "./credentials";
 import { JsonSchema } from "./json-schema";
 import { imageRegistry, secretName } from "./kubernetes-values";
 import { logins } from "./logins";
 import { maintenance } from "./maintenance";
 import { monitoring } from "./monitoring";
 import { gate, migration, servers } from "./servers";
-import { certificates, gossip, tokens } from "./trust";
 import { consulVersion, dnsLabel, duration, integer, list, oneOf, text } from "./values";
 
 /** The schema of all settings. Rules that span several blocks are in rules.ts. */
@@ -29,7 +29,7 @@ export const schema = z.strictObject({
     // The URL is written into a systemd unit, so it must not contain credentials or systemd or shell metacharacters.
     /^https?:\/\/[\w.:~+-]+(\/[\w.~+-]+)*\/?$/,
   )
-    .default(makers.downloadMirror)
+    .default(officialSources.downloadMirror)
     .describe(
       "Base URL from which ECS servers download Consul. It must serve <version>/consul_<version>_linux_<arch>.zip and its SHA256SUMS file.",
     ),
@@ -40,7 +40,7 @@ export const schema = z.strictObject({
     .default("")
     .describe("SHA-256 checksum of the Consul zip file, in hex. If empty, the mirror's SHA256SUMS file is used."),
   imageRegistry: imageRegistry
-    .default(makers.imageRegistry)
+    .default(officialSources.imageRegistry)
     .describe(
       "Registry and namespace of the Consul image. Pods pull <imageRegistry>/consul:<version>. The default is on Docker Hub.",
     ),
@@ -129,7 +129,7 @@ export function jsonSchema(): JsonSchema {
   return z.toJSONSchema(schema, { io: "input", target: "draft-7" });
 }
 
-/** The last path segment of each setting that accepts a Pulumi output (library/with-outputs.ts). */
+/** The last path segment of each setting that accepts a Pulumi output (stacks/component/with-outputs.ts). */
 export type OutputSettingKey =
   | ("vpcId" | "vswitchId" | "imageId" | "image" | "ackClusterId" | "nodeSecurityGroupId" | "kubeconfig")
   | ("gossipKey" | "otherGossipKey" | "caCertificate" | "agentToken" | "managementToken");
@@ -172,5 +172,3 @@ export type DnsSettings = Settings["dns"];
 export type BackupsSettings = NonNullable<Settings["backups"]>;
 export type MaintenanceSettings = NonNullable<Settings["maintenance"]>;
 export type MonitoringSettings = NonNullable<Settings["monitoring"]>;
-
-export type { OutputSettingKey as FromResources }; // ALIAS

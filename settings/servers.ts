@@ -3,7 +3,7 @@ import { ecsServers } from "./ecs-servers";
 import { existingServers } from "./existing-servers";
 import { kubernetesServers } from "./kubernetes-servers";
 import { localServers } from "./local";
-import { rule } from "./mistakes";
+import { rule } from "./validation";
 import { dnsLabel, integer, ipv4, list, oneOf } from "./values";
 
 export const servers = z.discriminatedUnion(

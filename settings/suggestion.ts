@@ -1,6 +1,6 @@
 import { distance } from "fastest-levenshtein";
 import { JsonSchema, listSettings } from "./json-schema";
-import { formatPath, Path } from "./mistakes";
+import { formatPath, Path } from "./validation";
 
 interface Candidate {
   /** The text to compare with the unknown key. */

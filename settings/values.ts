@@ -1,8 +1,8 @@
 import { isIPv4 } from "net";
 import { z } from "zod";
-import { oldestDeployed, refusedRelease } from "../consul/releases";
+import { oldestSupportedVersion, validateRelease } from "../lib/consul/releases";
 import { isCidr, isPrivateCidr } from "./ip";
-import { rule } from "./mistakes";
+import { rule } from "./validation";
 
 // Reusable schemas for setting values. An `expected` parameter completes the error message "must be ...".
 // `.meta()` is copied into the JSON Schema, and its `title` is shown as the setting's type in docs/settings.md.
@@ -52,9 +52,9 @@ export const grpc = flag
   );
 
 export const consulVersion = text(
-  `a Consul Community Edition version, ${oldestDeployed} or later, such as 2.0.1`,
+  `a Consul Community Edition version, ${oldestSupportedVersion} or later, such as 2.0.1`,
   /^(1\.(1[3-9]|[2-9]\d)|2\.\d+)\.\d+$/,
-).refine((value) => !refusedRelease(value), { error: ({ input }) => refusedRelease(String(input)) });
+).refine((value) => !validateRelease(value), { error: ({ input }) => validateRelease(String(input)) });
 
 export function duration(expected = "a duration such as 30s, 15m or 8h"): z.ZodString {
   return text(expected, /^([1-9]\d*(\.\d+)?(ms|s|m|h))+$/).meta({ title: "duration" });

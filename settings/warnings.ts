@@ -1,4 +1,4 @@
-import { knownWeakness, makers } from "../consul/releases";
+import { getVulnerabilityWarning, officialSources } from "../lib/consul/releases";
 import type { Settings } from "./schema";
 
 /** Returns one line for each setting that is valid but risky, with its key, its value and the fix. */
@@ -7,12 +7,12 @@ export function collectWarnings(settings: Settings, region = ""): string[] {
   const warnings: string[] = [];
 
   // Local servers listen only on loopback, so they are not exposed.
-  const vulnerability = servers?.platform === "local" ? undefined : knownWeakness(version);
+  const vulnerability = servers?.platform === "local" ? undefined : getVulnerabilityWarning(version);
   if (vulnerability !== undefined) warnings.push(vulnerability);
 
   const isMainlandChina = region.startsWith("cn-") && region !== "cn-hongkong";
   const downloadsConsul = servers?.platform === "ecs";
-  const usesDefaultMirror = downloadMirror === makers.downloadMirror;
+  const usesDefaultMirror = downloadMirror === officialSources.downloadMirror;
 
   if (isMainlandChina && downloadsConsul && usesDefaultMirror) {
     warnings.push(
@@ -20,7 +20,7 @@ export function collectWarnings(settings: Settings, region = ""): string[] {
     );
   }
 
-  if (isMainlandChina && pullsFromImageRegistry(settings) && imageRegistry === makers.imageRegistry) {
+  if (isMainlandChina && pullsFromImageRegistry(settings) && imageRegistry === officialSources.imageRegistry) {
     warnings.push(
       `consul:imageRegistry ${imageRegistry} is on Docker Hub, which is slow or unreachable from ${region}. Run \`npm run mirror -- --image\` to copy the image to your own registry (docs/mainland.md)`,
     );

@@ -3,8 +3,8 @@ import { describeAgent } from "../components/agent-node";
 import { createKubernetesAgents } from "../components/kubernetes/agents";
 import { createClusterDns } from "../components/kubernetes/dns";
 import { getLocalLayout, LocalNode } from "../components/local/nodes";
-import { agentNodeId } from "../consul/config";
-import { getAgentExtraConfig } from "./existing";
+import { deriveAgentNodeId } from "../lib/consul/config";
+import { getAgentExtraConfig } from "./existing-servers";
 import { Servers } from "./servers";
 import { Stack } from "./stack";
 
@@ -29,7 +29,7 @@ export function createAgents({ settings, cluster }: Stack, servers: Servers): Ag
   if (agents?.platform === "local") {
     const config = { ...settings, ...agents, leaveOnStop: false, reconnectTimeout: "15m" };
     for (const { name, address } of agents.nodes) {
-      const identity = { name, address, id: agentNodeId(name) };
+      const identity = { name, address, id: deriveAgentNodeId(name) };
       new LocalNode(name, describeAgent(config, servers.outputs, identity, getLocalLayout(name)));
     }
   }

@@ -5,7 +5,7 @@ import { ClusterAccess } from "../components/kubernetes/cluster";
 import { createLoginConfigMaps, createLogins } from "../components/kubernetes/logins";
 import { createMonitoring } from "../components/kubernetes/monitoring";
 import { createSnapshotCronJob } from "../components/snapshots/cron-job";
-import { appRules, metricsRules, snapshotRules } from "../consul/applications";
+import { buildAppRules, metricsRules, snapshotRules } from "../lib/consul/applications";
 import { Settings } from "../settings";
 import { connectToConsul } from "./contents";
 import { ConsulOutputs } from "./outputs";
@@ -39,8 +39,8 @@ export function createTokens({ settings, scope, cluster }: Stack, servers: Serve
     const connect = connectToConsul(settings, servers);
     if (connect === undefined) return undefined;
 
-    const send = async () => (await connect()).send;
-    const args = { ...commonArgs, servers: { send, waitMinutes: gate.waitMinutes } };
+    const createClient = async () => (await connect()).send;
+    const args = { ...commonArgs, servers: { createClient, waitMinutes: gate.waitMinutes } };
     return new AccessTokens(name, args, { ...scope.opts, dependsOn });
   }
 
@@ -56,7 +56,7 @@ export function createTokens({ settings, scope, cluster }: Stack, servers: Serve
 function buildAppTokenHolder(app: NonNullable<Settings["apps"]>[number]): TokenHolder {
   return {
     name: app.name,
-    rules: appRules(app),
+    rules: buildAppRules(app),
     namespace: app.namespace,
     secretName: `${app.name}-consul-token`,
     generation: app.tokenGeneration,

@@ -1,16 +1,16 @@
 import * as pulumi from "@pulumi/pulumi";
-import { Cloud } from "../components/ecs/cloud";
-import { openNodesToServers } from "../components/ecs/network";
+import { allowGossipFromServers } from "../components/ecs/security-group";
 import { buildAppEnvironment } from "../components/kubernetes/app-environment";
 import { connectToCluster, getJobImage } from "../components/kubernetes/cluster";
-import { createPodTransport } from "../components/kubernetes/pod-way";
 import { Scope } from "../components/scope";
+import { Cloud } from "../lib/alicloud/cloud";
+import { createPodTransport } from "../lib/transport/pod-transport";
 import { Settings } from "../settings";
+import { buildMachineUserData } from "./agent-user-data";
 import { createAgents } from "./agents";
 import { buildAppOutputs, createAddOns, createTokens } from "./applications";
 import { createContents, loadContents } from "./contents";
 import { countDaysLeft, warnBeforeExpiry } from "./expiry";
-import { buildMachineUserData } from "./machines";
 import { ConsulOutputs, outputsVersion } from "./outputs";
 import { createServers } from "./servers";
 import { Stack } from "./stack";
@@ -34,7 +34,7 @@ export function createConsulStack(
 
   const servers = createServers(stack);
   const nodeSecurityGroupId = getNodeSecurityGroupId(settings);
-  if (nodeSecurityGroupId !== undefined) openNodesToServers(scope, nodeSecurityGroupId, servers.addresses);
+  if (nodeSecurityGroupId !== undefined) allowGossipFromServers(scope, nodeSecurityGroupId, servers.addresses);
 
   const agents = createAgents(stack, servers);
   const retired = servers.retire(agents.ready);
@@ -75,5 +75,3 @@ function getNodeSecurityGroupId({ servers, agents }: Settings): pulumi.Input<str
   if (servers?.platform === "ecs" && servers.nodeSecurityGroupId !== undefined) return servers.nodeSecurityGroupId;
   return agents?.platform === "kubernetes" ? agents.nodeSecurityGroupId : undefined;
 }
-
-export { createConsulStack as consulStack }; // ALIAS

@@ -1,18 +1,18 @@
 import * as pulumi from "@pulumi/pulumi";
-import { createRemoteClient } from "../components/contents/client";
-import { cloudAssistantLimits, execLimits } from "../components/contents/exchange";
 import { ContentsFolder } from "../components/contents/folder";
 import { ContentsSync } from "../components/contents/sync";
 import type { AccessTokens } from "../components/kubernetes/access-tokens";
+import { resolveOutput } from "../components/resolve-output";
 import type { Scope } from "../components/scope";
-import { resolveOutput } from "../components/value-of";
-import type { ConsulClient } from "../lib/consul-client";
+import type { ConsulClient } from "../lib/consul/client";
 import { configuredFolders, DesiredState, loadDesiredState } from "../lib/contents/desired";
 import { formatList } from "../lib/contents/format";
 import { ownerOf } from "../lib/contents/ledger";
+import { cloudAssistantLimits, execLimits } from "../lib/transport/batch-requests";
+import { createRemoteClient } from "../lib/transport/consul-client";
 import { Settings } from "../settings";
-import { throughAgents } from "../settings/contents";
-import { foldersOfRelatedStacks } from "../settings/related-stacks";
+import { connectsThroughAgents } from "../settings/contents";
+import { findRelatedContentsFolders } from "../settings/related-stacks";
 import type { Agents } from "./agents";
 import type { Servers } from "./servers";
 import { Stack } from "./stack";
@@ -25,7 +25,7 @@ export function loadContents(settings: Settings, scope: Scope): DesiredState | u
   const stack = pulumi.getStack();
   const owner = ownerOf(pulumi.getProject(), stack, scope.name);
   try {
-    const otherDirectories = foldersOfRelatedStacks(".", stack, settings);
+    const otherDirectories = findRelatedContentsFolders(".", stack, settings);
     const desired = loadDesiredState({ stack, owner, settings, sources, otherDirectories });
     // For a local cluster, `npm start` prints them.
     if (desired.warnings.length > 0 && settings.servers?.platform !== "local") {
@@ -53,7 +53,7 @@ export function createContents(
 ): void {
   const name = `${scope.name}-contents`;
   const connect = connectToConsul(settings, servers);
-  const ready = pulumi.all([servers.ready, throughAgents(settings) && agents.ready]).apply(([ready]) => ready);
+  const ready = pulumi.all([servers.ready, connectsThroughAgents(settings) && agents.ready]).apply(([ready]) => ready);
 
   const folders: ContentsFolder[] = [];
   const tokens: Record<string, pulumi.Output<string>> = {};
@@ -88,7 +88,7 @@ export function connectToConsul(
       transport,
       limits,
       token,
-      managementToken: throughAgents(settings) ? undefined : token,
+      managementToken: connectsThroughAgents(settings) ? undefined : token,
     });
   };
 }

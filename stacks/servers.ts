@@ -1,17 +1,17 @@
 import * as pulumi from "@pulumi/pulumi";
 import { createEcsServers } from "../components/ecs/servers";
-import { createAgentTransport } from "../components/kubernetes/pod-way";
 import { createKubernetesServers } from "../components/kubernetes/servers";
 import { getLocalLayout, LocalNode } from "../components/local/nodes";
 import { describeServer } from "../components/server-node";
-import { Way } from "../components/servers/way";
 import { createBackupBucket } from "../components/snapshots/bucket";
 import { createTrust, Trust } from "../components/trust";
-import { ports, ServerConfig } from "../consul/config";
-import { serverPodNames, serverPods } from "../consul/pod/pod";
-import { isNewer } from "../consul/releases";
+import { ports, ServerConfig } from "../lib/consul/config";
+import { listServerDnsNames, listServerPods } from "../lib/consul/pod/pod";
+import { isNewer } from "../lib/consul/releases";
+import { createAgentTransport } from "../lib/transport/pod-transport";
+import { Transport } from "../lib/transport/transport";
 import { ExistingServersSettings, ServersSettings } from "../settings";
-import { useExistingServers } from "./existing";
+import { useExistingServers } from "./existing-servers";
 import { ConsulOutputs, consulOutputs } from "./outputs";
 import { Stack } from "./stack";
 
@@ -35,7 +35,7 @@ export interface Servers {
   /** The servers' IP addresses, if the settings contain them. */
   readonly addresses: readonly string[];
   /** Runs commands on the servers, or on agents if this stack does not manage the servers. Undefined for local ones. */
-  readonly transport?: Pick<Way, "list" | "run"> | undefined;
+  readonly transport?: Pick<Transport, "list" | "run"> | undefined;
   /** The resources that must exist before anything sends a request to the servers. */
   readonly created: pulumi.Output<pulumi.Resource[]>;
   /** Like `created`, but resolves only when every server is healthy and runs the desired configuration. */
@@ -145,8 +145,8 @@ interface ServerEndpoint {
 
 function listEndpoints(servers: ManagedServersSettings, namespace: string): ServerEndpoint[] {
   if (servers.platform === "kubernetes") {
-    const pods = serverPods(servers.count, namespace);
-    return pods.map((pod) => ({ ...pod, addresses: [], dnsNames: serverPodNames(pod, namespace) }));
+    const pods = listServerPods(servers.count, namespace);
+    return pods.map((pod) => ({ ...pod, addresses: [], dnsNames: listServerDnsNames(pod, namespace) }));
   }
 
   return servers.nodes.map(({ name, address }) => ({ name, host: address, addresses: [address], dnsNames: [] }));
@@ -163,7 +163,7 @@ function deployServers(stack: Stack, servers: ManagedServersSettings, config: Se
 
     const args = { settings, config, trust, servers, cloud, roleName, apiForNodes };
     const ecs = createEcsServers(scope.name, args, scope.opts);
-    return { transport: ecs.way, created: ecs.exist, ready: ecs.ready, retire: ecs.retire };
+    return { transport: ecs.transport, created: ecs.exist, ready: ecs.ready, retire: ecs.retire };
   }
 
   if (servers.platform === "kubernetes") {

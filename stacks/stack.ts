@@ -1,9 +1,9 @@
 import * as pulumi from "@pulumi/pulumi";
-import { Cloud } from "../components/ecs/cloud";
 import { ClusterAccess } from "../components/kubernetes/cluster";
-import { createPodTransport } from "../components/kubernetes/pod-way";
 import { Scope } from "../components/scope";
-import { StackName } from "../consul/applications";
+import { Cloud } from "../lib/alicloud/cloud";
+import { StackName } from "../lib/consul/applications";
+import { createPodTransport } from "../lib/transport/pod-transport";
 import { Settings } from "../settings";
 
 /** The context that every part of a deployment is created in. */

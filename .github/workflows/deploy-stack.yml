@@ -60,7 +60,7 @@ jobs:
           labels=$(gh api "repos/$GITHUB_REPOSITORY/commits/$GITHUB_SHA/pulls" --jq '.[].labels[].name')
           allow=
           if printf '%s\n' "$labels" | grep -qx allow-replacement; then allow=--allow; fi
-          node --require sucrase/register/ts policy/precious.ts preview.json --stack "$STACK" $allow \
+          node --require sucrase/register/ts policy/check-preview.ts preview.json --stack "$STACK" $allow \
             --comment "$GITHUB_STEP_SUMMARY"
 
   up:

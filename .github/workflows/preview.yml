@@ -105,7 +105,7 @@ jobs:
         if: always() && hashFiles('preview.json') != ''
         env:
           ALLOW: ${{ contains(github.event.pull_request.labels.*.name, 'allow-replacement') && '--allow' || '' }}
-        run: node --require sucrase/register/ts policy/precious.ts preview.json --stack "$STACK" --comment comment.md $ALLOW
+        run: node --require sucrase/register/ts policy/check-preview.ts preview.json --stack "$STACK" --comment comment.md $ALLOW
       - name: Comment
         if: always() && hashFiles('comment.md') != ''
         env:

@@ -29,7 +29,7 @@ jobs:
           SOURCES: ${{ github.server_url }}/${{ github.repository }}/blob/${{ github.sha }}
       - uses: actions/upload-pages-artifact@fc324d3547104276b827a68afc52ff2a11cc49c9 # v5.0.0
         with:
-          path: site/dist
+          path: hack/site/dist
 
   deploy:
     needs: build

@@ -58,8 +58,8 @@ export async function resolveStack(argument: string | undefined, option: string 
 }
 
 async function findSelectedStack(): Promise<string | undefined> {
-  const { askPulumi } = await import("../../operate/stack");
-  const name = (await askPulumi("stack", "--show-name").catch(() => "")).trim();
+  const { runPulumi } = await import("../deployment/stack");
+  const name = (await runPulumi("stack", "--show-name").catch(() => "")).trim();
 
   return name === "" ? undefined : name;
 }

@@ -1,5 +1,5 @@
-import { packaged } from "../../local/project-dir";
-import type { Progress } from "../../tools/progress";
+import { packaged } from "../project/paths";
+import type { Progress } from "../tools/progress";
 
 const npmAlias = /npm (?:run )?(start|preview|status|debug|contents|due|adopt|ui|compose|mirror)\b(?: --(?= |$))?/g;
 

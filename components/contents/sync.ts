@@ -1,5 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
-import type { ConsulClient } from "../../lib/consul-client";
+import type { ConsulClient } from "../../lib/consul/client";
 import { DesiredState, resolveSecrets, secretsOf, SecretValues } from "../../lib/contents/desired";
 import { formatChanges, formatCounts, formatKept, formatResult } from "../../lib/contents/format";
 import { checkDeletions, checkKeyNames } from "../../lib/contents/guards";
@@ -7,8 +7,8 @@ import { DeclaredItem, digestOf, idOf } from "../../lib/contents/model";
 import { previewChanges, Revision } from "../../lib/contents/preview";
 import { sync } from "../../lib/contents/sync";
 import { withRejectionHandlers } from "../error-reporting";
-import { progress } from "../servers/way";
-import { resolveOutput } from "../value-of";
+import { logProgress } from "../progress";
+import { resolveOutput } from "../resolve-output";
 import type { ContentsFolder } from "./folder";
 import { beforeChange, throwRunError } from "./hooks";
 
@@ -85,7 +85,7 @@ async function runSync(name: string, client: ConsulClient, args: ContentsSyncArg
 
   const { written, kept } = await sync(client, resolveSecrets(args.desired, values), {
     tokens: values.tokens,
-    progress: (message) => progress(`${name}: ${message}`),
+    progress: (message) => logProgress(`${name}: ${message}`),
   });
   if (written.length + kept.length > 0) await pulumi.log.info(`${name}: ${formatResult(written, kept)}`);
 }

@@ -1,21 +1,21 @@
 import * as pulumi from "@pulumi/pulumi";
-import { certificateDates, revokeTokens } from "../../consul/machine/commands";
-import { UserData } from "../../consul/machine/user-data";
-import { sameVersion } from "../../consul/releases";
-import { validateTargetChange } from "../../consul/upgrade";
+import { Cloud } from "../../lib/alicloud/cloud";
+import { certificateDates, revokeTokens } from "../../lib/consul/commands";
+import { UserData } from "../../lib/consul/instance/user-data";
+import { isSameVersion } from "../../lib/consul/releases";
+import { validateTargetChange } from "../../lib/consul/upgrade";
 import { Settings } from "../../settings";
+import { createResourceHook } from "../hook";
+import { logProgress } from "../progress";
+import { resolveOutput } from "../resolve-output";
 import { RolloutArgs } from "../servers/args";
-import { changesSigningCa } from "../servers/generations";
 import { Rollout } from "../servers/rollout";
-import { logProgress } from "../servers/way";
-import { hookBeforeUpdate } from "../hook";
-import { valueOf } from "../value-of";
-import { findStoppingInputs, getUpdateEffect, InstanceDiff, logPlannedEffect, Tags } from "./change";
-import { Cloud } from "./cloud";
-import { createEcsTransport, EcsTransportArgs } from "./machine-way";
-import { ApplyMode, ServerUpdater } from "./server-change";
+import { changesSigningCa } from "../servers/rotation";
+import { findStoppingInputs, getUpdateEffect, InstanceDiff, logPlannedEffect, Tags } from "./instance-diff";
+import { ApplyMode, ServerUpdater } from "./server-updater";
+import { createEcsTransport, EcsTransportArgs } from "./transport";
 
-export interface EcsRolloutArgs extends EcsTransportArgs, Pick<RolloutArgs, "trust" | "pause"> {
+export interface EcsRolloutArgs extends EcsTransportArgs, Pick<RolloutArgs, "trust" | "pollIntervalMs"> {
   readonly cloud: Cloud;
   readonly name: string;
   readonly settings: RolloutArgs["settings"] & Pick<Settings, "downloadMirror" | "downloadSha256">;
@@ -26,44 +26,49 @@ export class EcsRollout extends Rollout {
   private readonly updater: ServerUpdater;
 
   constructor(private readonly args: EcsRolloutArgs) {
-    super({ ...args, way: createEcsTransport(args), askDates: certificateDates, revokeTokens });
+    super({ ...args, transport: createEcsTransport(args), certificateDatesCommand: certificateDates, revokeTokens });
     const { cloud, settings } = args;
-    this.updater = new ServerUpdater({ cloud, settings, transport: this.way, pollIntervalMs: args.pause });
+    this.updater = new ServerUpdater({
+      cloud,
+      settings,
+      transport: this.transport,
+      pollIntervalMs: args.pollIntervalMs,
+    });
   }
 
   /**
    * Creates the beforeUpdate hook for a server's instance. The hook applies the new configuration before Pulumi saves
    * the tags that record it. After a failure the old tags remain, so the next `pulumi up` tries again.
    */
-  updateHook(server: string, userData: pulumi.Output<UserData>): pulumi.ResourceHook {
+  createUpdateHook(server: string, userData: pulumi.Output<UserData>): pulumi.ResourceHook {
     const isPreview = pulumi.runtime.isDryRun();
     // Pulumi's state refers to hooks by name, so this name must never change.
     const hookName = `${this.args.name}-${server}-quorum-gate`;
 
-    return hookBeforeUpdate(hookName, async ({ oldInputs = {}, newInputs = {} }) => {
+    return createResourceHook(hookName, async ({ oldInputs = {}, newInputs = {} }) => {
       const oldTags = (oldInputs.tags ?? {}) as Tags;
       const newTags = (newInputs.tags ?? {}) as Tags;
       const error = validateTargetChange(oldTags, this.target);
-      if (error !== undefined && !this.gate.skips(server)) {
+      if (error !== undefined && !this.gate.isSkipped(server)) {
         throw new pulumi.RunError(`cannot update ${server}: ${error}`);
       }
 
       const diff = { oldTags, newTags, stoppingInputs: await findStoppingInputs(oldInputs, newInputs) };
       if (isPreview) logPlannedEffect(server, diff, userData);
-      else await this.updateServer(server, diff, await valueOf(userData));
+      else await this.updateServer(server, diff, await resolveOutput(userData));
     });
   }
 
   /** @param change what is being changed, for the error message */
-  untilSpared(server: string, oldTags: Tags, change: string): Promise<void> {
-    return this.gate.waitUntilSafeToStop(server, change, this.stepFrom(oldTags));
+  waitUntilSafeToStop(server: string, oldTags: Tags, change: string): Promise<void> {
+    return this.gate.waitUntilSafeToStop(server, change, this.getRotationStep(oldTags));
   }
 
   /** Returns the servers in update order. Those without an instance and those in gate.skip come first. */
-  order(): pulumi.Output<readonly string[]> {
-    const { names } = this.way;
+  getUpdateOrder(): pulumi.Output<readonly string[]> {
+    const { names } = this.transport;
     const sortServers = (missing: readonly string[]) => {
-      const first = names.filter((name) => missing.includes(name) || this.gate.skips(name));
+      const first = names.filter((name) => missing.includes(name) || this.gate.isSkipped(name));
       return [...first, ...names.filter((name) => !first.includes(name))];
     };
     if (pulumi.runtime.isDryRun()) return pulumi.output(sortServers([]));
@@ -82,19 +87,19 @@ export class EcsRollout extends Rollout {
    *
    * @param upToDate for each server, whether its instance matches the settings. `--target` can leave some unchanged.
    */
-  ready(
+  waitUntilReady(
     upToDate: readonly pulumi.Output<boolean>[],
     userData: readonly pulumi.Output<UserData>[],
   ): pulumi.Output<void> {
     if (pulumi.runtime.isDryRun()) return pulumi.output(undefined);
 
-    const skipped = this.way.names.filter((name) => this.gate.skips(name));
+    const skipped = this.transport.names.filter((name) => this.gate.isSkipped(name));
     if (skipped.length > 0) {
       void pulumi.log.warn(`skipping health checks for ${skipped.join(", ")}: listed as lost in consul:gate.skip`);
     }
 
     const ready = pulumi.output({ userData: [...userData], upToDate: [...upToDate] }).apply((resolved) => {
-      const updatedServers = this.way.names.filter((_, i) => resolved.upToDate[i] !== false);
+      const updatedServers = this.transport.names.filter((_, i) => resolved.upToDate[i] !== false);
       return this.verifyAndRepair(resolved.userData, updatedServers);
     });
     // The user data is secret, but the fact that the servers are healthy is not.
@@ -103,7 +108,7 @@ export class EcsRollout extends Rollout {
 
   private async listMissingServers(): Promise<string[]> {
     // If the ECS API fails, the quorum gate reports that as soon as it matters.
-    const instances = await this.way.list().catch(() => []);
+    const instances = await this.transport.list().catch(() => []);
     return instances.filter(({ status }) => status === "missing").map(({ name }) => name);
   }
 
@@ -112,12 +117,12 @@ export class EcsRollout extends Rollout {
     const effect = getUpdateEffect(oldTags, newTags, stoppingInputs);
     if (effect === "none") return;
 
-    await this.renewal.untilValid();
+    await this.renewal.waitUntilValid();
     // Certificates from a new CA must wait until all nodes trust it. Each server then gets its own in its turn, below.
     if (!changesSigningCa(oldTags, this.target)) await this.renewal.renewExpiring();
 
     const change = stoppingInputs.length > 0 ? stoppingInputs.join(", ") : "configuration";
-    const waitUntilSafeToStop = () => this.untilSpared(server, oldTags, change);
+    const waitUntilSafeToStop = () => this.waitUntilSafeToStop(server, oldTags, change);
     let mode: ApplyMode;
     if (effect === "reload") {
       // A reload stops nothing, so it needs no quorum check. It must still respect the order of a rotation.
@@ -132,7 +137,7 @@ export class EcsRollout extends Rollout {
       await this.updater.applyConfig(server, userData, mode, waitUntilSafeToStop);
     } catch (error) {
       // A server in gate.skip must not hold up the rollout. Later runs check its configuration again.
-      if (!this.gate.skips(server)) throw error;
+      if (!this.gate.isSkipped(server)) throw error;
       await pulumi.log.warn(`${(error as Error).message}; continuing because ${server} is listed in consul:gate.skip`);
     }
 
@@ -141,18 +146,18 @@ export class EcsRollout extends Rollout {
   }
 
   private async waitForRotationStep(server: string, oldTags: Tags): Promise<void> {
-    const rotationStep = this.stepFrom(oldTags);
+    const rotationStep = this.getRotationStep(oldTags);
     if (!rotationStep) return;
 
-    await this.gate.until(`cannot update ${server} (configuration)`, server, async () => {
-      const peers = this.gate.counted(await this.way.list(), server);
+    await this.gate.waitUntilUnblocked(`cannot update ${server} (configuration)`, server, async () => {
+      const peers = this.gate.filterActiveHosts(await this.transport.list(), server);
       return { reasons: await rotationStep(peers) };
     });
   }
 
   /** @param userData for all servers, in the order of their names */
   private async verifyAndRepair(userData: readonly UserData[], updatedServers: readonly string[]): Promise<void> {
-    const { names } = this.way;
+    const { names } = this.transport;
     const excluded = names.filter((name) => !updatedServers.includes(name));
     if (excluded.length > 0) {
       await pulumi.log.warn(`${excluded.join(", ")}: not updated by this run; run \`pulumi up\` without --target`);
@@ -165,11 +170,13 @@ export class EcsRollout extends Rollout {
     const drifted = outdated.filter((name) => updatedServers.includes(name));
     if (drifted.length === 0) return;
 
-    await this.renewal.untilValid();
+    await this.renewal.waitUntilValid();
     for (const server of drifted) {
       const desired = userData[names.indexOf(server)];
       if (!desired) continue;
-      await this.updater.applyConfig(server, desired, "reload", () => this.untilSpared(server, {}, "configuration"));
+      await this.updater.applyConfig(server, desired, "reload", () =>
+        this.waitUntilSafeToStop(server, {}, "configuration"),
+      );
     }
     await this.waitUntilHealthy(userData, updatedServers);
   }
@@ -183,16 +190,16 @@ export class EcsRollout extends Rollout {
     userData: readonly UserData[],
     mustBeCurrent: readonly string[],
   ): Promise<readonly string[]> {
-    const { names } = this.way;
+    const { names } = this.transport;
     const targetVersion = this.args.settings.version;
-    const expected = names.filter((name) => !this.gate.skips(name));
+    const expected = names.filter((name) => !this.gate.isSkipped(name));
     let outdated: readonly string[] = [];
 
-    await this.gate.untilWell("not all servers are healthy", undefined, async (cluster, hosts) => {
+    await this.gate.waitUntilHealthy("not all servers are healthy", undefined, async (cluster, hosts) => {
       const minQuorumIsWrong = cluster.minQuorum !== 0 && cluster.minQuorum !== names.length;
-      if (minQuorumIsWrong) await this.countServers(this.gate.counted(hosts));
+      if (minQuorumIsWrong) await this.setMinQuorum(this.gate.filterActiveHosts(hosts));
 
-      outdated = expected.filter((name) => cluster.runs.get(name) !== userData[names.indexOf(name)]?.config);
+      outdated = expected.filter((name) => cluster.configDigests.get(name) !== userData[names.indexOf(name)]?.config);
 
       const reasons: string[] = [];
       for (const name of expected) {
@@ -201,7 +208,8 @@ export class EcsRollout extends Rollout {
         if (isOutdated && !mustBeCurrent.includes(name)) continue;
 
         const version = cluster.versions.get(name) ?? targetVersion;
-        if (!sameVersion(version, targetVersion)) reasons.push(`${name} runs Consul ${version}, not ${targetVersion}`);
+        if (!isSameVersion(version, targetVersion))
+          reasons.push(`${name} runs Consul ${version}, not ${targetVersion}`);
         if (isOutdated) reasons.push(`${name} is not running its new configuration`);
       }
       return { reasons };
@@ -209,5 +217,3 @@ export class EcsRollout extends Rollout {
     return outdated;
   }
 }
-
-export { EcsRollout as MachineRollout }; // ALIAS

@@ -4,20 +4,20 @@ import { EcsDiskAttachment } from "@pulumi/alicloud/ecs/ecsDiskAttachment";
 import { Instance } from "@pulumi/alicloud/ecs/instance";
 import { SecurityGroup } from "@pulumi/alicloud/ecs/securityGroup";
 import * as pulumi from "@pulumi/pulumi";
-import { ServerConfig } from "../../consul/config";
-import { machineLayout } from "../../consul/machine/layout";
-import { encoded, renderUserData, UserData } from "../../consul/machine/user-data";
+import { Cloud } from "../../lib/alicloud/cloud";
+import { ServerConfig } from "../../lib/consul/config";
+import { getInstanceLayout } from "../../lib/consul/instance/layout";
+import { encodeUserData, renderUserData, UserData } from "../../lib/consul/instance/user-data";
+import { Transport } from "../../lib/transport/transport";
 import { EcsServersSettings, Settings } from "../../settings";
+import { waitUntilRegistered } from "../resolve-output";
+import { describeServer } from "../server-node";
 import { defaultPollIntervalMs } from "../servers/args";
-import { Transport } from "../servers/way";
-import { serverNodeOf } from "../server-node";
 import { Trust } from "../trust";
-import { registered } from "../value-of";
-import { getConfigTags, Tags } from "./change";
-import { Cloud } from "./cloud";
-import { createPlacementGuard, getSystemDiskCategory } from "./moves";
-import { createSecurityGroup } from "./network";
+import { getConfigTags, Tags } from "./instance-diff";
+import { createPlacementGuard, getSystemDiskCategory } from "./placement-guard";
 import { EcsRollout } from "./rollout";
+import { createSecurityGroup } from "./security-group";
 
 export interface EcsServersArgs {
   readonly settings: Settings;
@@ -32,7 +32,7 @@ export interface EcsServersArgs {
 }
 
 export interface EcsServers {
-  readonly way: Transport;
+  readonly transport: Transport;
   /** Depend on this to wait until the instances exist. */
   readonly exist: pulumi.Output<pulumi.Resource[]>;
   /** Depend on this to wait until every server is a healthy voter that runs its desired configuration. */
@@ -81,11 +81,11 @@ export function createEcsServers(
     tag: datacenterTag,
     settings,
     trust,
-    pause: defaultPollIntervalMs,
+    pollIntervalMs: defaultPollIntervalMs,
   });
 
   const guard = createPlacementGuard(name, servers, settings.gate.skip, (server) =>
-    rollout.untilSpared(server, {}, "instance or disk replacement"),
+    rollout.waitUntilSafeToStop(server, {}, "instance or disk replacement"),
   );
   const securityGroup = createSecurityGroup(
     name,
@@ -95,15 +95,15 @@ export function createEcsServers(
   const deploymentSet = createDeploymentSet(name, args, parent);
   const resources = createServersInOrder({ ...args, name, parent, rollout, securityGroup, deploymentSet, tags });
 
-  const ready = rollout.ready(
+  const ready = rollout.waitUntilReady(
     resources.map(({ upToDate }) => upToDate),
     resources.map(({ userData }) => userData),
   );
   return {
-    way: rollout.way,
+    transport: rollout.transport,
     exist: pulumi.output<pulumi.Resource[]>([parent]),
     ready: ready.apply((): pulumi.Resource[] => [parent]),
-    retire: (after) => rollout.retire(pulumi.all([ready, after])),
+    retire: (after) => rollout.cleanUpOldSecrets(pulumi.all([ready, after])),
   };
 }
 
@@ -129,7 +129,7 @@ function createDeploymentSet(
  */
 function createServersInOrder(context: Context): ServerResources[] {
   const { nodes } = context.servers;
-  const updateOrder = context.rollout.order();
+  const updateOrder = context.rollout.getUpdateOrder();
   const resources: ServerResources[] = [];
 
   for (const [index, node] of nodes.entries()) {
@@ -142,7 +142,7 @@ function createServersInOrder(context: Context): ServerResources[] {
 
       // A dependency against the usual order would stay in the state and break the next `pulumi up --target`. Wait for
       // the previous server without recording a dependency.
-      await registered(previous.attachment);
+      await waitUntilRegistered(previous.attachment);
       return [];
     });
     resources.push(createServer(node, context, dependsOn));
@@ -182,7 +182,7 @@ function createServer(
       httpTokens: servers.metadataTokens,
       keyName: servers.keyName,
       roleName,
-      userData: pulumi.secret(userData.apply(encoded)),
+      userData: pulumi.secret(userData.apply(encodeUserData)),
       // Keep the capacity reserved. If a stop releases it, there may be none left when the instance starts again.
       stoppedMode: "KeepCharging",
       // The digests reveal nothing. As secrets they would make all tags secret, and the update hook compares the tags.
@@ -192,7 +192,7 @@ function createServer(
       parent,
       protect: settings.protect,
       dependsOn,
-      hooks: { beforeUpdate: [rollout.updateHook(node.name, userData)] },
+      hooks: { beforeUpdate: [rollout.createUpdateHook(node.name, userData)] },
       // userData: the hook applies it while the instance runs, whereas the provider would stop the instance.
       // stoppedMode: ECS reports "Not-applicable" for a running instance, which would show up as a diff.
       ignoreChanges: ["userData", "stoppedMode"],
@@ -246,7 +246,7 @@ function buildUserData(
   { trust, config, settings }: Context,
 ): pulumi.Output<UserData> {
   const { managementToken, acl } = trust;
-  const consulNode = serverNodeOf(trust, node.name, config, node, machineLayout(settings.version));
+  const consulNode = describeServer(trust, node.name, config, node, getInstanceLayout(settings.version));
   const inputs = pulumi.output({ node: consulNode, diskId, managementToken, acl });
   return pulumi.secret(
     inputs.apply((resolved) => renderUserData({ ...settings, ...resolved, snapshots: settings.backups })),

@@ -2,11 +2,11 @@ import { Job } from "@pulumi/kubernetes/batch/v1/job";
 import { Secret } from "@pulumi/kubernetes/core/v1/secret";
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
-import { accessorId, AclObject } from "../../consul/acl";
-import { grantObjects, grantOwner, StackName } from "../../consul/applications";
-import { ports } from "../../consul/config";
-import { podLayout } from "../../consul/pod/pod";
-import { withApi } from "../../consul/scripts";
+import { AclObject, deriveAccessorId } from "../../lib/consul/acl";
+import { buildGrantObjects, getGrantOwner, StackName } from "../../lib/consul/applications";
+import { ports } from "../../lib/consul/config";
+import { podLayout } from "../../lib/consul/pod/pod";
+import { readApiScript } from "../../lib/consul/scripts";
 import { Settings } from "../../settings";
 import { createRandomToken } from "../random";
 import { Grants, GrantsArgs } from "../servers/grants";
@@ -77,7 +77,7 @@ export class AccessTokens extends pulumi.ComponentResource {
     }));
     const objects = pulumi
       .all([grants, extraObjects])
-      .apply(([grants, extraObjects]) => [...grantObjects(stackName, grants), ...extraObjects]);
+      .apply(([grants, extraObjects]) => [...buildGrantObjects(stackName, grants), ...extraObjects]);
 
     const applied = applyAclObjects(name, args, pulumi.secret(objects), this);
 
@@ -113,7 +113,7 @@ function applyAclObjects(
 ): pulumi.Resource {
   if ("job" in args) return createAclJob(name, args, objects, parent);
 
-  const grantsArgs = { ...args.servers, owner: grantOwner(args.stackName) };
+  const grantsArgs = { ...args.servers, owner: getGrantOwner(args.stackName) };
   return new Grants(`${name}-grants`, grantsArgs, objects, { parent, protect: args.protect });
 }
 
@@ -124,7 +124,7 @@ function createTokenSecret(
   token: pulumi.Output<string>,
   opts: pulumi.CustomResourceOptions,
 ): pulumi.Output<TokenReference> {
-  const tokenAccessorId = pulumi.unsecret(token.apply(accessorId));
+  const tokenAccessorId = pulumi.unsecret(token.apply(deriveAccessorId));
   if (namespace === undefined) {
     return tokenAccessorId.apply((id) => ({ namespace: "", secretName: "", key: "", accessorId: id }));
   }
@@ -147,7 +147,7 @@ function createAclJob(
   const { caCertificate, managementToken, serverUrls } = job.serverOutputs;
   const component = { name, namespace, labels, parent };
 
-  const files = caCertificate.apply((ca) => ({ "acl.sh": withApi("scripts/acl.sh"), "ca.pem": ca }));
+  const files = caCertificate.apply((ca) => ({ "acl.sh": readApiScript("scripts/acl.sh"), "ca.pem": ca }));
   const secretFiles = pulumi.all([objects, managementToken]).apply(([objects, token]): Record<string, string> => ({
     ...Object.fromEntries(objects.map(({ file, content }) => [file, content])),
     "management-token": token,
@@ -162,7 +162,7 @@ function createAclJob(
       { name: "CONSUL_HTTP_ADDR", value: urls.apply((urls) => urls.join(" ")) },
       { name: "CONSUL_CACERT", value: `${podLayout.configDir}/ca.pem` },
       { name: "CONSUL_HTTP_TOKEN_FILE", value: `${podLayout.secretDir}/management-token` },
-      { name: "ACL_OWNER", value: grantOwner(stackName) },
+      { name: "ACL_OWNER", value: getGrantOwner(stackName) },
     ],
     resources: { requests: { cpu: "10m", memory: "32Mi" }, limits: { memory: "64Mi" } },
     mounts: [...createFileMounts(component, files, secretFiles), buildTmpMount("Memory")],

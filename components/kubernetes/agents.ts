@@ -1,10 +1,10 @@
 import { DaemonSet } from "@pulumi/kubernetes/apps/v1/daemonSet";
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
-import { ports } from "../../consul/config";
-import { consulImage } from "../../consul/pod/image";
-import { leaderProbe, podCommand, podLayout } from "../../consul/pod/pod";
-import { readScript, withoutComments } from "../../consul/scripts";
+import { ports } from "../../lib/consul/config";
+import { resolveConsulImage } from "../../lib/consul/pod/image";
+import { buildLeaderProbe, buildPodCommand, podLayout } from "../../lib/consul/pod/pod";
+import { readScript, stripComments } from "../../lib/consul/scripts";
 import { KubernetesAgentsSettings, Settings } from "../../settings";
 import { describeAgent, JoinConfig } from "../agent-node";
 import { buildFieldRefEnvVar } from "./app-environment";
@@ -44,7 +44,7 @@ export function createKubernetesAgents(
 
   const identity = { name: "$(NODE_NAME)", address: "$(HOST_IP)" };
   const node = describeAgent({ ...settings, ...agents }, servers, identity, podLayout);
-  const command = pulumi.unsecret(node.apply(podCommand));
+  const command = pulumi.unsecret(node.apply(buildPodCommand));
   const files = pulumi.unsecret(node.apply((node) => getNodeFiles(node, "public")));
   const secretFiles = node.apply((node) => getNodeFiles(node, "secret"));
 
@@ -93,7 +93,7 @@ function buildAgentPodSpec(
 ): inputs.core.v1.PodSpec {
   return buildPodSpec({
     name: "consul",
-    image: consulImage(settings, agents.image),
+    image: resolveConsulImage(settings, agents.image),
     command,
     env: [
       nodeNameEnvVar,
@@ -125,7 +125,7 @@ function buildAgentPodSpec(
       hostPort: port,
     })),
     // No liveness probe: an agent that is waiting for its certificate opens no port, and must not be killed.
-    readinessProbe: buildReadinessProbe(leaderProbe(`http://$HOST_IP:${ports.http}`), {
+    readinessProbe: buildReadinessProbe(buildLeaderProbe(`http://$HOST_IP:${ports.http}`), {
       periodSeconds: 5,
       failureThreshold: 3,
     }),
@@ -138,10 +138,10 @@ function buildDataInitContainer(
   settings: Settings,
   { image, resources }: KubernetesAgentsSettings,
 ): inputs.core.v1.Container {
-  const script = withoutComments(readScript("pod/agent-data.sh"));
+  const script = stripComments(readScript("pod/agent-data.sh"));
   return {
     name: "prepare-data",
-    image: consulImage(settings, image).name,
+    image: resolveConsulImage(settings, image).name,
     command: ["/bin/sh", "-c", script, "agent-data.sh", dataDir, `${user}:${group}`],
     env: [nodeNameEnvVar],
     resources,

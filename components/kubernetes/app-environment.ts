@@ -1,6 +1,6 @@
 import { ConfigMap } from "@pulumi/kubernetes/core/v1/configMap";
 import * as pulumi from "@pulumi/pulumi";
-import { ports } from "../../consul/config";
+import { ports } from "../../lib/consul/config";
 import { AppAccess, EnvVar, TokenReference, tokenVariables } from "./app-access";
 import type { ClusterAccess } from "./cluster";
 import { buildLabels } from "./objects";
@@ -59,5 +59,3 @@ export function createAccessConfigMaps(appNamespaces: readonly string[], cluster
     new ConfigMap(`${scope.name}-access-${namespace}`, { metadata, data }, { ...scope.opts, provider });
   }
 }
-
-export { buildAppAccess as withEnvironment }; // ALIAS

@@ -2,12 +2,12 @@ import { getClusterCredentialOutput } from "@pulumi/alicloud/cs/getClusterCreden
 import { Namespace } from "@pulumi/kubernetes/core/v1/namespace";
 import { Provider } from "@pulumi/kubernetes/provider";
 import * as pulumi from "@pulumi/pulumi";
-import { consulImage } from "../../consul/pod/image";
+import { resolveConsulImage } from "../../lib/consul/pod/image";
+import { KubectlOptions } from "../../lib/transport/kubectl";
 import { ClusterSettings, Settings } from "../../settings";
 import { explicitProviders } from "../providers";
+import { resolveOutput } from "../resolve-output";
 import { Scope } from "../scope";
-import { resolveOutput } from "../value-of";
-import { KubectlOptions } from "./kubectl";
 import type { PodImage, PodMetadataSettings } from "./pod";
 
 /** Access to a Kubernetes cluster for Pulumi and for kubectl, and the namespace that Consul runs in. */
@@ -75,7 +75,7 @@ export function getJobImage(settings: Settings): PodImage {
   const { servers, agents } = settings;
   const serverImage = servers?.platform === "kubernetes" ? servers.image : undefined;
   const agentImage = agents?.platform === "kubernetes" ? agents.image : undefined;
-  return consulImage(settings, serverImage ?? agentImage);
+  return resolveConsulImage(settings, serverImage ?? agentImage);
 }
 
 function getKubeconfig(cluster: ClusterSettings, scope: Scope): pulumi.Input<string> | undefined {

@@ -1,6 +1,6 @@
 import { ConfigMapPatch } from "@pulumi/kubernetes/core/v1/configMapPatch";
 import * as pulumi from "@pulumi/pulumi";
-import { ports } from "../../consul/config";
+import { ports } from "../../lib/consul/config";
 import { DnsSettings } from "../../settings";
 import { ClusterAccess } from "./cluster";
 import { buildLabels, createComponent, createNodeLocalService } from "./objects";

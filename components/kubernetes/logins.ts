@@ -5,9 +5,9 @@ import { ClusterRoleBinding } from "@pulumi/kubernetes/rbac/v1/clusterRoleBindin
 import { Role } from "@pulumi/kubernetes/rbac/v1/role";
 import { RoleBinding } from "@pulumi/kubernetes/rbac/v1/roleBinding";
 import * as pulumi from "@pulumi/pulumi";
-import { AclObject } from "../../consul/acl";
-import { StackName } from "../../consul/applications";
-import { loginMethod, loginObjects } from "../../consul/logins";
+import { AclObject } from "../../lib/consul/acl";
+import { StackName } from "../../lib/consul/applications";
+import { buildLoginObjects, getAuthMethodName } from "../../lib/consul/logins";
 import { ClusterAccess } from "./cluster";
 import { buildLabels, Component, createComponent } from "./objects";
 
@@ -39,7 +39,7 @@ export function createLogins(cluster: ClusterAccess, stackName: StackName): pulu
   if (loginNamespaces.size === 0) return [];
 
   const objects = tokenSecret.data.apply((data: SecretData | undefined) =>
-    loginObjects(stackName, logins.namespaces, {
+    buildLoginObjects(stackName, logins.namespaces, {
       // The URL at which the Consul servers reach the API server.
       apiServer: logins.apiServer ?? "https://kubernetes.default.svc",
       caCertificate: decodeSecretValue(data, "ca.crt"),
@@ -106,7 +106,7 @@ export function createLoginConfigMaps(
 ): void {
   for (const namespace of new Set(settings.logins?.namespaces.map((login) => login.namespace))) {
     const metadata = { name: "consul-login", namespace, labels: buildLabels("logins") };
-    const data = { method: loginMethod(stackName) };
+    const data = { method: getAuthMethodName(stackName) };
     new ConfigMap(`${scope.name}-login-${namespace}`, { metadata, data }, { ...scope.opts, provider, dependsOn });
   }
 }

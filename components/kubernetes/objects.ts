@@ -3,7 +3,7 @@ import { ServiceAccount } from "@pulumi/kubernetes/core/v1/serviceAccount";
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
 import { basename } from "path";
-import { ConsulNode } from "../../consul/node";
+import { ConsulNode } from "../../lib/consul/node";
 import type { ClusterAccess } from "./cluster";
 
 /** The standard labels of a component's objects, which also select its pods. */

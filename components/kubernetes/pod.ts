@@ -2,7 +2,7 @@ import { ConfigMap } from "@pulumi/kubernetes/core/v1/configMap";
 import { Secret } from "@pulumi/kubernetes/core/v1/secret";
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
-import { podLayout } from "../../consul/pod/pod";
+import { podLayout } from "../../lib/consul/pod/pod";
 import { ClusterSettings } from "../../settings";
 import { Component, encodeSecretData } from "./objects";
 

@@ -1,25 +1,26 @@
 import * as pulumi from "@pulumi/pulumi";
-import { owners } from "../../consul/acl";
-import { podCertificateDates, putAcl } from "../../consul/machine/commands";
-import { stableJson } from "../../consul/node";
-import { refusedStep, Target } from "../../consul/upgrade";
+import { aclOwners } from "../../lib/consul/acl";
+import { applyAclObjects, podCertificateDates } from "../../lib/consul/commands";
+import { stableJson } from "../../lib/consul/node";
+import { RolloutTarget, validateTargetChange } from "../../lib/consul/upgrade";
+import { Host, runOnAnyHost } from "../../lib/transport/transport";
 import { createResourceHook } from "../hook";
+import { logProgress } from "../progress";
 import { RolloutArgs } from "../servers/args";
 import { Rollout } from "../servers/rollout";
-import { askOne, Machine, progress } from "../servers/way";
 import { Trust } from "../trust";
 
-export interface PodRolloutArgs extends Omit<RolloutArgs, "askDates" | "revokeTokens"> {
+export interface PodRolloutArgs extends Omit<RolloutArgs, "certificateDatesCommand" | "revokeTokens"> {
   readonly trust: RolloutArgs["trust"] & Pick<Trust, "acl">;
 }
 
 interface StatefulSetInputs {
-  readonly metadata: { readonly annotations?: Partial<Target> };
+  readonly metadata: { readonly annotations?: Partial<RolloutTarget> };
   readonly spec: object;
 }
 
 /** Prepares the cluster for the next step of a rotation. Resolves to the reasons why the rollout must wait. */
-type RotationStep = (hosts: readonly Machine[]) => Promise<readonly string[]>;
+type RotationStep = (hosts: readonly Host[]) => Promise<readonly string[]>;
 
 const updateBlocked = "cannot update the servers";
 
@@ -29,63 +30,67 @@ const updateBlocked = "cannot update the servers";
  */
 export class PodRollout extends Rollout {
   constructor(private readonly args: PodRolloutArgs) {
-    const revokeTokens = args.trust.acl.apply((objects) => putAcl(owners.agents, objects));
-    super({ ...args, askDates: podCertificateDates, revokeTokens });
+    const revokeTokens = args.trust.acl.apply((objects) => applyAclObjects(aclOwners.agents, objects));
+    super({ ...args, certificateDatesCommand: podCertificateDates, revokeTokens });
   }
 
   /** Creates the StatefulSet's `beforeUpdate` hook. It rejects a skipped upgrade or rotation step even in a preview. */
-  updateHook(name: string): pulumi.ResourceHook {
+  createUpdateHook(name: string): pulumi.ResourceHook {
     const isPreview = pulumi.runtime.isDryRun();
 
     return createResourceHook(name, async ({ oldInputs, newInputs }) => {
       const [before, after] = [oldInputs, newInputs] as [StatefulSetInputs, StatefulSetInputs];
       const deployed = before.metadata.annotations ?? {};
 
-      const stepError = refusedStep(deployed, this.target);
+      const stepError = validateTargetChange(deployed, this.target);
       if (stepError !== undefined && this.args.settings.gate.skip.length === 0) {
         throw new pulumi.RunError(`${updateBlocked}: ${stepError}`);
       }
 
       if (isPreview || stableJson(before.spec) === stableJson(after.spec)) return;
-      await this.mayRoll(deployed);
+      await this.waitUntilSafeToRoll(deployed);
     });
   }
 
   /**
    * Waits until the servers can be replaced one at a time. Also gives autopilot the desired number of servers, so that
-   * a server removed by a scale-down leaves the cluster permanently when it stops (consul/pod/before-stop.sh).
+   * a server removed by a scale-down leaves the cluster permanently when it stops (lib/consul/pod/before-stop.sh).
    * @param deployed the version and generations that the StatefulSet has now
    * @throws RunError with the cause and the fix. No pod has been changed in that case.
    */
-  async mayRoll(deployed: Partial<Target>): Promise<void> {
-    await this.renewal.untilValid();
+  async waitUntilSafeToRoll(deployed: Partial<RolloutTarget>): Promise<void> {
+    await this.renewal.waitUntilValid();
     await this.rejectExpiredCertificates();
 
-    const rotationStep = this.stepFrom(deployed);
-    if (this.way.names.every((name) => this.gate.skips(name))) {
+    const rotationStep = this.getRotationStep(deployed);
+    if (this.transport.names.every((name) => this.gate.isSkipped(name))) {
       await this.prepareWithoutGate(rotationStep);
       return;
     }
 
-    const prepare = async (_verdict: unknown, hosts: readonly Machine[]) => {
-      const activeHosts = this.gate.counted(hosts);
+    const prepare = async (_verdict: unknown, hosts: readonly Host[]) => {
+      const activeHosts = this.gate.filterActiveHosts(hosts);
       const reasons = (await rotationStep?.(activeHosts)) ?? [];
-      if (reasons.length === 0) await this.countServers(activeHosts);
+      if (reasons.length === 0) await this.setMinQuorum(activeHosts);
       return { reasons };
     };
-    await this.gate.untilWell(updateBlocked, undefined, prepare, { growing: true });
-    progress("servers: all are healthy voters");
+    await this.gate.waitUntilHealthy(updateBlocked, undefined, prepare, { beforeRestart: true });
+    logProgress("servers: all are healthy voters");
   }
 
   /** Applies the servers' ACL policies and tokens once `after` has resolved, and retries until that succeeds. */
-  acl(after: pulumi.Input<unknown>): pulumi.Output<void> {
+  applyAclObjects(after: pulumi.Input<unknown>): pulumi.Output<void> {
     const applied = pulumi.all([this.args.trust.acl, after]).apply(async ([objects]) => {
       if (pulumi.runtime.isDryRun()) return;
 
-      await this.gate.until("cannot apply the ACL policies and tokens", undefined, async () => {
+      await this.gate.waitUntilUnblocked("cannot apply the ACL policies and tokens", undefined, async () => {
         const runningHosts = await this.listRunningHosts();
-        const activeHosts = this.gate.counted(runningHosts);
-        await askOne(this.way, activeHosts.length > 0 ? activeHosts : runningHosts, putAcl(owners.servers, objects));
+        const activeHosts = this.gate.filterActiveHosts(runningHosts);
+        await runOnAnyHost(
+          this.transport,
+          activeHosts.length > 0 ? activeHosts : runningHosts,
+          applyAclObjects(aclOwners.servers, objects),
+        );
         return { reasons: [] };
       });
     });
@@ -93,7 +98,7 @@ export class PodRollout extends Rollout {
   }
 
   private async rejectExpiredCertificates(): Promise<void> {
-    const expiredServers = await this.renewal.expired();
+    const expiredServers = await this.renewal.findExpiredServers();
     if (expiredServers.length === 0) return;
 
     throw new pulumi.RunError(
@@ -109,7 +114,7 @@ export class PodRollout extends Rollout {
 
     const runningHosts = await this.listRunningHosts();
     try {
-      await this.countServers(runningHosts);
+      await this.setMinQuorum(runningHosts);
       await rotationStep?.(runningHosts);
     } catch (error) {
       const { message } = error as Error;
@@ -117,8 +122,8 @@ export class PodRollout extends Rollout {
     }
   }
 
-  private async listRunningHosts(): Promise<Machine[]> {
-    const hosts = await this.way.list();
+  private async listRunningHosts(): Promise<Host[]> {
+    const hosts = await this.transport.list();
     return hosts.filter(({ status }) => status === "Running");
   }
 }

@@ -1,7 +1,7 @@
 import { Service } from "@pulumi/kubernetes/core/v1/service";
 import { Ingress } from "@pulumi/kubernetes/networking/v1/ingress";
-import { ports } from "../../consul/config";
-import { apiService, serverSet } from "../../consul/pod/pod";
+import { ports } from "../../lib/consul/config";
+import { apiServiceName, serverStatefulSetName } from "../../lib/consul/pod/pod";
 import { KubernetesServersSettings } from "../../settings";
 import { Component, skipAwait } from "./objects";
 
@@ -37,7 +37,7 @@ export function createServerServices(
   const headless = new Service(
     `${name}-headless`,
     {
-      metadata: { name: serverSet, namespace, labels, annotations: skipAwait },
+      metadata: { name: serverStatefulSetName, namespace, labels, annotations: skipAwait },
       spec: {
         selector: labels,
         ports: getServerPorts(grpc).map(toServicePort),
@@ -53,7 +53,7 @@ export function createServerServices(
   const api = new Service(
     `${name}-api`,
     {
-      metadata: { name: apiService, namespace, labels, annotations: skipAwait },
+      metadata: { name: apiServiceName, namespace, labels, annotations: skipAwait },
       spec: { selector: labels, ports: [toServicePort(httpsPort)] },
     },
     { parent },

@@ -2,15 +2,15 @@ import { StatefulSet } from "@pulumi/kubernetes/apps/v1/statefulSet";
 import { PodDisruptionBudget } from "@pulumi/kubernetes/policy/v1/podDisruptionBudget";
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
-import { ports, ServerConfig } from "../../consul/config";
-import { ConsulNode } from "../../consul/node";
-import { consulImage } from "../../consul/pod/image";
-import { podCommand, podLayout, serverSet } from "../../consul/pod/pod";
-import { readScript, withApi, withoutComments } from "../../consul/scripts";
+import { ports, ServerConfig } from "../../lib/consul/config";
+import { ConsulNode } from "../../lib/consul/node";
+import { resolveConsulImage } from "../../lib/consul/pod/image";
+import { buildPodCommand, podLayout, serverStatefulSetName } from "../../lib/consul/pod/pod";
+import { readApiScript, readScript, stripComments } from "../../lib/consul/scripts";
+import { Transport } from "../../lib/transport/transport";
 import { KubernetesServersSettings } from "../../settings";
 import { describeServer } from "../server-node";
-import { usualPause } from "../servers/args";
-import { Way } from "../servers/way";
+import { defaultPollIntervalMs } from "../servers/args";
 import { Trust } from "../trust";
 import { buildFieldRefEnvVar } from "./app-environment";
 import { ClusterAccess } from "./cluster";
@@ -33,7 +33,7 @@ export interface KubernetesServersArgs {
   readonly cluster: ClusterAccess;
   readonly servers: KubernetesServersSettings;
   readonly config: ServerConfig;
-  readonly transport: Way;
+  readonly transport: Transport;
   readonly trust: Trust;
 }
 
@@ -50,18 +50,18 @@ export function createKubernetesServers(args: KubernetesServersArgs): Kubernetes
   const { settings } = cluster;
   const component = createComponent("KubernetesServers", "server", cluster);
   const { name, namespace, labels, parent } = component;
-  const rollout = new PodRollout({ way: transport, settings, trust, pause: usualPause });
+  const rollout = new PodRollout({ transport, settings, trust, pollIntervalMs: defaultPollIntervalMs });
 
   const identity = { name: "$(POD_NAME)", address: "$(POD_IP)" };
   const podNames = trust.servers.map((server) => server.name);
   const nodes = podNames.map((podName) => describeServer(trust, podName, config, identity, podLayout));
   // The command is the same for every server.
-  const command = pulumi.unsecret(pulumi.all(nodes).apply(([node]) => (node ? podCommand(node) : [])));
+  const command = pulumi.unsecret(pulumi.all(nodes).apply(([node]) => (node ? buildPodCommand(node) : [])));
 
   const { headless, api } = createServerServices(component, servers);
   const storage = createStorage(component, servers.storage, podNames, cluster.adoptingProvider);
   const mounts = [...createServerFileMounts(component, trust, nodes), storage.mount, buildTmpMount()];
-  const serviceAccountName = createServiceAccount(component, serverSet);
+  const serviceAccountName = createServiceAccount(component, serverStatefulSetName);
 
   // A server in consul:gate.skip may never become ready, and dependent resources must not wait for it.
   const skipsServers = settings.gate.skip.length > 0;
@@ -70,7 +70,7 @@ export function createKubernetesServers(args: KubernetesServersArgs): Kubernetes
   const statefulSet = new StatefulSet(
     name,
     {
-      metadata: { name: serverSet, namespace, labels, annotations },
+      metadata: { name: serverStatefulSetName, namespace, labels, annotations },
       spec: {
         serviceName: headless.metadata.name,
         replicas: podNames.length,
@@ -89,7 +89,7 @@ export function createKubernetesServers(args: KubernetesServersArgs): Kubernetes
     },
     {
       parent,
-      hooks: { beforeUpdate: [rollout.updateHook(`${name}-step`)] },
+      hooks: { beforeUpdate: [rollout.createUpdateHook(`${name}-step`)] },
       dependsOn: storage.claims,
       // The claims are separate resources. Changing the template would only force a replacement of the StatefulSet.
       ignoreChanges: ["spec.volumeClaimTemplates"],
@@ -99,12 +99,12 @@ export function createKubernetesServers(args: KubernetesServersArgs): Kubernetes
   );
   createDisruptionBudget(component);
 
-  const ready = rollout.acl([statefulSet.id, api.id]).apply((): pulumi.Resource[] => [parent]);
-  return { ready, retire: (after) => rollout.retire([ready, after]) };
+  const ready = rollout.applyAclObjects([statefulSet.id, api.id]).apply((): pulumi.Resource[] => [parent]);
+  return { ready, retire: (after) => rollout.cleanUpOldSecrets([ready, after]) };
 }
 
 function createDisruptionBudget({ name, namespace, labels, parent }: Component): void {
-  const metadata = { name: serverSet, namespace, labels };
+  const metadata = { name: serverStatefulSetName, namespace, labels };
   const spec = { maxUnavailable: 1, selector: { matchLabels: labels } };
   new PodDisruptionBudget(`${name}-budget`, { metadata, spec }, { parent });
 }
@@ -117,8 +117,8 @@ function createServerFileMounts(
   // The public files are the same for every server.
   const files = pulumi.output(nodes[0]).apply((node) => ({
     ...(node && getNodeFiles(node, "public")),
-    "ready.sh": withoutComments(readScript("pod/ready.sh")),
-    "before-stop.sh": withApi("pod/before-stop.sh"),
+    "ready.sh": stripComments(readScript("pod/ready.sh")),
+    "before-stop.sh": readApiScript("pod/before-stop.sh"),
   }));
 
   // A StatefulSet cannot mount a different Secret in each pod, so all servers share one. Its keys are `<pod>.<file>`,
@@ -157,7 +157,7 @@ function buildServerPodSpec(
 
   return buildPodSpec({
     name: "consul",
-    image: consulImage(cluster.settings, servers.image),
+    image: resolveConsulImage(cluster.settings, servers.image),
     command,
     env: [
       buildFieldRefEnvVar("POD_NAME", "metadata.name"),

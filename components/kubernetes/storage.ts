@@ -3,7 +3,7 @@ import { PersistentVolumeClaim } from "@pulumi/kubernetes/core/v1/persistentVolu
 import type { Provider } from "@pulumi/kubernetes/provider";
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
-import { podLayout, serverSet } from "../../consul/pod/pod";
+import { podLayout, serverStatefulSetName } from "../../lib/consul/pod/pod";
 import { KubernetesServersSettings } from "../../settings";
 import { Component, skipAwait } from "./objects";
 import { Mount } from "./pod";
@@ -18,7 +18,7 @@ export interface ServerStorage {
   readonly volumeClaimTemplates: inputs.core.v1.PersistentVolumeClaim[] | undefined;
 }
 
-const nfsClaimName = `${serverSet}-data`;
+const nfsClaimName = `${serverStatefulSetName}-data`;
 
 /**
  * Creates a PersistentVolumeClaim for each server, or one shared NFS volume with a directory for each server.

@@ -1,4 +1,4 @@
-import { serviceTtl } from "../../consul/config";
+import { serviceTtl } from "../../lib/consul/config";
 
 interface StubDomain {
   /** The IPv4 address of the consul-dns Service, with `:port` unless that is 53. CoreDNS does not accept a DNS name. */
@@ -37,5 +37,3 @@ export function renderStubDomainSnippet(domain: StubDomain): string {
 # - with \`import custom/*.server\` in its Corefile: consul:dns.coredns: patch lets \`pulumi up\` put it into coredns-custom
 ${renderStubDomain(domain)}`;
 }
-
-export { renderStubDomain as stubDomain }; // ALIAS

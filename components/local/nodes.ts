@@ -1,6 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
-import { AclObject } from "../../consul/acl";
-import { ConsulNode, NodeLayout } from "../../consul/node";
+import { AclObject } from "../../lib/consul/acl";
+import { ConsulNode, NodeLayout } from "../../lib/consul/node";
 
 /** The paths of a local node, relative to the directory in which it is started. */
 export function getLocalLayout(node: string): NodeLayout {
@@ -16,5 +16,3 @@ export class LocalNode extends pulumi.ComponentResource {
     super(LocalNode.type, name, { node: pulumi.secret(node), acl: pulumi.secret(acl) });
   }
 }
-
-export { getLocalLayout as localLayout }; // ALIAS

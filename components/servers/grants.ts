@@ -1,17 +1,18 @@
 import * as pulumi from "@pulumi/pulumi";
 import { setTimeout as sleep } from "timers/promises";
-import { AclObject } from "../../consul/acl";
-import { ConsulError, isSuccess, parseResponse, Request, Send } from "../../lib/consul-client";
-import { hookBeforeUpdate } from "../hook";
-import { valueOf } from "../value-of";
+import { AclObject } from "../../lib/consul/acl";
+import { ConsulError, isSuccess, parseResponse, Request, Send } from "../../lib/consul/client";
+import { NonRetryableError } from "../../lib/transport/transport";
+import { createResourceHook } from "../hook";
+import { logProgress } from "../progress";
+import { resolveOutput } from "../resolve-output";
 import { defaultPollIntervalMs } from "./args";
-import { logProgress, NonRetryableError } from "./way";
 
 export interface GrantsArgs {
   /** The owner label in the descriptions of these policies and tokens. */
   readonly owner: string;
   /** Creates a client for the servers' HTTP API. */
-  readonly send: () => Promise<Send>;
+  readonly createClient: () => Promise<Send>;
   /** How long to retry if the servers do not respond. New servers take minutes to start. */
   readonly waitMinutes: number;
 }
@@ -46,8 +47,8 @@ export class Grants extends pulumi.ComponentResource {
     opts: pulumi.ComponentResourceOptions,
   ) {
     const isPreview = pulumi.runtime.isDryRun();
-    const hook = hookBeforeUpdate(name, async () => {
-      if (!isPreview) await syncWithRetry(name, args, await valueOf(objects));
+    const hook = createResourceHook(name, async () => {
+      if (!isPreview) await syncWithRetry(name, args, await resolveOutput(objects));
     });
     const grants = pulumi.unsecret(objects.apply((resolved) => resolved.map(omitSecret)));
 
@@ -64,7 +65,7 @@ async function syncWithRetry(name: string, args: GrantsArgs, objects: readonly A
   const deadline = Date.now() + args.waitMinutes * 60_000;
   for (;;) {
     try {
-      await syncGrants(await args.send(), args.owner, objects);
+      await syncGrants(await args.createClient(), args.owner, objects);
       return;
     } catch (error) {
       const { message } = error as Error;
@@ -123,5 +124,3 @@ async function listAclObjects(send: Send): Promise<Map<string, ExistingAclObject
   }
   return objects;
 }
-
-export { syncGrants as putGrants }; // ALIAS

@@ -1,15 +1,16 @@
 import * as pulumi from "@pulumi/pulumi";
 import { setTimeout as sleep } from "timers/promises";
-import { trustPattern } from "../../consul/config";
-import { Command, removeOtherKeys, unwanted } from "../../consul/machine/commands";
-import { getRolloutTarget, RolloutTarget } from "../../consul/upgrade";
-import { printed, withoutTokenText } from "../../consul/without-token";
-import { valueOf } from "../value-of";
+import { Command, findStaleCredentials, removeOtherKeys } from "../../lib/consul/commands";
+import { buildTrustPattern } from "../../lib/consul/config";
+import { getRolloutTarget, RolloutTarget } from "../../lib/consul/upgrade";
+import { formatMissingTokenWarning, parseLabeledLines } from "../../lib/consul/without-token";
+import { findOutdatedAgents, Host, runOnAnyHost, Transport } from "../../lib/transport/transport";
+import { logProgress } from "../progress";
+import { resolveOutput } from "../resolve-output";
 import { RolloutArgs } from "./args";
-import { QuorumGate } from "./gate";
-import { planRotationStep, RotationStep } from "./generations";
-import { CertificateRenewal } from "./renewal";
-import { findOutdatedAgents, Host, logProgress, runOnAnyHost, Transport } from "./way";
+import { CertificateRenewal } from "./certificate-renewal";
+import { QuorumGate } from "./quorum-gate";
+import { planRotationStep, RotationStep } from "./rotation";
 
 /** How often to recheck agents that look outdated. A restarted agent takes a few seconds to update the catalog. */
 const outdatedAgentRetries = 5;
@@ -18,12 +19,12 @@ const outdatedAgentRetries = 5;
 export class Rollout {
   /** The desired version and generations. The platform stores them, and the next update compares against them. */
   readonly target: RolloutTarget;
-  readonly way: Transport;
+  readonly transport: Transport;
   protected readonly gate: QuorumGate;
   protected readonly renewal: CertificateRenewal;
 
   constructor(private readonly baseArgs: RolloutArgs) {
-    this.way = baseArgs.way;
+    this.transport = baseArgs.transport;
     this.target = getRolloutTarget(baseArgs.settings);
     this.renewal = new CertificateRenewal(baseArgs);
     this.gate = new QuorumGate(baseArgs, this.renewal);
@@ -34,7 +35,7 @@ export class Rollout {
    * needs one, possibly in another stack, logs a warning and leaves the cleanup to the next `pulumi up`.
    * @param after resolves when everything else has been updated
    */
-  retire(after: pulumi.Input<unknown>): pulumi.Output<void> {
+  cleanUpOldSecrets(after: pulumi.Input<unknown>): pulumi.Output<void> {
     const isPreview = pulumi.runtime.isDryRun();
     // Start the check now, so that it overlaps with the rollout. It fails on the first deployment, which has no servers
     // yet, and is then repeated below.
@@ -52,22 +53,22 @@ export class Rollout {
   }
 
   /** @param current the target that the last update stored, for one server or for all */
-  protected stepFrom(current: Partial<RolloutTarget>): RotationStep | undefined {
+  protected getRotationStep(current: Partial<RolloutTarget>): RotationStep | undefined {
     return planRotationStep(this.baseArgs, current, this.target);
   }
 
   /** Sets autopilot's min_quorum to the desired number of servers. */
-  protected async countServers(hosts: readonly Host[]): Promise<void> {
-    const count = this.way.names.length;
-    await runOnAnyHost(this.way, hosts, [{ script: "machine/autopilot.sh", args: [String(count)] }]);
+  protected async setMinQuorum(hosts: readonly Host[]): Promise<void> {
+    const count = this.transport.names.length;
+    await runOnAnyHost(this.transport, hosts, [{ script: "instance/autopilot.sh", args: [String(count)] }]);
     logProgress(`autopilot: min_quorum is now ${count}`);
   }
 
   /** Warns about the services that ACLs will deny once the migration is complete. Best effort. */
   private async warnAboutServicesWithoutToken(): Promise<void> {
     const output = await this.runOnActiveServer([{ script: "scripts/without-token.sh", args: [] }]).catch(() => "");
-    const services = printed("without-token", output);
-    if (services.length > 0) await pulumi.log.warn(withoutTokenText(services));
+    const services = parseLabeledLines("without-token", output);
+    if (services.length > 0) await pulumi.log.warn(formatMissingTokenWarning(services));
   }
 
   /** Whether the cluster may still hold a gossip key or an agent token that is no longer in the settings. */
@@ -77,30 +78,30 @@ export class Rollout {
     if (hasBeenRotated) return true;
 
     // A first rotation that was interrupted or rolled back may have left a secret behind. Only the cluster knows.
-    const gossipKeys = await valueOf(trust.gossipKeys);
-    const agentToken = await valueOf(trust.agentToken);
-    const output = await this.runOnActiveServer(unwanted(gossipKeys, agentToken));
+    const gossipKeys = await resolveOutput(trust.gossipKeys);
+    const agentToken = await resolveOutput(trust.agentToken);
+    const output = await this.runOnActiveServer(findStaleCredentials(gossipKeys, agentToken));
     return output !== "";
   }
 
   /** Avoids servers in gate.skip: one may still have an old token in its files, and would revoke the current one. */
   private async runOnActiveServer(command: Command): Promise<string> {
-    const hosts = this.gate.counted(await this.way.list());
-    return runOnAnyHost(this.way, hosts, command);
+    const hosts = this.gate.filterActiveHosts(await this.transport.list());
+    return runOnAnyHost(this.transport, hosts, command);
   }
 
   private async removeOldSecrets(revokeCommand: Command): Promise<void> {
     const { trust } = this.baseArgs;
-    const caCertificate = await valueOf(trust.caCertificate);
-    const gossipKeys = await valueOf(trust.gossipKeys);
-    const agentToken = await valueOf(trust.agentToken);
-    const hosts = this.gate.counted(await this.way.list());
-    const pattern = trustPattern(caCertificate, { gossipKeys, agentToken });
+    const caCertificate = await resolveOutput(trust.caCertificate);
+    const gossipKeys = await resolveOutput(trust.gossipKeys);
+    const agentToken = await resolveOutput(trust.agentToken);
+    const hosts = this.gate.filterActiveHosts(await this.transport.list());
+    const pattern = buildTrustPattern(caCertificate, { gossipKeys, agentToken });
 
-    let outdated = await findOutdatedAgents(this.way, hosts, pattern);
+    let outdated = await findOutdatedAgents(this.transport, hosts, pattern);
     for (let retry = 0; outdated.length > 0 && retry < outdatedAgentRetries; retry++) {
-      await sleep(this.baseArgs.pause);
-      outdated = await findOutdatedAgents(this.way, hosts, pattern);
+      await sleep(this.baseArgs.pollIntervalMs);
+      outdated = await findOutdatedAgents(this.transport, hosts, pattern);
     }
 
     if (outdated.length > 0) {

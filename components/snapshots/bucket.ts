@@ -4,7 +4,7 @@ import { Policy } from "@pulumi/alicloud/ram/policy";
 import { Role } from "@pulumi/alicloud/ram/role";
 import { RolePolicyAttachment } from "@pulumi/alicloud/ram/rolePolicyAttachment";
 import * as pulumi from "@pulumi/pulumi";
-import { stableJson } from "../../consul/node";
+import { stableJson } from "../../lib/consul/node";
 import { Settings } from "../../settings";
 import { Scope } from "../scope";
 
@@ -160,5 +160,3 @@ function describeUploader({ backups, cluster, datacenter, servers }: Settings): 
 function renderPolicyDocument(statement: object): string {
   return stableJson({ Version: "1", Statement: [statement] });
 }
-
-export { buildRrsaTrustStatement as trustServiceAccount }; // ALIAS

@@ -2,10 +2,10 @@ import { CronJob } from "@pulumi/kubernetes/batch/v1/cronJob";
 import { PersistentVolumeClaim } from "@pulumi/kubernetes/core/v1/persistentVolumeClaim";
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
-import { ports } from "../../consul/config";
-import { apiService, podLayout } from "../../consul/pod/pod";
-import { readScript, withoutComments } from "../../consul/scripts";
-import { cronSchedule, snapshotArguments } from "../../consul/snapshots/snapshots";
+import { ports } from "../../lib/consul/config";
+import { apiServiceName, podLayout } from "../../lib/consul/pod/pod";
+import { readScript, stripComments } from "../../lib/consul/scripts";
+import { buildSnapshotArgs, formatCronSchedule } from "../../lib/consul/snapshots/snapshots";
 import { TokenReference } from "../kubernetes/app-access";
 import { ClusterAccess, getJobImage } from "../kubernetes/cluster";
 import { createComponent, createServiceAccount, skipAwait } from "../kubernetes/objects";
@@ -57,16 +57,19 @@ export function createSnapshotCronJob(
   );
   const bucket = createBackupBucket(settings, cluster.scope);
 
-  const scripts: Record<string, string> = { "snapshot.sh": withoutComments(readScript("snapshots/snapshot.sh")) };
-  if (bucket) scripts["oss-put.sh"] = withoutComments(readScript("snapshots/oss-put.sh"));
+  const scripts: Record<string, string> = { "snapshot.sh": stripComments(readScript("snapshots/snapshot.sh")) };
+  if (bucket) scripts["oss-put.sh"] = stripComments(readScript("snapshots/oss-put.sh"));
   const files = caCertificate.apply((ca) => ({ ...scripts, "ca.pem": ca }));
 
   const podSpec = buildPodSpec({
     name: "snapshot",
     image: getJobImage(settings),
-    command: ["/bin/sh", `${podLayout.configDir}/snapshot.sh`, ...snapshotArguments(snapshotDirectory, backups)],
+    command: ["/bin/sh", `${podLayout.configDir}/snapshot.sh`, ...buildSnapshotArgs(snapshotDirectory, backups)],
     env: [
-      { name: "CONSUL_HTTP_ADDR", value: pulumi.interpolate`https://${apiService}.${namespace}.svc:${ports.https}` },
+      {
+        name: "CONSUL_HTTP_ADDR",
+        value: pulumi.interpolate`https://${apiServiceName}.${namespace}.svc:${ports.https}`,
+      },
       { name: "CONSUL_CACERT", value: `${podLayout.configDir}/ca.pem` },
       { name: "CONSUL_HTTP_TOKEN_FILE", value: `${podLayout.secretDir}/token` },
       ...(bucket ? buildUploadEnvVars(cluster, bucket) : []),
@@ -91,7 +94,7 @@ export function createSnapshotCronJob(
     {
       metadata: { name: snapshotServiceAccount, namespace, labels },
       spec: {
-        schedule: cronSchedule(backups),
+        schedule: formatCronSchedule(backups),
         timeZone: "Etc/UTC",
         concurrencyPolicy: "Forbid",
         startingDeadlineSeconds: 600,

@@ -1,12 +1,12 @@
 import { chunk } from "../collections";
-import { isSuccess, Response, Send } from "../consul-client";
+import { isSuccess, Response, Send } from "../consul/client";
 import { fingerprint, isEquivalent } from "./compare";
 import type { DesiredState } from "./desired";
 import { Ledger, LedgerRecord, saveLedger } from "./ledger";
 import { idOf, indexById, Kind, LiveItem } from "./model";
-import { isWrite, Step } from "./step";
 import { confirmedRecord, pendingRecord } from "./records";
 import { nodeOf } from "./registration";
+import { isWrite, Step } from "./step";
 import { readItems, stores } from "./stores";
 import { removeEmptyNodes } from "./stores/services";
 import type { Write } from "./stores/store";

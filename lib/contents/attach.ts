@@ -1,4 +1,4 @@
-import type { Send } from "../consul-client";
+import type { Send } from "../consul/client";
 import type { DesiredState } from "./desired";
 import { allShards, loadLedger, saveLedger } from "./ledger";
 import { DeclaredItem, idOf, indexById, ItemRef, Kind, kinds, Value } from "./model";

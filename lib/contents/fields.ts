@@ -6,7 +6,7 @@ import { isObject, Json } from "./model";
 // block where the API has an object or a list of objects.
 
 type Fields = Readonly<Record<string, string>>;
-/** The fields of each type, made by tools/consul-fields, whose main.go says how a type is written. */
+/** The fields of each type, made by hack/tools/consul-fields, whose main.go says how a type is written. */
 const types = fields as Readonly<Record<string, Fields>>;
 export const entryKinds = Object.keys(types.kinds ?? {});
 

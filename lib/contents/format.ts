@@ -1,6 +1,6 @@
 import { createHash } from "crypto";
 import { structuredPatch } from "diff";
-import { visible } from "../visible";
+import { escapeControlCharacters } from "../escape";
 import { containsKnownSecret, masked, maskLines, textOfItem } from "./mask";
 import { bytesOf, ItemRef, pathOf, Value } from "./model";
 import type { Step } from "./step";
@@ -26,14 +26,14 @@ export function toChange({ kind, name, declared, record, live, reason }: Step): 
 
 /** An indented list that is safe to print, with a count of what is left out. */
 export function formatList(entries: readonly string[], limit = 50): string {
-  const lines = entries.slice(0, limit).map((entry) => `  ${visible(entry, "")}`);
+  const lines = entries.slice(0, limit).map((entry) => `  ${escapeControlCharacters(entry, "")}`);
   if (entries.length > limit) lines.push(`  ... and ${entries.length - limit} more`);
   return lines.join("\n");
 }
 
 /** A heading with its list, or nothing if the list is empty. */
 export function formatSection(heading: string, entries: readonly string[]): string[] {
-  return entries.length === 0 ? [] : [visible(heading, ""), formatList(entries)];
+  return entries.length === 0 ? [] : [escapeControlCharacters(heading, ""), formatList(entries)];
 }
 
 export function formatKept(items: readonly (ItemRef & { readonly reason?: string })[]): string[] {
@@ -79,7 +79,7 @@ export function formatChanges(changes: readonly Change[], secrets: readonly stri
     lines.push(...diff.slice(0, maxLinesPerItem).map((line) => `    ${line}`));
     if (diff.length > maxLinesPerItem) lines.push(`    ... ${diff.length - maxLinesPerItem} more lines not shown`);
   }
-  return lines.map((line) => visible(line, "\t")).join("\n");
+  return lines.map((line) => escapeControlCharacters(line, "\t")).join("\n");
 }
 
 /** One side of a diff: the text that is compared, and the lines that are printed for it. */

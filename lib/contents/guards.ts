@@ -1,7 +1,7 @@
 import { groupBy } from "../collections";
 import type { DesiredState } from "./desired";
-import { formatList } from "./format";
 import { invalidKeyReason } from "./folder/lint";
+import { formatList } from "./format";
 import { ItemRef, pathOf } from "./model";
 
 /** The plan needs a decision by the user. Nothing of it was written. */

@@ -1,6 +1,6 @@
 import { createHash } from "crypto";
 import { chunk, groupBy } from "../collections";
-import { ConsulClient, ConsulError, Send } from "../consul-client";
+import { ConsulClient, ConsulError, Send } from "../consul/client";
 import { bytesOf, compareItems, digestOf, idOf, ItemRef } from "./model";
 import {
   getKeys,

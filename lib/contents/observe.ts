@@ -1,11 +1,11 @@
 import { groupBy } from "../collections";
-import type { ConsulClient, Send } from "../consul-client";
+import type { ConsulClient, Send } from "../consul/client";
 import { findCollisions } from "./collisions";
 import { DesiredState, folderFor, reasonToRelease } from "./desired";
 import { allShards, isKeyShard, Ledger, LedgerRecord, loadLedger, scanLedger, shardOf, summarize } from "./ledger";
 import { compareItems, DeclaredItem, idOf, indexById, ItemRef } from "./model";
-import type { ItemState } from "./step";
 import { expectedRecord } from "./records";
+import type { ItemState } from "./step";
 import { readItems } from "./stores";
 import { runReads } from "./transactions";
 

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "timers/promises";
-import { isTransient } from "../consul-client";
+import { isTransient } from "../consul/client";
 
 const retryMilliseconds = 60_000;
 

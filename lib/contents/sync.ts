@@ -1,6 +1,6 @@
-import { quoted } from "../../consul/machine/commands";
-import { ConsulClient, ConsulError, isTransient } from "../consul-client";
-import { visible } from "../visible";
+import { ConsulClient, ConsulError, isTransient } from "../consul/client";
+import { shellQuote } from "../consul/commands";
+import { escapeControlCharacters } from "../escape";
 import { ApplyOptions, applySteps, dependsOnOtherEntry, WriteResult } from "./apply";
 import type { DesiredState } from "./desired";
 import { formatChanges, formatList, formatResult, toChange } from "./format";
@@ -86,7 +86,7 @@ function checkPlan(desired: DesiredState, { steps, managed }: Plan, { named = []
   const [first] = conflicts;
   if (!first) return;
 
-  const target = `${desired.stack} ${visible(quoted(pathOf(first)), "")}`;
+  const target = `${desired.stack} ${escapeControlCharacters(shellQuote(pathOf(first)), "")}`;
   throw new PlanRejectedError(
     [
       "the sync stopped because it would overwrite values that it did not write (- in Consul, + in the folder):",

@@ -1,5 +1,5 @@
 import { chunk } from "../collections";
-import { ConsulError, parseResponse, Request, Response, Send } from "../consul-client";
+import { ConsulError, parseResponse, Request, Response, Send } from "../consul/client";
 import { LiveItem, toKeyValue } from "./model";
 
 /** Consul's limits for one transaction (docs/facts/consul.md). */

@@ -2,11 +2,11 @@ import { deepEqual, match, ok, rejects } from "assert/strict";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { serversIn } from "../../local/contents";
-import { programDir } from "../../local/program";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
-import { testedConsul } from "../consul";
-import { needPrograms, Project } from "./project";
+import { getLocalServers } from "../../cli/local-cluster/contents";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { programDir } from "../../cli/project/paths";
+import { testedConsul } from "../support/consul-binary";
+import { needPrograms, Project } from "../support/engine/project";
 
 /** A program with applications outside Kubernetes, for servers of this machine. */
 const program = `
@@ -16,7 +16,7 @@ import { AccessTokens } from "./components/kubernetes/access-tokens";
 import { localClient } from "./local/contents";
 const read = (file: string) => JSON.parse(readFileSync(file, "utf8"));
 const holders = read("holders.json").map((holder: object) => ({ secretName: "", generation: 1, revokeOld: false, ...holder }));
-const servers = { send: async () => localClient(read("servers.json")).send, waitMinutes: 1 };
+const servers = { createClient: async () => localClient(read("servers.json")).send, waitMinutes: 1 };
 const stackName = { project: "consul", stack: "tokens" };
 const access = new AccessTokens("consul-access", { holders, stackName, servers, protect: true });
 // As an application's contents of Consul do.
@@ -46,12 +46,12 @@ describe("tokens of applications outside Kubernetes, by the real engine", functi
     needPrograms(this, "pulumi");
     cluster = await startCluster({
       dir: directory,
-      config: onLoopback("127.98.0", 3, 1),
+      config: loopbackConfig("127.98.0", 3, 1),
       binary: await testedConsul(),
     });
     project = new Project("tokens");
     project.write(program);
-    writeFileSync(join(project.workDir, "servers.json"), JSON.stringify(serversIn(cluster)));
+    writeFileSync(join(project.workDir, "servers.json"), JSON.stringify(getLocalServers(cluster)));
     await project.done("pulumi stack init tokens");
   });
   after(async () => {
@@ -64,7 +64,7 @@ describe("tokens of applications outside Kubernetes, by the real engine", functi
     want(billing);
     const text = await project.done(project.up);
     token = (await tokens()).billing ?? "";
-    await cluster.until("the token is not known", () => register(token));
+    await cluster.waitFor("the token is not known", () => register(token));
     const state = readdirSync(project.backend, { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile())
       .map((entry) => readFileSync(join(entry.parentPath, entry.name), "utf8"));
@@ -78,13 +78,13 @@ describe("tokens of applications outside Kubernetes, by the real engine", functi
     for (const { AccessorID, Description } of all) {
       if (Description.includes("billing")) await management.delete(`acl/token/${AccessorID}`);
     }
-    await cluster.until("the token is still taken", () => rejects(register(token), /403/));
+    await cluster.waitFor("the token is still taken", () => rejects(register(token), /403/));
     const urns = await project.done("pulumi stack --show-urns -s tokens");
     const [urn = ""] = /urn:\S+::consul-access-grants/.exec(urns) ?? [];
     const command = /pulumi state delete .*'<urn>'/.exec(readFileSync(join(programDir, "docs/restore.md"), "utf8"));
     await project.done(`${command?.[0].replace("<urn>", urn)} -s tokens --yes`);
     await project.done(project.up);
-    await cluster.until("the token is not known", () => register(token));
+    await cluster.waitFor("the token is not known", () => register(token));
   });
 
   it("have their new rules shown by a preview, and put in place by up", async () => {
@@ -93,7 +93,7 @@ describe("tokens of applications outside Kubernetes, by the real engine", functi
     match(await project.done("pulumi preview -s tokens --diff --non-interactive"), /key_prefix/);
     await rejects(write(), /403/);
     await project.done(project.up);
-    await cluster.until("the new rules are not known", write);
+    await cluster.waitFor("the new rules are not known", write);
     deepEqual((await tokens()).billing, token);
   });
 
@@ -110,6 +110,6 @@ describe("tokens of applications outside Kubernetes, by the real engine", functi
   it("are revoked once their application is off the list", async () => {
     want();
     await project.done(project.up);
-    await cluster.until("the token is still taken", () => rejects(register(token), /403/));
+    await cluster.waitFor("the token is still taken", () => rejects(register(token), /403/));
   });
 });

@@ -2,9 +2,9 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { writeFileSync } from "fs";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { Kube, startKubeOrSkip } from "../system/kube";
-import { zonedVolumes } from "../system/kube-objects";
-import { findPlugin, needPrograms, Project } from "./project";
+import { findPlugin, needPrograms, Project } from "../support/engine/project";
+import { Kube, startKubeOrSkip } from "../support/system/kube";
+import { zonedVolumes } from "../support/system/kube-objects";
 
 // The stack dev by the real engine, in a real API server with its controllers. kwok plays the kubelets, and no container
 // runs: what is tried here is what `up` does to the cluster and to its own state.

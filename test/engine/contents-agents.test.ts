@@ -3,13 +3,13 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { dirname, join } from "path";
 import { stringify } from "yaml";
-import { accessorId } from "../../consul/acl";
-import { tokenUuid } from "../../consul/secrets";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
-import { parseState } from "../../operate/state";
-import { testedConsul, testedVersion } from "../consul";
+import { parseState } from "../../cli/deployment/state";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { deriveAccessorId } from "../../lib/consul/acl";
+import { formatTokenUuid } from "../../lib/consul/secrets";
+import { testedConsul, testedVersion } from "../support/consul-binary";
+import { needPrograms, Project } from "../support/engine/project";
 import { fakeAgentKubectl } from "../support/fake-agent-kubectl";
-import { needPrograms, Project } from "./project";
 
 // A stack of agents at servers that it has not made: `up` writes through an agent's pod. The pod is played by a kubectl that
 // runs commands beside an agent of this machine.
@@ -31,7 +31,7 @@ describe("contents of Consul at servers of somebody else, by the real engine", f
 
   before(async function () {
     needPrograms(this, "pulumi");
-    const config = onLoopback("127.63.0", 3, 1);
+    const config = loopbackConfig("127.63.0", 3, 1);
     cluster = await startCluster({ dir: join(directory, "run"), config, binary: await testedConsul() });
     const { managementToken, runningNodes } = cluster;
     project = new Project("existing");
@@ -75,10 +75,10 @@ describe("contents of Consul at servers of somebody else, by the real engine", f
     match(early.text, /kv\/config\/orders\/currency: 403/);
     const state = parseState(await project.done("pulumi stack export --show-secrets -s existing"));
     const made = state.find(({ urn }) => urn.endsWith("::consul-access-orders-1"));
-    const secret = tokenUuid(String(made?.outputs?.result));
+    const secret = formatTokenUuid(String(made?.outputs?.result));
     const Rules = 'key_prefix "config/orders/" { policy = "write" }';
     await cluster.api("server-1").put("acl/policy", { Name: "orders", Rules });
-    const token = { AccessorID: accessorId(secret), SecretID: secret, Policies: [{ Name: "orders" }] };
+    const token = { AccessorID: deriveAccessorId(secret), SecretID: secret, Policies: [{ Name: "orders" }] };
     await cluster.api("server-1").put("acl/token", token);
     match(await project.done(up), /consul-contents: 1 added/);
     equal(await read("config/orders/currency"), "EUR");
@@ -87,7 +87,7 @@ describe("contents of Consul at servers of somebody else, by the real engine", f
   it("are compared and taken over through an agent", async () => {
     // What local/task.js does, but for the packages, which are there.
     const script = `require("./local/command").runAlone(require("./operate/contents").task, process.argv.slice(1))`;
-    const node = `node --require ./local/typescript.js --eval '${script}'`;
+    const node = `node --require ./lib/typescript-loader.js --eval '${script}'`;
     const contents = `PATH='${directory}':"$PATH" ${node}`;
     match(await project.done(`${contents} diff existing`), /Consul matches .*existing\n.*Consul matches .*orders/s);
     await cluster.api("server-1").put("kv/config/orders/currency", "CNY");

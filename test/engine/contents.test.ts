@@ -2,17 +2,17 @@ import { deepEqual, doesNotMatch, equal, match, notEqual } from "assert/strict";
 import { readFileSync } from "fs";
 import { join } from "path";
 import { stringify } from "yaml";
-import { tokenUuid } from "../../consul/secrets";
-import { programDir } from "../../local/program";
-import { onLoopback } from "../../local/supervisor";
-import { parseState } from "../../operate/state";
-import { contentsChange } from "../../policy/contents";
-import { report } from "../../policy/precious";
-import { testedVersion } from "../consul";
+import { parseState } from "../../cli/deployment/state";
+import { loopbackConfig } from "../../cli/local-cluster/supervisor";
+import { programDir } from "../../cli/project/paths";
+import { formatTokenUuid } from "../../lib/consul/secrets";
+import { formatReport } from "../../policy/check-preview";
+import { extractContentsDiff } from "../../policy/contents";
+import { testedVersion } from "../support/consul-binary";
 import { useContentsCluster } from "../support/contents-cluster";
+import { needPrograms, programOf, Project } from "../support/engine/project";
 import { fakeAgentKubectl } from "../support/fake-agent-kubectl";
 import { Files, writeFiles } from "../support/files";
-import { needPrograms, programOf, Project } from "./project";
 
 describe("contents with the real engine", function () {
   this.timeout(900_000);
@@ -21,7 +21,7 @@ describe("contents with the real engine", function () {
   });
 
   describe("and real Consul", () => {
-    const test = useContentsCluster(onLoopback("127.62.0", 3, 1));
+    const test = useContentsCluster(loopbackConfig("127.62.0", 3, 1));
     const orders = { name: "orders", namespace: "shop", kv: { write: ["config/"] } };
     const withOrders = { "consul:apps": [{ ...orders, contents: "data/orders" }] };
     let project: Project;
@@ -57,13 +57,16 @@ describe("contents with the real engine", function () {
       const state = parseState(await project.done(`pulumi stack export --show-secrets -s ${stack}`));
       const password = state.find(({ urn }) => urn.endsWith("::consul-access-orders-1"))?.outputs?.result;
       await test.consul.put("acl/policy", { Name: "orders", Rules: 'key_prefix "config/" { policy = "write" }' });
-      await test.consul.put("acl/token", { SecretID: tokenUuid(String(password)), Policies: [{ Name: "orders" }] });
+      await test.consul.put("acl/token", {
+        SecretID: formatTokenUuid(String(password)),
+        Policies: [{ Name: "orders" }],
+      });
     }
 
     async function previewComment(): Promise<string> {
       await project.run("pulumi preview -s one --json --non-interactive >preview.json");
       const json = readFileSync(join(project.workDir, "preview.json"), "utf8");
-      return report("one", [], false, contentsChange(JSON.parse(json)));
+      return formatReport("one", [], false, extractContentsDiff(JSON.parse(json)));
     }
 
     beforeEach(async () => {

@@ -2,9 +2,9 @@ import { deepEqual, ok } from "assert/strict";
 import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { programDir } from "../../local/program";
-import { needPrograms, programOf, Project } from "./project";
-import { changeRegion, readRegion } from "./region";
+import { programDir } from "../../cli/project/paths";
+import { needPrograms, programOf, Project } from "../support/engine/project";
+import { changeRegion, readRegion } from "../support/engine/region";
 
 // Stacks that an earlier program has made come over to this program by one `up`. The history of this repository has the
 // earlier programs. They run with the packages of this checkout, whose versions of Pulumi they share.

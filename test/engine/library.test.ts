@@ -1,11 +1,11 @@
+import { LocalWorkspace } from "@pulumi/pulumi/automation";
 import { doesNotMatch, equal, match, ok } from "assert/strict";
 import { join } from "path";
-import { LocalWorkspace } from "@pulumi/pulumi/automation";
-import { wellPods } from "../../local/fake-cloud";
-import { ConsulCluster } from "../../library";
-import { clusterArgs } from "../cluster-args";
-import { needPrograms, Project } from "./project";
-import { changeRegion, readRegion, RegionCloud } from "./region";
+import { createFakePodTransport } from "../../cli/mocks/fake-cloud";
+import { ConsulCluster } from "../../stacks/component";
+import { clusterArgs } from "../support/cluster-args";
+import { needPrograms, Project } from "../support/engine/project";
+import { changeRegion, readRegion, RegionCloud } from "../support/engine/region";
 
 // ConsulCluster in programs of somebody's own, by the real engine. The cloud is played.
 
@@ -49,7 +49,7 @@ describe("a program that makes clusters, by the real engine", function () {
     );
     equal(
       readRegion(file)
-        .log.filter((line) => !line.includes("unwanted.sh"))
+        .log.filter((line) => !line.includes("stale-credentials.sh"))
         .join("\n"),
       "",
     );
@@ -93,10 +93,10 @@ export const { retryJoin } = new ConsulCluster("second", { ...args, servers: { .
   });
 
   it("is asked for its status and for what is due, each cluster by its name", async () => {
-    const played = `require(${JSON.stringify(join(__dirname, "region"))}).played()[0]`;
+    const played = `require(${JSON.stringify(join(__dirname, "../support/engine/region"))}).played()[0]`;
     const ask = (task: string, ...words: string[]) => {
       const code = `require("./local/command").runAlone(${task}, ${JSON.stringify(words)})`;
-      return project.run(`node --require ./local/typescript.js -e '${code}'`);
+      return project.run(`node --require ./lib/typescript-loader.js -e '${code}'`);
     };
     const status = (...words: string[]) => ask(`require("./operate/status").statusTask(${played})`, ...words);
     // Its settings are in its program: what is left in the stack's file is of no use.
@@ -120,7 +120,10 @@ export const { retryJoin } = new ConsulCluster("second", { ...args, servers: { .
   it("comes up by the Automation API, and has nothing to do after that", async () => {
     const other = new Project("prod-servers");
     try {
-      const ways = { cloud: new RegionCloud(other.playServers()), pods: (count: number) => wellPods(count, "") };
+      const ways = {
+        cloud: new RegionCloud(other.playServers()),
+        pods: (count: number) => createFakePodTransport(count, ""),
+      };
       const { backups, ...own } = args;
       ok(backups);
       const program = () =>

@@ -1,13 +1,13 @@
+import { LocalWorkspace, OutputMap, Stack } from "@pulumi/pulumi/automation";
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { execFileSync } from "child_process";
 import { randomBytes } from "crypto";
 import { readdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
-import { LocalWorkspace, OutputMap, Stack } from "@pulumi/pulumi/automation";
-import { programDir } from "../../local/program";
+import { programDir } from "../../cli/project/paths";
 import { secretOutputs } from "../../stacks/outputs";
-import { documented } from "../documents";
-import { needPrograms, Project } from "./project";
+import { documented } from "../support/documents";
+import { needPrograms, Project } from "../support/engine/project";
 
 /** A command with more options, which go before what the shell is to redirect. */
 function withOptions(command: string, ...options: readonly string[]): string {

@@ -1,6 +1,6 @@
 import { deepEqual, match, ok } from "assert/strict";
-import { needPrograms, Project } from "./project";
-import { changeRegion, readRegion } from "./region";
+import { needPrograms, Project } from "../support/engine/project";
+import { changeRegion, readRegion } from "../support/engine/region";
 
 // The machine of a server is gone, by the real engine: people do what the messages say.
 

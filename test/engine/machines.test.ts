@@ -1,7 +1,7 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { setTimeout as sleep } from "timers/promises";
-import { needPrograms, Project } from "./project";
-import { changeRegion, readRegion } from "./region";
+import { needPrograms, Project } from "../support/engine/project";
+import { changeRegion, readRegion } from "../support/engine/region";
 
 // The stack prod-servers by the real engine. The cloud is played (`region.ts`): what is tried here is the order in which
 // the engine, the gate's hooks and the provider change servers, and what becomes of an `up` that is killed.
@@ -33,7 +33,9 @@ describe("the stack prod-servers, by the real engine", function () {
   const servers = ["consul-1", "consul-2", "consul-3"];
   /** What was done to the machines since this was asked last; what a server says of its certificate left out. */
   const happened = () =>
-    changeRegion(file, ({ log }) => log.splice(0)).filter((line) => !/certificate\.sh|unwanted\.sh/.test(line));
+    changeRegion(file, ({ log }) => log.splice(0)).filter(
+      (line) => !/certificate\.sh|stale-credentials\.sh/.test(line),
+    );
   const found = (name: string) => Object.entries(readRegion(file).machines).find(([, each]) => each.name === name);
   const idOf = (name: string) => found(name)?.[0] ?? "";
   const machine = (name: string) => found(name)?.[1];
@@ -60,7 +62,7 @@ describe("the stack prod-servers, by the real engine", function () {
     for (const name of servers) match(text, new RegExp(`${name}: Consul reloads`));
     await project.done(project.up);
     const steps = (name: string) =>
-      ["user data is stored", "machine/apply.sh", "the provider changes tags"].map((step) => `${name}: ${step}`);
+      ["user data is stored", "instance/apply.sh", "the provider changes tags"].map((step) => `${name}: ${step}`);
     const told = happened();
     const wanted = servers.flatMap(steps);
     deepEqual(
@@ -78,10 +80,10 @@ describe("the stack prod-servers, by the real engine", function () {
       .filter((line) => /stops and starts|hand-over/.test(line))
       .map((line) => line.replace(/id-of-/, ""));
     deepEqual(stops, [
-      "consul-2: machine/hand-over.sh consul-3",
+      "consul-2: instance/transfer-leadership.sh consul-3",
       "consul-1: the provider stops and starts it",
       "consul-2: the provider stops and starts it",
-      "consul-1: machine/hand-over.sh consul-2",
+      "consul-1: instance/transfer-leadership.sh consul-2",
       "consul-3: the provider stops and starts it",
     ]);
   });

@@ -3,11 +3,11 @@ import { execFileSync, spawnSync } from "child_process";
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { join, relative, sep } from "path";
 import { parse, stringify } from "yaml";
-import { programDir } from "../../local/program";
-import { clusterArgs } from "../cluster-args";
-import { GitServer } from "./git-server";
-import { needed, needPrograms, Project } from "./project";
-import { changeRegion, readRegion } from "./region";
+import { programDir } from "../../cli/project/paths";
+import { clusterArgs } from "../support/cluster-args";
+import { GitServer } from "../support/engine/git-server";
+import { needed, needPrograms, Project } from "../support/engine/project";
+import { changeRegion, readRegion } from "../support/engine/region";
 
 // ConsulCluster in a Python program and in a YAML program, by the real engine, which fetches this repository as a plugin. The
 // cloud is played.
@@ -58,8 +58,8 @@ describe("a cluster in a program of another language, by the real engine", funct
       recursive: true,
       filter: (path) => path === programDir || needed.test(top(path)) || more.includes(top(path)),
     });
-    const provider = join(clone, "library/provider.ts");
-    const played = `const [cloud, pods] = require(${JSON.stringify(join(__dirname, "region"))}).played();`;
+    const provider = join(clone, "plugin/provider.ts");
+    const played = `const [cloud, pods] = require(${JSON.stringify(join(__dirname, "../support/engine/region"))}).played();`;
     const code = readFileSync(provider, "utf8");
     const changed = code
       .replace("inputs as never, options)", "inputs as never, options, { cloud, pods })")

@@ -3,10 +3,10 @@ import { spawnSync } from "child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { programDir } from "../../local/project-dir";
-import { readStackFile } from "../../local/stack-file";
-import { refusedFiles, spellings } from "../spellings";
-import { needPrograms } from "./project";
+import { programDir } from "../../cli/project/paths";
+import { readStackFile } from "../../cli/project/stack-file";
+import { needPrograms } from "../support/engine/project";
+import { refusedFiles, spellings } from "../support/yaml-spellings";
 
 describe("a stack file, by the real engine", function () {
   this.timeout("5m");

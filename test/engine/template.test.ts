@@ -3,9 +3,9 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from "os";
 import { join } from "path";
 import { parse } from "yaml";
-import { programDir } from "../../local/program";
-import { GitServer } from "./git-server";
-import { needPrograms, Project } from "./project";
+import { programDir } from "../../cli/project/paths";
+import { GitServer } from "../support/engine/git-server";
+import { needPrograms, Project } from "../support/engine/project";
 
 // `pulumi new` with the template of a program of somebody's own, by the real CLI.
 

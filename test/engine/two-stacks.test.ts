@@ -2,9 +2,9 @@ import { equal, match, notEqual } from "assert/strict";
 import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "fs";
 import { dirname, join } from "path";
 import { parse, stringify } from "yaml";
-import { pinnedVersion } from "../../consul/releases";
-import { programDir } from "../../local/program";
-import { findPlugin, needPrograms, Project } from "./project";
+import { programDir } from "../../cli/project/paths";
+import { pinnedVersion } from "../../lib/consul/releases";
+import { findPlugin, needPrograms, Project } from "../support/engine/project";
 
 // The stacks prod-servers and prod-agents by the real engine, with one backend and one passphrase or two.
 

@@ -6,30 +6,30 @@ import { tmpdir } from "os";
 import { delimiter, join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { promisify } from "util";
+import { ApiError } from "../../cli/local-cluster/api";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { AclObject, aclOwners, buildServerAclObjects } from "../../lib/consul/acl";
 import {
-  appRules,
+  buildAppRules,
+  buildGrantObjects,
+  getGrantOwner,
   Grant,
-  grantObjects,
-  grantOwner,
-  StackName,
   metricsRules,
   snapshotMetricsKey,
   snapshotRules,
-} from "../../consul/applications";
-import { AclObject, owners, serverAclObjects } from "../../consul/acl";
-import { ports } from "../../consul/config";
-import { withApi } from "../../consul/scripts";
-import { ApiError } from "../../local/api";
-import { testedVersion } from "../consul";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
+  StackName,
+} from "../../lib/consul/applications";
+import { ports } from "../../lib/consul/config";
+import { readApiScript } from "../../lib/consul/scripts";
+import { testedVersion } from "../support/consul-binary";
 
 const uuid = (n: number) => `f1c70e5a-0000-4000-8000-${String(n).padStart(12, "0")}`;
 const rules = {
-  orders: appRules({
+  orders: buildAppRules({
     services: ["orders", "orders-*"],
     kv: { read: ["config/orders/"], write: ["state/orders/"] },
   }),
-  billing: appRules({ services: ["billing"], kv: { read: ["config/billing/"], write: [] } }),
+  billing: buildAppRules({ services: ["billing"], kv: { read: ["config/billing/"], write: [] } }),
 };
 const orders: Grant = { name: "orders", rules: rules.orders, secrets: [uuid(1)] };
 const billing: Grant = { name: "billing", rules: rules.billing, secrets: [uuid(2)] };
@@ -47,7 +47,7 @@ describe("tokens for applications, on a real cluster", function () {
 
   before(async function () {
     this.timeout(1_800_000); // a first build of Consul
-    cluster = await startCluster({ dir: join(directory, "cluster"), config: onLoopback("127.61.0", 3, 2) });
+    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig("127.61.0", 3, 2) });
     // A curl that writes down how it was called, in front of the real one.
     const bin = join(directory, "bin");
     mkdirSync(bin);
@@ -55,7 +55,7 @@ describe("tokens for applications, on a real cluster", function () {
     const { stdout: curl } = await promisify(execFile)("sh", ["-c", "command -v curl"]);
     writeFileSync(join(bin, "curl"), `#!/bin/sh\nprintf '%s ' "$@" >>${curlArguments}\nexec ${curl.trim()} "$@"\n`);
     chmodSync(join(bin, "curl"), 0o755);
-    writeFileSync(join(directory, "acl.sh"), withApi("scripts/acl.sh"));
+    writeFileSync(join(directory, "acl.sh"), readApiScript("scripts/acl.sh"));
     await script([orders, billing, metrics, snapshots]);
     await cluster.api("server-1").put("kv/config/orders/db", "orders-db");
     await cluster.api("server-1").put("kv/config/billing/db", "billing-db");
@@ -68,7 +68,7 @@ describe("tokens for applications, on a real cluster", function () {
 
   /** What the Job for applications runs, as it runs it. */
   const script = (grants: readonly Grant[], stackName = prod, deadline = 60) =>
-    runScript(grantObjects(stackName, grants), { ACL_OWNER: grantOwner(stackName) }, deadline);
+    runScript(buildGrantObjects(stackName, grants), { ACL_OWNER: getGrantOwner(stackName) }, deadline);
 
   /** The script against the servers' HTTPS API, in turn. */
   async function runScript(wanted: readonly AclObject[], environment: Record<string, string>, deadline = 60) {
@@ -99,7 +99,7 @@ describe("tokens for applications, on a real cluster", function () {
     });
   };
   /** Until followers and agents have heard of a token: about a second. */
-  const settled = <T>(attempt: () => Promise<T>) => cluster.until("the token is not known everywhere", attempt);
+  const settled = <T>(attempt: () => Promise<T>) => cluster.waitFor("the token is not known everywhere", attempt);
 
   it("register their own services, by name and by prefix, and take them away again", async () => {
     const api = as(orders);
@@ -267,7 +267,7 @@ describe("tokens for applications, on a real cluster", function () {
     const problem = await services().then(() => "", String);
     for (const server of servers) cluster.resume(server);
     equal(problem, "");
-    await cluster.ready();
+    await cluster.waitUntilReady();
   });
 
   it("that are revoked pass once more at an agent that was asked for nothing meanwhile, and no further", async () => {
@@ -277,14 +277,14 @@ describe("tokens for applications, on a real cluster", function () {
     await script([]);
     await services();
     // Far less than the 30 s for which an agent goes by what it was told.
-    await cluster.until("it still passes", () => refused(services()), 10);
+    await cluster.waitFor("it still passes", () => refused(services()), 10);
   });
 
   it("are made while the first of the servers is down", async () => {
     await cluster.kill("server-1");
     await script([billing]);
     cluster.start("server-1");
-    await cluster.ready();
+    await cluster.waitUntilReady();
     await settled(() => as(billing).get("kv/config/billing/db"));
   });
 
@@ -354,9 +354,14 @@ describe("tokens for applications, on a real cluster", function () {
     const liar = { Description: 'x [consul-alicloud:agents]" y', Policies: [{ Name: name }] };
     const quoted = await api.put<{ SecretID: string }>("acl/token", liar);
     // As after a rotation: the token that agents had before is not among those that are wanted.
-    const before = serverAclObjects({ datacenter: "local", version: testedVersion, servers: [], agents: [uuid(30)] });
+    const before = buildServerAclObjects({
+      datacenter: "local",
+      version: testedVersion,
+      servers: [],
+      agents: [uuid(30)],
+    });
     await runScript(before, {});
-    const said = await runScript(cluster.acl, { ACL_OWNER: owners.agents });
+    const said = await runScript(cluster.acl, { ACL_OWNER: aclOwners.agents });
     match(said, /revoked token Agents \(/);
     equal(said.match(/revoked/g)?.length, 1, said);
     await refused(cluster.api("server-1", uuid(30)).get("acl/token/self"));
@@ -373,7 +378,7 @@ describe("tokens for applications, on a real cluster", function () {
     const [server] = (await agents.get<Entry[]>("catalog/nodes")).filter(({ Node }) => Node === "server-1");
     // An agent may have lost the connection to its server, and says so once.
     const no = (path: string, body: object) =>
-      cluster.until("it is not refused", () => refused(agents.put(`catalog/${path}`, body)), 10);
+      cluster.waitFor("it is not refused", () => refused(agents.put(`catalog/${path}`, body)), 10);
     for (const Node of ["server-1", "SERVER-1", "Server-1", "sErver-1", "seRver-1", "serveR-1", "\u017ferver-1"]) {
       for (const ID of [undefined, server?.ID]) {
         await no("register", { Node, ID, Address: "10.6.6.6" });
@@ -389,7 +394,7 @@ describe("tokens for applications, on a real cluster", function () {
   });
 
   it("of servers that are gone are revoked, and never that of a server that runs, not even of one that is down", async () => {
-    const gone = serverAclObjects({
+    const gone = buildServerAclObjects({
       datacenter: "local",
       version: testedVersion,
       servers: [{ node: "server-9", secret: uuid(31) }],
@@ -400,9 +405,9 @@ describe("tokens for applications, on a real cluster", function () {
     const forgotten = cluster.acl.filter((object) => object !== own("server-2") && object !== own("server-3"));
     equal(forgotten.length, cluster.acl.length - 2);
     await cluster.kill("server-3");
-    const said = await runScript(forgotten, { ACL_OWNER: owners.servers });
+    const said = await runScript(forgotten, { ACL_OWNER: aclOwners.servers });
     cluster.start("server-3");
-    await cluster.ready();
+    await cluster.waitUntilReady();
     match(said, /revoked token Server server-9 \(/);
     equal(said.match(/revoked/g)?.length, 1, said);
     await refused(cluster.api("server-1", uuid(31)).get("acl/token/self"));

@@ -1,7 +1,7 @@
 import { deepEqual, ok } from "assert/strict";
 import { readdirSync, readFileSync } from "fs";
 import { join } from "path";
-import { programDir } from "../../local/program";
+import { programDir } from "../../cli/project/paths";
 
 describe("files of tests, which run side by side,", () => {
   it("have no loopback network in common, with each other or with npm start", () => {

@@ -4,14 +4,14 @@ import { createServer, RequestListener } from "http";
 import { AddressInfo } from "net";
 import { tmpdir } from "os";
 import { join } from "path";
-import { stableJson } from "../../consul/node";
-import { Api } from "../../local/api";
+import { createAdoptCommand } from "../../cli/commands/adopt/command";
+import type { Cluster } from "../../cli/commands/adopt/inspect";
+import { Api } from "../../cli/local-cluster/api";
+import { NodeProcess } from "../../cli/local-cluster/processes";
+import { stableJson } from "../../lib/consul/node";
+import { testedConsul, testedVersion } from "../support/consul-binary";
+import { eventually } from "../support/local/kube-cluster";
 import { runCommand } from "../support/run-command";
-import { NodeProcess } from "../../local/processes";
-import { adoptTask } from "../../operate/adopt";
-import type { Cluster } from "../../operate/adopt-look";
-import { testedConsul, testedVersion } from "../consul";
-import { eventually } from "./kube-cluster";
 
 // `npm run adopt` at servers as people have set them up by hand (docs/origins.md): one cluster with a gossip key and ACLs,
 // one with nothing closed; and at servers that answer late, never or something else.
@@ -29,7 +29,7 @@ describe("npm run adopt", function () {
   async function adopt(args: readonly string[], environment: Record<string, string> = {}) {
     const said = { text: "", problem: "" };
     const status = await runCommand(
-      adoptTask(directory, environment),
+      createAdoptCommand(directory, environment),
       [...args],
       (text) => void (said.text += text),
       (text) => void (said.problem += text),
@@ -54,7 +54,7 @@ describe("npm run adopt", function () {
       const file = join(own, "consul.json");
       writeFileSync(file, stableJson(config), { mode: 0o600 });
       const node = new NodeProcess(consul, ["agent", `-config-file=${file}`], own, join(own, "log"));
-      undo.push(() => node.end("SIGKILL"));
+      undo.push(() => node.terminate("SIGKILL"));
     };
     const acl = { enabled: true, default_policy: "deny", tokens: { initial_management: management } };
     const encrypt = "Qy3w6MjoXVOMvOMSkuj43+buObaHLS8p4JONwvH0RUg=";

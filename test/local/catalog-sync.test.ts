@@ -6,14 +6,14 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { promisify } from "util";
 import { parse, parseAllDocuments } from "yaml";
-import { appRules, grantObjects } from "../../consul/applications";
-import { ports } from "../../consul/config";
-import { withApi } from "../../consul/scripts";
-import { Api, ApiError } from "../../local/api";
-import { programDir } from "../../local/program";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
+import { Api, ApiError } from "../../cli/local-cluster/api";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { programDir } from "../../cli/project/paths";
+import { buildAppRules, buildGrantObjects } from "../../lib/consul/applications";
+import { ports } from "../../lib/consul/config";
+import { readApiScript } from "../../lib/consul/scripts";
 import { apps } from "../../settings/apps";
-import { ask } from "./dns-client";
+import { ask } from "../support/local/dns-client";
 
 // What HashiCorp's catalog sync asks of Consul, by the calls in its source (consul-k8s 1.9.11), with the token that
 // examples/catalog-sync has, on a real cluster. The sync itself is not here: the module proxy refuses its module.
@@ -93,16 +93,16 @@ describe("HashiCorp's catalog sync, by its calls", function () {
   let sync: Api;
 
   before(async () => {
-    const config = onLoopback(prefix, 3, 1);
+    const config = loopbackConfig(prefix, 3, 1);
     config["consul:datacenter"] = env.CONSUL_DATACENTER ?? "";
     const servers = JSON.parse(config["consul:servers"] ?? "") as object;
     config["consul:servers"] = JSON.stringify({ ...servers, grpc: true });
     cluster = await startCluster({ dir: join(dir, "cluster"), config });
     ca = cluster.node("server-1").files.find(({ path }) => path.endsWith("/ca.pem"))?.content ?? "";
-    const grant = { name: "catalog-sync", rules: appRules(entry()), secrets: [token] };
-    await cluster.applyAcl(grantObjects({ project: "consul", stack: "test" }, [grant]));
+    const grant = { name: "catalog-sync", rules: buildAppRules(entry()), secrets: [token] };
+    await cluster.applyAcl(buildGrantObjects({ project: "consul", stack: "test" }, [grant]));
     sync = cluster.api("server-1", token);
-    await cluster.until("the token is not known", () => sync.get("acl/token/self"));
+    await cluster.waitFor("the token is not known", () => sync.get("acl/token/self"));
   });
   after(async () => {
     await (cluster as Cluster | undefined)?.stop();
@@ -146,7 +146,7 @@ describe("HashiCorp's catalog sync, by its calls", function () {
     equal(env.CONSUL_HTTP_PORT, String(ports.https));
     for (const address of addresses) {
       // A server knows a new token once raft has brought the token to that server.
-      await cluster.until(`${address} refuses the token`, async () => {
+      await cluster.waitFor(`${address} refuses the token`, async () => {
         const { status, message } = await grpc(address, features, { ca, token });
         equal(status, "0", message);
       });
@@ -167,7 +167,7 @@ describe("HashiCorp's catalog sync, by its calls", function () {
     equal(flags["consul-service-prefix"], "k8s-");
     await register("k8s-web-shop");
     await register("k8s-web-shop", "10.244.1.8");
-    await cluster.until("they are not found", async () =>
+    await cluster.waitFor("they are not found", async () =>
       deepEqual(await found("k8s-web-shop"), ["10.244.1.7", "10.244.1.8"]),
     );
     const dns = { address: cluster.node("agent-1").address, port: ports.dns };
@@ -177,7 +177,7 @@ describe("HashiCorp's catalog sync, by its calls", function () {
     deepEqual(known.Services.map(({ ID }) => ID).sort(), ["k8s-web-shop-10.244.1.7", "k8s-web-shop-10.244.1.8"]);
     equal((await sync.get<unknown[]>("catalog/service/k8s-web-shop?tag=k8s")).length, 2);
     await sync.put("catalog/deregister", { Node: node, ServiceID: "k8s-web-shop-10.244.1.8" });
-    await cluster.until("it is still found", async () => deepEqual(await found("k8s-web-shop"), ["10.244.1.7"]));
+    await cluster.waitFor("it is still found", async () => deepEqual(await found("k8s-web-shop"), ["10.244.1.7"]));
   });
 
   it("may write nothing else: no other name, no other node, no keys, no tokens", async () => {
@@ -194,17 +194,17 @@ describe("HashiCorp's catalog sync, by its calls", function () {
   });
 
   it("keeps its entries when the leader changes", async () => {
-    const leader = await cluster.leaderName();
-    await cluster.end(leader);
-    await cluster.until("there is no other leader", async () => ok((await cluster.leaderName()) !== leader));
+    const leader = await cluster.waitForLeader();
+    await cluster.stopNode(leader);
+    await cluster.waitFor("there is no other leader", async () => ok((await cluster.waitForLeader()) !== leader));
     cluster.start(leader);
-    await cluster.ready();
+    await cluster.waitUntilReady();
     deepEqual(await found("k8s-web-shop"), ["10.244.1.7"]);
   });
 
   it("is no node that a rotation waits for, since it was never started with a key", async () => {
-    const script = join(dir, "behind.sh");
-    writeFileSync(script, withApi("scripts/behind.sh"));
+    const script = join(dir, "outdated-nodes.sh");
+    writeFileSync(script, readApiScript("scripts/outdated-nodes.sh"));
     await cluster.api("server-1").put("catalog/register", { Node: "of-an-earlier-release", Address: "10.0.0.1" });
     const { stdout } = await promisify(execFile)("sh", [script, '[^"]*'], {
       env: {
@@ -220,6 +220,6 @@ describe("HashiCorp's catalog sync, by its calls", function () {
 
   it("takes everything away when it is uninstalled", async () => {
     await sync.put("catalog/deregister", { Node: node });
-    await cluster.until("it is still found", async () => deepEqual(await found("k8s-web-shop"), []));
+    await cluster.waitFor("it is still found", async () => deepEqual(await found("k8s-web-shop"), []));
   });
 });

@@ -3,9 +3,10 @@ import { execFileSync, spawnSync } from "child_process";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { delimiter, join } from "path";
-import { programDir, stackConfig } from "../../local/program";
+import { programDir } from "../../cli/project/paths";
+import { stackConfig } from "../../cli/project/stack-file";
 import type { Expiry } from "../../stacks/expiry";
-import { fakePulumi } from "../fake-pulumi";
+import { fakePulumi } from "../support/fake-pulumi";
 
 describe(".ci/maintain", function () {
   this.timeout("5m");

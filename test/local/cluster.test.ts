@@ -9,19 +9,21 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { connect as tlsConnect } from "tls";
 import { promisify } from "util";
-import { withApi } from "../../consul/scripts";
-import { ports } from "../../consul/config";
-import { ApiError, Member } from "../../local/api";
-import { checks } from "../../local/check";
-import { lookup } from "../../local/dns";
-import { NodeProcess } from "../../local/processes";
-import { LocalProviders } from "../../local/providers";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
-import { eventually } from "./kube-cluster";
-import { toStderr } from "../../tools/progress";
+import { createSmokeTests } from "../../cli/commands/start/smoke-tests";
+import { ApiError, Member } from "../../cli/local-cluster/api";
+import { lookup } from "../../cli/local-cluster/dns";
+import { NodeProcess } from "../../cli/local-cluster/processes";
+import { LocalProviders } from "../../cli/local-cluster/providers";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { runProgram } from "../../cli/mocks/run-program";
+import { stackConfig } from "../../cli/project/stack-file";
+import { logToStderr } from "../../cli/tools/progress";
+import { ports } from "../../lib/consul/config";
+import { readApiScript } from "../../lib/consul/scripts";
+import { eventually } from "../support/local/kube-cluster";
 
 const prefix = "127.24.0";
-const config = onLoopback(prefix);
+const config = loopbackConfig(prefix);
 const refused = (error: unknown) => error instanceof ApiError && error.status === 403;
 
 describe("a cluster from the program, on this machine", function () {
@@ -34,7 +36,7 @@ describe("a cluster from the program, on this machine", function () {
     this.timeout(1_800_000); // the first build of Consul
     dir = mkdtempSync(join(tmpdir(), "cluster-"));
     const options = { dir: join(dir, "run"), config, onCrash: (reason: string) => void crashes.push(reason) };
-    cluster = await startCluster(options, toStderr);
+    cluster = await startCluster(options, logToStderr);
   });
   after(async () => {
     await cluster.stop();
@@ -80,18 +82,18 @@ describe("a cluster from the program, on this machine", function () {
   });
 
   it("passes its own checks, and fails the one whose rule is broken", async () => {
-    for (const check of checks(cluster)) await check.run(() => undefined);
+    for (const check of createSmokeTests(cluster)) await check.run(() => undefined);
     type Policy = { ID: string; Name: string; Rules: string };
-    const api = cluster.api(await cluster.leaderName());
+    const api = cluster.api(await cluster.waitForLeader());
     const policy = await api.get<Policy>("acl/policy/name/discovery");
     await api.put(`acl/policy/${policy.ID}`, {
       Name: "discovery",
       Rules: `${policy.Rules}\nkey_prefix "" { policy = "write" }`,
     });
-    const check = checks(cluster).find(({ title }) => title.startsWith("A write without a token"));
+    const check = createSmokeTests(cluster).find(({ title }) => title.startsWith("A write without a token"));
     try {
       // Nodes keep what a token may do for up to 30 s.
-      await cluster.until(
+      await cluster.waitFor(
         "the check has not noticed",
         () => rejects(async () => check?.run(() => undefined), /Missing expected rejection/),
         40,
@@ -158,7 +160,7 @@ describe("a cluster from the program, on this machine", function () {
       for (const name of ["agent-1", "agent-2", "agent-3"]) {
         match(cluster.logs(name), /automatically upgraded to TLS/);
         ok(!existsSync(join(cluster.dir, name, "secrets", "server.pem")));
-        const expiry = await cluster.until("no expiry in the metrics", async () => {
+        const expiry = await cluster.waitFor("no expiry in the metrics", async () => {
           const metrics = await cluster.api(name).get<string>("agent/metrics?format=prometheus");
           const [, seconds] = /^consul_agent_tls_cert_expiry (\S+)$/m.exec(metrics) ?? [];
           ok(seconds !== undefined, "not yet");
@@ -177,7 +179,6 @@ describe("a cluster from the program, on this machine", function () {
       return { cert, key };
     }
     async function stranger() {
-      const { runProgram, stackConfig } = await import("../../local/program");
       const run = await runProgram("local", stackConfig("local"), new LocalProviders(join(dir, "stranger.json")));
       const of = (name: string) =>
         run.resources.find((resource) => resource.name === name)?.inputs as {
@@ -204,7 +205,7 @@ describe("a cluster from the program, on this machine", function () {
     const log = join(home, "consul.log");
     const started = new NodeProcess(cluster.consul, command.slice(1).map(rogue), dir, log);
     try {
-      await cluster.until("the rogue does not try", async () => {
+      await cluster.waitFor("the rogue does not try", async () => {
         match(readFileSync(log, "utf8"), /Join cluster failed/);
         return Promise.resolve();
       });
@@ -215,7 +216,7 @@ describe("a cluster from the program, on this machine", function () {
         /No installed keys could decrypt/,
       );
     } finally {
-      await started.end("SIGKILL");
+      await started.terminate("SIGKILL");
     }
   });
 
@@ -257,8 +258,8 @@ describe("a cluster from the program, on this machine", function () {
       const objects = join(dir, "acl");
       mkdirSync(objects);
       for (const object of cluster.acl) writeFileSync(join(objects, object.file), object.content);
-      writeFileSync(join(dir, "acl.sh"), withApi("scripts/acl.sh"));
-      const leader = await cluster.leaderName();
+      writeFileSync(join(dir, "acl.sh"), readApiScript("scripts/acl.sh"));
+      const leader = await cluster.waitForLeader();
       const api = cluster.api(leader);
       const script = async () => {
         const env = {
@@ -298,7 +299,7 @@ describe("a cluster from the program, on this machine", function () {
     await cluster.api("agent-1").put("agent/service/register", { Name: "web", Port: 8080 });
     try {
       for (const name of ["agent-1", "agent-2", "agent-3"]) {
-        const answer = await cluster.until("no answer", async () => {
+        const answer = await cluster.waitFor("no answer", async () => {
           const [first] = await lookup(cluster.node(name).address, "web.service.consul", "SRV");
           ok(first?.type === "SRV", "not yet");
           return first.data;
@@ -340,23 +341,23 @@ describe("a cluster from the program, on this machine", function () {
 
   describe("changes", () => {
     it("carries on without its leader, and takes it back", async () => {
-      const leader = await cluster.leaderName();
+      const leader = await cluster.waitForLeader();
       await cluster.kill(leader);
-      const next = await cluster.leaderName();
+      const next = await cluster.waitForLeader();
       notEqual(next, leader);
       // An agent's first request may still go to the server that is gone: Consul then answers 500 and takes another.
-      await cluster.until("no write succeeds", () => cluster.api("agent-1").put("kv/after", "failover"));
+      await cluster.waitFor("no write succeeds", () => cluster.api("agent-1").put("kv/after", "failover"));
       cluster.start(leader);
-      await cluster.ready();
+      await cluster.waitUntilReady();
       equal(await cluster.api(leader).get("kv/after?raw"), "failover");
     });
 
     it("takes in a node that the settings gain, and lets go of one that they lose", async () => {
-      await cluster.update(onLoopback(prefix, 3, 4));
+      await cluster.update(loopbackConfig(prefix, 3, 4));
       cluster.start("agent-4");
-      await cluster.ready();
+      await cluster.waitUntilReady();
       const pid = cluster.pid("agent-4") ?? 0;
-      await cluster.update(onLoopback(prefix, 3, 3));
+      await cluster.update(loopbackConfig(prefix, 3, 3));
       throws(() => process.kill(pid, 0), /ESRCH/);
       throws(() => cluster.node("agent-4"), /there is no node agent-4: server-1, /);
     });
@@ -420,10 +421,10 @@ describe("starts in one directory, one after another", function () {
       return true;
     };
     const here = join(dir, "here");
-    const addresses = onLoopback("127.24.1", 3, 1);
+    const addresses = loopbackConfig("127.24.1", 3, 1);
     const cluster = await start(here, addresses);
     await rejects(
-      start(here, onLoopback("127.24.2", 3, 1)),
+      start(here, loopbackConfig("127.24.2", 3, 1)),
       oneLine(/^a cluster runs in .*here already \(process \d+\): end that one, or use --dir$/),
     );
     await rejects(

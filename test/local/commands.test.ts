@@ -3,16 +3,17 @@ import { copyFileSync, mkdtempSync, readFileSync, rmSync } from "fs";
 import { writeFile } from "fs/promises";
 import { tmpdir } from "os";
 import { join } from "path";
-import { handsOver } from "../../consul/releases";
-import { healthy } from "../../lab/healthy";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
-import { programDir, stackConfig } from "../../local/program";
-import { abandonedText } from "../../operate/abandoned";
-import { testedVersion } from "../consul";
-import { documents } from "../documents";
-import { findCommand, readRunbook, toScript } from "../runbook";
-import { runInServerShell } from "./server-shell";
-import { toStderr } from "../../tools/progress";
+import { formatOrphanedInstances } from "../../cli/commands/status/orphaned-instances";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { programDir } from "../../cli/project/paths";
+import { stackConfig } from "../../cli/project/stack-file";
+import { logToStderr } from "../../cli/tools/progress";
+import { waitUntilHealthy } from "../../hack/harness/health";
+import { supportsLeadershipTransfer } from "../../lib/consul/releases";
+import { testedVersion } from "../support/consul-binary";
+import { documents } from "../support/documents";
+import { runInServerShell } from "../support/local/server-shell";
+import { findCommand, readRunbook, toScript } from "../support/runbook";
 
 /** What has to be there before a command, what stands for its placeholders, and what it has to say. */
 interface Case {
@@ -30,7 +31,7 @@ describe("commands of the documents, on a cluster of this machine", function () 
 
   before(async function () {
     this.timeout(1_800_000); // the first build of Consul
-    cluster = await startCluster({ dir: join(directory, "run"), config: onLoopback("127.49.0") }, toStderr);
+    cluster = await startCluster({ dir: join(directory, "run"), config: loopbackConfig("127.49.0") }, logToStderr);
     copyFileSync(join(programDir, "examples/catalog-sync/external.json"), join(directory, "external.json"));
   });
   after(async () => {
@@ -129,7 +130,8 @@ describe("commands of the documents, on a cluster of this machine", function () 
     "ls /etc/systemd/system/consul.service.d/leave.conf && consul leave": { says: /Graceful leave complete/ },
     "consul operator raft remove-peer -id=…": {
       at: "server-2",
-      before: () => cluster.until("server-1 is still in raft", async () => ok((await peers("server-2")).length === 2)),
+      before: () =>
+        cluster.waitFor("server-1 is still in raft", async () => ok((await peers("server-2")).length === 2)),
       placeholders: async () => ({ "…": await follower("server-2") }),
       says: /Removed peer/,
     },
@@ -197,7 +199,7 @@ describe("commands of the documents, on a cluster of this machine", function () 
     await writeFile(join(directory, "pod.env"), `CONSUL_HTTP_ADDR=${agentApi.address} CONSUL_HTTP_TOKEN=${SecretID}\n`);
     const { command } = findCommand("examples/README.md", "An instance without code for its end", "curl");
 
-    await cluster.until("the instance is not in maintenance", async () => {
+    await cluster.waitFor("the instance is not in maintenance", async () => {
       await shell(`. ./pod.env; ${command}`);
       ok(`_service_maintenance:${id}` in (await agentApi.get<object>("agent/checks")));
     });
@@ -221,7 +223,7 @@ describe("commands of the documents, on a cluster of this machine", function () 
 
   it("work as printed by status for an abandoned instance", async () => {
     await api().put("catalog/register", { Node: "gone", Address: "192.0.2.1", Service: { Service: "abandoned" } });
-    const [introduction = "", item = ""] = abandonedText([{ node: "gone", id: "abandoned" }]);
+    const [introduction = "", item = ""] = formatOrphanedInstances([{ node: "gone", id: "abandoned" }]);
     const command = item.replace("- abandoned on gone: ", "");
 
     equal(await shell(toScript({ tokenSetup: tokenSetupIn(introduction), command })), "true");
@@ -244,11 +246,11 @@ describe("commands of the documents, on a cluster of this machine", function () 
 
   for (const [command, { at = "server-1", before: prepare, placeholders, says }] of Object.entries(cases)) {
     it(command, async function () {
-      if (command.includes("transfer-leader") && !handsOver(testedVersion)) {
+      if (command.includes("transfer-leader") && !supportsLeadershipTransfer(testedVersion)) {
         console.error(`skipped: Consul ${testedVersion} has no command by which a leader hands over`);
         this.skip();
       }
-      if (at === "server-1") await healthy(cluster, 0);
+      if (at === "server-1") await waitUntilHealthy(cluster, 0);
       await prepare?.();
       const replaced = Object.entries((await placeholders?.()) ?? {}).reduce(
         (text, [from, to]) => text.replace(from, to),
@@ -259,7 +261,10 @@ describe("commands of the documents, on a cluster of this machine", function () 
         .filter((each) => each.command === command)
         .map((each) => each.tokenSetup)
         .sort();
-      const script = toScript({ tokenSetup, command: handsOver(testedVersion) ? replaced : inOldWords(replaced) });
+      const script = toScript({
+        tokenSetup,
+        command: supportsLeadershipTransfer(testedVersion) ? replaced : inOldWords(replaced),
+      });
       const said = await shell(script, at);
       ok(says.test(said), `${replaced} says:\n${said}`);
     });

@@ -5,11 +5,11 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { promisify } from "util";
 import { parse } from "yaml";
-import { pinnedVersion } from "../../consul/releases";
+import { composeCommand } from "../../cli/commands/compose/command";
+import { logToStderr } from "../../cli/tools/progress";
+import { buildTool } from "../../hack/tools/build";
+import { pinnedVersion } from "../../lib/consul/releases";
 import { runCommand } from "../support/run-command";
-import { task } from "../../local/compose";
-import { buildTool } from "../../tools/build";
-import { toStderr } from "../../tools/progress";
 
 interface Service {
   image: string;
@@ -34,7 +34,7 @@ describe("npm run compose", function () {
   async function write(...args: string[]): Promise<string> {
     let said = "";
     const say = (text: string) => void (said += text);
-    const status = await runCommand(task, ["--dir", dir(), ...args], say, say);
+    const status = await runCommand(composeCommand, ["--dir", dir(), ...args], say, say);
     if (status !== 0) throw new Error(said);
     return said;
   }
@@ -73,7 +73,7 @@ describe("npm run compose", function () {
 
   it("is what the Compose Specification says a project is, by its own checker", async function () {
     this.timeout(600_000);
-    const checker = await buildTool("compose", toStderr);
+    const checker = await buildTool("compose", logToStderr);
     const check = (file: string) => promisify(execFile)(checker, ["--format", "json", file], { cwd: dir() });
     const { stdout } = await check("compose.yaml");
     const project = JSON.parse(stdout) as { services: object; secrets: Record<string, { file: string }> };

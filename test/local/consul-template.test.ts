@@ -7,13 +7,13 @@ import { delimiter, join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { isDeepStrictEqual } from "util";
 import { parseAllDocuments } from "yaml";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { programDir } from "../../cli/project/paths";
+import { logToStderr } from "../../cli/tools/progress";
 import { EnvVar } from "../../components/kubernetes/app-access";
-import { appRules, grantObjects } from "../../consul/applications";
-import { programDir } from "../../local/program";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
-import { buildTool } from "../../tools/build";
-import { environmentOf, get, Pod, podEnvironment } from "./pod";
-import { toStderr } from "../../tools/progress";
+import { buildTool } from "../../hack/tools/build";
+import { buildAppRules, buildGrantObjects } from "../../lib/consul/applications";
+import { environmentOf, get, Pod, podEnvironment } from "../support/local/app-pod";
 
 // examples/consul-template as it stands: its containers' commands, as processes, on a real cluster with a token as
 // consul:apps makes it. nginx is the machine's own.
@@ -88,19 +88,19 @@ describe("examples/consul-template", function () {
       console.log("      skipped: no nginx is on PATH (Debian: apt-get install nginx-light)");
       return this.skip();
     }
-    program = await buildTool("consul-template", toStderr);
+    program = await buildTool("consul-template", logToStderr);
     for (const folder of [run, etc]) mkdirSync(folder);
     // nginx's workers are nobody.
     chmodSync(dir, 0o755);
     for (const [name, text] of Object.entries(files)) writeFileSync(join(etc, name), here(text));
-    cluster = await startCluster({ dir: join(dir, "cluster"), config: onLoopback(prefix, 3, 2) });
+    cluster = await startCluster({ dir: join(dir, "cluster"), config: loopbackConfig(prefix, 3, 2) });
     undo.push(() => cluster.stop());
     const rules = {
-      edge: appRules({ services: [], kv: { read: ["config/edge/"], write: [] } }),
-      orders: appRules({ services: ["orders"], kv: { read: [], write: [] } }),
+      edge: buildAppRules({ services: [], kv: { read: ["config/edge/"], write: [] } }),
+      orders: buildAppRules({ services: ["orders"], kv: { read: [], write: [] } }),
     };
     const grants = (["edge", "orders"] as const).map((name) => ({ name, rules: rules[name], secrets: [tokens[name]] }));
-    await cluster.applyAcl(grantObjects({ project: "consul", stack: "test" }, grants));
+    await cluster.applyAcl(buildGrantObjects({ project: "consul", stack: "test" }, grants));
   });
   afterEach(function () {
     if (this.currentTest?.state === "failed") for (const { logs } of processes) console.log(logs.slice(-3000));
@@ -147,7 +147,7 @@ describe("examples/consul-template", function () {
   const rendered = () => readFileSync(join(run, "nginx.conf"), "utf8");
   const servers = () => [...rendered().matchAll(/server (\S+):9000 /g)].map(([, at]) => at).sort();
   const eventually = (problem: string, holds: () => void) =>
-    cluster.until(problem, () => Promise.resolve().then(holds));
+    cluster.waitFor(problem, () => Promise.resolve().then(holds));
   const upstream = (...names: string[]) =>
     eventually(`the upstream is not ${names.join(", ")}`, () => {
       deepEqual(servers(), names.map(addressOf));
@@ -204,7 +204,7 @@ describe("examples/consul-template", function () {
     });
     nginx = start("nginx");
     await upstream("a", "b", "c");
-    await cluster.until("nginx does not answer", async () => deepEqual(await answers(30), ["a", "b", "c"]));
+    await cluster.waitFor("nginx does not answer", async () => deepEqual(await answers(30), ["a", "b", "c"]));
     equal((await get(address, "/health/ready")).status, 200);
     match(rendered(), /proxy_read_timeout 30s;/);
   });
@@ -265,7 +265,7 @@ describe("examples/consul-template", function () {
     deepEqual(await answers(20), ["a", "c"]);
     await nginx.end("SIGTERM");
     nginx = start("nginx");
-    await cluster.until("nginx does not answer", async () => deepEqual(await answers(20), ["a", "c"]));
+    await cluster.waitFor("nginx does not answer", async () => deepEqual(await answers(20), ["a", "c"]));
     await put("edge/timeout", "9s");
     await eventually("the key has no effect", () => {
       match(rendered(), /proxy_read_timeout 9s;/);
@@ -290,11 +290,11 @@ describe("examples/consul-template", function () {
   it("answers 503 where no instance is left, and goes on with the first that is back", async () => {
     for (const name of ["a", "c"]) await check(name, "fail");
     await upstream();
-    await cluster.until("nginx does not answer 503", async () => equal((await get(address, "/")).status, 503));
+    await cluster.waitFor("nginx does not answer 503", async () => equal((await get(address, "/")).status, 503));
     equal((await get(address, "/health/ready")).status, 200);
     await check("a", "pass");
     await upstream("a");
-    await cluster.until("nginx does not answer", async () => deepEqual(await answers(10), ["a"]));
+    await cluster.waitFor("nginx does not answer", async () => deepEqual(await answers(10), ["a"]));
     await check("c", "pass");
     await upstream("a", "c");
   });
@@ -307,7 +307,7 @@ describe("examples/consul-template", function () {
     const before = rendered();
     template = start("consul-template");
     await upstream("c");
-    await cluster.until("nginx does not know", async () => deepEqual(await answers(10), ["c"]));
+    await cluster.waitFor("nginx does not know", async () => deepEqual(await answers(10), ["c"]));
     // As if it had been killed after it rendered and before it told nginx.
     await template.end("SIGKILL");
     writeFileSync(join(run, "nginx.conf"), before);
@@ -319,18 +319,18 @@ describe("examples/consul-template", function () {
 
   it("goes on with the last rendering while its agent is away, and while its token is unknown", async () => {
     const end = load();
-    await cluster.end("agent-1");
+    await cluster.stopNode("agent-1");
     await sleep(20_000);
     deepEqual(servers(), ["a", "c"].map(addressOf));
     cluster.start("agent-1");
-    await cluster.ready();
+    await cluster.waitUntilReady();
     await check("c", "fail");
     await upstream("a");
     await check("c", "pass");
     await upstream("a", "c");
     const accessor = await cluster.api("agent-1", tokens.edge).get<{ AccessorID: string }>("acl/token/self");
     await cluster.api("server-1").delete(`acl/token/${accessor.AccessorID}`);
-    await cluster.until("the token is still known", async () =>
+    await cluster.waitFor("the token is still known", async () =>
       match(String(await cluster.api("agent-1", tokens.edge).get("catalog/services").catch(String)), /ACL not found/),
     );
     await check("c", "fail");
@@ -367,9 +367,9 @@ describe("examples/consul-template", function () {
       .replace('splay = "10s"', 'splay = "1s"');
     writeFileSync(file, changed);
     for (const [name, value] of Object.entries({ "db-host": odd, pool: "5" })) await put(`orders/${name}`, value);
-    const grant = { name: "edge", rules: appRules({ services: [], kv: { read: ["config/orders/"], write: [] } }) };
+    const grant = { name: "edge", rules: buildAppRules({ services: [], kv: { read: ["config/orders/"], write: [] } }) };
     await cluster.applyAcl(
-      grantObjects({ project: "consul", stack: "test" }, [{ ...grant, secrets: [tokens.environment] }]),
+      buildGrantObjects({ project: "consul", stack: "test" }, [{ ...grant, secrets: [tokens.environment] }]),
     );
     const of = { node: cluster.node("agent-1").address, pod: address, token: tokens.environment };
     const started = new Pod([program, `-config=${file}`], podEnvironment(of));
@@ -378,10 +378,10 @@ describe("examples/consul-template", function () {
     await eventually("it does not start", () => {
       deepEqual(lines(), [`starts with ${odd}`]);
     });
-    await cluster.end("agent-1");
+    await cluster.stopNode("agent-1");
     await sleep(15_000);
     cluster.start("agent-1");
-    await cluster.ready();
+    await cluster.waitUntilReady();
     equal(lines().length, 1, "it was ended because its agent was away");
     await put("orders/db-host", "second");
     const all = [`starts with ${odd}`, "has ended", "starts with second"];

@@ -4,15 +4,15 @@ import { execFileSync } from "child_process";
 import { setMaxListeners } from "events";
 import { existsSync, readdirSync, readFileSync } from "fs";
 import { join, relative } from "path";
-import { runCommand } from "../support/run-command";
-import { contentsSteps } from "../../local/contents";
-import { knownConfig } from "../../local/stack-file";
-import { onLoopback } from "../../local/supervisor";
 import { createContentsCommand } from "../../cli/commands/contents/command";
+import { createContentsSteps } from "../../cli/local-cluster/contents";
+import { loopbackConfig } from "../../cli/local-cluster/supervisor";
+import { loadPlaintextConfig } from "../../cli/project/stack-file";
 import { useContentsCluster } from "../support/contents-cluster";
 import { Files, writeFiles } from "../support/files";
+import { runCommand } from "../support/run-command";
 
-const nodes = onLoopback("127.84.0", 3, 1);
+const nodes = loopbackConfig("127.84.0", 3, 1);
 
 describe("contents, through npm start and npm run contents", () => {
   const test = useContentsCluster(nodes);
@@ -32,9 +32,9 @@ describe("contents, through npm start and npm run contents", () => {
   /** Edits the folder and runs the sync step of `npm start`. @returns what it prints */
   async function start(files: Files = {}, isCheck = true): Promise<string> {
     edit(files);
-    pulumi.runtime.setAllConfig({ ...knownConfig("local"), ...settings });
+    pulumi.runtime.setAllConfig({ ...loadPlaintextConfig("local"), ...settings });
     const lines: string[] = [];
-    for (const step of contentsSteps(test.cluster, settings, isCheck)) {
+    for (const step of createContentsSteps(test.cluster, settings, isCheck)) {
       lines.push(await step.run((line) => lines.push(line)));
     }
     return lines.join("\n");
@@ -307,7 +307,7 @@ describe("contents, through npm start and npm run contents", () => {
     });
 
     it("never overwrite the node of an agent", async () => {
-      await test.cluster.until("the agent is not in the catalog", async () => {
+      await test.cluster.waitFor("the agent is not in the catalog", async () => {
         match(JSON.stringify(await test.consul.get("health/node/agent-1")), /serfHealth/);
       });
       edit({ "services/a.json": service("a", { Node: "agent-1" }) });

@@ -4,20 +4,20 @@ import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, stat
 import { readFile } from "fs/promises";
 import { tmpdir } from "os";
 import { join } from "path";
-import { healthy } from "../../lab/healthy";
-import { readFolder } from "../../lib/contents/folder/read";
-import { runCommand } from "../support/run-command";
-import { programDir } from "../../local/program";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
 import { createContentsCommand } from "../../cli/commands/contents/command";
-import { buildTool } from "../../tools/build";
-import { buildExample, NotInstalled } from "../../tools/examples";
-import { toStderr } from "../../tools/progress";
-import { testedConsul } from "../consul";
-import { get, Pod, podEnvironment } from "./pod";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { programDir } from "../../cli/project/paths";
+import { logToStderr } from "../../cli/tools/progress";
+import { waitUntilHealthy } from "../../hack/harness/health";
+import { buildTool } from "../../hack/tools/build";
+import { buildExample, ToolchainMissingError } from "../../hack/tools/examples";
+import { readFolder } from "../../lib/contents/folder/read";
+import { testedConsul } from "../support/consul-binary";
+import { get, Pod, podEnvironment } from "../support/local/app-pod";
+import { runCommand } from "../support/run-command";
 
 const prefix = "127.83.0";
-const config = onLoopback(prefix, 3, 1);
+const config = loopbackConfig(prefix, 3, 1);
 
 /** Entries in words that HCL has and the API has not. */
 const entries = {
@@ -66,8 +66,8 @@ describe("a folder of contents, in a cluster of this machine", function () {
 
   before(async function () {
     this.timeout(1_800_000); // the first build of Consul
-    cluster = await startCluster({ dir, config }, toStderr);
-    await healthy(cluster);
+    cluster = await startCluster({ dir, config }, logToStderr);
+    await waitUntilHealthy(cluster);
     cpSync(join(programDir, "examples/contents"), folder, { recursive: true });
     // As Notepad saves them.
     for (const path of readdirSync(folder, { recursive: true }).map((path) => join(folder, String(path)))) {
@@ -99,20 +99,20 @@ describe("a folder of contents, in a cluster of this machine", function () {
     writeFileSync(source, '[{{ key "config/edge/timeout" }}]');
     const { managementToken: token } = cluster;
     const environment = podEnvironment({ node: cluster.node("agent-1").address, pod: `${prefix}.101`, token });
-    const program = await buildTool("consul-template", toStderr);
+    const program = await buildTool("consul-template", logToStderr);
     const renders = (text: string) => async () => equal(await readFile(result, "utf8"), text);
     pods.push(new Pod([program, "-template", `${source}:${result}`], environment));
-    await cluster.until("nothing is rendered", renders("[30s]"));
+    await cluster.waitFor("nothing is rendered", renders("[30s]"));
     writeFileSync(join(folder, "kv/config/edge/timeout"), "\ufeff45s\r\n", "utf16le");
     await contents("push", "local", folder, "kv/config/edge/timeout");
     const begin = Date.now();
-    await cluster.until("it renders the earlier key", renders("[45s]"));
+    await cluster.waitFor("it renders the earlier key", renders("[45s]"));
     console.log(`      rendered ${(Date.now() - begin) / 1000} s after the write`);
   });
 
   it("says what a Spring service reads", async function () {
-    const jar = await buildExample("spring-app", toStderr).catch((error: unknown) => {
-      if (!(error instanceof NotInstalled)) throw error;
+    const jar = await buildExample("spring-app", logToStderr).catch((error: unknown) => {
+      if (!(error instanceof ToolchainMissingError)) throw error;
       console.log(`      skipped: ${error.message}`);
       return undefined;
     });
@@ -124,14 +124,14 @@ describe("a folder of contents, in a cluster of this machine", function () {
       const { body } = await get(pod, "/");
       equal((JSON.parse(body) as { greeting: string }).greeting, greeting);
     };
-    await cluster.until("it does not greet", greets("hello from the folder"), 240);
+    await cluster.waitFor("it does not greet", greets("hello from the folder"), 240);
     const seconds: number[] = [];
     for (const encoding of ["utf8", "utf16le", "utf8", "utf16le", "utf8", "utf16le"] as const) {
       const greeting = `Grüße ${seconds.length}`;
       writeFileSync(join(folder, "kv/config/orders/data"), `\ufeffgreeting: ${greeting}\r\n`, encoding);
       await contents("push", "local", folder, "kv/config/orders/data");
       const begin = Date.now();
-      await cluster.until("it greets as before", greets(greeting));
+      await cluster.waitFor("it greets as before", greets(greeting));
       seconds.push((Date.now() - begin) / 1000);
     }
     console.log(`      read ${seconds.join(", ")} s after the write`);
@@ -159,7 +159,7 @@ describe("a folder of contents, in a cluster of this machine", function () {
   });
 
   it("knows the fields that HashiCorp's client of the API has", async () => {
-    const printed = execFileSync(await buildTool("consul-fields", toStderr), { encoding: "utf8" });
+    const printed = execFileSync(await buildTool("consul-fields", logToStderr), { encoding: "utf8" });
     equal(printed, readFileSync(join(programDir, "lib/contents/api-types.json"), "utf8"));
   });
 });

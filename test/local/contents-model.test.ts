@@ -1,11 +1,11 @@
 import { deepEqual, equal, ok } from "assert/strict";
 import fc from "fast-check";
-import type { ConsulClient } from "../../lib/consul-client";
+import { createLocalClient, getLocalServers } from "../../cli/local-cluster/contents";
+import { loopbackConfig } from "../../cli/local-cluster/supervisor";
+import type { ConsulClient } from "../../lib/consul/client";
 import { PlanRejectedError } from "../../lib/contents/guards";
 import { isWrite } from "../../lib/contents/step";
 import { planSync, sync } from "../../lib/contents/sync";
-import { localClient, serversIn } from "../../local/contents";
-import { onLoopback } from "../../local/supervisor";
 import { useContentsCluster } from "../support/contents-cluster";
 import { app, loadStack } from "../support/contents-project";
 import { writeFiles } from "../support/files";
@@ -81,7 +81,7 @@ function dyingClient(client: ConsulClient, writes: number): ConsulClient {
 
 describe("the contents sync in random histories", function () {
   this.timeout(1_800_000);
-  const test = useContentsCluster(onLoopback("127.85.0", 3, 1));
+  const test = useContentsCluster(loopbackConfig("127.85.0", 3, 1));
   const outcomes = { succeeded: 0, conflict: 0, failed: 0, killed: 0 };
   const isManual = (value: string): boolean => value.startsWith("manual");
 
@@ -103,7 +103,7 @@ describe("the contents sync in random histories", function () {
 
   async function runSync({ revision }: Model, { type, stack, writes }: SyncEvent): Promise<keyof typeof outcomes> {
     checkOut(revision, type === "failed up");
-    const client = localClient(serversIn(test.cluster));
+    const client = createLocalClient(getLocalServers(test.cluster));
     const desired = loadStack(test.directory, stack, stacks[stack]);
     try {
       await sync(type === "killed up" ? dyingClient(client, writes) : client, desired, { force: type === "push" });

@@ -1,18 +1,18 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { createHash, randomUUID } from "crypto";
-import { cloudAssistantLimits } from "../../components/contents/exchange";
-import { appRules, grantObjects } from "../../consul/applications";
-import { commandText } from "../../consul/machine/commands";
-import type { ConsulClient } from "../../lib/consul-client";
+import { diff } from "../../cli/commands/contents/diff";
+import { push } from "../../cli/commands/contents/push";
+import { select } from "../../cli/commands/contents/selection";
+import { createLocalClient, createLocalTransport, getLocalServers } from "../../cli/local-cluster/contents";
+import { loopbackConfig } from "../../cli/local-cluster/supervisor";
+import { buildAppRules, buildGrantObjects } from "../../lib/consul/applications";
+import type { ConsulClient } from "../../lib/consul/client";
+import { renderInstanceCommand } from "../../lib/consul/commands";
 import { renameOwner } from "../../lib/contents/attach";
 import { digestOf } from "../../lib/contents/model";
 import { removeEmptyNodes } from "../../lib/contents/stores/services";
 import { sync, SyncOptions, SyncResult } from "../../lib/contents/sync";
-import { localClient, localTransport, serversIn } from "../../local/contents";
-import { onLoopback } from "../../local/supervisor";
-import { diff } from "../../operate/contents-actions/diff";
-import { push } from "../../operate/contents-actions/push";
-import { select } from "../../operate/contents-actions/selection";
+import { cloudAssistantLimits } from "../../lib/transport/batch-requests";
 import { useContentsCluster } from "../support/contents-cluster";
 import { app, loadStack, StackSettings } from "../support/contents-project";
 import { Files, writeFiles } from "../support/files";
@@ -26,11 +26,11 @@ const generate = (count: number, entry: (i: number) => [string, string]): Record
 
 describe("the contents sync on three servers", function () {
   this.timeout(900_000);
-  const test = useContentsCluster(onLoopback("127.65.0", 3, 1));
+  const test = useContentsCluster(loopbackConfig("127.65.0", 3, 1));
   const servers = { contents: "main" };
   const agents = { serversStack: "org/consul/servers", apps: [app("orders")] };
 
-  const client = (): ConsulClient => localClient(serversIn(test.cluster));
+  const client = (): ConsulClient => createLocalClient(getLocalServers(test.cluster));
   const edit = (files: Files): void => writeFiles(test.directory, files);
   const up = (stack: string, settings: StackSettings, options: SyncOptions = {}): Promise<SyncResult> =>
     sync(client(), loadStack(test.directory, stack, settings), options);
@@ -115,9 +115,9 @@ describe("the contents sync on three servers", function () {
 
   it("writes an application's keys with its token", async () => {
     const token = "f1c70e5a-0000-4000-8000-000000000001";
-    const rules = appRules({ services: [], kv: { read: [], write: ["config/orders/"] } });
+    const rules = buildAppRules({ services: [], kv: { read: [], write: ["config/orders/"] } });
     await test.cluster.applyAcl(
-      grantObjects({ project: "consul", stack: "agents" }, [{ name: "orders", rules, secrets: [token] }]),
+      buildGrantObjects({ project: "consul", stack: "agents" }, [{ name: "orders", rules, secrets: [token] }]),
     );
     const tokens = { "app orders": token };
 
@@ -145,14 +145,14 @@ describe("the contents sync on three servers", function () {
   });
 
   it("changes one of 10,000 keys in at most 10 Cloud Assistant commands, whatever else Consul has", async () => {
-    const transport = localTransport(serversIn(test.cluster));
+    const transport = createLocalTransport(getLocalServers(test.cluster));
     let commands = 0;
     const run: typeof transport.run = (nodes, command, seconds) => {
       commands++;
-      ok(Buffer.from(commandText(command)).toString("base64").length <= 18 * 1024);
+      ok(Buffer.from(renderInstanceCommand(command)).toString("base64").length <= 18 * 1024);
       return transport.run(nodes, command, seconds);
     };
-    const counting = localClient(serversIn(test.cluster), {
+    const counting = createLocalClient(getLocalServers(test.cluster), {
       transport: { ...transport, run },
       limits: cloudAssistantLimits,
     });
@@ -212,7 +212,7 @@ describe("the contents sync on three servers", function () {
   it("converges with concurrent runs while the leader is lost", async () => {
     const keys = generate(300, (i) => [`config/${i}`, String(i)]);
     edit(generate(300, (i) => [`${i % 2 === 0 ? "main" : "orders"}/kv/config/${i}`, String(i)]));
-    const leader = await test.cluster.leaderName();
+    const leader = await test.cluster.waitForLeader();
 
     let killed: Promise<void> | undefined;
     const options = { progress: (): void => void (killed ??= test.cluster.kill(leader)) };
@@ -223,9 +223,9 @@ describe("the contents sync on three servers", function () {
     ]);
     await killed;
     test.cluster.start(leader);
-    await test.cluster.ready();
+    await test.cluster.waitUntilReady();
 
-    deepEqual(await test.cluster.until("Consul does not respond", () => test.consul.keys()), keys);
+    deepEqual(await test.cluster.waitFor("Consul does not respond", () => test.consul.keys()), keys);
     deepEqual((await up("servers", servers)).written, []);
   });
 });

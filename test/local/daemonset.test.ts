@@ -2,11 +2,18 @@ import assert from "assert/strict";
 import { execFile } from "child_process";
 import { setTimeout as sleep } from "timers/promises";
 import { promisify } from "util";
-import { agentNodeId } from "../../consul/config";
-import { edit } from "../program/edit";
-import { clusterProviders, eventually, namespace, Servers, skipWithoutPods, Wanted } from "./kube-cluster";
-import { Pod, World } from "./pods";
-import { testedConfig, testedConsul } from "../consul";
+import { deriveAgentNodeId } from "../../lib/consul/config";
+import { testedConfig, testedConsul } from "../support/consul-binary";
+import {
+  clusterProviders,
+  eventually,
+  namespace,
+  Servers,
+  skipWithoutPods,
+  Wanted,
+} from "../support/local/kube-cluster";
+import { Pod, World } from "../support/local/pods";
+import { edit } from "../support/program/edit";
 
 // The DaemonSet's pod, started as a kubelet starts it, at a real cluster of three servers: the same description as in prod,
 // where the servers are elsewhere. Each test goes on from where the one before left the cluster.
@@ -207,7 +214,7 @@ describe("an agent's pod, started as a kubelet starts it", function () {
   });
 
   it("is the same node, and never locked out, when it comes back at once with its data lost", async () => {
-    assert.equal(nodeId, agentNodeId(node));
+    assert.equal(nodeId, deriveAgentNodeId(node));
     await agent.kill();
     await promisify(execFile)("rm", ["-r", hostDirectory()]);
     agent = await start();
@@ -247,7 +254,7 @@ describe("an agent's pod, started as a kubelet starts it", function () {
     await ready();
     agent = second;
     await ready();
-    assert.equal(await sh("cat /consul/data/node-id"), agentNodeId(copy));
+    assert.equal(await sh("cat /consul/data/node-id"), deriveAgentNodeId(copy));
     assert.equal(
       await world.run("curl", ["-s", "-H", auth(), `${api()}/v1/agent/service/orders-2`]),
       "unknown service ID: orders-2",

@@ -5,13 +5,13 @@ import { once } from "events";
 import { appendFileSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { runCommand } from "../support/run-command";
-import { programDir } from "../../local/program";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
 import { createDebugCommand } from "../../cli/commands/debug/command";
-import { toStderr } from "../../tools/progress";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { programDir } from "../../cli/project/paths";
+import { logToStderr } from "../../cli/tools/progress";
+import { runCommand } from "../support/run-command";
 
-const config = onLoopback("127.57.0");
+const config = loopbackConfig("127.57.0");
 
 describe("npm run debug, on a cluster of this machine", function () {
   this.timeout(600_000);
@@ -22,7 +22,7 @@ describe("npm run debug, on a cluster of this machine", function () {
 
   before(async function () {
     this.timeout(1_800_000); // the first build of Consul
-    cluster = await startCluster({ dir, config }, toStderr);
+    cluster = await startCluster({ dir, config }, logToStderr);
   });
   after(async () => {
     await cluster.stop();

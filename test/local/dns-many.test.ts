@@ -2,10 +2,10 @@ import { deepEqual, equal, ok } from "assert/strict";
 import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { ports } from "../../consul/config";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
-import { coreDnsPort, startCoreDns } from "./coredns";
-import { ask, Reply, resolve } from "./dns-client";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { ports } from "../../lib/consul/config";
+import { coreDnsPort, startCoreDns } from "../support/local/coredns";
+import { ask, Reply, resolve } from "../support/local/dns-client";
 
 /** More instances than one UDP message holds: who asks must get all of them, or hear that there are more. */
 describe("DNS for a service with 200 instances", function () {
@@ -23,14 +23,16 @@ describe("DNS for a service with 200 instances", function () {
     this.timeout(1_800_000); // a first build of CoreDNS and Consul
     directory = mkdtempSync(join(tmpdir(), "consul-dns-many-"));
     undo.push(() => rmSync(directory, { recursive: true, force: true }));
-    cluster = await startCluster({ dir: join(directory, "cluster"), config: onLoopback(prefix, 3, 1) });
+    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig(prefix, 3, 1) });
     undo.push(() => cluster.stop());
     const register = (Address: string) =>
       cluster
         .api("agent-1")
         .put("agent/service/register", { ID: `many-${Address}`, Name: "many", Port: 8080, Address });
     await Promise.all(all.map(register));
-    await cluster.until("not all are found", async () => deepEqual(addresses(await ask(agent, name, "A", "tcp")), all));
+    await cluster.waitFor("not all are found", async () =>
+      deepEqual(addresses(await ask(agent, name, "A", "tcp")), all),
+    );
   });
   after(async () => {
     for (const step of undo.reverse()) await step();
@@ -51,7 +53,7 @@ describe("DNS for a service with 200 instances", function () {
     const known = async (service: string) => addresses(await ask(agent, `${service}.service.consul`, "A", "tcp"));
 
     await inTurn((service) => register(service, "10.0.2.1"));
-    await cluster.until("not all are in the catalog", async () => {
+    await cluster.waitFor("not all are in the catalog", async () => {
       const services = await api.get<object>("catalog/services?consistent");
       deepEqual(
         asked.filter((service) => !(service in services)),
@@ -64,7 +66,7 @@ describe("DNS for a service with 200 instances", function () {
     await inTurn(known);
     await inTurn((service) => register(service, "10.0.2.2"));
     let old = asked;
-    await cluster.until("answers are never renewed", async () => {
+    await cluster.waitFor("answers are never renewed", async () => {
       const answers = await Promise.all(
         old.map(async (service) => ({ service, count: (await known(service)).length })),
       );
@@ -97,7 +99,7 @@ describe("DNS for a service with 200 instances", function () {
       // A CoreDNS of its own, which has nothing in its cache.
       const end = await startCoreDns(directory, coreDns.address, agent.address, "127.0.0.1:9");
       try {
-        await cluster.until("CoreDNS does not answer", () => ask(coreDns, "none.service.consul", "A", "tcp"));
+        await cluster.waitFor("CoreDNS does not answer", () => ask(coreDns, "none.service.consul", "A", "tcp"));
         for (let i = 0; i < 3; i++) {
           deepEqual(addresses(await resolve(coreDns, name, "A", edns)), all);
           equal(instances(await resolve(coreDns, name, "SRV", edns)), all.length);

@@ -6,11 +6,11 @@ import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { ports } from "../../consul/config";
-import { stubDomain } from "../../components/kubernetes/stub-domain";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
-import { coreDnsPort, startCoreDns } from "./coredns";
-import { ask, Reply } from "./dns-client";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { renderStubDomain } from "../../components/kubernetes/stub-domain";
+import { ports } from "../../lib/consul/config";
+import { coreDnsPort, startCoreDns } from "../support/local/coredns";
+import { ask, Reply } from "../support/local/dns-client";
 
 /** A real CoreDNS with the stub domain, in front of a real agent. */
 describe("DNS for pods", function () {
@@ -24,7 +24,7 @@ describe("DNS for pods", function () {
     this.timeout(1_800_000); // a first build of CoreDNS and Consul
     const directory = mkdtempSync(join(tmpdir(), "consul-dns-"));
     undo.push(() => rmSync(directory, { recursive: true, force: true }));
-    cluster = await startCluster({ dir: join(directory, "cluster"), config: onLoopback(prefix, 3, 1) });
+    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig(prefix, 3, 1) });
     undo.push(() => cluster.stop());
 
     // What the cluster's CoreDNS asks for every other name.
@@ -41,7 +41,7 @@ describe("DNS for pods", function () {
     await once(upstream, "listening");
 
     undo.push(await startCoreDns(directory, resolver.address, `${prefix}.21`, `${prefix}.54:15354`));
-    await cluster.until("CoreDNS does not answer", async () => void (await ask(resolver, "www.example.com")));
+    await cluster.waitFor("CoreDNS does not answer", async () => void (await ask(resolver, "www.example.com")));
   });
 
   // Each undone by what made it, so that a failed start leaves nothing behind either.
@@ -55,7 +55,7 @@ describe("DNS for pods", function () {
   /** Asks until the answer is as wanted, and gives back how long that took. */
   async function until(name: string, wanted: (reply: Reply) => boolean): Promise<number> {
     const began = Date.now();
-    await cluster.until(`${name} is not answered as wanted`, async () => ok(wanted(await ask(resolver, name))));
+    await cluster.waitFor(`${name} is not answered as wanted`, async () => ok(wanted(await ask(resolver, name))));
     return (Date.now() - began) / 1000;
   }
   const addresses = ({ answers }: Reply) => answers.flatMap((answer) => (answer.type === "A" ? [answer.data] : []));
@@ -119,7 +119,7 @@ describe("DNS for pods", function () {
 
   it("answers what it knew while the agent of its node restarts, and says so of what it did not", async () => {
     await until("web.service.consul", (reply) => reply.rcode === "NOERROR");
-    await cluster.end("agent-1");
+    await cluster.stopNode("agent-1");
     await sleep(6000); // past the TTL: a kept answer would not do
     deepEqual(addresses(await ask(resolver, "web.service.consul")), ["10.0.0.9"]);
     equal((await ask(resolver, "other.service.consul")).rcode, "SERVFAIL");
@@ -130,7 +130,7 @@ describe("DNS for pods", function () {
   it("goes on answering from one server when the others are gone: reads may be stale", async () => {
     await register("steady");
     await until("steady.service.consul", (reply) => reply.rcode === "NOERROR");
-    const leader = await cluster.leaderName();
+    const leader = await cluster.waitForLeader();
     const others = ["server-1", "server-2", "server-3"].filter((name) => name !== leader);
     await Promise.all([leader, others[0] ?? ""].map((name) => cluster.kill(name)));
     await sleep(15_000);
@@ -144,7 +144,7 @@ describe("DNS for pods", function () {
   it("resolves cached service names, but no prepared queries, while all servers are down", async () => {
     const agent = { address: `${prefix}.21`, port: ports.dns };
     for (const name of ["db.service.consul", "db.query.consul"]) {
-      await cluster.until(`${name} is not cached`, async () => {
+      await cluster.waitFor(`${name} is not cached`, async () => {
         deepEqual(addresses(await ask(agent, name)), ["10.0.0.1"]);
       });
     }
@@ -153,13 +153,16 @@ describe("DNS for pods", function () {
     await Promise.all(servers.map(({ name }) => cluster.kill(name)));
     await sleep(3000); // longer than cache_max_age
 
-    await cluster.until("the prepared query does not fail", async () => {
+    await cluster.waitFor("the prepared query does not fail", async () => {
       equal((await ask(agent, "db.query.consul")).rcode, "SERVFAIL");
     });
     deepEqual(addresses(await ask(agent, "db.service.consul")), ["10.0.0.1"]);
   });
 
   it("tells a person where the block goes", () => {
-    match(stubDomain({ address: "10.96.0.53", port: 53 }), /^consul:53 \{\n[^]*forward \. 10\.96\.0\.53\n[^]*\}\n$/);
+    match(
+      renderStubDomain({ address: "10.96.0.53", port: 53 }),
+      /^consul:53 \{\n[^]*forward \. 10\.96\.0\.53\n[^]*\}\n$/,
+    );
   });
 });

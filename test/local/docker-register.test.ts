@@ -3,10 +3,10 @@ import { spawn } from "child_process";
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { delimiter, dirname, join } from "path";
-import { programDir } from "../../local/program";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
-import { toStderr } from "../../tools/progress";
-import { testedConsul } from "../consul";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { programDir } from "../../cli/project/paths";
+import { logToStderr } from "../../cli/tools/progress";
+import { testedConsul } from "../support/consul-binary";
 
 // examples/docker with a real agent. Docker is played: a file has its containers, as id, service and published port.
 
@@ -18,7 +18,7 @@ describe("the script that registers containers of a Docker host", function () {
 
   before(async function () {
     this.timeout(1_800_000); // the first build of Consul
-    cluster = await startCluster({ dir: join(directory, "run"), config: onLoopback("127.68.0") }, toStderr);
+    cluster = await startCluster({ dir: join(directory, "run"), config: loopbackConfig("127.68.0") }, logToStderr);
     const docker = `#!/bin/sh
 [ -e '${containers}' ] || { echo "Cannot connect to the Docker daemon" >&2; exit 1; }
 case $1 in
@@ -48,7 +48,7 @@ esac
         },
       });
     const registered = async (...wanted: string[]) => {
-      await cluster.until("other services are registered", async () => {
+      await cluster.waitFor("other services are registered", async () => {
         const services = await cluster.api("agent-1").get<Record<string, unknown>>("agent/services");
         deepEqual(
           Object.keys(services)

@@ -5,9 +5,9 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs
 import { homedir, tmpdir } from "os";
 import { join } from "path";
 import { parse } from "yaml";
-import { runFixture } from "../../local/fixtures";
-import { programDir } from "../../local/program";
-import { exampleOutputs } from "../program/example";
+import { runFixture } from "../../cli/mocks/fixtures";
+import { programDir } from "../../cli/project/paths";
+import { exampleOutputs } from "../support/program/example";
 
 // What application stacks in other languages, and manifests that no Pulumi program writes, make of the Consul stack.
 

@@ -6,11 +6,11 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { promisify } from "util";
-import { appRules, grantObjects } from "../../consul/applications";
-import { ports } from "../../consul/config";
-import { programDir } from "../../local/program";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
-import { podEnvironment } from "./pod";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { programDir } from "../../cli/project/paths";
+import { buildAppRules, buildGrantObjects } from "../../lib/consul/applications";
+import { ports } from "../../lib/consul/config";
+import { podEnvironment } from "../support/local/app-pod";
 
 const example = join(programDir, "examples/stack-typescript");
 const port = 8080;
@@ -32,12 +32,12 @@ describe("the example's application", function () {
     this.timeout(1_800_000);
     const directory = mkdtempSync(join(tmpdir(), "consul-app-"));
     undo.push(() => rmSync(directory, { recursive: true, force: true }));
-    cluster = await startCluster({ dir: directory, config: onLoopback(prefix, 3, 2) });
+    cluster = await startCluster({ dir: directory, config: loopbackConfig(prefix, 3, 2) });
     undo.push(() => cluster.stop());
     // What consul:apps of the Consul stack makes for the example; see its README.
     const grant = (name: keyof typeof tokens, services: string[], read: string[], write: string[]) => ({
       name,
-      rules: appRules({ services, kv: { read, write } }),
+      rules: buildAppRules({ services, kv: { read, write } }),
       secrets: [tokens[name]],
     });
     const grants = [
@@ -45,7 +45,7 @@ describe("the example's application", function () {
       grant("orders-config", [], [], ["config/orders/"]),
       grant("shop", ["shop"], ["config/shop/"], []),
     ];
-    await cluster.applyAcl(grantObjects({ project: "consul", stack: "test" }, grants));
+    await cluster.applyAcl(buildGrantObjects({ project: "consul", stack: "test" }, grants));
   });
   after(async () => {
     for (const step of undo.reverse()) await step();
@@ -66,7 +66,7 @@ describe("the example's application", function () {
     });
     for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (logs += String(text)));
     undo.push(() => child.kill("SIGKILL"));
-    await cluster.until(`${name} does not listen`, () => get(pod, "/health/live"));
+    await cluster.waitFor(`${name} does not listen`, () => get(pod, "/health/live"));
     return child;
   }
 
@@ -100,14 +100,14 @@ describe("the example's application", function () {
     await get(orders[0], "/health/live");
     await rejects(get(orders[0], "/health"), /503 .*no configuration yet/);
     await configure("orders-config");
-    await cluster.until("the configuration is not read", () => get(orders[0], "/health"));
+    await cluster.waitFor("the configuration is not read", () => get(orders[0], "/health"));
     equal((await get(orders[0], "/")).greeting, "hello from the configuration");
     running = [first];
   });
 
   it("follows a change of its configuration while it runs", async () => {
     await configure("orders-config", "greeting: changed\n");
-    await cluster.until("the change is not read", async () => equal((await get(orders[0], "/")).greeting, "changed"));
+    await cluster.waitFor("the change is not read", async () => equal((await get(orders[0], "/")).greeting, "changed"));
   });
 
   it("may read its configuration and register itself, and no more", async () => {
@@ -125,11 +125,11 @@ describe("the example's application", function () {
   it("is found by another application on another node, over HTTP and over DNS", async () => {
     running.push(await start("orders", "agent-2", orders[1]));
     running.push(await start("shop", "agent-2", shop));
-    await cluster.until("not both are found", async () => deepEqual(await instances("agent-2"), [...orders]));
+    await cluster.waitFor("not both are found", async () => deepEqual(await instances("agent-2"), [...orders]));
     const found = await get(shop, "/find/orders");
     deepEqual((found.instances as { address: string }[]).map(({ address }) => address).sort(), [...orders]);
     equal((found.answer as { name: string }).name, "orders");
-    await cluster.until("DNS does not know both", async () => {
+    await cluster.waitFor("DNS does not know both", async () => {
       // Reads may be stale: the server that answers this one may be a moment behind.
       const resolved = (await get(shop, "/resolve/orders")) as { addresses: string[]; ports: number[] };
       deepEqual([...resolved.addresses].sort(), [...orders]);
@@ -139,11 +139,11 @@ describe("the example's application", function () {
 
   it("registers again where its agent has lost it, and through a restart of the agent", async () => {
     await cluster.api("agent-1").put("agent/service/deregister/orders-127-35-0-101-8080");
-    await cluster.until("it is not gone", async () => deepEqual(await instances("agent-2"), [orders[1]]));
-    await cluster.until("it is not back", async () => deepEqual(await instances("agent-2"), [...orders]));
+    await cluster.waitFor("it is not gone", async () => deepEqual(await instances("agent-2"), [orders[1]]));
+    await cluster.waitFor("it is not back", async () => deepEqual(await instances("agent-2"), [...orders]));
     await cluster.restart("agent-1");
-    await cluster.ready();
-    await cluster.until("it is not found again", async () => deepEqual(await instances("agent-2"), [...orders]));
+    await cluster.waitUntilReady();
+    await cluster.waitFor("it is not found again", async () => deepEqual(await instances("agent-2"), [...orders]));
   });
 
   it("deregisters on SIGTERM and stops only when nobody has its address any more: no caller is refused", async () => {
@@ -168,8 +168,8 @@ describe("the example's application", function () {
     await sleep(1000);
     const exited = once(first, "exit");
     first.kill("SIGTERM");
-    await cluster.until("it does not stop", () => rejects(get(orders[0], "/health"), /503 .*stopping/));
-    await cluster.until("it is still found", async () => deepEqual(await instances("agent-2"), [orders[1]]));
+    await cluster.waitFor("it does not stop", () => rejects(get(orders[0], "/health"), /503 .*stopping/));
+    await cluster.waitFor("it is still found", async () => deepEqual(await instances("agent-2"), [orders[1]]));
     ok(first.exitCode === null, "it stopped at once");
     deepEqual(await exited, [0, null]);
     await sleep(1000);

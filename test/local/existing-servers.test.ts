@@ -2,19 +2,26 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { execFileSync } from "child_process";
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
-import { createRemoteClient } from "../../components/contents/client";
-import { execLimits } from "../../components/contents/exchange";
-import { runEach } from "../../components/kubernetes/pod-way";
-import type { Way } from "../../components/servers/way";
-import { plainCommandText } from "../../consul/machine/commands";
-import { stableJson } from "../../consul/node";
+import { programDir } from "../../cli/project/paths";
+import { renderPlainCommand } from "../../lib/consul/commands";
+import { stableJson } from "../../lib/consul/node";
 import { sync } from "../../lib/contents/sync";
 import { getKeys } from "../../lib/contents/transactions";
-import { programDir } from "../../local/program";
-import { testedConsul, testedVersion } from "../consul";
+import { execLimits } from "../../lib/transport/batch-requests";
+import { createRemoteClient } from "../../lib/transport/consul-client";
+import { runOnEachHost } from "../../lib/transport/pod-transport";
+import type { Transport } from "../../lib/transport/transport";
+import { testedConsul, testedVersion } from "../support/consul-binary";
 import { loadStack } from "../support/contents-project";
-import { clusterProviders, eventually, namespace, skipWithoutPods, succeeded, Wanted } from "./kube-cluster";
-import { Pod, PodSpec, World } from "./pods";
+import {
+  clusterProviders,
+  eventually,
+  namespace,
+  skipWithoutPods,
+  succeeded,
+  Wanted,
+} from "../support/local/kube-cluster";
+import { Pod, PodSpec, World } from "../support/local/pods";
 
 // Servers as people have set them up by hand (docs/origins.md), and agents' pods as the program describes them for a stack
 // with `servers: { platform: existing }`: with and without TLS, a gossip key and ACLs.
@@ -192,10 +199,10 @@ describe("agents at existing servers", function () {
 
   /** Writes a key as `consul:contents` does, through the agent's pod. */
   async function writeThrough(agent: Pod, token: string) {
-    const way: Pick<Way, "list" | "run"> = {
+    const way: Pick<Transport, "list" | "run"> = {
       list: () => Promise.resolve([{ id: agent.name, name: agent.name, status: "Running" }]),
       run: (pods, command) =>
-        runEach(pods, async () => succeeded(await agent.exec(["sh"], { input: plainCommandText(command) }))),
+        runOnEachHost(pods, async () => succeeded(await agent.exec(["sh"], { input: renderPlainCommand(command) }))),
     };
     const client = createRemoteClient({ transport: way, limits: execLimits, token });
     const desired = loadStack(programDir, "existing", { contents: "examples/contents" });

@@ -6,9 +6,9 @@ import { connect } from "net";
 import { tmpdir } from "os";
 import { join } from "path";
 import { promisify } from "util";
-import { ports } from "../../consul/config";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
-import { ask } from "./dns-client";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { ports } from "../../lib/consul/config";
+import { ask } from "../support/local/dns-client";
 
 type Tree = Record<string, unknown>;
 
@@ -17,7 +17,7 @@ describe("extra configuration of a real cluster", function () {
   this.timeout(600_000);
   let directory: string;
   let cluster: Cluster;
-  const nodes = onLoopback("127.44.0", 3, 1);
+  const nodes = loopbackConfig("127.44.0", 3, 1);
   const config = (key: "consul:servers" | "consul:agents", extraConfig: Tree) => ({
     [key]: JSON.stringify({ ...(JSON.parse(nodes[key] ?? "") as Tree), extraConfig }),
   });
@@ -45,7 +45,7 @@ describe("extra configuration of a real cluster", function () {
 
   /** Seconds for which a node's DNS lets its answer be kept. */
   const keptFor = (node: string, service: string) =>
-    cluster.until(`${service} is not found`, async () => {
+    cluster.waitFor(`${service} is not found`, async () => {
       const { answers } = await ask(
         { address: cluster.node(node).address, port: ports.dns },
         `${service}.service.consul`,
@@ -57,7 +57,7 @@ describe("extra configuration of a real cluster", function () {
   const runs = async (node: string) =>
     (await cluster.api(node).get<{ DebugConfig: Record<string, unknown> }>("agent/self")).DebugConfig;
   const reload = async (node: string) => {
-    cluster.write(node);
+    cluster.writeNodeFiles(node);
     await cluster.api(node).put("agent/reload");
   };
   const validate = (content: Tree) => {

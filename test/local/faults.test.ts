@@ -2,8 +2,8 @@ import { deepEqual, equal, ok } from "assert/strict";
 import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import * as drills from "../../lab/faults";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import * as drills from "../../hack/drills";
 
 /** A cluster and the drills done to it, one after another. */
 class Turns {
@@ -28,7 +28,7 @@ describe("faults", function () {
   const cluster = (prefix: string) =>
     startCluster({
       dir: join(directory, prefix),
-      config: onLoopback(prefix),
+      config: loopbackConfig(prefix),
       onCrash: (reason) => crashes.push(reason),
     });
   const clusters: Promise<Cluster>[] = [];
@@ -44,15 +44,15 @@ describe("faults", function () {
     );
     const [one, other] = clusters.map((of) => new Turns(of)) as [Turns, Turns];
     return {
-      atServers: one.next((of) => drills.accident(of, "server")),
-      atAgents: one.next((of) => drills.accident(of, "agent")),
+      atServers: one.next((of) => drills.killBusiestServer(of, "server")),
+      atAgents: one.next((of) => drills.killBusiestServer(of, "agent")),
       leader: one.next((of) => drills.killLeader(of, 4)),
       paused: one.next((of) => drills.pauseLeader(of, 6)),
-      clients: one.next((of) => drills.badClients(of, 60)),
+      clients: one.next((of) => drills.tryUnauthorizedClients(of, 60)),
       agents: other.next(restartAgents),
-      loss: other.next((of) => drills.loseData(of)),
-      two: other.next((of) => drills.killTwo(of, 9)),
-      blackout: other.next((of) => drills.killAll(of)),
+      loss: other.next((of) => drills.wipeFollower(of)),
+      two: other.next((of) => drills.killTwoServers(of, 9)),
+      blackout: other.next((of) => drills.killAllNodes(of)),
     };
   }
 
@@ -76,7 +76,7 @@ describe("faults", function () {
    * None fails over DNS, for which an agent has a memory. One over HTTP goes to a server, and is answered when it is asked
    * again. How many need that is a figure of the machine.
    */
-  function assertLookups({ DNS, HTTP }: drills.Lookups) {
+  function assertLookups({ DNS, HTTP }: drills.LookupResults) {
     deepEqual([DNS.failed, DNS.error, HTTP.unanswered], [0, "", ""]);
     ok(DNS.total > 10 && HTTP.total > 10, `only ${DNS.total} lookups over DNS, ${HTTP.total} over HTTP`);
     say(`${HTTP.failed} of ${HTTP.total} lookups over HTTP were asked again`);
@@ -87,8 +87,8 @@ describe("faults", function () {
   it("take services and lookups away where services are registered at the servers", async () => {
     const { lookups, updates, lost, services } = await outcomes.atServers;
     equal(services, 151);
-    equal(lost, drills.spread[1]);
-    for (const way of drills.ways) ok(lookups[way].failed > 0, way);
+    equal(lost, drills.servicesPerNode[1]);
+    for (const way of drills.lookupProtocols) ok(lookups[way].failed > 0, way);
     ok(updates.failed > 0);
   });
 

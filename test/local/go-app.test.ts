@@ -1,4 +1,4 @@
-import { clientSuite } from "./client-suite";
+import { clientSuite } from "../support/local/client-suite";
 
 clientSuite({
   example: "go-app",

@@ -1,13 +1,13 @@
+import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, ok, rejects } from "assert/strict";
 import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import * as pulumi from "@pulumi/pulumi";
-import type { ConsulNode } from "../../consul/node";
-import type { Member } from "../../local/api";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
-import { Rollout } from "../../lab/rollout";
-import { testedConsul } from "../consul";
+import type { Member } from "../../cli/local-cluster/api";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { SimulatedRollout } from "../../hack/harness/simulated-rollout";
+import type { ConsulNode } from "../../lib/consul/node";
+import { testedConsul } from "../support/consul-binary";
 
 /**
  * A stack of agents that nobody updates, while its servers' stack goes through the three steps of a new gossip key: its
@@ -18,7 +18,7 @@ describe("a stack that is left behind in a rotation of the gossip key", function
   const prefix = "127.48.0";
   let dir: string;
   let cluster: Cluster;
-  let rollout: Rollout;
+  let rollout: SimulatedRollout;
   /** Nodes as the other stack describes them. */
   let otherStack: ReadonlyMap<string, ConsulNode>;
   const said: string[] = [];
@@ -33,7 +33,7 @@ describe("a stack that is left behind in a rotation of the gossip key", function
   });
   type Keyring = { Keys: Record<string, number>; PrimaryKeys: Record<string, number>; NumNodes: number };
   const keyring = () =>
-    cluster.until("a node does not say its keys", async () => {
+    cluster.waitFor("a node does not say its keys", async () => {
       const [lan] = await cluster.api("server-1").get<Keyring[]>("operator/keyring");
       ok(lan?.NumNodes === cluster.runningNodes.length, JSON.stringify(lan));
       return lan;
@@ -46,13 +46,13 @@ describe("a stack that is left behind in a rotation of the gossip key", function
     this.timeout(1_800_000); // the first build of Consul
     dir = mkdtempSync(join(tmpdir(), "gossip-"));
     const binary = await testedConsul();
-    cluster = await startCluster({ dir: join(dir, "run"), config: onLoopback(prefix), binary });
-    rollout = new Rollout(cluster);
+    cluster = await startCluster({ dir: join(dir, "run"), config: loopbackConfig(prefix), binary });
+    rollout = new SimulatedRollout(cluster);
     // Nodes of the other stack that autoscaling adds one by one.
-    const agents = onLoopback(prefix, 3, 7)["consul:agents"] ?? "";
+    const agents = loopbackConfig(prefix, 3, 7)["consul:agents"] ?? "";
     await cluster.update({ "consul:agents": agents });
     updateOtherStack();
-    rollout.elsewhere = [...others, "agent-4", "agent-5", "agent-6", "agent-7"];
+    rollout.otherStackAgents = [...others, "agent-4", "agent-5", "agent-6", "agent-7"];
   });
   after(async () => {
     await cluster.stop();
@@ -61,10 +61,10 @@ describe("a stack that is left behind in a rotation of the gossip key", function
 
   /** Starts a node with what the other stack has for it, and sees everybody through it. */
   async function getsIn(name: string, stack = otherStack) {
-    await cluster.end(name);
+    await cluster.stopNode(name);
     cluster.start(name, stack.get(name));
     const all = cluster.runningNodes.map((node) => node.name).sort();
-    await cluster.until(`${name} is alone`, async () => {
+    await cluster.waitFor(`${name} is alone`, async () => {
       const members = await cluster.api(name).get<Member[]>("agent/members");
       deepEqual(members.flatMap(({ Name, Status }) => (Status === 1 ? [Name] : [])).sort(), all);
       const seen = await cluster.api("server-1").get<Member[]>("agent/members");
@@ -78,8 +78,8 @@ describe("a stack that is left behind in a rotation of the gossip key", function
     await getsIn(added);
     others.push(added);
     await getsIn("agent-2");
-    await cluster.ready();
-    await cluster.registered();
+    await cluster.waitUntilReady();
+    await cluster.waitForCatalogSync();
   }
   async function blocked(step: Record<string, string>) {
     const [before, started] = [await keyring(), pids()];
@@ -103,8 +103,8 @@ describe("a stack that is left behind in a rotation of the gossip key", function
   async function roll() {
     updateOtherStack();
     for (const name of others) await getsIn(name);
-    await cluster.ready();
-    await cluster.registered();
+    await cluster.waitUntilReady();
+    await cluster.waitForCatalogSync();
   }
   let first = "";
   let second = "";

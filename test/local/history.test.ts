@@ -1,21 +1,21 @@
 import { deepEqual, equal, rejects } from "assert/strict";
-import { History, linearizable, Operation } from "../../lab/matrix/history";
-import { buildTool } from "../../tools/build";
-import { toStderr } from "../../tools/progress";
+import { logToStderr } from "../../cli/tools/progress";
+import { checkLinearizability, History, KvOperation } from "../../hack/matrix/history";
+import { buildTool } from "../../hack/tools/build";
 
 type Short = readonly [kind: "write" | "read", value: string | null, call: number, end: number | null, key?: string];
 
-const operations = (...all: Short[]): Operation[] =>
+const operations = (...all: Short[]): KvOperation[] =>
   all.map(([kind, value, call, end, key = "k"], client) => ({ client, kind, key, value, call, return: end }));
 
 describe("the checker of histories", function () {
   this.timeout("10m"); // the first build
 
   before(async () => {
-    await buildTool("porcupine", toStderr);
+    await buildTool("porcupine", logToStderr);
   });
 
-  const verdict = async (...all: Short[]) => (await linearizable(operations(...all))).result;
+  const verdict = async (...all: Short[]) => (await checkLinearizability(operations(...all))).result;
 
   it("finds nothing wrong with what one key after another can have been", async () => {
     equal(await verdict(["read", null, 0, 1], ["write", "a", 2, 3], ["read", "a", 4, 5]), "ok");
@@ -84,13 +84,19 @@ describe("the checker of histories", function () {
       ["write", "a", 0, 1, "bad"],
       ["read", null, 2, 3, "bad"],
     );
-    deepEqual(await linearizable(history), { result: "broken", operations: 4, keys: ["bad"] });
+    deepEqual(await checkLinearizability(history), { result: "broken", operations: 4, keys: ["bad"] });
   });
 
   it("refuses what is no history", async () => {
-    await rejects(linearizable(operations(["read", "a", 0, null])), /operation 0 of the history: it reads and has no/);
-    await rejects(linearizable(operations(["write", "a", 5, 1])), /it returns before it is called/);
-    await rejects(linearizable("nonsense" as unknown as Operation[]), /the history is no JSON of the expected form/);
+    await rejects(
+      checkLinearizability(operations(["read", "a", 0, null])),
+      /operation 0 of the history: it reads and has no/,
+    );
+    await rejects(checkLinearizability(operations(["write", "a", 5, 1])), /it returns before it is called/);
+    await rejects(
+      checkLinearizability("nonsense" as unknown as KvOperation[]),
+      /the history is no JSON of the expected form/,
+    );
   });
 
   it("is given what clients did: failed reads not at all, failed writes as unknown unless they never happened", async () => {
@@ -119,9 +125,9 @@ describe("the checker of histories", function () {
       ],
     );
     // The unknown write is left out: nobody read what it wrote.
-    deepEqual(await linearizable(history.operations), { result: "ok", operations: 3, keys: [] });
+    deepEqual(await checkLinearizability(history.operations), { result: "ok", operations: 3, keys: [] });
     store.clear();
     await history.read(1, "k", get);
-    equal((await linearizable(history.operations)).result, "broken");
+    equal((await checkLinearizability(history.operations)).result, "broken");
   });
 });

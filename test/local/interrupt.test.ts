@@ -5,8 +5,8 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { programDir } from "../../local/program";
-import { onLoopback } from "../../local/supervisor";
+import { loopbackConfig } from "../../cli/local-cluster/supervisor";
+import { programDir } from "../../cli/project/paths";
 
 /** Seconds that a task has to end, on a machine that has other work. A node that does not end is killed after 10. */
 const patience = 60;
@@ -61,7 +61,7 @@ describe("Ctrl-C", function () {
     }
   }
 
-  const config = Object.entries(onLoopback("127.95.0")).flatMap(([key, value]) => ["--config", `${key}=${value}`]);
+  const config = Object.entries(loopbackConfig("127.95.0")).flatMap(([key, value]) => ["--config", `${key}=${value}`]);
 
   it("ends npm start while the cluster is started", async () => {
     const { child, says, text } = run("start", ["--dir", join(directory, "run"), ...config]);

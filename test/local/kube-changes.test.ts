@@ -1,8 +1,8 @@
 import assert from "assert/strict";
-import { valueOf } from "../../components/value-of";
-import { serverSet } from "../../consul/pod/pod";
-import { DevCluster, eventually, skipWithoutPods, Writer } from "./kube-cluster";
-import { testedConfig } from "../consul";
+import { resolveOutput } from "../../components/resolve-output";
+import { serverStatefulSetName } from "../../lib/consul/pod/pod";
+import { testedConfig } from "../support/consul-binary";
+import { DevCluster, eventually, skipWithoutPods, Writer } from "../support/local/kube-cluster";
 
 // Each test goes on from where the one before left the cluster.
 
@@ -46,9 +46,11 @@ describe("servers in the cluster that are changed", function () {
     // Nor does `up` touch anything then, unless it is told that this is the repair.
     await assert.rejects(
       servers.mayRoll({ waitMinutes: 0 }),
-      new RegExp(`the servers are not updated after 0 minutes:\n {2}${serverSet}-${missing} has no .*\nPut that right`),
+      new RegExp(
+        `the servers are not updated after 0 minutes:\n {2}${serverStatefulSetName}-${missing} has no .*\nPut that right`,
+      ),
     );
-    await servers.mayRoll({ skip: [`${serverSet}-${missing}`] });
+    await servers.mayRoll({ skip: [`${serverStatefulSetName}-${missing}`] });
     await servers.start(missing, address);
     await servers.ready([missing]);
     assert.equal((await stop(30)).output, "", "all are there again");
@@ -79,7 +81,7 @@ describe("servers in the cluster that are changed", function () {
     assert.equal(dev.wanted.output("gossipKey"), oldKey);
     await rollServers();
     // An agent that has not been updated yet keeps its key and its token.
-    await valueOf(servers.rollout().retire("done"));
+    await resolveOutput(servers.rollout().cleanUpOldSecrets("done"));
     assert.ok((await servers.consul(0, "keyring", "-list")).includes(oldKey));
     await step(2, 1);
     assert.notEqual(dev.wanted.output("gossipKey"), oldKey);
@@ -95,7 +97,7 @@ describe("servers in the cluster that are changed", function () {
       await rollServers();
       await rollAgents();
     }
-    await valueOf(servers.rollout().retire("done"));
+    await resolveOutput(servers.rollout().cleanUpOldSecrets("done"));
     const keys = await servers.consul(0, "keyring", "-list");
     assert.ok(!keys.includes(oldKey), keys);
     assert.ok(keys.includes(dev.wanted.output("gossipKey")));

@@ -1,11 +1,11 @@
 import assert from "assert/strict";
-import { setTimeout as sleep } from "timers/promises";
 import { readFileSync } from "fs";
 import { join } from "path";
-import { serverSet } from "../../consul/pod/pod";
-import { programDir } from "../../local/program";
-import { commandsOf, section } from "../documents";
-import { DevCluster, eventually, namespace, skipWithoutPods } from "./kube-cluster";
+import { setTimeout as sleep } from "timers/promises";
+import { programDir } from "../../cli/project/paths";
+import { serverStatefulSetName } from "../../lib/consul/pod/pod";
+import { commandsOf, section } from "../support/documents";
+import { DevCluster, eventually, namespace, skipWithoutPods } from "../support/local/kube-cluster";
 
 /** From "every server certificate has expired" to healthy, by what docs/repair.md says of servers in Kubernetes. */
 describe("servers in the cluster whose certificates have all expired", function () {
@@ -34,7 +34,7 @@ describe("servers in the cluster whose certificates have all expired", function 
     const { servers } = dev;
     const writer = await dev.writer();
     await eventually("a certificate is good yet", async () => {
-      const url = `https://${serverSet}-0.${serverSet}.${namespace}.svc:8501/v1/status/leader`;
+      const url = `https://${serverStatefulSetName}-0.${serverStatefulSetName}.${namespace}.svc:8501/v1/status/leader`;
       const { code } = await servers.get(0).exec(["curl", "-s", "--cacert", "/consul/config/ca.pem", url]);
       assert.equal(code, 60);
     });
@@ -54,7 +54,7 @@ describe("servers in the cluster whose certificates have all expired", function 
     );
     const blocks = [...text.matchAll(/^```sh\n([\s\S]*?)^```/gm)].flatMap(([block]) => commandsOf(block));
     assert.deepEqual(blocks, ["pulumi up", "kubectl -n consul delete pod -l app.kubernetes.io/component=server"]);
-    await servers.mayRoll({ skip: servers.ordinals.map((ordinal) => `${serverSet}-${ordinal}`) });
+    await servers.mayRoll({ skip: servers.ordinals.map((ordinal) => `${serverStatefulSetName}-${ordinal}`) });
     // The roll begins with the last one, and waits: its peers refuse it, and it refuses them.
     const { address } = servers.get(2);
     await servers.stop(2, "delete");

@@ -1,6 +1,6 @@
 import assert from "assert/strict";
-import { serverSet } from "../../consul/pod/pod";
-import { DevCluster, eventually, skipWithoutPods } from "./kube-cluster";
+import { serverStatefulSetName } from "../../lib/consul/pod/pod";
+import { DevCluster, eventually, skipWithoutPods } from "../support/local/kube-cluster";
 
 describe("servers in the cluster that lose power", function () {
   this.timeout(900_000);
@@ -25,7 +25,7 @@ describe("servers in the cluster that lose power", function () {
     await Promise.all(servers.ordinals.map((ordinal) => servers.stop(ordinal, "kill")));
     // `up` changes nothing while none answers, unless it is told that this is the repair of all.
     await assert.rejects(servers.mayRoll({ waitMinutes: 0 }), /the servers are not updated .*\n {2}consul-server-0 /);
-    await servers.mayRoll({ skip: servers.ordinals.map((ordinal) => `${serverSet}-${ordinal}`) });
+    await servers.mayRoll({ skip: servers.ordinals.map((ordinal) => `${serverStatefulSetName}-${ordinal}`) });
     await Promise.all(servers.ordinals.map((ordinal) => servers.start(ordinal)));
     const seconds = await servers.ready(servers.ordinals);
     await eventually("writes succeed again", () =>

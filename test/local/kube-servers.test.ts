@@ -1,8 +1,8 @@
 import assert from "assert/strict";
-import { serverSet } from "../../consul/pod/pod";
-import { handsOver } from "../../consul/releases";
-import { testedVersion } from "../consul";
-import { DevCluster, eventually, namespace, skipWithoutPods, succeeded } from "./kube-cluster";
+import { serverStatefulSetName } from "../../lib/consul/pod/pod";
+import { supportsLeadershipTransfer } from "../../lib/consul/releases";
+import { testedVersion } from "../support/consul-binary";
+import { DevCluster, eventually, namespace, skipWithoutPods, succeeded } from "../support/local/kube-cluster";
 
 // The pods of Pulumi.dev.yaml as the program describes them, started as a kubelet starts them, with keys, certificates and
 // tokens as the real providers make them. Each test goes on from where the one before left the cluster.
@@ -36,7 +36,7 @@ describe("servers in the cluster, started as a kubelet starts them", function ()
     await servers.putAcl();
     await servers.putAcl();
     const tokens = await servers.consul(0, "acl", "token", "list");
-    for (const what of ["Agents", ...servers.ordinals.map((n) => `Server ${serverSet}-${n}`)]) {
+    for (const what of ["Agents", ...servers.ordinals.map((n) => `Server ${serverStatefulSetName}-${n}`)]) {
       assert.match(tokens, new RegExp(`Description: +${what} \\[consul-alicloud:(agents|servers)\\]\n`));
     }
     // The servers register themselves with tokens of their own: none of them is turned away any more.
@@ -126,7 +126,7 @@ describe("servers in the cluster, started as a kubelet starts them", function ()
     const gap = writer.longestGap(since);
     say(`${writer.acknowledged.length} writes, ${writer.errors} errors, longest gap ${gap.toFixed(2)} s`);
     // Where the leader cannot hand over there are elections, and how long they take is the machine's affair.
-    if (handsOver(testedVersion)) assert.ok(gap < 2, `longest gap ${gap} s`);
+    if (supportsLeadershipTransfer(testedVersion)) assert.ok(gap < 2, `longest gap ${gap} s`);
     await dev.assertWritten(writer);
   });
 });

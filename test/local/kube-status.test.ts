@@ -3,14 +3,14 @@ import { execFileSync } from "child_process";
 import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { delimiter, join } from "path";
-import { runCommand } from "../support/run-command";
-import { Subcommand } from "../../cli/framework/command";
 import { createDebugCommand } from "../../cli/commands/debug/command";
 import { createStatusCommand } from "../../cli/commands/status/command";
-import { testedConfig } from "../consul";
-import { fakePulumi } from "../fake-pulumi";
-import { FakeKubectl } from "./fake-kubectl";
-import { DevCluster, eventually, skipWithoutPods } from "./kube-cluster";
+import { Subcommand } from "../../cli/framework/command";
+import { testedConfig } from "../support/consul-binary";
+import { fakePulumi } from "../support/fake-pulumi";
+import { FakeKubectl } from "../support/local/fake-kubectl";
+import { DevCluster, eventually, skipWithoutPods } from "../support/local/kube-cluster";
+import { runCommand } from "../support/run-command";
 
 // The pods of Pulumi.dev.yaml, started as a kubelet starts them. kubectl is played: it runs commands in their containers.
 

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 
 const servers = ["server-1", "server-2", "server-3"];
 
@@ -14,7 +14,7 @@ describe("servers that have lost all disks, without a snapshot", function () {
 
   before(async function () {
     this.timeout(1_800_000); // a first build of Consul
-    cluster = await startCluster({ dir: directory, config: onLoopback("127.43.0", 3, 2) });
+    cluster = await startCluster({ dir: directory, config: loopbackConfig("127.43.0", 3, 2) });
   });
   after(async () => {
     await cluster.stop();
@@ -22,7 +22,7 @@ describe("servers that have lost all disks, without a snapshot", function () {
   });
 
   it("leave the agents alone while they are only stopped", async () => {
-    await Promise.all(servers.map((name) => cluster.end(name)));
+    await Promise.all(servers.map((name) => cluster.stopNode(name)));
     const [pid, began] = [cluster.pid("agent-1"), Date.now()];
     // Longer than the looks of sweep.sh take. One call of two gets no reason from Consul.
     while (Date.now() < began + 200_000) {
@@ -32,7 +32,7 @@ describe("servers that have lost all disks, without a snapshot", function () {
     }
     equal(cluster.pid("agent-1"), pid);
     servers.forEach((name) => cluster.start(name));
-    await cluster.ready();
+    await cluster.waitUntilReady();
   });
 
   it("have their agents back, with what was registered there, once those have started again by themselves", async () => {
@@ -40,7 +40,7 @@ describe("servers that have lost all disks, without a snapshot", function () {
     await Promise.all(servers.map((name) => cluster.kill(name)));
     servers.forEach((name) => cluster.wipe(name));
     servers.forEach((name) => cluster.start(name));
-    await cluster.leaderName();
+    await cluster.waitForLeader();
     await cluster.applyAcl();
 
     const began = Date.now();
@@ -52,8 +52,8 @@ describe("servers that have lost all disks, without a snapshot", function () {
     const ended = Date.now();
     for (const name of agents) match(cluster.logs(name), /consul-sweep: the servers hang up on every call/);
     agents.forEach((name) => cluster.start(name)); // as systemd and the kubelet do
-    await cluster.ready();
-    await cluster.until("orders is not found", async () => {
+    await cluster.waitUntilReady();
+    await cluster.waitFor("orders is not found", async () => {
       const found = await cluster.api("agent-2").get<{ Node: string }[]>("catalog/service/orders");
       deepEqual(
         found.map(({ Node }) => Node),

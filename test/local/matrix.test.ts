@@ -2,17 +2,17 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { mkdtempSync, readFileSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { Cell } from "../../lab/matrix/cell";
-import { faults } from "../../lab/matrix/faults";
-import { Matrix, nameOf, places } from "../../lab/matrix/matrix";
-import { operations } from "../../lab/matrix/operations";
-import { readCells, writeOutcomes, writeRecords } from "../../lab/matrix/table";
-import { programDir } from "../../local/program";
-import { buildTool } from "../../tools/build";
-import { testedConsul } from "../consul";
+import { programDir } from "../../cli/project/paths";
+import { CellResult } from "../../hack/matrix/cell";
+import { faults } from "../../hack/matrix/faults";
+import { operations } from "../../hack/matrix/operations";
+import { allCells, formatCellId, MatrixRunner } from "../../hack/matrix/runner";
+import { mergeResults, parseResults, updateSummaryTable } from "../../hack/matrix/table";
+import { buildTool } from "../../hack/tools/build";
+import { testedConsul } from "../support/consul-binary";
 
 /** A representative handful of `npm run drill -- matrix`: each fault once, each outcome, and what takes seconds. */
-const handful: Readonly<Record<string, Cell["outcome"] | "done or stopped">> = {
+const handful: Readonly<Record<string, CellResult["outcome"] | "done or stopped">> = {
   "setting/killed": "stopped",
   "setting/interrupted": "done",
   "certificates/expired": "done",
@@ -29,16 +29,16 @@ const handful: Readonly<Record<string, Cell["outcome"] | "done or stopped">> = {
 describe("operations with faults", function () {
   this.timeout("30m");
   const directory = mkdtempSync(join(tmpdir(), "matrix-"));
-  const matrix = new Matrix(directory, "127.91", () => undefined);
-  let cells: ReadonlyMap<string, Cell>;
+  const matrix = new MatrixRunner(directory, "127.91", () => undefined);
+  let cells: ReadonlyMap<string, CellResult>;
 
   before(async function () {
     this.timeout("60m"); // the first build of Consul
     await testedConsul();
     await buildTool("porcupine");
-    const wanted = places.filter((place) => nameOf(place) in handful);
+    const wanted = allCells.filter((place) => formatCellId(place) in handful);
     const ran = await matrix.run(wanted, 3, () => undefined);
-    cells = new Map(ran.map((cell) => [nameOf(cell), cell]));
+    cells = new Map(ran.map((cell) => [formatCellId(cell), cell]));
   });
 
   after(async () => {
@@ -58,27 +58,27 @@ describe("operations with faults", function () {
 });
 
 describe("what came of operations with faults", () => {
-  const records = readFileSync(join(programDir, "lab/matrix/results.md"), "utf8");
+  const records = readFileSync(join(programDir, "hack/matrix/results.md"), "utf8");
   const manual = readFileSync(join(programDir, "docs/faults.md"), "utf8");
 
-  it("is in lab/matrix/results.md and docs/faults.md as the command would write it again", () => {
-    equal(writeRecords(records, []), records);
-    equal(writeOutcomes(manual, records), manual);
+  it("is in hack/matrix/results.md and docs/faults.md as the command would write it again", () => {
+    equal(mergeResults(records, []), records);
+    equal(updateSummaryTable(manual, records), manual);
   });
 
   it("names every fault as it is done", () => {
-    for (const { title, means } of Object.values(faults)) {
+    for (const { title, description: means } of Object.values(faults)) {
       ok(manual.replace(/ +/g, " ").includes(`| ${title} | ${means} |`), title);
     }
   });
 
   it("has a cell for each operation with each fault, and no failed one", () => {
-    equal(places.length, Object.keys(operations).length * Object.keys(faults).length);
+    equal(allCells.length, Object.keys(operations).length * Object.keys(faults).length);
     deepEqual(
-      [...readCells(records).values()].filter(({ outcome }) => outcome === "failed"),
+      [...parseResults(records).values()].filter(({ outcome }) => outcome === "failed"),
       [],
     );
-    for (const { operation, fault } of places) {
+    for (const { operation, fault } of allCells) {
       const section = records.split(`\n## ${operations[operation]?.title ?? ""}\n`)[1]?.split("\n## ")[0] ?? "";
       const row = section.split("\n").find((line) => line.startsWith(`| ${faults[fault]?.title ?? ""} `)) ?? "";
       match(row, /^\| [^|]+ \| (done|stopped|–|not run yet) +\|/, `${operation}/${fault}`);
@@ -87,9 +87,9 @@ describe("what came of operations with faults", () => {
 
   it("keeps the other cells where some are written, and every figure of a cell", () => {
     const place = { operation: "setting", fault: "killed" };
-    const cell: Cell = { ...place, outcome: "stopped", said: "a | b", seconds: 12, writeGap: 1.25, history: 345, lookups: 67, lookupsFailed: 1 }; // prettier-ignore
-    const before = readCells(records);
-    const after = readCells(writeRecords(records, [cell]));
+    const cell: CellResult = { ...place, outcome: "stopped", said: "a | b", seconds: 12, writeGap: 1.25, history: 345, lookups: 67, lookupsFailed: 1 }; // prettier-ignore
+    const before = parseResults(records);
+    const after = parseResults(mergeResults(records, [cell]));
     deepEqual(after.get("setting/killed"), cell);
     for (const [name, one] of before) if (name !== "setting/killed") deepEqual(after.get(name), one);
   });

@@ -1,4 +1,4 @@
-import { movesOpenCluster } from "./moving-open";
+import { movesOpenCluster } from "../support/local/insecure-migration";
 
 /** What the Docker walk-through writes into each file (docs/origins.md). */
 const written = {

@@ -1,6 +1,6 @@
-import { consulBefore } from "../../lab/consul-before";
-import { testedVersion } from "../consul";
-import { movesOpenCluster } from "./moving-open";
+import { findPreviousConsul } from "../../hack/harness/previous-consul";
+import { testedVersion } from "../support/consul-binary";
+import { movesOpenCluster } from "../support/local/insecure-migration";
 
 /** What the guide with servers on physical machines and a DaemonSet writes into the ConfigMap (docs/origins.md). */
 const written = {
@@ -25,5 +25,5 @@ movesOpenCluster("moving five servers of an earlier Consul", {
   server: { ...written, server: true, bootstrap_expect: 5 },
   client: written,
   settings: { "consul:datacenter": "dc1" },
-  consul: async () => (await consulBefore(testedVersion)).binary,
+  consul: async () => (await findPreviousConsul(testedVersion)).binary,
 });

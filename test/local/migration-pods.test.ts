@@ -1,10 +1,10 @@
 import assert from "assert/strict";
 import { join } from "path";
-import { clusterProviders, eventually, Servers, skipWithoutPods, Wanted } from "./kube-cluster";
-import { Stream } from "../../lab/load";
-import { privateKey, selfSignedCert } from "../../local/certificates";
-import { Finished, Pod, World } from "./pods";
-import { testedConfig, testedConsul } from "../consul";
+import { generatePrivateKey, issueSelfSignedCert } from "../../cli/local-cluster/certificates";
+import { LoadGenerator } from "../../hack/harness/load";
+import { testedConfig, testedConsul } from "../support/consul-binary";
+import { clusterProviders, eventually, Servers, skipWithoutPods, Wanted } from "../support/local/kube-cluster";
+import { Finished, Pod, World } from "../support/local/pods";
 
 // docs/migration.md, from pods of a StatefulSet to the servers of Pulumi.dev.yaml.
 
@@ -19,14 +19,14 @@ const api = "http://127.0.0.1:8500/v1";
 
 /** The configuration of the StatefulSet write-up: a gossip key, and one certificate for all, which TLS asks for both ways. */
 async function withTls(): Promise<Readonly<Record<string, string>>> {
-  const { privateKeyPem } = privateKey({ algorithm: "ECDSA", ecdsaCurve: "P256" }).outputs;
+  const { privateKeyPem } = generatePrivateKey({ algorithm: "ECDSA", ecdsaCurve: "P256" }).outputs;
   const inputs = {
     ...{ privateKeyPem, isCaCertificate: true, validityPeriodHours: 24 },
     subject: { commonName: "consul" },
     dnsNames: ["server.dc1.cluster.local", "localhost"],
     allowedUses: ["cert_signing", "server_auth", "client_auth"],
   };
-  const pem = String((await selfSignedCert(inputs, new Date())).outputs.certPem);
+  const pem = String((await issueSelfSignedCert(inputs, new Date())).outputs.certPem);
   const file = (name: string) => `/etc/consul/${name}.pem`;
   const config = {
     encrypt: Buffer.alloc(32, "k").toString("base64"),
@@ -102,7 +102,7 @@ for (const [described, configure] of [
     });
 
     it("has them all in our servers by two commands, and applications at the old pods notice nothing", async () => {
-      const application = new Stream(500, async () => {
+      const application = new LoadGenerator(500, async () => {
         ok(await old.exec(["curl", "-sSf", "-X", "PUT", `${api}/agent/check/pass/service:orders`]));
         assert.match(ok(await old.exec(["curl", "-sSf", `${api}/kv/config/orders/text?raw`])), /^two lines\n/);
         assert.match(ok(await old.exec(["curl", "-sSf", `${api}/health/service/orders?passing`])), /"orders"/);

@@ -3,18 +3,18 @@ import { mkdirSync, mkdtempSync, renameSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { ports } from "../../consul/config";
-import { handsOver } from "../../consul/releases";
-import { Api } from "../../local/api";
-import { checks } from "../../local/check";
-import { Cluster, onLoopback } from "../../local/supervisor";
-import { testedVersion } from "../consul";
-import { Application } from "./application";
-import { HandMade } from "./hand-made";
-import { ask } from "./dns-client";
-import { eventually } from "./kube-cluster";
-import { Rollout } from "../../lab/rollout";
-import { toStderr } from "../../tools/progress";
+import { createSmokeTests } from "../../cli/commands/start/smoke-tests";
+import { Api } from "../../cli/local-cluster/api";
+import { Cluster, loopbackConfig } from "../../cli/local-cluster/supervisor";
+import { logToStderr } from "../../cli/tools/progress";
+import { SimulatedRollout } from "../../hack/harness/simulated-rollout";
+import { ports } from "../../lib/consul/config";
+import { supportsLeadershipTransfer } from "../../lib/consul/releases";
+import { testedVersion } from "../support/consul-binary";
+import { Application } from "../support/local/application";
+import { ask } from "../support/local/dns-client";
+import { eventually } from "../support/local/kube-cluster";
+import { HandMade } from "../support/local/legacy-cluster";
 
 const prefix = "127.37.0";
 const handMade = [1, 2, 3].map((n) => ({ name: `aly-consul-0${n}`, address: `${prefix}.${n}` }));
@@ -67,7 +67,7 @@ describe("moving a hand-made cluster", function () {
     cluster = new Cluster({
       dir: join(directory, "new"),
       config: {
-        ...onLoopback(prefix, 3, 2),
+        ...loopbackConfig(prefix, 3, 2),
         "consul:datacenter": "aly-consul",
         "consul:gossip": JSON.stringify({ existingKey: publishedKey }),
         "consul:migration": JSON.stringify({ servers: handMade.map(({ address }) => address) }),
@@ -75,7 +75,7 @@ describe("moving a hand-made cluster", function () {
     });
     undo.push(() => cluster.stop());
     // The program and Consul itself; nothing is started yet.
-    for (const step of cluster.steps().slice(0, 2)) await step.run(toStderr);
+    for (const step of cluster.steps().slice(0, 2)) await step.run(logToStderr);
 
     old = new HandMade({
       consul: cluster.consul,
@@ -91,9 +91,11 @@ describe("moving a hand-made cluster", function () {
     undo.push(() => old.stop());
     for (const { name } of handMade) old.start(name);
     const api = oldApi();
-    await cluster.until("the hand-made servers have no leader", async () => match(await api.get("status/leader"), /:/));
+    await cluster.waitFor("the hand-made servers have no leader", async () =>
+      match(await api.get("status/leader"), /:/),
+    );
     const policy = (Name: string, Rules: string) => api.put("acl/policy", { Name, Rules });
-    await cluster.until("the hand-made tokens are not there", async () => {
+    await cluster.waitFor("the hand-made tokens are not there", async () => {
       await policy("agent", 'node_prefix "" { policy = "write" } service_prefix "" { policy = "read" }');
     });
     const rules =
@@ -108,12 +110,14 @@ describe("moving a hand-made cluster", function () {
       old.start(host);
       const agent = new Api(`http://${address}:${ports.http}`, appToken);
       const service = { ID: `orders-${host}`, Name: "orders", Address: address, Port: 8080 };
-      await cluster.until(`${host} takes no registration`, () => agent.put("agent/service/register", service));
+      await cluster.waitFor(`${host} takes no registration`, () => agent.put("agent/service/register", service));
       // An application that has no token.
       const billing = { ID: `billing-${host}`, Name: "billing", Port: 8081 };
       await withoutToken(address).put("agent/service/register", billing);
     }
-    await cluster.until("orders is not found", async () => equal((await addresses(hosts[0]?.address ?? "")).length, 2));
+    await cluster.waitFor("orders is not found", async () =>
+      equal((await addresses(hosts[0]?.address ?? "")).length, 2),
+    );
     watch();
     applications = hosts.flatMap(({ address }) => [
       new Application("shipping", address, appToken),
@@ -176,7 +180,7 @@ describe("moving a hand-made cluster", function () {
   });
 
   const allWell = () =>
-    cluster.until("not every server is a healthy voter", async () => {
+    cluster.waitFor("not every server is a healthy voter", async () => {
       type Health = { Healthy: boolean; Servers: { Healthy: boolean; Voter: boolean }[] };
       const { Servers } = await newApi().get<Health>("operator/autopilot/health");
       ok(Servers.length >= 3 && Servers.every(({ Healthy, Voter }) => Healthy && Voter));
@@ -185,7 +189,7 @@ describe("moving a hand-made cluster", function () {
   /** `consul leave` on an old server. */
   async function leave(name: string): Promise<void> {
     await old.leave(name, oldManagement);
-    await cluster.until(`${name} is still in raft`, async () => ok(!(await voters(newApi())).includes(name)));
+    await cluster.waitFor(`${name} is still in raft`, async () => ok(!(await voters(newApi())).includes(name)));
     await allWell();
   }
 
@@ -200,7 +204,7 @@ describe("moving a hand-made cluster", function () {
   }
 
   /** What `pulumi up` does from step 5 on, when every node is ours. */
-  let rollout: Rollout;
+  let rollout: SimulatedRollout;
   async function up(change: Readonly<Record<string, string | undefined>>): Promise<void> {
     await rollout.up(change, (node) => {
       replacing = node;
@@ -212,20 +216,20 @@ describe("moving a hand-made cluster", function () {
   it("1. our servers join the old ones, with their key, and become voters of the same cluster", async () => {
     for (const name of ["server-1", "server-2", "server-3"]) cluster.start(name);
     const all = [...handMade.map(({ name }) => name), "server-1", "server-2", "server-3"];
-    await cluster.until("not all six are voters", async () => deepEqual(await voters(oldApi()), all));
+    await cluster.waitFor("not all six are voters", async () => deepEqual(await voters(oldApi()), all));
     equal(await oldApi().get("kv/user/config/connections?raw"), "5");
     // The old servers do not know this program's token, and `up` ends all the same.
-    await new Rollout(cluster).up({});
+    await new SimulatedRollout(cluster).up({});
   });
 
   it("2. leadership goes to one of ours, which makes our tokens; the old ones stay valid", async () => {
     const servers = () => raft(newApi());
-    if (handsOver(testedVersion)) {
+    if (supportsLeadershipTransfer(testedVersion)) {
       const heir = (await servers()).find(({ Node }) => Node === "server-1");
       await oldApi().request("POST", `operator/raft/transfer-leader?id=${heir?.ID ?? ""}`);
     } else {
       const leader = () =>
-        cluster.until("nobody leads", async () => {
+        cluster.waitFor("nobody leads", async () => {
           const found = (await servers()).find(({ Leader }) => Leader);
           ok(found);
           return found.Node;
@@ -256,15 +260,15 @@ describe("moving a hand-made cluster", function () {
       mkdirSync(join(cluster.dir, node), { recursive: true });
       renameSync(old.dataOf(host), join(cluster.dir, node, "data"));
       cluster.start(node);
-      await cluster.until(`${node} does not answer`, async () => ok((await addresses(address)).length > 0));
+      await cluster.waitFor(`${node} does not answer`, async () => ok((await addresses(address)).length > 0));
       replacing = undefined;
-      await cluster.until("orders is not complete", async () => {
+      await cluster.waitFor("orders is not complete", async () => {
         deepEqual(
           (await addresses(address)).sort(),
           hosts.map((one) => one.address),
         );
       });
-      await cluster.until("the node has not its new name", async () => {
+      await cluster.waitFor("the node has not its new name", async () => {
         const nodes = await cluster.api("server-1").get<{ Node: string; Address: string }[]>("catalog/nodes");
         deepEqual(
           nodes.filter((entry) => entry.Address === address).map(({ Node }) => Node),
@@ -275,7 +279,7 @@ describe("moving a hand-made cluster", function () {
   }
 
   it("5. our servers use TLS among themselves, one after another", async () => {
-    rollout = new Rollout(cluster);
+    rollout = new SimulatedRollout(cluster);
     await up({ "consul:migration": JSON.stringify({ tls: "use" }) });
   });
 
@@ -283,7 +287,7 @@ describe("moving a hand-made cluster", function () {
     for (const { host, address } of hosts) {
       await withoutToken(address).put(`agent/service/deregister/billing-${host}`);
     }
-    await cluster.until("billing is still there", async () => deepEqual(await instances("billing"), []));
+    await cluster.waitFor("billing is still there", async () => deepEqual(await instances("billing"), []));
   });
 
   it("7. TLS and tokens are demanded: the hand-made configuration gets in no more", async () => {
@@ -291,7 +295,7 @@ describe("moving a hand-made cluster", function () {
     await up({ "consul:migration": undefined });
     await cluster.applyAcl(); // consul-acl.service does so on each server that starts
     const [{ address: agent } = { address: "" }] = hosts;
-    await cluster.until("a registration without a token is still taken", () =>
+    await cluster.waitFor("a registration without a token is still taken", () =>
       rejects(withoutToken(agent).put("agent/service/register", { Name: "billing", Port: 8081 }), /403/),
     );
     old.start(intruder.name, { retry_join: [`${prefix}.11`] });
@@ -299,7 +303,7 @@ describe("moving a hand-made cluster", function () {
     const api = old.api(intruder.name, oldManagement, 60_000);
     const refused = () => rejects(api.get("catalog/nodes"), /No known Consul servers|rpc error making call/);
     try {
-      await cluster.until("it does not even start", refused);
+      await cluster.waitFor("it does not even start", refused);
       await sleep(3000);
       // It knows the gossip key, which was published; RPC is refused all the same, and so it can check no token.
       await refused();
@@ -338,8 +342,8 @@ describe("moving a hand-made cluster", function () {
     }
     await rejects(cluster.api("server-1", oldManagement).get("acl/tokens"), /403/);
     equal(await api.get("kv/user/config/connections?raw"), "5");
-    await cluster.registered();
-    for (const check of checks(cluster)) await check.run(() => undefined);
+    await cluster.waitForCatalogSync();
+    for (const check of createSmokeTests(cluster)) await check.run(() => undefined);
   });
 
   it("missed no lookup but those of a node at its own agent while that was replaced", () => {

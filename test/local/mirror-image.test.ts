@@ -7,10 +7,10 @@ import { join } from "path";
 import { createInterface } from "readline";
 import { Readable } from "stream";
 import { promisify } from "util";
-import { pinnedVersion } from "../../consul/releases";
-import { mirror } from "../../local/mirror/mirror";
-import { buildTool } from "../../tools/build";
-import { toStderr } from "../../tools/progress";
+import { mirror } from "../../cli/commands/mirror/mirror";
+import { logToStderr } from "../../cli/tools/progress";
+import { buildTool } from "../../hack/tools/build";
+import { pinnedVersion } from "../../lib/consul/releases";
 
 describe("npm run mirror -- --image", function () {
   this.timeout("10m");
@@ -21,7 +21,7 @@ describe("npm run mirror -- --image", function () {
   const run = async (...args: string[]) => (await promisify(execFile)(crane, args)).stdout.trim();
 
   before(async () => {
-    crane = await buildTool("crane", toStderr);
+    crane = await buildTool("crane", logToStderr);
     directory = mkdtempSync(join(tmpdir(), "mirror-image-"));
     registry = spawn(crane, ["registry", "serve", "--address", "127.0.0.1:0"], { stdio: ["ignore", "ignore", "pipe"] });
     for await (const line of createInterface(registry.stderr)) {
@@ -41,7 +41,7 @@ describe("npm run mirror -- --image", function () {
 
   it("copies the image into another registry, and names registry and digest for the settings", async () => {
     const from = `${address}/hashicorp/consul`;
-    const settings = await mirror({ image: `${address}/ops/`, "image-from": from }, () => undefined);
+    const settings = await mirror({ image: `${address}/ops/`, imageFrom: from }, () => undefined);
     const digest = await run("digest", `${from}:${pinnedVersion}`);
     match(digest, /^sha256:[0-9a-f]{64}$/);
     deepEqual(settings, [`consul:imageRegistry: ${address}/ops`, `consul:imageDigest: ${digest}`]);
@@ -51,7 +51,7 @@ describe("npm run mirror -- --image", function () {
   it("says why where there is no such image", async () => {
     const from = `${address}/nobody/consul`;
     await rejects(
-      mirror({ image: `${address}/ops2`, "image-from": from }, () => undefined),
+      mirror({ image: `${address}/ops2`, imageFrom: from }, () => undefined),
       /^Error: cannot copy 127\.0\.0\.1:\d+\/nobody\/consul:\S+ to \S+: .*; does `docker login` know both registries\?$/,
     );
     await rejects(run("digest", `${address}/ops2/consul:${pinnedVersion}`));

@@ -5,15 +5,15 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { promisify } from "util";
 import { parse } from "yaml";
-import { snapshotMetricsKey } from "../../consul/applications";
-import { ports } from "../../consul/config";
-import { stableJson } from "../../consul/node";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
-import { buildTool } from "../../tools/build";
-import { section } from "../documents";
-import { ask } from "./dns-client";
-import { takeSnapshot } from "./snapshots";
-import { toStderr } from "../../tools/progress";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { logToStderr } from "../../cli/tools/progress";
+import { buildTool } from "../../hack/tools/build";
+import { snapshotMetricsKey } from "../../lib/consul/applications";
+import { ports } from "../../lib/consul/config";
+import { stableJson } from "../../lib/consul/node";
+import { section } from "../support/documents";
+import { ask } from "../support/local/dns-client";
+import { takeSnapshot } from "../support/local/snapshots";
 
 const monitoring = join(__dirname, "..", "..", "monitoring");
 const text = (name: string) => readFileSync(join(monitoring, name), "utf8");
@@ -37,7 +37,7 @@ describe("rules and dashboard", function () {
 
   before(async function () {
     this.timeout(3_600_000); // a first build of promtool
-    promtool = await buildTool("promtool", toStderr);
+    promtool = await buildTool("promtool", logToStderr);
   });
 
   after(() => rmSync(directory, { recursive: true, force: true }));
@@ -82,7 +82,7 @@ describe("metrics of a real cluster", function () {
 
   before(async function () {
     this.timeout(3_600_000); // a first build of Consul
-    cluster = await startCluster({ dir: join(directory, "cluster"), config: onLoopback("127.62.0", 3, 2) });
+    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig("127.62.0", 3, 2) });
   });
 
   after(async () => {
@@ -103,19 +103,19 @@ describe("metrics of a real cluster", function () {
   };
 
   it("are what rules and dashboard ask for, from servers and agents as they say", async () => {
-    const leader = await cluster.leaderName();
+    const leader = await cluster.waitForLeader();
     await takeSnapshot(cluster, leader, join(directory, "snapshots"));
     for (const { address } of cluster.runningNodes) {
       await ask({ address, port: ports.dns }, "consul.service.consul");
     }
     await cluster.api("agent-1").put("kv/x", "1");
     await cluster.kill("agent-2"); // for the count of members that were lost
-    await cluster.until("the agent is not missed", async () => {
+    await cluster.waitFor("the agent is not missed", async () => {
       const lost = (await scrapeAll("server")).flatMap(({ series }) => [...series.keys()]);
       ok(lost.some((series) => series.startsWith("consul_serf_member_failed")));
     });
     cluster.start("agent-2");
-    await cluster.ready();
+    await cluster.waitUntilReady();
 
     const snapshots = await scrape(leader, `kv/${snapshotMetricsKey}?raw`);
     const of = async (role: "server" | "agent") => (await scrapeAll(role)).flatMap(({ series }) => [...series.keys()]);
@@ -135,9 +135,9 @@ describe("metrics of a real cluster", function () {
   });
 
   it("say on the leader what the rules take from it, and elsewhere nothing that would fire", async () => {
-    const leader = await cluster.leaderName();
+    const leader = await cluster.waitForLeader();
     // A server writes down every 10 s whether it leads.
-    await cluster.until("the metrics do not agree with the leader", async () => {
+    await cluster.waitFor("the metrics do not agree with the leader", async () => {
       for (const { name, series } of await scrapeAll("server")) {
         equal(series.get("consul_server_isLeader"), name === leader ? 1 : 0, name);
         ok((series.get("consul_agent_tls_cert_expiry") ?? 0) > 30 * 86400, name);
@@ -154,22 +154,22 @@ describe("metrics of a real cluster", function () {
 
   it("tell within seconds that one server is down, and that there is no leader", async () => {
     const follower = cluster.runningNodes.find(({ name }) => name === "server-1" || name === "server-2")?.name ?? "";
-    const leader = await cluster.leaderName();
+    const leader = await cluster.waitForLeader();
     const down = follower === leader ? "server-3" : follower;
     await cluster.kill(down);
-    await cluster.until("nobody says so", async () => {
+    await cluster.waitFor("nobody says so", async () => {
       const now = await scrape(leader);
       deepEqual([now.get("consul_autopilot_healthy"), now.get("consul_autopilot_failure_tolerance")], [0, 0]);
     });
     await cluster.kill(leader);
-    await cluster.until("somebody still leads", async () => {
+    await cluster.waitFor("somebody still leads", async () => {
       const left = await scrapeAll("server");
       equal(left.length, 1);
       equal(left[0]?.series.get("consul_server_isLeader"), 0);
     });
     cluster.start(down);
     cluster.start(leader);
-    await cluster.ready();
+    await cluster.waitUntilReady();
   });
 
   it("are found without Prometheus' operator by the jobs of docs/monitoring.md: every server, every agent", async () => {

@@ -1,12 +1,20 @@
 import assert from "assert/strict";
 import { basename, join } from "path";
 import { createInterface } from "readline";
-import { readableUserData } from "../../consul/machine/user-data";
-import { withApi } from "../../consul/scripts";
-import { ProgramRun, runProgram } from "../../local/program";
-import { apiName, clusterProviders, eventually, namespace, Servers, skipWithoutPods, Wanted } from "./kube-cluster";
-import { Finished, Pod, PodSpec, World } from "./pods";
-import { testedConfig, testedConsul } from "../consul";
+import { ProgramRun, runProgram } from "../../cli/mocks/run-program";
+import { decompressUserData } from "../../lib/consul/instance/boothook";
+import { readApiScript } from "../../lib/consul/scripts";
+import { testedConfig, testedConsul } from "../support/consul-binary";
+import {
+  apiName,
+  clusterProviders,
+  eventually,
+  namespace,
+  Servers,
+  skipWithoutPods,
+  Wanted,
+} from "../support/local/kube-cluster";
+import { Finished, Pod, PodSpec, World } from "../support/local/pods";
 
 // docs/moving-up.md, step by step: from the servers of Pulumi.dev.yaml to machines, in a stack of their own.
 
@@ -123,7 +131,7 @@ describe("moving up from servers in the cluster to machines", function () {
       "ACL_DEADLINE=60",
     ];
     return pod.exec(["env", ...environment, "sh", "-s", "--", "/etc/consul.acl"], {
-      input: withApi("scripts/acl.sh"),
+      input: readApiScript("scripts/acl.sh"),
     });
   };
 
@@ -172,7 +180,7 @@ describe("moving up from servers in the cluster to machines", function () {
         const name = String(inputs.hostName);
         await world.addNode(name, String(inputs.privateIp));
         const { spec, configMaps } = machine(
-          readableUserData(Buffer.from(String(inputs.userData), "base64").toString()),
+          decompressUserData(Buffer.from(String(inputs.userData), "base64").toString()),
         );
         const claims = { data: join(world.directory, "claims", name) };
         return world.startPod({

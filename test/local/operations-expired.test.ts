@@ -1,9 +1,9 @@
 import { equal, match, notEqual, ok, rejects } from "assert/strict";
 import { setTimeout as sleep } from "timers/promises";
-import { certificateOf } from "../../lab/trust";
-import { readRunbook, toScript } from "../runbook";
-import { runInServerShell } from "./server-shell";
-import { Operations } from "./operations";
+import { fetchServerCertificate } from "../../hack/harness/trust";
+import { Operations } from "../support/local/operations";
+import { runInServerShell } from "../support/local/server-shell";
+import { readRunbook, toScript } from "../support/runbook";
 
 const servers = ["server-1", "server-2", "server-3"];
 
@@ -24,7 +24,9 @@ describe("operations: every server certificate has expired", function () {
   const lag = (days: number) => days * 86_400_000 - seconds * 1000;
 
   const ends = async () =>
-    Promise.all(servers.map(async (server) => Date.parse((await certificateOf(operations.cluster, server)).valid_to)));
+    Promise.all(
+      servers.map(async (server) => Date.parse((await fetchServerCertificate(operations.cluster, server)).valid_to)),
+    );
 
   before(async function () {
     this.timeout(1_800_000); // the first build of Consul
@@ -73,7 +75,7 @@ describe("operations: every server certificate has expired", function () {
   }
 
   const leader = (server: string) =>
-    operations.cluster.until(`${server} does not answer`, () =>
+    operations.cluster.waitFor(`${server} does not answer`, () =>
       operations.cluster.api(server, null).get<string>("status/leader"),
     );
 
@@ -106,7 +108,7 @@ describe("operations: every server certificate has expired", function () {
     for (const server of servers) equal(await leader(server), "");
     // Consul reloads: the gate asks nobody before, and a server without a leader may know no token.
     await runbook({ "consul:logLevel": "debug" });
-    await operations.cluster.ready();
+    await operations.cluster.waitUntilReady();
     await restartEach();
   });
 

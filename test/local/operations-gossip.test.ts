@@ -1,8 +1,8 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { readFileSync } from "fs";
 import { join } from "path";
-import { keyring } from "../../lab/trust";
-import { Operations } from "./operations";
+import { fetchKeyring } from "../../hack/harness/trust";
+import { Operations } from "../support/local/operations";
 
 describe("operations: the gossip key", function () {
   this.timeout(900_000);
@@ -20,18 +20,18 @@ describe("operations: the gossip key", function () {
 
   it("is the only one again after a step that was given up half-way", async () => {
     const { cluster, rollout } = operations;
-    const [old] = Object.keys((await keyring(cluster)).Keys);
+    const [old] = Object.keys((await fetchKeyring(cluster)).Keys);
     const stop = new Error("interrupted");
     const interrupt = (node: string) => (node === "server-2" ? Promise.reject(stop) : Promise.resolve());
     await rejects(rollout.up(gossip(1, 2), interrupt), stop);
-    deepEqual(Object.values((await keyring(cluster)).Keys), [6, 6]);
+    deepEqual(Object.values((await fetchKeyring(cluster)).Keys), [6, 6]);
     // A member that is too busy to answer in time: Consul says no keys at all then.
-    rollout.way = (cloud) => ({
+    rollout.wrapCloud = (cloud) => ({
       machines: (...args) => cloud.machines(...args),
       power: (...args) => cloud.power(...args),
       storeUserData: (...args) => cloud.storeUserData(...args),
       run: (ids, command, ...args) => {
-        if (command[0]?.script === "scripts/unwanted.sh") {
+        if (command[0]?.script === "scripts/stale-credentials.sh") {
           cluster.pause("agent-3");
           setTimeout(() => cluster.resume("agent-3"), 4000);
         }
@@ -39,15 +39,15 @@ describe("operations: the gossip key", function () {
       },
     });
     await rollout.up(gossip(1));
-    rollout.way = (cloud) => cloud;
-    deepEqual((await keyring(cluster)).Keys, { [old ?? ""]: 6 });
+    rollout.wrapCloud = (cloud) => cloud;
+    deepEqual((await fetchKeyring(cluster)).Keys, { [old ?? ""]: 6 });
   });
 
   /** A first step that is killed when it has called the cloud in some way, before any server's tag says so. */
   async function killedAfter(call: "run" | "storeUserData", change: Record<string, string>): Promise<void> {
     const { rollout } = operations;
     const killed = new Error("killed");
-    rollout.way = (cloud) => ({
+    rollout.wrapCloud = (cloud) => ({
       machines: (...args) => cloud.machines(...args),
       power: (...args) => cloud.power(...args),
       storeUserData: async (...args) => {
@@ -56,21 +56,21 @@ describe("operations: the gossip key", function () {
       },
       run: async (ids, command, ...args) => {
         const outcomes = await cloud.run(ids, command, ...args);
-        if (call === "run" && command[0]?.script === "machine/apply.sh") throw killed;
+        if (call === "run" && command[0]?.script === "instance/apply.sh") throw killed;
         return outcomes;
       },
     });
     await rejects(rollout.up(change), killed);
-    rollout.way = (cloud) => cloud;
+    rollout.wrapCloud = (cloud) => cloud;
   }
 
   it("is the only one again after a first step that was killed before any tag, and reverted; so is the agents' token", async () => {
     const { cluster, rollout } = operations;
-    const [old] = Object.keys((await keyring(cluster)).Keys);
+    const [old] = Object.keys((await fetchKeyring(cluster)).Keys);
     await killedAfter("storeUserData", gossip(1, 2));
-    deepEqual(Object.values((await keyring(cluster)).Keys), [6, 6]);
+    deepEqual(Object.values((await fetchKeyring(cluster)).Keys), [6, 6]);
     await rollout.up(gossip(1));
-    deepEqual((await keyring(cluster)).Keys, { [old ?? ""]: 6 });
+    deepEqual((await fetchKeyring(cluster)).Keys, { [old ?? ""]: 6 });
 
     const agents = async () => {
       const tokens = await cluster.api("server-1").get<{ Description: string; AccessorID: string }[]>("acl/tokens");
@@ -88,19 +88,19 @@ describe("operations: the gossip key", function () {
     const { cluster, rollout } = operations;
     const servers = () => ["server-1", "server-2", "server-3"].map((name) => cluster.pid(name));
     const before = servers();
-    const [old] = Object.keys((await keyring(cluster)).Keys);
+    const [old] = Object.keys((await fetchKeyring(cluster)).Keys);
     await rejects(rollout.up(gossip(2)), /no node knows gossip key 2 yet/);
     await operations.under(gossip(1, 2));
-    const both = await keyring(cluster);
+    const both = await fetchKeyring(cluster);
     deepEqual([Object.values(both.Keys), both.PrimaryKeys], [[6, 6], { [old ?? ""]: 6 }]);
     await rejects(rollout.up(gossip(2)), /the nodes still start with gossip key 1/);
     await operations.under(gossip(2, 1));
-    const switched = await keyring(cluster);
+    const switched = await fetchKeyring(cluster);
     deepEqual(Object.values(switched.Keys), [6, 6]);
     ok(!((old ?? "") in switched.PrimaryKeys));
     deepEqual(Object.values(switched.PrimaryKeys), [6]);
     await operations.under(gossip(2));
-    const { Keys, PrimaryKeys, NumNodes } = await keyring(cluster);
+    const { Keys, PrimaryKeys, NumNodes } = await fetchKeyring(cluster);
     deepEqual([Keys, NumNodes], [switched.PrimaryKeys, 6]);
     deepEqual(PrimaryKeys, switched.PrimaryKeys);
     deepEqual(servers(), before, "no server was restarted for a key");
@@ -112,29 +112,29 @@ describe("operations: the gossip key", function () {
     const interrupt = (node: string) => (node === "server-3" ? Promise.reject(stop) : Promise.resolve());
     await rollout.up(gossip(2, 3));
     await rejects(rollout.up(gossip(3, 2), interrupt), stop);
-    const halfway = await keyring(cluster);
+    const halfway = await fetchKeyring(cluster);
     deepEqual([Object.values(halfway.Keys), Object.values(halfway.PrimaryKeys)], [[6, 6], [6]]);
 
-    await cluster.end("agent-3");
+    await cluster.stopNode("agent-3");
     await operations.under({});
     match(said.at(-1) ?? "", /with an earlier gossip key, token or authority: agent-3\. What they need is kept/);
 
     // It comes back with the new configuration and finds everybody.
     cluster.start("agent-3");
-    await cluster.ready();
-    await cluster.registered();
+    await cluster.waitUntilReady();
+    await cluster.waitForCatalogSync();
     said.length = 0;
     await rollout.up({});
     await rollout.up(gossip(3));
     ok(!said.some((line) => line.includes("earlier gossip key")));
-    const { Keys, PrimaryKeys } = await keyring(cluster);
+    const { Keys, PrimaryKeys } = await fetchKeyring(cluster);
     deepEqual([Object.values(Keys), Object.values(PrimaryKeys)], [[6], [6]]);
   });
 
   it("lets a node back in that was away until the old gossip key was gone", async () => {
     const { cluster, rollout } = operations;
-    await cluster.end("agent-3");
-    await cluster.until("agent-3 is still there", async () => {
+    await cluster.stopNode("agent-3");
+    await cluster.waitFor("agent-3 is still there", async () => {
       // Once gossip has forgotten it, the leader takes it out of the catalog.
       await cluster
         .api("server-1")
@@ -146,13 +146,13 @@ describe("operations: the gossip key", function () {
     await rollout.up(gossip(3, 4));
     await rollout.up(gossip(4, 3));
     await rollout.up(gossip(4));
-    deepEqual(Object.values((await keyring(cluster)).Keys), [5]);
+    deepEqual(Object.values((await fetchKeyring(cluster)).Keys), [5]);
     // What the node remembers is the key that is gone.
     const remembers = readFileSync(join(cluster.dir, "agent-3/data/serf/local.keyring"), "utf8");
     const [remembered] = JSON.parse(remembers) as [string];
-    ok(!(remembered in (await keyring(cluster)).Keys));
+    ok(!(remembered in (await fetchKeyring(cluster)).Keys));
     cluster.start("agent-3");
-    await cluster.ready();
-    deepEqual(Object.values((await keyring(cluster)).Keys), [6]);
+    await cluster.waitUntilReady();
+    deepEqual(Object.values((await fetchKeyring(cluster)).Keys), [6]);
   });
 });

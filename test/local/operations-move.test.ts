@@ -1,8 +1,8 @@
 import { deepEqual, equal, ok } from "assert/strict";
-import { readRunbook, toScript } from "../runbook";
-import { eventually } from "./kube-cluster";
-import { Operations } from "./operations";
-import { runInServerShell } from "./server-shell";
+import { eventually } from "../support/local/kube-cluster";
+import { Operations } from "../support/local/operations";
+import { runInServerShell } from "../support/local/server-shell";
+import { readRunbook, toScript } from "../support/runbook";
 
 const prefix = "127.89.0";
 
@@ -64,7 +64,7 @@ describe("operations: a server is moved", function () {
     // The new one carries the cluster with any other: one of the old ones dies.
     await cluster.kill("server-1");
     await eventually("server-2 and server-4 have a leader", async () => {
-      ok(/^server-[24]$/.test(await cluster.leaderName()));
+      ok(/^server-[24]$/.test(await cluster.waitForLeader()));
     });
     cluster.start("server-1");
   });

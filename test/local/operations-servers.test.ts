@@ -1,7 +1,7 @@
 import { deepEqual, equal } from "assert/strict";
-import { onLoopback } from "../../local/supervisor";
-import { Operations } from "./operations";
-import { eventually } from "./kube-cluster";
+import { loopbackConfig } from "../../cli/local-cluster/supervisor";
+import { eventually } from "../support/local/kube-cluster";
+import { Operations } from "../support/local/operations";
 
 const prefix = "127.51.0";
 
@@ -23,7 +23,7 @@ describe("operations: the number of servers", function () {
       return Servers.map(({ Node, Voter }) => `${Node} ${Voter}`).sort();
     };
     const voters = (count: number) => Array.from({ length: count }, (_, i) => `server-${i + 1} true`);
-    const servers = (count: number) => ({ "consul:servers": onLoopback(prefix, count)["consul:servers"] ?? "" });
+    const servers = (count: number) => ({ "consul:servers": loopbackConfig(prefix, count)["consul:servers"] ?? "" });
     const order: string[] = [];
     await operations.under(servers(5), (node) => Promise.resolve(void order.push(node)));
     // New machines are made before any other server changes.

@@ -1,6 +1,6 @@
 import { deepEqual, equal, notEqual, rejects } from "assert/strict";
-import { certificateOf } from "../../lab/trust";
-import { Operations } from "./operations";
+import { fetchServerCertificate } from "../../hack/harness/trust";
+import { Operations } from "../support/local/operations";
 
 describe("operations: the agents' token, certificates, and agents of another stack", function () {
   this.timeout(900_000);
@@ -41,7 +41,7 @@ describe("operations: the agents' token, certificates, and agents of another sta
     const { cluster } = operations;
     const serial = async () =>
       Promise.all(
-        ["server-1", "server-2", "server-3"].map(async (s) => (await certificateOf(cluster, s)).serialNumber),
+        ["server-1", "server-2", "server-3"].map(async (s) => (await fetchServerCertificate(cluster, s)).serialNumber),
       );
     const before = await serial();
     await operations.under({ "consul:certificates": '{"serverDays":366}' });
@@ -50,21 +50,21 @@ describe("operations: the agents' token, certificates, and agents of another sta
 
   it("does not switch to an authority that an agent of another stack does not trust yet", async () => {
     const { cluster, rollout } = operations;
-    rollout.elsewhere = ["agent-3"];
+    rollout.otherStackAgents = ["agent-3"];
     await rollout.up({ "consul:certificates": '{"caGeneration":1,"caAlsoTrusted":[2]}' });
-    const leader = await cluster.leaderName();
+    const leader = await cluster.waitForLeader();
     rollout.waitMinutes = 0.2;
     const switched = '{"caGeneration":2,"caAlsoTrusted":[1]}';
     await rejects(
       rollout.up({ "consul:certificates": switched }),
       /^Error: server-1 is not updated \(configuration\) after .*:\n +these nodes do not trust the new authority yet: agent-3$/m,
     );
-    equal(await cluster.leaderName(), leader);
+    equal(await cluster.waitForLeader(), leader);
     rollout.waitMinutes = 3;
-    rollout.elsewhere = [];
+    rollout.otherStackAgents = [];
     await cluster.restart("agent-3");
-    await cluster.ready();
-    await cluster.registered();
+    await cluster.waitUntilReady();
+    await cluster.waitForCatalogSync();
     await rollout.up({ "consul:certificates": switched });
   });
 });

@@ -1,9 +1,9 @@
 import { deepEqual, equal, ok, rejects } from "assert/strict";
-import { isNewer } from "../../consul/releases";
-import { consulBefore } from "../../lab/consul-before";
-import { Operations } from "./operations";
-import { testedConsul, testedVersion } from "../consul";
-import { toStderr } from "../../tools/progress";
+import { logToStderr } from "../../cli/tools/progress";
+import { findPreviousConsul } from "../../hack/harness/previous-consul";
+import { isNewer } from "../../lib/consul/releases";
+import { testedConsul, testedVersion } from "../support/consul-binary";
+import { Operations } from "../support/local/operations";
 
 describe("operations: a new version, another setting, and something wrong beforehand", function () {
   this.timeout(900_000);
@@ -17,7 +17,7 @@ describe("operations: a new version, another setting, and something wrong before
     this.timeout(1_800_000); // the first build of Consul
     consul = await testedConsul();
     wanted = testedVersion;
-    const before = await consulBefore(wanted, toStderr);
+    const before = await findPreviousConsul(wanted, logToStderr);
     previous = before.binary;
     operations = await Operations.start("127.47.0", { config: { "consul:version": before.version }, binary: previous });
   });
@@ -35,7 +35,7 @@ describe("operations: a new version, another setting, and something wrong before
     cluster.consul = consul;
     // Gossip tells server-1 of the last agent's new version a moment after that agent is back.
     const allNew = () =>
-      cluster.until("a node says another version", async () => {
+      cluster.waitFor("a node says another version", async () => {
         deepEqual(await versions(), Array(6).fill(wanted));
       });
     await operations.under({ "consul:version": wanted });
@@ -53,11 +53,11 @@ describe("operations: a new version, another setting, and something wrong before
     const leaders: string[] = [];
     await operations.under({ "consul:logLevel": "warn" }, async (node) => {
       order.push(node);
-      leaders.push(await cluster.leaderName());
+      leaders.push(await cluster.waitForLeader());
     });
     deepEqual(order, ["server-1", "server-2", "server-3", "agent-1", "agent-2", "agent-3"]);
     for (const name of order.slice(0, 3)) ok(!(cluster.logs(name).split("\n").at(-2) ?? "").includes("[INFO]"));
-    equal(await cluster.leaderName(), leaders.at(3));
+    equal(await cluster.waitForLeader(), leaders.at(3));
   });
 
   describe("with something wrong beforehand, touches no server", () => {

@@ -14,7 +14,7 @@ import {
 import { tmpdir } from "os";
 import { join } from "path";
 import { parse } from "yaml";
-import { programDir } from "../../local/program";
+import { programDir } from "../../cli/project/paths";
 
 interface Step {
   readonly name?: string;

@@ -3,25 +3,32 @@ import { execFile } from "child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { promisify } from "util";
 import type { Browser } from "playwright-core";
-import type { Timeline } from "../../lab/bench/timeline";
-import { failures, leaderKilled, newService, Plotted, times, writeGaps } from "../../lab/pictures/plots";
-import { openBrowser } from "../../lab/pictures/browser";
-import { writeReport } from "../../lab/report";
-import { programDir } from "../../local/program";
+import { promisify } from "util";
+import { programDir } from "../../cli/project/paths";
+import type { Timeline } from "../../hack/bench/timeline";
+import { writeReport } from "../../hack/html-report";
+import { openBrowser } from "../../hack/pictures/browser";
+import {
+  Chart,
+  plotDurations,
+  plotFailureRates,
+  plotLeaderFailure,
+  plotServicePropagation,
+  plotWriteGaps,
+} from "../../hack/pictures/plots";
 
 const read = (file: string) => readFileSync(join(programDir, file), "utf8");
 
 /** Every kind of plot, of what is committed. */
-async function everyPlot(): Promise<Plotted[]> {
-  const timelines = JSON.parse(read("lab/bench/data/timeline.json")) as Timeline[];
+async function everyPlot(): Promise<Chart[]> {
+  const timelines = JSON.parse(read("hack/bench/data/timeline.json")) as Timeline[];
   return [
-    await leaderKilled(timelines),
-    await writeGaps(read("docs/figures.md"), read("lab/bench/results.md")),
-    await newService(read("lab/bench/results.md")),
-    await times("each time", { one: [1, 2.5, 3], other: [0.1, 9] }),
-    await failures("failed", [
+    await plotLeaderFailure(timelines),
+    await plotWriteGaps(read("docs/figures.md"), read("hack/bench/results.md")),
+    await plotServicePropagation(read("hack/bench/results.md")),
+    await plotDurations("each time", { one: [1, 2.5, 3], other: [0.1, 9] }),
+    await plotFailureRates("failed", [
       { kind: "DNS", place: "at the agents", failed: 0, total: 100 },
       { kind: "HTTP", place: "at the servers", failed: 7, total: 100 },
     ]),

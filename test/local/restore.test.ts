@@ -6,15 +6,15 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { promisify } from "util";
-import { appRules, grantObjects, snapshotMetricsKey, snapshotRules } from "../../consul/applications";
-import { ports } from "../../consul/config";
-import { stableJson } from "../../consul/node";
-import { Stream } from "../../lab/load";
-import { Resolver } from "../../local/dns";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
-import { ask } from "./dns-client";
-import { eventually } from "./kube-cluster";
-import { takeSnapshot } from "./snapshots";
+import { Resolver } from "../../cli/local-cluster/dns";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { LoadGenerator } from "../../hack/harness/load";
+import { buildAppRules, buildGrantObjects, snapshotMetricsKey, snapshotRules } from "../../lib/consul/applications";
+import { ports } from "../../lib/consul/config";
+import { stableJson } from "../../lib/consul/node";
+import { ask } from "../support/local/dns-client";
+import { eventually } from "../support/local/kube-cluster";
+import { takeSnapshot } from "../support/local/snapshots";
 
 const uuid = (n: number) => `f1c70e5a-0000-4000-8000-${String(n).padStart(12, "0")}`;
 const orders = { services: ["orders"], kv: { read: ["config/"], write: ["state/"] } };
@@ -28,22 +28,22 @@ describe("snapshots and restore, on a real cluster", function () {
 
   before(async function () {
     this.timeout(1_800_000); // a first build of Consul
-    cluster = await startCluster({ dir: join(directory, "cluster"), config: onLoopback("127.63.0", 3, 2) });
+    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig("127.63.0", 3, 2) });
     const grants = [
-      { name: "orders", rules: appRules(orders), secrets: [uuid(1)] },
+      { name: "orders", rules: buildAppRules(orders), secrets: [uuid(1)] },
       { name: "consul-snapshots", rules: snapshotRules, secrets: [uuid(2)] },
     ];
-    const api = cluster.api(await cluster.leaderName());
-    await cluster.applyAcl(grantObjects({ project: "consul", stack: "prod" }, grants));
+    const api = cluster.api(await cluster.waitForLeader());
+    await cluster.applyAcl(buildGrantObjects({ project: "consul", stack: "prod" }, grants));
     for (let i = 0; i < 300; i++) await api.put(`kv/config/${i}`, randomBytes(64).toString("hex"));
     await api.put("catalog/register", {
       ...{ Node: "outside", Address: "10.9.9.9" },
       Service: { Service: "database", Port: 5432 },
     });
-    await cluster.until("the token is not known yet", () =>
+    await cluster.waitFor("the token is not known yet", () =>
       cluster.api("agent-1", uuid(1)).put("agent/service/register", { Name: "orders", Port: 80, Tags: ["v1"] }),
     );
-    await cluster.until("orders is not in the catalog", async () => {
+    await cluster.waitFor("orders is not in the catalog", async () => {
       equal((await api.get<unknown[]>("catalog/service/orders")).length, 1);
     });
   });
@@ -98,11 +98,11 @@ describe("snapshots and restore, on a real cluster", function () {
   /** Waits for three healthy voters. Servers that came back empty have new ids, and the leader looks once a minute for those. */
   async function allVote(): Promise<void> {
     const wanted = [true, true, true, true];
-    await cluster.until(
+    await cluster.waitFor(
       "not three healthy voters",
       async () => {
         type Health = { Healthy: boolean; Servers: { Voter: boolean }[] };
-        const health = await cluster.api(await cluster.leaderName()).get<Health>("operator/autopilot/health");
+        const health = await cluster.api(await cluster.waitForLeader()).get<Health>("operator/autopilot/health");
         deepEqual([health.Healthy, ...health.Servers.map(({ Voter }) => Voter)], wanted);
       },
       150,
@@ -114,7 +114,7 @@ describe("snapshots and restore, on a real cluster", function () {
    * A consistent read succeeds only after the leader has finished initializing.
    */
   async function waitForConnectCa(server: string): Promise<void> {
-    await cluster.until("the Connect CA is not initialized", async () => {
+    await cluster.waitFor("the Connect CA is not initialized", async () => {
       const roots = await cluster.api(server).get<{ ActiveRootID: string }>("connect/ca/roots?consistent");
       notEqual(roots.ActiveRootID, "");
     });
@@ -134,7 +134,7 @@ describe("snapshots and restore, on a real cluster", function () {
   }
 
   it("are taken by the server that leads, and by no other", async () => {
-    const leader = await cluster.leaderName();
+    const leader = await cluster.waitForLeader();
     const others = servers.filter((name) => name !== leader);
     for (const said of await Promise.all(others.map((server) => takeSnapshot(cluster, server, snapshots)))) {
       match(said, /nothing to do here, the leader is "127\.63\.0\.1\d:8300"/);
@@ -145,7 +145,7 @@ describe("snapshots and restore, on a real cluster", function () {
   });
 
   it("are kept as many as asked for, the newest, and for root's eyes only", async () => {
-    const leader = await cluster.leaderName();
+    const leader = await cluster.waitForLeader();
     const first = files();
     for (let i = 0; i < 3; i++) {
       await sleep(1000); // names have seconds
@@ -178,7 +178,7 @@ describe("snapshots and restore, on a real cluster", function () {
   });
 
   it("that fail leave no file that looks like one, and no word of success", async () => {
-    const leader = await cluster.leaderName();
+    const leader = await cluster.waitForLeader();
     const before = await cluster.api(leader).get(`kv/${snapshotMetricsKey}?raw`);
     const token = join(directory, "wrong-token");
     writeFileSync(token, uuid(1), { mode: 0o600 });
@@ -206,22 +206,22 @@ describe("snapshots and restore, on a real cluster", function () {
   });
 
   it("bring everything back after all servers and their disks are lost, agents running on", async () => {
-    await takeSnapshot(cluster, await cluster.leaderName(), snapshots);
-    const before = await contents(await cluster.leaderName());
+    await takeSnapshot(cluster, await cluster.waitForLeader(), snapshots);
+    const before = await contents(await cluster.waitForLeader());
     await Promise.all(servers.map((name) => cluster.kill(name)));
     servers.forEach((name) => cluster.wipe(name));
 
     const began = Date.now();
     servers.forEach((name) => cluster.start(name));
     // New servers are a working cluster with the same keys and tokens, and nothing in it.
-    await cluster.leaderName();
+    await cluster.waitForLeader();
     await cluster.applyAcl();
-    notEqual((await contents(await cluster.leaderName()).catch(() => undefined))?.keys, before.keys);
+    notEqual((await contents(await cluster.waitForLeader()).catch(() => undefined))?.keys, before.keys);
     const seconds = await restore(newest(), "server-1");
-    await cluster.ready();
-    await cluster.registered();
+    await cluster.waitUntilReady();
+    await cluster.waitForCatalogSync();
     for (const name of servers) {
-      await cluster.until(`${name} differs`, async () => deepEqual(await contents(name), before));
+      await cluster.waitFor(`${name} differs`, async () => deepEqual(await contents(name), before));
     }
     const total = (Date.now() - began) / 1000;
     console.log(
@@ -229,7 +229,7 @@ describe("snapshots and restore, on a real cluster", function () {
     );
 
     const app = cluster.api("agent-1", uuid(1));
-    await cluster.until("the application's token does not work", () => app.put("kv/state/orders", "1"));
+    await cluster.waitFor("the application's token does not work", () => app.put("kv/state/orders", "1"));
     await app.put("agent/service/register", { Name: "orders", Port: 81 });
     for (const name of ["agent-1", "agent-2"]) {
       const { address } = cluster.node(name);
@@ -239,11 +239,11 @@ describe("snapshots and restore, on a real cluster", function () {
     // Nobody was called impostor: agents and servers are who they were, and a restart finds the same.
     await cluster.restart("agent-2");
     await cluster.restart("server-2");
-    await cluster.ready();
+    await cluster.waitUntilReady();
   });
 
   it("give way to the new servers' ids once the old ones' checks are gone, and `consul` is found all the while", async () => {
-    const api = cluster.api(await cluster.leaderName());
+    const api = cluster.api(await cluster.waitForLeader());
     const known = async () => {
       const nodes = await api.get<{ Node: string; ID: string }[]>("catalog/nodes");
       const selves = await Promise.all(
@@ -252,12 +252,12 @@ describe("snapshots and restore, on a real cluster", function () {
       return selves.map(({ Config }, i) => nodes.find(({ Node }) => Node === servers[i])?.ID === Config.NodeID);
     };
     deepEqual(await known(), [false, false, false]);
-    const lookups = new Stream(10, async () => {
+    const lookups = new LoadGenerator(10, async () => {
       equal((await cluster.api("agent-1").get<unknown[]>("health/service/consul?passing")).length, 3);
     });
     for (const Node of servers) await api.put("catalog/deregister", { Node, CheckID: "serfHealth" });
     // The leader compares the catalog with the members once a minute.
-    await cluster.until("old ids", async () => deepEqual(await known(), [true, true, true]), 120);
+    await cluster.waitFor("old ids", async () => deepEqual(await known(), [true, true, true]), 120);
     const { failed, total, error } = await lookups.stop();
     deepEqual([failed, error], [0, ""]);
     ok(total > 10);
@@ -267,12 +267,12 @@ describe("snapshots and restore, on a real cluster", function () {
     // The survivor must be a voter. After a start from empty disks one server may have to wait for that: the others took
     // its old id from the agents.
     await allVote();
-    await cluster.api(await cluster.leaderName()).put("kv/config/newest", "since the last snapshot");
+    await cluster.api(await cluster.waitForLeader()).put("kv/config/newest", "since the last snapshot");
     // A server that restarts and leads again before it has heard of every agent drops what those have registered; the
     // agents bring it back.
     const whole = ["consul-members agent-1", "consul-members agent-2", "orders agent-1"];
-    const before = await cluster.until("not everything is registered again", async () => {
-      const found = await contents(await cluster.leaderName());
+    const before = await cluster.waitFor("not everything is registered again", async () => {
+      const found = await contents(await cluster.waitForLeader());
       const registered = found.services.map(({ ServiceID, Node }) => `${ServiceID} ${Node}`);
       deepEqual(registered.filter((entry) => whole.includes(entry)).sort(), whole);
       return found;
@@ -284,11 +284,11 @@ describe("snapshots and restore, on a real cluster", function () {
     const began = Date.now();
     lost.forEach((name) => cluster.start(name));
     await sleep(3000); // two empty servers of three wait for the third
-    await rejects(cluster.until("no leader", () => leaderOf("server-1"), 0));
+    await rejects(cluster.waitFor("no leader", () => leaderOf("server-1"), 0));
     cluster.start(survivor);
-    equal(await cluster.leaderName(), survivor);
+    equal(await cluster.waitForLeader(), survivor);
     for (const name of servers) {
-      await cluster.until(`${name} differs`, async () => deepEqual(await contents(name), before));
+      await cluster.waitFor(`${name} differs`, async () => deepEqual(await contents(name), before));
     }
     const back = (Date.now() - began) / 1000 - 3;
     await allVote();
@@ -299,14 +299,14 @@ describe("snapshots and restore, on a real cluster", function () {
   });
 
   it("bring everything back after every machine and every disk is lost", async () => {
-    await takeSnapshot(cluster, await cluster.leaderName(), snapshots);
-    const before = await contents(await cluster.leaderName());
+    await takeSnapshot(cluster, await cluster.waitForLeader(), snapshots);
+    const before = await contents(await cluster.waitForLeader());
     const everyone = cluster.nodes.map(({ name }) => name);
     await Promise.all(everyone.map((name) => cluster.kill(name)));
     everyone.forEach((name) => cluster.wipe(name));
 
     servers.forEach((name) => cluster.start(name));
-    await cluster.leaderName();
+    await cluster.waitForLeader();
     await restore(newest(), "server-3");
     // The leader drops nodes that do not run, and what was registered there: that comes back with them.
     const there = ({ services, ...rest }: typeof before) => ({
@@ -314,34 +314,34 @@ describe("snapshots and restore, on a real cluster", function () {
       services: services.filter(({ Node }) => !Node.startsWith("agent-")),
     });
     for (const name of servers) {
-      await cluster.until(`${name} differs`, async () => deepEqual(there(await contents(name)), there(before)));
+      await cluster.waitFor(`${name} differs`, async () => deepEqual(there(await contents(name)), there(before)));
     }
     ["agent-1", "agent-2"].forEach((name) => cluster.start(name));
-    await cluster.ready();
+    await cluster.waitUntilReady();
     // The agent's disk had the application's registration; the application registers again, as at any start.
-    await cluster.until("orders cannot register again", () =>
+    await cluster.waitFor("orders cannot register again", () =>
       cluster.api("agent-1", uuid(1)).put("agent/service/register", { Name: "orders", Port: 80, Tags: ["v1"] }),
     );
   });
 
   it("go back in time under load without one failed lookup", async () => {
-    await cluster.until("orders is not found", async () => {
+    await cluster.waitFor("orders is not found", async () => {
       equal((await cluster.api("agent-2").get<unknown[]>("health/service/orders?passing")).length, 1);
     });
-    await takeSnapshot(cluster, await cluster.leaderName(), snapshots);
+    await takeSnapshot(cluster, await cluster.waitForLeader(), snapshots);
     await cluster.api("agent-1").put("kv/config/0", "a mistake");
 
     const resolver = new Resolver();
     const [anyone, writer] = [cluster.api("agent-2", null), cluster.api("agent-1")];
     const { address } = cluster.node("agent-2");
     const acknowledged: { turn: number; began: number; ended: number }[] = [];
-    const http = new Stream(20, async () => {
+    const http = new LoadGenerator(20, async () => {
       equal((await anyone.get<unknown[]>("health/service/orders?passing")).length, 1);
     });
-    const dns = new Stream(20, async () =>
+    const dns = new LoadGenerator(20, async () =>
       equal((await resolver.addresses(address, "orders.service.consul")).length, 1),
     );
-    const writes = new Stream(20, async (turn) => {
+    const writes = new LoadGenerator(20, async (turn) => {
       const began = Date.now();
       await writer.put(`kv/load/${turn}`, String(turn));
       acknowledged.push({ turn, began, ended: Date.now() });

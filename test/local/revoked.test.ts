@@ -1,5 +1,5 @@
-import { deepEqual } from "assert/strict";
 import type { V1Deployment } from "@kubernetes/client-node";
+import { deepEqual } from "assert/strict";
 import { spawn } from "child_process";
 import { randomUUID } from "crypto";
 import { once } from "events";
@@ -10,9 +10,9 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { parseAllDocuments } from "yaml";
-import { appRules } from "../../consul/applications";
-import { programDir } from "../../local/program";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { programDir } from "../../cli/project/paths";
+import { buildAppRules } from "../../lib/consul/applications";
 
 describe("instances whose token was revoked", function () {
   this.timeout(300_000);
@@ -21,8 +21,8 @@ describe("instances whose token was revoked", function () {
 
   before(async function () {
     this.timeout(1_800_000); // a first build of Consul
-    cluster = await startCluster({ dir: directory, config: onLoopback("127.64.0", 3, 2) });
-    const Rules = appRules({ services: ["orders*"], kv: { read: [], write: [] } }).join("\n");
+    cluster = await startCluster({ dir: directory, config: loopbackConfig("127.64.0", 3, 2) });
+    const Rules = buildAppRules({ services: ["orders*"], kv: { read: [], write: [] } }).join("\n");
     await cluster.api("server-1").put("acl/policy", { Name: "orders", Rules });
   });
   after(async () => {
@@ -44,7 +44,7 @@ describe("instances whose token was revoked", function () {
       secret: SecretID,
       /** Tries again while the agent has not heard of the token. */
       register: (service: object) =>
-        cluster.until("the token is not known", () => api.put("agent/service/register", service)),
+        cluster.waitFor("the token is not known", () => api.put("agent/service/register", service)),
       revoke: () => management.delete(`acl/token/${AccessorID}`),
     };
   }
@@ -55,7 +55,7 @@ describe("instances whose token was revoked", function () {
       .map(({ Service: { ID } }) => ID)
       .sort();
   const untilFound = (...ids: string[]) =>
-    cluster.until("others find other instances", async () => deepEqual(await found(), ids));
+    cluster.waitFor("others find other instances", async () => deepEqual(await found(), ids));
   const ttl = (ID: string, seconds: number) => ({
     ...{ ID, Name: "orders", Port: 80 },
     Check: { TTL: `${seconds}s`, Status: "passing" },
@@ -100,7 +100,7 @@ describe("instances whose token was revoked", function () {
     await untilFound("orders-5");
     await revoke();
     await cluster.restart("agent-1");
-    await cluster.ready();
+    await cluster.waitUntilReady();
     const end = Date.now() + 20_000;
     while (Date.now() < end) {
       deepEqual(await found(), ["orders-5"]);

@@ -5,9 +5,9 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { promisify } from "util";
-import { eventually } from "../../lab/healthy";
-import { programDir } from "../../local/program";
-import { onLoopback } from "../../local/supervisor";
+import { loopbackConfig } from "../../cli/local-cluster/supervisor";
+import { programDir } from "../../cli/project/paths";
+import { eventually } from "../../hack/harness/health";
 import { writeFiles } from "../support/files";
 
 interface Overview {
@@ -32,7 +32,7 @@ describe("npm start", function () {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  const config = Object.entries(onLoopback("127.25.0")).flatMap(([key, value]) => ["--config", `${key}=${value}`]);
+  const config = Object.entries(loopbackConfig("127.25.0")).flatMap(([key, value]) => ["--config", `${key}=${value}`]);
 
   /** `npm start` as a user has it, in a directory and on addresses of its own. */
   function npmStart(...options: string[]) {

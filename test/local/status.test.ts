@@ -3,16 +3,16 @@ import { spawnSync } from "child_process";
 import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { healthy } from "../../lab/healthy";
-import { runCommand } from "../support/run-command";
-import { programDir } from "../../local/program";
-import { testedVersion } from "../consul";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
-import type { Status } from "../../operate/judge";
 import { createStatusCommand } from "../../cli/commands/status/command";
-import { toStderr } from "../../tools/progress";
+import type { Status } from "../../cli/commands/status/evaluate";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { programDir } from "../../cli/project/paths";
+import { logToStderr } from "../../cli/tools/progress";
+import { waitUntilHealthy } from "../../hack/harness/health";
+import { testedVersion } from "../support/consul-binary";
+import { runCommand } from "../support/run-command";
 
-const config = onLoopback("127.56.0");
+const config = loopbackConfig("127.56.0");
 
 describe("npm run status, on a cluster of this machine", function () {
   this.timeout(600_000);
@@ -23,8 +23,8 @@ describe("npm run status, on a cluster of this machine", function () {
 
   before(async function () {
     this.timeout(1_800_000); // the first build of Consul
-    cluster = await startCluster({ dir, config }, toStderr);
-    await healthy(cluster);
+    cluster = await startCluster({ dir, config }, logToStderr);
+    await waitUntilHealthy(cluster);
   });
   after(async () => {
     await cluster.stop();
@@ -58,7 +58,7 @@ describe("npm run status, on a cluster of this machine", function () {
     ok(!stdout.includes("\u001b"), "colours without a terminal");
     ok(!stdout.includes(cluster.managementToken));
     const { leader, voters, servers, agents, keys, problems } = await status();
-    deepEqual([problems, voters, leader], [[], 3, await cluster.leaderName()]);
+    deepEqual([problems, voters, leader], [[], 3, await cluster.waitForLeader()]);
     deepEqual(agents, { members: 3, failed: [], otherVersion: [], earlierTrust: [], withoutToken: [], abandoned: [] });
     for (const { version, certificate, mayGoDown } of servers) {
       deepEqual([version, certificate?.daysLeft, mayGoDown.ok], [testedVersion, 364, true]);
@@ -92,7 +92,7 @@ describe("npm run status, on a cluster of this machine", function () {
       ...{ Node: "database", Address: "127.0.0.1", NodeMeta: { "external-node": "true" } },
       Service: { Service: "database" },
     });
-    await cluster.until("the instances are not named", async () => {
+    await cluster.waitFor("the instances are not named", async () => {
       const { agents, code } = await status();
       if (!("abandoned" in agents)) throw new Error(agents.problem);
       deepEqual([...agents.withoutToken].sort(), lost);
@@ -106,13 +106,13 @@ describe("npm run status, on a cluster of this machine", function () {
 
   it("names an agent that is gone", async () => {
     await cluster.kill("agent-2");
-    await cluster.until("nobody has noticed", async () => {
+    await cluster.waitFor("nobody has noticed", async () => {
       const { problems, code } = await status();
       deepEqual([problems, code], [["agents that do not answer: agent-2"], 1]);
     });
     cluster.start("agent-2");
-    await cluster.ready();
-    await cluster.until("nobody has noticed", async () => equal((await status()).code, 0));
+    await cluster.waitUntilReady();
+    await cluster.waitFor("nobody has noticed", async () => equal((await status()).code, 0));
   });
 
   it("names agents of another token than that of the settings", async () => {
@@ -139,7 +139,7 @@ describe("npm run status, on a cluster of this machine", function () {
 
   it("names a server that does not answer although it runs", async () => {
     cluster.start("server-2");
-    await healthy(cluster);
+    await waitUntilHealthy(cluster);
     cluster.pause("server-2");
     const { problems, code } = await status();
     cluster.resume("server-2");

@@ -6,9 +6,9 @@ import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { ports } from "../../consul/config";
-import { coreDnsPort, startCoreDns } from "./coredns";
-import { ask, Reply } from "./dns-client";
+import { ports } from "../../lib/consul/config";
+import { coreDnsPort, startCoreDns } from "../support/local/coredns";
+import { ask, Reply } from "../support/local/dns-client";
 
 /** The stub domain in the oldest CoreDNS that has to take it and in the newest; the agent behind it is played. */
 for (const [i, tool] of (["coredns-oldest", "coredns"] as const).entries()) {

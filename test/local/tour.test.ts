@@ -4,7 +4,7 @@ import { once } from "events";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { programDir } from "../../local/program";
+import { programDir } from "../../cli/project/paths";
 
 describe("npm run tour", function () {
   this.timeout(600_000);

@@ -5,17 +5,17 @@ import { request } from "http";
 import { AddressInfo, connect } from "net";
 import { tmpdir } from "os";
 import { delimiter, join } from "path";
+import { decodeFrame, encodeFrame } from "../../cli/commands/ui/cloud-assistant-session";
+import { createUiCommand } from "../../cli/commands/ui/command";
+import { startProxy } from "../../cli/commands/ui/proxy";
+import { findUiRoutes, UiRouteOptions } from "../../cli/commands/ui/routes";
+import { readStack, Stack } from "../../cli/deployment/stack";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { programDir } from "../../cli/project/paths";
+import { logToStderr } from "../../cli/tools/progress";
 import { runCommand } from "../support/run-command";
-import { programDir } from "../../local/program";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
-import { readStack, Stack } from "../../operate/stack";
-import { startProxy } from "../../operate/ui-proxy";
-import { packed, unpacked } from "../../operate/ui-session";
-import { uiWays, UiWayOptions } from "../../operate/ui-ways";
-import { uiTask } from "../../operate/ui";
-import { toStderr } from "../../tools/progress";
 
-const config = onLoopback("127.67.0");
+const config = loopbackConfig("127.67.0");
 const server = "127.67.0.11";
 
 /** The part of the library `ws` that the played cloud uses. */
@@ -44,14 +44,14 @@ async function playSessions(address: string, port: number) {
       const reached = connect({ host: address, port }, () => (target = reached));
       reached.on("data", (data) => {
         for (let at = 0; at < data.length; at += 2048) {
-          socket.send(packed(1, sequence++, data.subarray(at, at + 2048)));
+          socket.send(encodeFrame(1, sequence++, data.subarray(at, at + 2048)));
         }
       });
       reached.on("error", () => socket.close());
       socket.on("close", () => reached.destroy());
     }, 100);
     socket.on("message", (data) => {
-      const { kind = -1, payload = Buffer.alloc(0) } = unpacked(data) ?? {};
+      const { kind = -1, payload = Buffer.alloc(0) } = decodeFrame(data) ?? {};
       ok(payload.length <= 2048, "a message that the cloud refuses");
       if (kind === 0) target?.write(payload);
       if (kind === 3) ended.push(sequence);
@@ -93,7 +93,7 @@ describe("npm run ui", function () {
 
   before(async function () {
     this.timeout(1_800_000); // the first build of Consul
-    cluster = await startCluster({ dir, config }, toStderr);
+    cluster = await startCluster({ dir, config }, logToStderr);
     stack = await readStack("local", { dir, config });
     writeFileSync(join(directory, "kubectl"), kubectl);
     chmodSync(join(directory, "kubectl"), 0o755);
@@ -105,9 +105,9 @@ describe("npm run ui", function () {
   });
 
   /** Asks for the page and for what only a token may see, by the ways to a stack. */
-  async function opens(settings: object, more: UiWayOptions = {}, own = stack): Promise<string> {
+  async function opens(settings: object, more: UiRouteOptions = {}, own = stack): Promise<string> {
     const other = { ...own, settings: { ...own.settings, ...settings } } as Stack;
-    const [first, ...others] = await uiWays(other, more, () => undefined);
+    const [first, ...others] = await findUiRoutes(other, more, () => undefined);
     ok(first);
     const proxy = await startProxy([first, ...others], 0);
     try {
@@ -117,7 +117,7 @@ describe("npm run ui", function () {
       const acl = new URL("/v1/acl/tokens", proxy.url).href;
       equal((await ask(acl)).status, 403);
       equal((await ask(acl, { "x-consul-token": cluster.managementToken })).status, 200);
-      return proxy.way().about;
+      return proxy.getCurrentRoute().description;
     } finally {
       proxy.close();
     }
@@ -156,7 +156,7 @@ describe("npm run ui", function () {
     const about = await opens(settings, {
       cloud: { machines: () => Promise.resolve(machines), run: () => Promise.reject(new Error("nothing is run")) },
       startSession: (...args) => (asked.push(args), Promise.resolve(played.url)),
-      far: true,
+      forceCloudAssistant: true,
     });
     equal(about, "consul-2, through Cloud Assistant");
     equal(JSON.stringify(asked[0]), JSON.stringify(["i-1", server, 8501]));
@@ -181,7 +181,7 @@ describe("npm run ui", function () {
     const run = async (...args: string[]) => {
       let said = "";
       const status = await runCommand(
-        uiTask({}, () => Promise.resolve()),
+        createUiCommand({}, () => Promise.resolve()),
         args,
         () => undefined,
         (text) => (said += text),

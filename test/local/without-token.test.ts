@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { anonymousAccessor } from "../../consul/acl";
-import { statusOf } from "../../operate/status";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
+import { getStatus } from "../../cli/commands/status/status";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { anonymousAccessor } from "../../lib/consul/acl";
 
 // An application that has no token, registered at the agent of its node, before and after the end of a migration. The
 // way there from a hand-made cluster is in migration.test.ts.
@@ -14,7 +14,7 @@ describe("a request without a token", function () {
   this.timeout(300_000);
   const directory = mkdtempSync(join(tmpdir(), "consul-without-token-"));
   const dir = join(directory, "cluster");
-  const config = { ...onLoopback("127.93.0", 3, 1), "consul:migration": "{}" };
+  const config = { ...loopbackConfig("127.93.0", 3, 1), "consul:migration": "{}" };
   let cluster: Cluster;
 
   before(async function () {
@@ -34,22 +34,22 @@ describe("a request without a token", function () {
     const api = cluster.api("server-1");
     await api.put("acl/policy", { Name: "open", Rules: 'service_prefix "" { policy = "write" }' });
     await api.put(`acl/token/${anonymousAccessor}`, { Policies: [{ Name: "open" }] });
-    await cluster.until("nothing can be registered", register);
-    await cluster.until("billing is not found", async () => deepEqual(await instances(), 1));
+    await cluster.waitFor("nothing can be registered", register);
+    await cluster.waitFor("billing is not found", async () => deepEqual(await instances(), 1));
     await cluster.applyAcl();
-    const { ok, toDo, agents } = await statusOf("local", { dir, config });
+    const { ok, toDo, agents } = await getStatus("local", { dir, config });
     match(toDo.join(), /^without a token of their own: billing\. Give each one by consul:apps/);
     deepEqual([ok, "abandoned" in agents && agents.abandoned], [true, []]);
     // Agents go by what they were told of a token for 30 s.
     await sleep(31_000);
     await withoutToken().put("agent/service/deregister/billing");
-    await cluster.until("billing is still found", async () => deepEqual(await instances(), 0));
+    await cluster.waitFor("billing is still found", async () => deepEqual(await instances(), 0));
   });
 
   it("finds services after the migration, and registers none", async () => {
     await cluster.update({ "consul:migration": undefined });
     await cluster.applyAcl();
-    await cluster.until("a registration is still taken", () => rejects(register(), /403/));
+    await cluster.waitFor("a registration is still taken", () => rejects(register(), /403/));
     await withoutToken().get("health/service/consul");
   });
 });

@@ -2,8 +2,8 @@ import { equal, match, notEqual } from "assert/strict";
 import { spawnSync } from "child_process";
 import { readdirSync, readFileSync } from "fs";
 import { join } from "path";
-import { programDir } from "../../local/program";
-import { buildTool } from "../../tools/build";
+import { programDir } from "../../cli/project/paths";
+import { buildTool } from "../../hack/tools/build";
 
 /** The workflows on GitHub before actionlint, which knows their syntax, contexts, and what each action takes. */
 describe("the workflows on GitHub, by actionlint", function () {

@@ -1,11 +1,11 @@
 import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, match, notEqual, ok, rejects } from "assert/strict";
-import { accessorId } from "../../consul/acl";
-import { grantOwner } from "../../consul/applications";
-import { FixtureProviders, runFixture } from "../../local/fixtures";
-import { ProgramRun, runProgram } from "../../local/program";
+import { FixtureProviders, runFixture } from "../../cli/mocks/fixtures";
+import { ProgramRun, runProgram } from "../../cli/mocks/run-program";
+import { deriveAccessorId } from "../../lib/consul/acl";
+import { getGrantOwner } from "../../lib/consul/applications";
 import { appAccess, consulOutputs } from "../../stacks/outputs";
-import { plain } from "./edit";
+import { plain } from "../support/program/edit";
 
 const billing = { name: "billing", services: ["billing"], kv: { read: ["config/billing/"] } };
 
@@ -32,8 +32,8 @@ describe("applications outside Kubernetes", () => {
     deepEqual(options?.hooks, { BeforeCreate: ["consul-access-grants"], BeforeUpdate: ["consul-access-grants"] });
     equal(options.protect, true);
     const text = JSON.stringify(inputs);
-    ok(text.includes(accessorId(token)) && text.includes('service \\"billing\\"'), text);
-    ok(text.includes(`[${grantOwner({ project: "consul", stack: "prod-servers" })}]`));
+    ok(text.includes(deriveAccessorId(token)) && text.includes('service \\"billing\\"'), text);
+    ok(text.includes(`[${getGrantOwner({ project: "consul", stack: "prod-servers" })}]`));
     ok(!text.includes(token));
     ok(!made.resources.some(({ type }) => type.startsWith("kubernetes:")));
   });
@@ -48,7 +48,7 @@ describe("applications outside Kubernetes", () => {
     const tokensIn = async (app: object) => {
       const made = await run([app]);
       const grants = grantsOf(made)?.inputs.grants as { AccessorID?: string }[];
-      const current = accessorId((made.outputs.appTokens?.value as Tokens).billing ?? "");
+      const current = deriveAccessorId((made.outputs.appTokens?.value as Tokens).billing ?? "");
       return { current, valid: grants.flatMap(({ AccessorID }) => AccessorID ?? []) };
     };
     const first = await tokensIn(billing);

@@ -4,10 +4,11 @@ import { generateKeyPairSync, KeyObject, sign } from "crypto";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { runFixture } from "../../local/fixtures";
-import { ProgramRun, Registered } from "../../local/program";
-import { clock } from "../clock";
-import { FakeStorage, RamDocument } from "../fake-storage";
+import { runFixture } from "../../cli/mocks/fixtures";
+import { RegisteredResource } from "../../cli/mocks/resource-recorder";
+import { ProgramRun } from "../../cli/mocks/run-program";
+import { clock } from "../support/clock";
+import { FakeStorage, RamDocument } from "../support/fake-storage";
 
 /** The parts of the pod that takes snapshots which say who it is and how it gets a role. */
 interface SnapshotPod {
@@ -34,7 +35,7 @@ interface SnapshotPod {
   }[];
 }
 
-const named = ({ resources }: ProgramRun, name: string): Registered => {
+const named = ({ resources }: ProgramRun, name: string): RegisteredResource => {
   const found = resources.find((resource) => resource.name === name);
   ok(found, name);
   return found;

@@ -1,11 +1,11 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { join, relative } from "path";
+import { runFixture } from "../../cli/mocks/fixtures";
+import { programDir } from "../../cli/project/paths";
 import { ContentsFolder } from "../../components/contents/folder";
 import { ContentsSync } from "../../components/contents/sync";
-import { first } from "../../lab/healthy";
-import { runFixture } from "../../local/fixtures";
-import { programDir } from "../../local/program";
+import { elementAt } from "../../hack/harness/health";
 
 describe("contents of Consul in the program", () => {
   // A folder of the project: others are refused.
@@ -26,7 +26,7 @@ describe("contents of Consul in the program", () => {
       const { resources } = await runFixture(stack, (config) => Object.assign(config, settings));
       const found = resources.filter(({ type }) => type === ContentsSync.type);
       equal(found.length, 1);
-      const { inputs, secretInputs, options } = first(found);
+      const { inputs, secretInputs, options } = elementAt(found);
       match(String(inputs.items), /"name":"config\/limit","value":"5"/);
       deepEqual(inputs.secretKeys, { "config/orders/password": "hush" });
       deepEqual(secretInputs, Object.keys(inputs).sort());
@@ -52,7 +52,7 @@ describe("contents of Consul in the program", () => {
         [["consul-contents-orders", `consul/${stack}`]],
       );
       // Where the servers are another stack's, an agent has to be there.
-      const waits = first(found).options.dependsOn.some((urn) => urn.includes("DaemonSet"));
+      const waits = elementAt(found).options.dependsOn.some((urn) => urn.includes("DaemonSet"));
       equal(waits, stack === "prod-agents");
     }
     await rejects(run("state/"), /app orders .*kv\/config\/limit: outside the application's kv\.write \(state\/\)/s);

@@ -1,7 +1,7 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
-import { stubDomain } from "../../components/kubernetes/stub-domain";
-import { runFixture } from "../../local/fixtures";
-import { plain } from "./edit";
+import { runFixture } from "../../cli/mocks/fixtures";
+import { renderStubDomain } from "../../components/kubernetes/stub-domain";
+import { plain } from "../support/program/edit";
 
 const withDns = (dns: object, environment = "prod") =>
   runFixture(environment, (config) => void (config["consul:dns"] = JSON.stringify(dns)));
@@ -44,7 +44,7 @@ describe("DNS for pods in the program", () => {
     deepEqual([metadata.name, metadata.namespace], ["coredns-custom", "kube-system"]);
     // The manager's name is the same at each run: the manager that made a patch gives the patch back.
     deepEqual(metadata.annotations, { "pulumi.com/patchFieldManager": "consul-dns" });
-    deepEqual(data, { "consul.server": stubDomain({ address: "10.96.0.53", port: 53 }) });
+    deepEqual(data, { "consul.server": renderStubDomain({ address: "10.96.0.53", port: 53 }) });
     equal(outputs.dnsSnippet?.value, "");
   });
 

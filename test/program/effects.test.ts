@@ -1,12 +1,12 @@
 import { deepEqual } from "assert/strict";
 import { readFileSync } from "fs";
 import { join } from "path";
-import { Effect, effectOf, stoppingInputs, Tags } from "../../components/ecs/change";
-import { reloadedKeys } from "../../consul/reload";
-import { runFixture } from "../../local/fixtures";
-import { programDir } from "../../local/program";
-import { codes, rows, section } from "../documents";
-import { plain } from "./edit";
+import { runFixture } from "../../cli/mocks/fixtures";
+import { programDir } from "../../cli/project/paths";
+import { findStoppingInputs, getUpdateEffect, Tags, UpdateEffect } from "../../components/ecs/instance-diff";
+import { reloadableKeys } from "../../lib/consul/reload";
+import { codes, rows, section } from "../support/documents";
+import { plain } from "../support/program/edit";
 
 type Config = Record<string, string>;
 type Edit = (config: Config) => void;
@@ -62,7 +62,7 @@ const edits: Readonly<Record<string, Edit>> = {
 };
 
 /** Effects as the document names them, the smallest first. */
-const effects: readonly (readonly [name: string, effect: Effect])[] = [
+const effects: readonly (readonly [name: string, effect: UpdateEffect])[] = [
   ["nothing", "none"],
   ["Consul reloads", "reload"],
   ["Consul restarts", "restart"],
@@ -73,7 +73,7 @@ describe("docs/change.md and docs/settings.md", () => {
   it("names every key of Consul's that takes no restart", () => {
     const part = section(readFileSync(join(programDir, "docs/settings.md"), "utf8"), "## Consul's own configuration");
     const list = /Consul reloads for (.*?)\. /s.exec(part)?.[1] ?? "";
-    deepEqual(codes(list).sort(), [...reloadedKeys].sort());
+    deepEqual(codes(list).sort(), [...reloadableKeys].sort());
   });
 
   it("says what a changed setting does to a server on ECS", async function () {
@@ -96,7 +96,7 @@ describe("docs/change.md and docs/settings.md", () => {
       const wanted = await instances(edit);
       const changes = now.map(async ({ inputs }, i) => {
         const next = wanted[i]?.inputs ?? {};
-        return effectOf(inputs.tags as Tags, next.tags as Tags, await stoppingInputs(inputs, next));
+        return getUpdateEffect(inputs.tags as Tags, next.tags as Tags, await findStoppingInputs(inputs, next));
       });
       // The greatest effect on any of the servers.
       const all = await Promise.all(changes);

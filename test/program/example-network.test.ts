@@ -4,8 +4,10 @@ import { copyFileSync, mkdtempSync, readFileSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { parse } from "yaml";
-import { FixtureProviders } from "../../local/fixtures";
-import { programDir, ProgramRun, runProgram, stackConfig } from "../../local/program";
+import { FixtureProviders } from "../../cli/mocks/fixtures";
+import { ProgramRun, runProgram } from "../../cli/mocks/run-program";
+import { programDir } from "../../cli/project/paths";
+import { stackConfig } from "../../cli/project/stack-file";
 import { parseSettings } from "../../settings";
 
 const example = join(programDir, "examples/network");

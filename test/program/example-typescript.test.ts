@@ -2,11 +2,12 @@ import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { join } from "path";
 import ts from "typescript";
-import { pinnedVersion } from "../../consul/releases";
-import { asSeen } from "../../local/preview";
-import { programDir, ProgramRun } from "../../local/program";
-import { violations } from "../../policy/rules";
-import { exampleElsewhere, exampleOutputs, runExample } from "./example";
+import { toPolicyResource } from "../../cli/commands/preview/preview";
+import { ProgramRun } from "../../cli/mocks/run-program";
+import { programDir } from "../../cli/project/paths";
+import { pinnedVersion } from "../../lib/consul/releases";
+import { findViolations } from "../../policy/rules";
+import { exampleElsewhere, exampleOutputs, runExample } from "../support/program/example";
 
 /** Files of packages that the compiler has read, by their paths and the way of finding modules. */
 const packageFiles = new Map<string, ts.SourceFile | undefined>();
@@ -136,7 +137,7 @@ describe("the example's stack in another repository", function () {
   });
 
   it("has nothing in it that the Consul stack's policy pack would refuse", async () => {
-    deepEqual(violations((await run()).resources.map(asSeen), { environment: "prod" }), []);
+    deepEqual(findViolations((await run()).resources.map(toPolicyResource), { environment: "prod" }), []);
   });
 
   it("gives its own outputs in the clear: nothing in them is secret", async () => {

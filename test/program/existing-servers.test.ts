@@ -2,11 +2,11 @@ import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { accessorId } from "../../consul/acl";
-import { FixtureProviders, FixtureRun, prodServersOutputs, runFixture } from "../../local/fixtures";
-import { preview } from "../../local/preview";
-import { render } from "../../local/preview-text";
-import { programDir } from "../../local/program";
+import { formatPreview } from "../../cli/commands/preview/format";
+import { preview } from "../../cli/commands/preview/preview";
+import { FixtureProviders, FixtureRun, prodServersOutputs, runFixture } from "../../cli/mocks/fixtures";
+import { programDir } from "../../cli/project/paths";
+import { deriveAccessorId } from "../../lib/consul/acl";
 
 type Tree = Readonly<Record<string, unknown>>;
 
@@ -89,7 +89,7 @@ describe("a stack whose servers are there already", () => {
     const made = await run({ managementToken: "the_one_ring", caCertificate });
     const { agentToken } = made.outputs;
     const files = secretsOf(made, "consul-agents-access-secrets");
-    ok(`token.${accessorId(String(agentToken?.value))}.json` in files, Object.keys(files).join());
+    ok(`token.${deriveAccessorId(String(agentToken?.value))}.json` in files, Object.keys(files).join());
     equal(files["management-token"], "the_one_ring");
     const found = (type: string, name = "") =>
       made.resources.find((resource) => resource.type.endsWith(`:${type}`) && resource.name.startsWith(name));
@@ -154,7 +154,7 @@ describe("a stack whose servers are there already", () => {
       const servers = `{ platform: existing, addresses: [10.16.190.28]${own} }`;
       const settings = `  consul:environment: prod\n  consul:cluster: { context: prod }\n  consul:agents: {}\n`;
       writeFileSync(join(directory, "Pulumi.mine.yaml"), `config:\n${settings}  consul:servers: ${servers}\n`);
-      return render(await preview("mine", undefined, directory), { full: true });
+      return formatPreview(await preview("mine", undefined, directory), { full: true });
     };
 
     it("is readable where there is no secret at all", async () => {

@@ -1,14 +1,15 @@
-import { readableUserData } from "../../consul/machine/user-data";
 import { deepEqual, equal, notEqual, ok, rejects } from "assert/strict";
 import { readFileSync } from "fs";
 import { join } from "path";
 import { parse } from "yaml";
-import { grantOwner } from "../../consul/applications";
-import { withEnvironment } from "../../components/kubernetes/app-environment";
-import { accessorId } from "../../consul/acl";
-import { ProgramRun, Registered } from "../../local/program";
-import { FixtureProviders, prodServersOutputs, runFixture } from "../../local/fixtures";
-import { edit, plain } from "./edit";
+import { FixtureProviders, prodServersOutputs, runFixture } from "../../cli/mocks/fixtures";
+import { RegisteredResource } from "../../cli/mocks/resource-recorder";
+import { ProgramRun } from "../../cli/mocks/run-program";
+import { buildAppAccess } from "../../components/kubernetes/app-environment";
+import { deriveAccessorId } from "../../lib/consul/acl";
+import { getGrantOwner } from "../../lib/consul/applications";
+import { decompressUserData } from "../../lib/consul/instance/boothook";
+import { edit, plain } from "../support/program/edit";
 
 const orders = { name: "orders", namespace: "shop", services: ["orders"], kv: { read: ["config/orders/"] } };
 const billing = { name: "billing", namespace: "finance", services: ["billing"] };
@@ -20,15 +21,15 @@ const run = (settings: Record<string, unknown>, stack: Parameters<typeof runFixt
   });
 
 type Tree = Readonly<Record<string, unknown>>;
-const named = ({ resources }: ProgramRun, name: string): Registered => {
+const named = ({ resources }: ProgramRun, name: string): RegisteredResource => {
   const found = resources.find((resource) => resource.name === name);
   if (!found) throw new Error(`no resource ${name}: ${resources.map((resource) => resource.name).join(", ")}`);
   return found;
 };
 const maybe = ({ resources }: ProgramRun, name: string) => resources.find((resource) => resource.name === name);
-const metadata = ({ inputs }: Registered) => inputs.metadata as { name: string; namespace: string };
+const metadata = ({ inputs }: RegisteredResource) => inputs.metadata as { name: string; namespace: string };
 const decode = (value: unknown) => Buffer.from(String(value), "base64").toString();
-const data = ({ inputs }: Registered) =>
+const data = ({ inputs }: RegisteredResource) =>
   Object.fromEntries(Object.entries(inputs.data as Tree).map(([key, value]) => [key, decode(value)]));
 const opened = ({ resources }: ProgramRun) =>
   resources.filter(({ name }) => name.startsWith("consul-https-")).map(({ inputs }) => inputs.cidrIp);
@@ -69,9 +70,9 @@ describe("applications", () => {
         namespace,
         secretName: `${name}-consul-token`,
         key: "token",
-        accessorId: accessorId(data(secret).token ?? ""),
+        accessorId: deriveAccessorId(data(secret).token ?? ""),
       };
-      deepEqual((made.outputs.apps?.value as Tree)[name], withEnvironment(token));
+      deepEqual((made.outputs.apps?.value as Tree)[name], buildAppAccess(token));
     }
     equal(made.outputs.apps?.secret, false);
   });
@@ -79,7 +80,7 @@ describe("applications", () => {
   it("are made by a Job that holds exactly what is wanted, and the management token as a file", async () => {
     const made = await run({ apps: [orders, billing] });
     const files = data(named(made, "consul-access-secrets"));
-    const id = grantOwner({ project: "consul", stack: "prod" }).replace("consul-alicloud:apps:", "");
+    const id = getGrantOwner({ project: "consul", stack: "prod" }).replace("consul-alicloud:apps:", "");
     const tokens = ["orders", "billing"].map((name) => data(named(made, `consul-access-${name}`)).token ?? "");
     deepEqual(
       Object.keys(files).sort(),
@@ -87,7 +88,7 @@ describe("applications", () => {
         "management-token",
         `policy.app_${id}_billing.json`,
         `policy.app_${id}_orders.json`,
-        ...tokens.map((token) => `token.${accessorId(token)}.json`),
+        ...tokens.map((token) => `token.${deriveAccessorId(token)}.json`),
       ].sort(),
     );
     equal(files["management-token"], made.outputs.managementToken?.value);
@@ -120,7 +121,7 @@ describe("applications", () => {
     const first = await tokensOf(orders);
     const second = await tokensOf({ ...orders, tokenGeneration: 2 });
     const third = await tokensOf({ ...orders, tokenGeneration: 2, revokeOldToken: true });
-    const file = (token: string) => `token.${accessorId(token)}.json`;
+    const file = (token: string) => `token.${deriveAccessorId(token)}.json`;
     deepEqual(first.valid, [file(first.current)]);
     deepEqual([...second.valid].sort(), [file(first.current), file(second.current)].sort());
     equal(third.current, second.current);
@@ -139,8 +140,8 @@ describe("applications", () => {
   it("of a stack with agents alone are kept apart from those of the stack that has the servers", async () => {
     const made = await run({ apps: [orders] }, "prod-agents");
     const text = JSON.stringify(named(made, "consul-access-job").inputs);
-    ok(text.includes(`"value":"${grantOwner({ project: "consul", stack: "prod-agents" })}"`));
-    ok(!text.includes(grantOwner({ project: "consul", stack: "prod" })));
+    ok(text.includes(`"value":"${getGrantOwner({ project: "consul", stack: "prod-agents" })}"`));
+    ok(!text.includes(getGrantOwner({ project: "consul", stack: "prod" })));
     ok(text.includes("https://10.18.190.28:8501"));
     ok("management-token" in data(named(made, "consul-access-secrets")));
   });
@@ -154,7 +155,7 @@ describe("backups", () => {
     const servers = made.resources.filter(({ type }) => type.endsWith(":Instance"));
     equal(servers.length, 3);
     for (const { inputs } of servers) {
-      const text = readableUserData(decode(inputs.userData));
+      const text = decompressUserData(decode(inputs.userData));
       ok(text.includes("snapshot.sh /opt/consul/snapshots 10 4\n"));
       ok(text.includes("OnCalendar=*-*-* 00/4:17:00 UTC"));
       equal(inputs.roleName, undefined);
@@ -194,7 +195,9 @@ describe("backups", () => {
     for (const { inputs } of made.resources.filter(({ type }) => type.endsWith(":Instance"))) {
       equal(inputs.roleName, role.inputs.roleName);
       ok(
-        readableUserData(decode(inputs.userData)).includes(`snapshot.sh /opt/consul/snapshots 28 6 ${bucket} prod/\n`),
+        decompressUserData(decode(inputs.userData)).includes(
+          `snapshot.sh /opt/consul/snapshots 28 6 ${bucket} prod/\n`,
+        ),
       );
     }
   });
@@ -218,7 +221,7 @@ describe("backups", () => {
     ok(text.includes('"command":["/bin/sh","/consul/config/snapshot.sh","/consul/snapshots","7","12"]'), text);
     ok(text.includes('"secretName":"consul-snapshots-token"'));
     ok(text.includes("https://consul-api.consul.svc:8501"));
-    const id = grantOwner({ project: "consul", stack: "dev" }).replace("consul-alicloud:apps:", "");
+    const id = getGrantOwner({ project: "consul", stack: "dev" }).replace("consul-alicloud:apps:", "");
     const policy = data(named(made, "consul-access-secrets"))[`policy.app_${id}_consul-snapshots.json`] ?? "";
     ok(String((JSON.parse(policy) as Tree).Rules).includes('acl = "write"'));
     ok(JSON.stringify(named(made, "consul-snapshots-volume").inputs).includes("30Gi"));

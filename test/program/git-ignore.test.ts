@@ -3,10 +3,11 @@ import { execFileSync } from "child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { devNull, tmpdir } from "os";
 import { dirname, join } from "path";
+import { composeCommand as composeTask } from "../../cli/commands/compose/command";
+import { generateComposeProject } from "../../cli/commands/compose/generate";
+import { Cluster, loopbackConfig } from "../../cli/local-cluster/supervisor";
+import { programDir } from "../../cli/project/paths";
 import { runCommand } from "../support/run-command";
-import { compose, task as composeTask } from "../../local/compose";
-import { programDir } from "../../local/project-dir";
-import { Cluster, onLoopback } from "../../local/supervisor";
 
 describe("generated secrets in a user's git repository", () => {
   let project: string;
@@ -30,14 +31,14 @@ describe("generated secrets in a user's git repository", () => {
 
   /** Runs the first step of `start`, which writes keys, tokens and node configuration. */
   async function writeCluster(path: string, agents = 1): Promise<void> {
-    const cluster = new Cluster({ dir: join(project, path), config: onLoopback("127.86.0", 3, agents) });
+    const cluster = new Cluster({ dir: join(project, path), config: loopbackConfig("127.86.0", 3, agents) });
     await cluster.steps()[0]?.run(() => undefined);
     await cluster.stop();
   }
 
   it("are ignored in a new directory, unlike files that the user adds later", async () => {
     await writeCluster(".local/cluster-local");
-    await compose(join(project, "docker"), "172.28.5");
+    await generateComposeProject(join(project, "docker"), "172.28.5");
     writeUserFile(".local/notes.md");
     writeUserFile("docker/compose.override.yaml");
 
@@ -67,11 +68,11 @@ describe("generated secrets in a user's git repository", () => {
 
   it("are ignored in a .local/ from an earlier release as soon as any command runs", async () => {
     await writeCluster(".local/cluster-old");
-    await compose(join(project, ".local/compose"), "172.28.5");
+    await generateComposeProject(join(project, ".local/compose"), "172.28.5");
     for (const name of ["cluster-old", "compose"]) rmSync(join(project, ".local", name, ".gitignore"), { force: true });
     writeUserFile(".local/mine/state.json");
 
-    const command = ["--require", join(programDir, "local/typescript.js"), join(programDir, "library/command.ts")];
+    const command = ["--require", join(programDir, "lib/typescript-loader.js"), join(programDir, "library/command.ts")];
     execFileSync(process.execPath, [...command, "adopt", "--help"], { cwd: project });
 
     deepEqual(listUntrackedFiles(), [".local/mine/state.json"]);

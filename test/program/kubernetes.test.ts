@@ -1,9 +1,10 @@
 import { deepEqual, equal } from "assert/strict";
-import { ProgramRun, Registered } from "../../local/program";
-import { runFixture } from "../../local/fixtures";
-import { edit } from "./edit";
+import { runFixture } from "../../cli/mocks/fixtures";
+import { RegisteredResource } from "../../cli/mocks/resource-recorder";
+import { ProgramRun } from "../../cli/mocks/run-program";
+import { edit } from "../support/program/edit";
 
-const named = ({ resources }: ProgramRun, name: string): Registered => {
+const named = ({ resources }: ProgramRun, name: string): RegisteredResource => {
   const found = resources.find((resource) => resource.name === name);
   if (!found) throw new Error(`no resource ${name}`);
   return found;
@@ -17,7 +18,8 @@ interface PodSpec {
   readonly containers: Container[];
   readonly volumes: { readonly hostPath?: { readonly path: string; readonly type?: string } }[];
 }
-const podOf = ({ inputs }: Registered) => (inputs as { spec: { template: { spec: PodSpec } } }).spec.template.spec;
+const podOf = ({ inputs }: RegisteredResource) =>
+  (inputs as { spec: { template: { spec: PodSpec } } }).spec.template.spec;
 
 describe("servers in the cluster", () => {
   it("are asked before the StatefulSet changes", async () => {

@@ -1,29 +1,30 @@
-import { deepEqual, equal, match, ok, rejects } from "assert/strict";
-import * as pulumi from "@pulumi/pulumi";
 import { Provider } from "@pulumi/alicloud/provider";
-import { stableJson } from "../../consul/node";
-import { pinnedVersion } from "../../consul/releases";
-import { FakeCloud, wellPods } from "../../local/fake-cloud";
-import { FixtureProviders, prodOutputs } from "../../local/fixtures";
-import { ProgramRun, Registered, runProgram } from "../../local/program";
-import { ConsulCluster } from "../../library";
-import { cloudConfigOf } from "../../library/cloud";
-import type { CloudConfig } from "../../settings";
-import { clusterArgs } from "../cluster-args";
-import { committedRun } from "../committed-run";
+import * as pulumi from "@pulumi/pulumi";
+import { deepEqual, equal, match, ok, rejects } from "assert/strict";
+import { createFakePodTransport, FakeCloud } from "../../cli/mocks/fake-cloud";
+import { FixtureProviders, prodOutputs } from "../../cli/mocks/fixtures";
+import { RegisteredResource } from "../../cli/mocks/resource-recorder";
+import { ProgramRun, runProgram } from "../../cli/mocks/run-program";
+import type { CloudConfig } from "../../lib/alicloud/config";
+import { stableJson } from "../../lib/consul/node";
+import { pinnedVersion } from "../../lib/consul/releases";
+import { ConsulCluster } from "../../stacks/component";
+import { resolveCloudConfig } from "../../stacks/component/cloud-client";
+import { clusterArgs } from "../support/cluster-args";
+import { committedRun } from "../support/committed-run";
 
 const cloud = () => new FakeCloud({ names: ["consul-1", "consul-2", "consul-3"], version: pinnedVersion });
 
 /** Runs a program that makes clusters. */
 function run(program: (ways: object) => unknown, own = cloud()): Promise<ProgramRun> {
   const providers = new FixtureProviders(prodOutputs);
-  const ways = { cloud: own, pods: (count: number) => wellPods(count, pinnedVersion) };
+  const ways = { cloud: own, pods: (count: number) => createFakePodTransport(count, pinnedVersion) };
   const all = { resource: providers.resource.bind(providers), call: providers.call.bind(providers), cloud: own };
   return runProgram("prod", { "alicloud:region": "cn-hangzhou" }, all, () => program(ways) ?? {});
 }
 
 /** A resource without what it belongs to. */
-const alone = ({ type, name, inputs }: Registered) => stableJson([type, name, inputs]);
+const alone = ({ type, name, inputs }: RegisteredResource) => stableJson([type, name, inputs]);
 
 describe("a cluster as a component", function () {
   this.timeout(60_000);
@@ -107,7 +108,7 @@ describe("a cluster as a component", function () {
         endpoints: [{ ecs: "e:1" }],
       });
       const cluster = new ConsulCluster("consul", clusterArgs("prod"), { providers: [provider] }, ways);
-      configs.push(cloudConfigOf(cluster));
+      configs.push(resolveCloudConfig(cluster));
     });
     const [config] = await Promise.all(configs);
     deepEqual(

@@ -4,16 +4,16 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { promisify } from "util";
-import { drawn, pictureDirectory } from "../../lab/pictures/pictures";
-import { programDir } from "../../local/program";
-import { documents } from "../documents";
+import { programDir } from "../../cli/project/paths";
+import { pictureDirectory, reproducibleImages } from "../../hack/pictures/command";
+import { documents } from "../support/documents";
 
 describe("the pictures of the documents", () => {
   it("are what npm run pictures makes of what is committed", async () => {
     const directory = mkdtempSync(join(tmpdir(), "pictures-"));
     try {
       // In a process of its own: Plot draws other fractions of a pixel where it finds itself in a test.
-      const args = ["local/task.js", "lab/pictures/pictures", "--dir", directory, ...Object.keys(drawn)];
+      const args = ["local/task.js", "lab/pictures/pictures", "--dir", directory, ...Object.keys(reproducibleImages)];
       await promisify(execFile)(process.execPath, args, { cwd: programDir });
       const made = readdirSync(directory);
       ok(made.length >= 7);
@@ -28,7 +28,7 @@ describe("the pictures of the documents", () => {
   });
 
   it("are in a document, each of them", () => {
-    const all = [...documents, "lab/bench/results.md"].map((document) =>
+    const all = [...documents, "hack/bench/results.md"].map((document) =>
       readFileSync(join(programDir, document), "utf8"),
     );
     const shown = (file: string) => all.some((text) => text.includes(`pictures/${file})`)) || file.includes(".zh-CN.");

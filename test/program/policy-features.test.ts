@@ -1,18 +1,18 @@
 import { deepEqual, equal, ok } from "assert/strict";
-import { at, isRecord, Seen, unknown } from "../../policy/resources";
-import { stackSettings, violations } from "../../policy/rules";
-import { environments, FixtureRun, runFixture } from "../../local/fixtures";
-import { asSeen } from "../../local/preview";
-import { committedRun } from "../committed-run";
-import { edit, plain } from "./edit";
+import { toPolicyResource } from "../../cli/commands/preview/preview";
+import { environments, FixtureRun, runFixture } from "../../cli/mocks/fixtures";
+import { getPath, isRecord, ResourceView, unknown } from "../../policy/resources";
+import { findViolations, readStackSettings } from "../../policy/rules";
+import { committedRun } from "../support/committed-run";
+import { edit, plain } from "../support/program/edit";
 
 type Config = Record<string, string>;
 type Block = Record<string, unknown>;
 
 const objections = ({ resources, config }: FixtureRun) =>
-  violations(
-    resources.map(asSeen),
-    stackSettings((key) => config[`consul:${key}`]),
+  findViolations(
+    resources.map(toPolicyResource),
+    readStackSettings((key) => config[`consul:${key}`]),
   );
 
 const set = (key: string, value: unknown) => (config: Config) => void (config[`consul:${key}`] = JSON.stringify(value));
@@ -138,7 +138,7 @@ describe("the policy pack and the program's features", () => {
       const { resources } = await runFixture(stack, set("apps", [orders]));
       const jobs = resources.filter(({ name }) => name === "consul-access-job");
       equal(jobs.length, 1);
-      return at(jobs[0]?.inputs, "spec", "template", "spec", "hostNetwork");
+      return getPath(jobs[0]?.inputs, "spec", "template", "spec", "hostNetwork");
     };
     deepEqual([await network("prod"), await network("prod-agents"), await network("dev")], [true, true, undefined]);
   });
@@ -161,15 +161,15 @@ describe("the policy pack in a preview", () => {
   for (const stack of environments) {
     it(`has nothing against ${stack} whatever of a resource is not known yet`, async () => {
       const { resources, config } = await committedRun(stack);
-      const settings = stackSettings((key) => config[`consul:${key}`]);
-      const all = resources.map(asSeen);
+      const settings = readStackSettings((key) => config[`consul:${key}`]);
+      const all = resources.map(toPolicyResource);
       let tried = 0;
       for (const one of all) {
         for (const path of paths(one.props)) {
           tried += 1;
-          const props = hidden(one.props, path) as Seen["props"];
+          const props = hidden(one.props, path) as ResourceView["props"];
           deepEqual(
-            violations([{ ...one, props }], settings).filter(({ urn }) => urn),
+            findViolations([{ ...one, props }], settings).filter(({ urn }) => urn),
             [],
             `${one.name} ${path.join(".")}`,
           );
@@ -177,9 +177,10 @@ describe("the policy pack in a preview", () => {
       }
       ok(tried > 100, String(tried));
       const nothing = all.map((one) => ({ ...one, props: hiddenAll(one.props) }));
-      deepEqual(violations(nothing, settings), []);
+      deepEqual(findViolations(nothing, settings), []);
     });
   }
 
-  const hiddenAll = (props: Seen["props"]) => Object.fromEntries(Object.keys(props).map((key) => [key, unknown]));
+  const hiddenAll = (props: ResourceView["props"]) =>
+    Object.fromEntries(Object.keys(props).map((key) => [key, unknown]));
 });

@@ -1,8 +1,3 @@
-import { deepEqual, equal, ok } from "assert/strict";
-import { spawn } from "child_process";
-import { once } from "events";
-import { join } from "path";
-import { createInterface } from "readline";
 import { credentials } from "@grpc/grpc-js";
 import { AnalyzerClient } from "@pulumi/pulumi/proto/analyzer_grpc_pb";
 import {
@@ -14,9 +9,15 @@ import {
   AnalyzeStackRequest,
   EnforcementLevel,
 } from "@pulumi/pulumi/proto/analyzer_pb";
+import { deepEqual, equal, ok } from "assert/strict";
+import { spawn } from "child_process";
+import { once } from "events";
 import { Struct } from "google-protobuf/google/protobuf/struct_pb";
-import { programDir, Registered } from "../../local/program";
-import { runFixture } from "../../local/fixtures";
+import { join } from "path";
+import { createInterface } from "readline";
+import { runFixture } from "../../cli/mocks/fixtures";
+import { RegisteredResource } from "../../cli/mocks/resource-recorder";
+import { programDir } from "../../cli/project/paths";
 
 /** The engine's marks for a secret, and for a value that a preview cannot know. */
 const secret = (value: unknown) => ({ "4dabf18193072939515e22adb298388d": "1b47061264138c4ac30d75fd1eb44270", value });
@@ -25,7 +26,7 @@ const unknownText = "04da6b54-80e4-46f7-96ec-b56ff0331ba9";
 /** The policy pack in a process of its own, started as Pulumi's CLI starts it. This test plays the engine. */
 describe("the policy pack in its own process", () => {
   let pack: Awaited<ReturnType<typeof start>>;
-  let resources: readonly Registered[];
+  let resources: readonly RegisteredResource[];
 
   /** Starts the pack in a stack that has these settings. */
   async function start(config: Readonly<Record<string, string>>) {
@@ -52,7 +53,7 @@ describe("the policy pack in its own process", () => {
 
   /** The pack's objections to one resource, before the resource is touched. */
   function analyze(
-    resource: Registered,
+    resource: RegisteredResource,
     urn = resource.urn,
     client = pack.client,
   ): Promise<AnalyzeDiagnostic.AsObject[]> {
@@ -65,7 +66,7 @@ describe("the policy pack in its own process", () => {
     return said((done) => client.analyze(request, done));
   }
 
-  function analyzeStack(all: readonly Registered[]): Promise<AnalyzeDiagnostic.AsObject[]> {
+  function analyzeStack(all: readonly RegisteredResource[]): Promise<AnalyzeDiagnostic.AsObject[]> {
     const request = new AnalyzeStackRequest();
     for (const resource of all) {
       const entry = new AnalyzerResource();
@@ -152,13 +153,13 @@ describe("the policy pack in its own process", () => {
   });
 });
 
-function wrapped({ inputs, secretInputs }: Registered): Record<string, unknown> {
+function wrapped({ inputs, secretInputs }: RegisteredResource): Record<string, unknown> {
   return Object.fromEntries(
     Object.entries(inputs).map(([key, value]) => [key, secretInputs.includes(key) ? secret(value) : value]),
   );
 }
 
-function optionsOf({ options }: Registered): AnalyzerResourceOptions {
+function optionsOf({ options }: RegisteredResource): AnalyzerResourceOptions {
   const shown = new AnalyzerResourceOptions();
   shown.setProtect(options.protect);
   shown.setAdditionalsecretoutputsList([...options.additionalSecretOutputs]);

@@ -4,22 +4,23 @@ import { cpSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { promisify } from "util";
-import { pinnedVersion } from "../../consul/releases";
+import { previewCommand } from "../../cli/commands/preview/command";
+import { formatPreview } from "../../cli/commands/preview/format";
+import { formatGoldenFile, readGoldenFile } from "../../cli/commands/preview/golden-files";
+import { preview } from "../../cli/commands/preview/preview";
+import { environments } from "../../cli/mocks/fixtures";
+import { programDir } from "../../cli/project/paths";
+import { pinnedVersion } from "../../lib/consul/releases";
+import { committedRun } from "../support/committed-run";
+import { copyStackFiles, readProjectFile } from "../support/project-files";
 import { runCommand } from "../support/run-command";
-import { preview, task } from "../../local/preview";
-import { render } from "../../local/preview-text";
-import { programDir } from "../../local/program";
-import { committedText, expectedText } from "../../local/expected-text";
-import { environments } from "../../local/fixtures";
-import { committedRun } from "../committed-run";
-import { copyStackFiles, readProjectFile } from "../project-files";
 
 /** Runs the command and returns what it printed. */
 async function run(...args: string[]) {
   let out = "";
   let error = "";
   const code = await runCommand(
-    task,
+    previewCommand,
     args,
     (text) => void (out += text),
     (text) => void (error += text),
@@ -29,7 +30,7 @@ async function run(...args: string[]) {
 
 describe("npm run preview", () => {
   // The command reads the project's stack files. Point it at copies that do not name a user's folders.
-  const projectModule = require.resolve("../../local/project-dir");
+  const projectModule = require.resolve("../../cli/project/paths");
   let projectDir: string;
 
   before(() => {
@@ -90,9 +91,9 @@ describe("npm run preview", () => {
 
   it("has colours where it is told so, for the same text", async () => {
     const result = await preview("local");
-    const coloured = render(result, { colours: true });
+    const coloured = formatPreview(result, { colours: true });
     match(coloured, /^\x1b\[32mThe policy pack has no objection\.\x1b\[39m$/m);
-    equal(coloured.replace(/\x1b\[\d+m/g, ""), render(result));
+    equal(coloured.replace(/\x1b\[\d+m/g, ""), formatPreview(result));
   });
 
   it("ends calmly, with its own exit code, where the reader has seen enough", async () => {
@@ -101,7 +102,7 @@ describe("npm run preview", () => {
 
     // `true` reads nothing and is gone before there is anything to read.
     const pipeline =
-      '{ "$0" -r ./local/typescript.js -r "$1" local/task.js local/preview prod; echo "status $?" >&2; } | true';
+      '{ "$0" -r ./lib/typescript-loader.js -r "$1" local/task.js local/preview prod; echo "status $?" >&2; } | true';
     const { stderr } = await promisify(execFile)("sh", ["-c", pipeline, process.execPath, preload], {
       cwd: programDir,
     });
@@ -109,7 +110,7 @@ describe("npm run preview", () => {
   });
 
   it("shows what is added, removed and changed against the committed resources, line by line", async () => {
-    const before = JSON.parse(committedText("prod") ?? "") as {
+    const before = JSON.parse(readGoldenFile("prod") ?? "") as {
       resources: { urn: string; name: string; inputs: Record<string, unknown> }[];
     };
     before.resources = before.resources.filter(({ name }) => name !== "consul-sg");
@@ -117,7 +118,7 @@ describe("npm run preview", () => {
     const machine = before.resources.find(({ name }) => name === "consul-consul-1");
     ok(machine);
     machine.inputs.userData = (machine.inputs.userData as string[]).map((line) => line.replace('"info"', '"debug"'));
-    const text = render(await preview("prod", JSON.stringify(before)));
+    const text = formatPreview(await preview("prod", JSON.stringify(before)));
     match(text, /^prod: \d+ resources\nDifferences to test\/expected\/prod\.json: 1 added, 1 removed, 1 changed\.\n/);
     match(text, /^ {2}\+ consul-sg \(alicloud SecurityGroup\) added$/m);
     match(text, /^ {2}- gone \(c Gone\) removed$/m);
@@ -128,13 +129,13 @@ describe("npm run preview", () => {
   });
 
   it("says so where nothing differs", async () => {
-    const now = expectedText(await committedRun("local"));
-    match(render(await preview("local", now)), /^No difference to test\/expected\/local.json\.$/m);
+    const now = formatGoldenFile(await committedRun("local"));
+    match(formatPreview(await preview("local", now)), /^No difference to test\/expected\/local.json\.$/m);
   });
 
   it("compares with nothing where nothing is committed", async () => {
     const nothing = { ...(await preview("local")), differences: undefined };
-    match(render(nothing), /^local: \d+ resources\nNothing is committed for local to compare with\.\n/);
+    match(formatPreview(nothing), /^local: \d+ resources\nNothing is committed for local to compare with\.\n/);
   });
 
   it("gives the same as JSON", async () => {
@@ -149,7 +150,7 @@ describe("npm run preview", () => {
     const result = await preview("prod");
     const urn = result.resources.find(({ name }) => name === "consul-consul-1-data")?.urn;
     ok(urn);
-    const refused = render({ ...result, violations: [{ rule: "encrypted-disks", urn, message: "is plain" }] });
+    const refused = formatPreview({ ...result, violations: [{ rule: "encrypted-disks", urn, message: "is plain" }] });
     match(refused, /^ {2}encrypted-disks: consul-consul-1-data \(alicloud EcsDisk\) is plain$/m);
     equal(refused.match(/^The policy pack refuses this, for 1 reason\.$/gm)?.length, 2);
   });
@@ -172,7 +173,7 @@ describe("npm run preview", () => {
         "  alicloud:accessKey: { secure: v1:a }\n  consul:gossip: { existingKey: { secure: v1:b } }\n",
       );
       equal(result.resources.length, (await committedRun("prod")).resources.length);
-      const text = render(result, { full: true });
+      const text = formatPreview(result, { full: true });
       match(
         text,
         /^Not known here, since only Pulumi's CLI can read it: alicloud:accessKey, consul:gossip\.existingKey\.$/m,

@@ -1,22 +1,23 @@
-import { deepEqual, equal, match, notEqual, ok, rejects } from "assert/strict";
 import * as pulumi from "@pulumi/pulumi";
-import { guardMoves } from "../../components/ecs/moves";
-import { Registered, stackConfig } from "../../local/program";
+import { deepEqual, equal, match, notEqual, ok, rejects } from "assert/strict";
+import { formatGoldenFile, readGoldenFile } from "../../cli/commands/preview/golden-files";
+import { environments, FixtureProviders, prodServersOutputs, runFixture } from "../../cli/mocks/fixtures";
+import { RegisteredResource } from "../../cli/mocks/resource-recorder";
+import { stackConfig } from "../../cli/project/stack-file";
+import { createPlacementGuard } from "../../components/ecs/placement-guard";
 import { EcsServersSettings } from "../../settings";
-import { committedText, expectedText } from "../../local/expected-text";
-import { environments, FixtureProviders, prodServersOutputs, runFixture } from "../../local/fixtures";
-import { committedRun } from "../committed-run";
-import { edit, plain } from "./edit";
 import { secretOutputs } from "../../stacks/outputs";
+import { committedRun } from "../support/committed-run";
+import { edit, plain } from "../support/program/edit";
 
-const ofType = (resources: readonly Registered[], type: string) =>
+const ofType = (resources: readonly RegisteredResource[], type: string) =>
   resources.filter((resource) => resource.type.endsWith(type));
-const serverName = (resource: Registered) => String(resource.inputs.instanceName);
+const serverName = (resource: RegisteredResource) => String(resource.inputs.instanceName);
 
 describe("the whole program", () => {
   for (const environment of environments) {
     it(`makes the committed resources for ${environment} (renew with: npm run expected)`, async () => {
-      equal(expectedText(await committedRun(environment)), committedText(environment));
+      equal(formatGoldenFile(await committedRun(environment)), readGoldenFile(environment));
     });
 
     it(`keeps every secret of ${environment} out of what is not secret`, async () => {
@@ -162,7 +163,7 @@ describe("servers on ECS", () => {
       settings: EcsServersSettings,
       lost: string[] = [],
       isLost = (server: string) => Promise.resolve(void asked.push(server)),
-    ) => guardMoves("any", settings, lost, isLost);
+    ) => createPlacementGuard("any", settings, lost, isLost);
     const before = guard(nodes("cn-hangzhou-i")).tags;
     const update = async (hook: pulumi.ResourceHook, tags: object) =>
       hook.callback({ urn: "", id: "", name: "", type: "", oldInputs: { tags } });

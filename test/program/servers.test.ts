@@ -1,16 +1,17 @@
-import { deepEqual, equal, match, ok, rejects, throws } from "assert/strict";
 import * as pulumi from "@pulumi/pulumi";
-import { pinnedVersion } from "../../consul/releases";
-import { Cloud } from "../../components/ecs/cloud";
-import { checkInputs, FakeCloud, words } from "../../local/fake-cloud";
-import { anonymousAccessor } from "../../consul/acl";
-import { commandText } from "../../consul/machine/commands";
-import { digest } from "../../consul/secrets";
-import { Registered } from "../../local/program";
-import { FixtureProviders, prodOutputs, runFixture } from "../../local/fixtures";
-import { edit } from "./edit";
+import { deepEqual, equal, match, ok, rejects, throws } from "assert/strict";
+import { validateCloudInputs } from "../../cli/mocks/cloud-validation";
+import { FakeCloud, summarizeCommand } from "../../cli/mocks/fake-cloud";
+import { FixtureProviders, prodOutputs, runFixture } from "../../cli/mocks/fixtures";
+import { RegisteredResource } from "../../cli/mocks/resource-recorder";
+import { Cloud } from "../../lib/alicloud/cloud";
+import { anonymousAccessor } from "../../lib/consul/acl";
+import { renderInstanceCommand } from "../../lib/consul/commands";
+import { pinnedVersion } from "../../lib/consul/releases";
+import { digest } from "../../lib/consul/secrets";
+import { edit } from "../support/program/edit";
 
-const ofType = (resources: readonly Registered[], type: string) =>
+const ofType = (resources: readonly RegisteredResource[], type: string) =>
   resources.filter((resource) => resource.type.endsWith(type));
 
 /** Healthy machines of the prod stack. A test may say that some do not run. */
@@ -38,10 +39,10 @@ describe("servers of the whole program", () => {
   it("asks at the end whether every server is well, and takes agents along only then", async () => {
     const cloud = new ProdCloud();
     const { resources, outputs } = await runFixture("prod", undefined, new ProvidersWithCloud(cloud));
-    // unwanted.sh says whether a rotation that was killed has left anything behind.
+    // stale-credentials.sh says whether a rotation that was killed has left anything behind.
     deepEqual(
       cloud.commands.map(([call]) => call?.script),
-      ["machine/certificate.sh", "scripts/unwanted.sh", "machine/quorum.sh"],
+      ["instance/certificate.sh", "scripts/stale-credentials.sh", "instance/quorum.sh"],
     );
     equal(outputs.consulVersion?.value, pinnedVersion);
     const instances = ofType(resources, ":Instance").map(({ urn }) => urn);
@@ -93,7 +94,7 @@ describe("servers of the whole program", () => {
       { tags: { "": "x" } },
       { diskName: "1" },
     ]) {
-      throws(() => checkInputs("this", inputs), /^Error: the cloud refuses this: \w+$/);
+      throws(() => validateCloudInputs("this", inputs), /^Error: the cloud refuses this: \w+$/);
     }
   });
 
@@ -110,10 +111,17 @@ describe("servers of the whole program", () => {
     );
     equal(cloud.commands.length, 4);
     const [behind = [], revoke = []] = cloud.commands.slice(2);
-    match(words(behind), /^scripts\/behind.sh [0-9a-f]{8}\[\+\][0-9a-f]{8}\[\.\][0-9a-f]{8}\[\.\][0-9a-f]{8}$/);
-    match(words(revoke), /^scripts\/acl.sh \/etc\/consul.acl; scripts\/keyring.sh only [0-9a-f]{64},[0-9a-f]{64}$/);
+    match(
+      summarizeCommand(behind),
+      /^scripts\/outdated-nodes.sh [0-9a-f]{8}\[\+\][0-9a-f]{8}\[\.\][0-9a-f]{8}\[\.\][0-9a-f]{8}$/,
+    );
+    match(
+      summarizeCommand(revoke),
+      /^scripts\/acl.sh \/etc\/consul.acl; scripts\/keyring.sh only [0-9a-f]{64},[0-9a-f]{64}$/,
+    );
     deepEqual(revoke[0]?.environment, { ACL_OWNER: "consul-alicloud:agents" });
-    for (const text of cloud.commands.map(commandText)) for (const secret of secrets) ok(!text.includes(secret));
+    for (const text of cloud.commands.map(renderInstanceCommand))
+      for (const secret of secrets) ok(!text.includes(secret));
   });
 
   it("trusts two authorities while one takes over from the other, and protects the one that signs", async () => {

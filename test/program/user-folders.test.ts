@@ -4,11 +4,12 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symli
 import { tmpdir } from "os";
 import { dirname, join } from "path";
 import { stringify } from "yaml";
-import { programDir, stackConfig } from "../../local/program";
+import { programDir } from "../../cli/project/paths";
+import { stackConfig } from "../../cli/project/stack-file";
 
 const folders: readonly string[] = ["contents/unused", "src/prod", "src/orders [eu] (1)"];
 
-const lintFiles: readonly string[] = [".prettierignore", ".prettierrc.json", "eslint.config.js", "tools/lint.js"];
+const lintFiles: readonly string[] = [".prettierignore", ".prettierrc.json", "eslint.config.js", "hack/lint.js"];
 
 /** Values that Prettier would rewrite, or that ESLint or tsc would reject. */
 const values: Readonly<Record<string, string>> = {

@@ -1,10 +1,10 @@
 import { mkdirSync, mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { healthy } from "../../lab/healthy";
-import { programDir } from "../../local/program";
-import { Cluster, startCluster } from "../../local/supervisor";
-import { testedConsul } from "../consul";
+import { Cluster, startCluster } from "../../cli/local-cluster/supervisor";
+import { programDir } from "../../cli/project/paths";
+import { waitUntilHealthy } from "../../hack/harness/health";
+import { testedConsul } from "./consul-binary";
 import { ConsulHttp } from "./consul-http";
 
 export interface ContentsCluster {
@@ -23,7 +23,7 @@ export function useContentsCluster(config: Readonly<Record<string, string>>): Co
   before(async () => {
     const dir = mkdtempSync(join(tmpdir(), "contents-"));
     context.cluster = await startCluster({ dir, config, binary: await testedConsul() });
-    await healthy(context.cluster);
+    await waitUntilHealthy(context.cluster);
     context.consul = new ConsulHttp(context.cluster.api("server-1").address, context.cluster.managementToken);
 
     mkdirSync(join(programDir, ".local"), { recursive: true });

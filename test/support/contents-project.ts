@@ -6,14 +6,14 @@ import {
   resolveSecrets,
 } from "../../lib/contents/desired";
 import { ownerOf } from "../../lib/contents/ledger";
-import { foldersOfRelatedStacks } from "../../settings/related-stacks";
+import { findRelatedContentsFolders } from "../../settings/related-stacks";
 
 export type StackSettings = ContentsSettings<string> & { readonly serversStack?: string };
 
 /** Loads a stack's folders from a project directory, as `pulumi up` does. */
 export function loadStack(project: string, stack: string, settings: StackSettings): DesiredState {
   const sources = configuredFolders(settings, project);
-  const otherDirectories = foldersOfRelatedStacks(project, stack, settings);
+  const otherDirectories = findRelatedContentsFolders(project, stack, settings);
   return resolveSecrets(
     loadDesiredState({ stack, owner: ownerOf("consul", stack), settings, sources, otherDirectories }),
     settings,

@@ -7,8 +7,8 @@ import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { promisify } from "util";
 import { parse } from "yaml";
-import { compose } from "../../local/compose";
-import { testedConfig, testedConsul } from "../consul";
+import { generateComposeProject } from "../../cli/commands/compose/generate";
+import { testedConfig, testedConsul } from "../support/consul-binary";
 
 const run = promisify(execFile);
 
@@ -71,7 +71,7 @@ describe("the Compose project", function () {
     this.timeout(1_800_000);
     directory = mkdtempSync(join(tmpdir(), "consul-compose-"));
     undo.push(() => rmSync(directory, { recursive: true, force: true }));
-    await compose(join(directory, "project"), "172.28.5", testedConfig("local"));
+    await generateComposeProject(join(directory, "project"), "172.28.5", testedConfig("local"));
     project = parse(readFileSync(join(directory, "project/compose.yaml"), "utf8").replaceAll("$$", "$")) as Project;
     token = readFileSync(join(directory, "project/secrets/acl-management-token"), "utf8").trim();
   });

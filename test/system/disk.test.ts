@@ -14,12 +14,12 @@ import {
 } from "fs";
 import { tmpdir } from "os";
 import { join, resolve } from "path";
-import { toolsUnavailable } from "./rootfs";
+import { toolsUnavailable } from "../support/system/rootfs";
 
-// consul/machine/disk.sh on loop devices of this machine, each run in a mount namespace of its own: what it takes for
+// lib/consul/instance/disk.sh on loop devices of this machine, each run in a mount namespace of its own: what it takes for
 // an empty disk, and what it leaves alone. machines.test.ts has the script in its place, on booted machines.
 
-const script = resolve("consul/machine/disk.sh");
+const script = resolve("lib/consul/instance/disk.sh");
 const tools = {
   capsh: "libcap2-bin",
   "mkfs.xfs": "xfsprogs",

@@ -1,9 +1,9 @@
 import * as k8s from "@kubernetes/client-node";
 import { deepEqual, equal } from "assert/strict";
-import { stubDomain } from "../../components/kubernetes/stub-domain";
-import { Kube, startKubeOrSkip } from "./kube";
+import { renderStubDomain } from "../../components/kubernetes/stub-domain";
+import { Kube, startKubeOrSkip } from "../support/system/kube";
 
-const stub = stubDomain({ address: "10.96.0.53", port: 53 });
+const stub = renderStubDomain({ address: "10.96.0.53", port: 53 });
 const corefile = ".:53 {\n    errors\n    kubernetes cluster.local\n    forward . /etc/resolv.conf\n}\n";
 
 /** What the patch of components/kubernetes/dns.ts does to a ConfigMap, on a real API server, and why not to the Corefile. */

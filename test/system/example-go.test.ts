@@ -1,8 +1,8 @@
 import { equal, match } from "assert/strict";
 import { spawnSync } from "child_process";
 import { join } from "path";
-import { programDir } from "../../local/program";
-import { exampleOutputs } from "../program/example";
+import { programDir } from "../../cli/project/paths";
+import { exampleOutputs } from "../support/program/example";
 
 /** Go compiles Pulumi's SDK for Kubernetes for some minutes, once: so this is not among the quick tests. */
 describe("an application's stack in Go", function () {

@@ -3,10 +3,10 @@ import { deepEqual, equal } from "assert/strict";
 import { readFileSync, rmSync } from "fs";
 import { join } from "path";
 import { parseAllDocuments } from "yaml";
-import { programDir } from "../../local/program";
-import { exampleElsewhere, runExample } from "../program/example";
-import { Kube, startKubeOrSkip } from "./kube";
-import { Manifest } from "./kube-objects";
+import { programDir } from "../../cli/project/paths";
+import { exampleElsewhere, runExample } from "../support/program/example";
+import { Kube, startKubeOrSkip } from "../support/system/kube";
+import { Manifest } from "../support/system/kube-objects";
 
 /** The example's stack on a real API server: everything is accepted unchanged, the Job runs, the pods come up. */
 describe("the example's stack on Kubernetes", function () {

@@ -6,10 +6,10 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { promisify } from "util";
 import { parse } from "yaml";
-import { runFixture } from "../../local/fixtures";
-import { plain } from "../program/edit";
-import { Kube, startKubeOrSkip } from "./kube";
-import { isKubernetesObject, Manifest, zonedVolumes } from "./kube-objects";
+import { runFixture } from "../../cli/mocks/fixtures";
+import { plain } from "../support/program/edit";
+import { Kube, startKubeOrSkip } from "../support/system/kube";
+import { isKubernetesObject, Manifest, zonedVolumes } from "../support/system/kube-objects";
 
 // Applications, backups and monitoring, on a real API server that has the real definitions of Prometheus' operator.
 

@@ -1,9 +1,9 @@
 import * as k8s from "@kubernetes/client-node";
 import assert from "assert/strict";
-import { runFixture } from "../../local/fixtures";
-import { edit } from "../program/edit";
-import { Kube, startKubeOrSkip } from "./kube";
-import { isKubernetesObject, Manifest, zonedVolumes } from "./kube-objects";
+import { runFixture } from "../../cli/mocks/fixtures";
+import { edit } from "../support/program/edit";
+import { Kube, startKubeOrSkip } from "../support/system/kube";
+import { isKubernetesObject, Manifest, zonedVolumes } from "../support/system/kube-objects";
 
 // What Pulumi.dev.yaml puts into the cluster for its servers, on a real API server with its controllers and scheduler.
 

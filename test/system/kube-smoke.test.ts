@@ -5,8 +5,8 @@ import { once } from "events";
 import { existsSync, readdirSync, readFileSync, rmSync } from "fs";
 import { dirname } from "path";
 import { createInterface } from "readline";
-import { Kube, startKubeOrSkip } from "./kube";
-import { Manifest, realNodes, zonedVolumes } from "./kube-objects";
+import { Kube, startKubeOrSkip } from "../support/system/kube";
+import { Manifest, realNodes, zonedVolumes } from "../support/system/kube-objects";
 
 const namespace = "smoke";
 const image = "registry.k8s.io/pause:3.10";
@@ -235,7 +235,7 @@ describe("the Kubernetes cluster of the tests", function () {
     ["even where it is killed itself", "SIGKILL"],
   ] as const) {
     it(`ends its processes ${how}`, async () => {
-      const script = `require(${JSON.stringify(require.resolve("./kube"))}).startKube().then(({ kubeconfigFile }) => {
+      const script = `require(${JSON.stringify(require.resolve("../support/system/kube"))}).startKube().then(({ kubeconfigFile }) => {
         console.log(kubeconfigFile); setInterval(() => {}, 1000); })`;
       const child = spawn(process.execPath, ["--require", "sucrase/register/ts", "--eval", script], {
         stdio: ["ignore", "pipe", "inherit"],

@@ -1,9 +1,9 @@
 import { deepEqual, equal, ok } from "assert/strict";
 import { parseArgs } from "util";
-import { documented } from "../documents";
-import { runFixture } from "../../local/fixtures";
-import { Kube, startKubeOrSkip } from "./kube";
-import { isKubernetesObject, Manifest, realNodes, zonedVolumes } from "./kube-objects";
+import { runFixture } from "../../cli/mocks/fixtures";
+import { documented } from "../support/documents";
+import { Kube, startKubeOrSkip } from "../support/system/kube";
+import { isKubernetesObject, Manifest, realNodes, zonedVolumes } from "../support/system/kube-objects";
 
 // Objects that the documents delete with kubectl, on a real API server with the objects of dev. There is no kubectl
 // here: the test parses each command and asks the API as kubectl does. The local level runs the commands in containers.

@@ -7,22 +7,23 @@ import { tmpdir } from "os";
 import { delimiter, dirname, join } from "path";
 import { promisify } from "util";
 import { parseAllDocuments } from "yaml";
-import { loginMethod } from "../../consul/logins";
-import { bindsPolicies } from "../../consul/releases";
-import { withApi } from "../../consul/scripts";
-import { Api, ApiError } from "../../local/api";
-import { FixtureProviders, prodServersOutputs, runFixture } from "../../local/fixtures";
-import { programDir, Registered } from "../../local/program";
-import { Cluster, onLoopback, startCluster } from "../../local/supervisor";
-import { testedVersion } from "../consul";
-import { plain } from "../program/edit";
-import { Kube, startKubeOrSkip } from "./kube";
-import { isKubernetesObject, Manifest } from "./kube-objects";
+import { Api, ApiError } from "../../cli/local-cluster/api";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { FixtureProviders, prodServersOutputs, runFixture } from "../../cli/mocks/fixtures";
+import { RegisteredResource } from "../../cli/mocks/resource-recorder";
+import { programDir } from "../../cli/project/paths";
+import { getAuthMethodName } from "../../lib/consul/logins";
+import { supportsPolicyBinding } from "../../lib/consul/releases";
+import { readApiScript } from "../../lib/consul/scripts";
+import { testedVersion } from "../support/consul-binary";
+import { plain } from "../support/program/edit";
+import { Kube, startKubeOrSkip } from "../support/system/kube";
+import { isKubernetesObject, Manifest } from "../support/system/kube-objects";
 
 // consul:logins from end to end: what the program makes, in a real API server; the Job's script against a real Consul
 // cluster; real tokens of service accounts, reviewed by the API server.
 
-const method = loginMethod({ project: "consul", stack: "prod" });
+const method = getAuthMethodName({ project: "consul", stack: "prod" });
 const orders = { namespace: "shop", kv: { read: ["config/shop/"], write: ["state/shop/"] } };
 const billing = { namespace: "pay", serviceAccounts: ["billing", "ledger"], kv: { read: ["config/pay/"] } };
 const reports = { namespace: "reports", services: ["reports", "reports-*"] };
@@ -52,13 +53,13 @@ describe("logins with the token of a service account", function () {
   let data: Readonly<Record<string, string>> = {};
 
   before(async function () {
-    if (!bindsPolicies(testedVersion)) {
+    if (!supportsPolicyBinding(testedVersion)) {
       console.error(`skipped: Consul ${testedVersion} can give no policy to who logs in: npm run test:consul`);
       this.skip();
     }
     kube = await startKubeOrSkip(this);
     core = kube.kubeconfig.makeApiClient(k8s.CoreV1Api);
-    cluster = await startCluster({ dir: join(directory, "cluster"), config: onLoopback("127.58.0", 3, 1) });
+    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig("127.58.0", 3, 1) });
     for (const key of ["config/shop/db", "config/pay/db"]) await cluster.api("server-1").put(`kv/${key}`, key);
   });
 
@@ -69,7 +70,7 @@ describe("logins with the token of a service account", function () {
   });
 
   /** What the program makes of these settings, with the token that Kubernetes has made. */
-  async function described(namespaces: readonly object[]): Promise<readonly Registered[]> {
+  async function described(namespaces: readonly object[]): Promise<readonly RegisteredResource[]> {
     const apiServer = kube.kubeconfig.getCurrentCluster()?.server;
     const change = (config: Record<string, string>) => {
       plain(config);
@@ -90,7 +91,7 @@ describe("logins with the token of a service account", function () {
     const job = resources.find(({ name }) => name === "consul-access-job");
     const owner = /"name":"ACL_OWNER","value":"([^"]*)"/.exec(JSON.stringify(job?.inputs))?.[1];
     const script = join(directory, "acl.sh");
-    writeFileSync(script, withApi("scripts/acl.sh"));
+    writeFileSync(script, readApiScript("scripts/acl.sh"));
     const { stdout } = await promisify(execFile)("sh", [script, objects], {
       env: {
         PATH: process.env.PATH,
@@ -133,7 +134,7 @@ describe("logins with the token of a service account", function () {
     const { SecretID } = await loginAs(namespace, name);
     // A follower that the agent asks may not know the token for a second.
     for (const path of ["acl/token/self", "agent/services"]) {
-      await cluster.until("the token is not known", () => cluster.api("agent-1", SecretID).get(path));
+      await cluster.waitFor("the token is not known", () => cluster.api("agent-1", SecretID).get(path));
     }
     return SecretID;
   }
@@ -249,7 +250,7 @@ describe("logins with the token of a service account", function () {
   it("end with a logout: the token is refused afterwards", async () => {
     const api = await as("shop", "orders");
     await api.request("POST", "acl/logout");
-    await cluster.until("the token still works", () => denied(api.put("kv/state/shop/cursor", "2")));
+    await cluster.waitFor("the token still works", () => denied(api.put("kv/state/shop/cursor", "2")));
     await rejects(api.request("POST", "acl/logout"), refusedWith(403, /ACL not found/));
   });
 
@@ -308,7 +309,7 @@ describe("logins with the token of a service account", function () {
       await apply([orders, { ...billing, serviceAccounts: ["billing"] }, reports]),
       /revoked policy logins of pay\/ledger/,
     );
-    await cluster.until("the token still works", () => denied(cluster.api("server-1", gone).get("kv/config/pay/db")));
+    await cluster.waitFor("the token still works", () => denied(cluster.api("server-1", gone).get("kv/config/pay/db")));
     for (const secret of [kept, shop]) await cluster.api("server-1", secret).get("acl/token/self");
     await rejects(loginAs("pay", "ledger"), refusedWith(403, /Permission denied/));
     await as("pay", "billing");
@@ -318,7 +319,7 @@ describe("logins with the token of a service account", function () {
     const api = await as("shop", "orders");
     await denied(api.get("kv/config/pay/db"));
     await apply([{ ...orders, kv: { read: ["config/"] } }, billing, reports]);
-    await cluster.until("the new right is not there", () => api.get("kv/config/pay/db"));
+    await cluster.waitFor("the new right is not there", () => api.get("kv/config/pay/db"));
     await apply([orders, billing, reports]);
   });
 
@@ -357,20 +358,20 @@ describe("logins with the token of a service account", function () {
       });
     try {
       const sidecar = start(spec?.initContainers?.[0], { CONSUL_LOGIN_METHOD: method });
-      await cluster.until("there is no token", () => stat(tokenFile));
+      await cluster.waitFor("there is no token", () => stat(tokenFile));
       equal((statSync(tokenFile).mode & 0o777).toString(8), "640");
       const secret = readFileSync(tokenFile, "utf8").trim();
       const application = start(spec?.containers[0], { CONSUL_HTTP_TOKEN_FILE: tokenFile });
       const instances = async () =>
         (await cluster.api("server-1").get<{ ServiceID: string }[]>("catalog/service/orders")).map((i) => i.ServiceID);
-      await cluster.until("it is not registered", async () => ok((await instances()).includes("orders-orders-1")));
+      await cluster.waitFor("it is not registered", async () => ok((await instances()).includes("orders-orders-1")));
       await stop(application);
-      await cluster.until("it is still registered", async () => ok(!(await instances()).includes("orders-orders-1")));
+      await cluster.waitFor("it is still registered", async () => ok(!(await instances()).includes("orders-orders-1")));
       // The container that logs in is started anew: the token stays.
       sidecar.kill("SIGKILL");
       const again = start(spec?.initContainers?.[0], { CONSUL_LOGIN_METHOD: method });
       // From then on it heeds SIGTERM.
-      await cluster.until("it does not wait", () => promisify(execFile)("pgrep", ["-P", String(again.pid), "sleep"]));
+      await cluster.waitFor("it does not wait", () => promisify(execFile)("pgrep", ["-P", String(again.pid), "sleep"]));
       equal(readFileSync(tokenFile, "utf8").trim(), secret);
       await cluster.api("server-1", secret).get("acl/token/self");
       await stop(again);
@@ -384,7 +385,7 @@ describe("logins with the token of a service account", function () {
     const secret = await secretOf("shop", "orders");
     const said = await apply([]);
     match(said, /revoked method logins, stack prod, project consul/);
-    await cluster.until("the token still works", () =>
+    await cluster.waitFor("the token still works", () =>
       denied(cluster.api("server-1", secret).get("kv/config/shop/db")),
     );
     const all = async <T>(path: string) => cluster.api("server-1").get<T[]>(`acl/${path}`);

@@ -1,19 +1,19 @@
 import assert from "assert/strict";
 import { readFileSync } from "fs";
-import { readableUserData } from "../../consul/machine/user-data";
-import { stackConfig } from "../../local/program";
-import { createNetwork, leftovers, Machine, Network } from "./machine";
-import { mirrorAddress } from "./machine-services";
-import { acceptingProviders, describeProd, testedProd } from "./prod-servers";
-import { machinesOrSkip } from "./machines-available";
-import { testedConsul, testedVersion } from "../consul";
+import { stackConfig } from "../../cli/project/stack-file";
+import { decompressUserData } from "../../lib/consul/instance/boothook";
+import { testedConsul, testedVersion } from "../support/consul-binary";
+import { createNetwork, leftovers, Machine, Network } from "../support/system/machine";
+import { mirrorAddress } from "../support/system/machine-services";
+import { machinesOrSkip } from "../support/system/machines-available";
+import { acceptingProviders, describeProd, testedProd } from "../support/system/prod-servers";
 
 // Agents on machines that are no nodes of the cluster: booted by cloud-init from the output `machineUserData`, beside the
 // servers of Pulumi.prod.yaml. One is made with the user data, the other exists and is given the script.
 
 /** As a machine is to get it here, where the mirror has no certificate. */
 const readable = (text: string) =>
-  readableUserData(text).replaceAll(`https://${mirrorAddress}`, `http://${mirrorAddress}`);
+  decompressUserData(text).replaceAll(`https://${mirrorAddress}`, `http://${mirrorAddress}`);
 const asManager = "CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token";
 
 describe("agents on machines from the program's user data", function () {

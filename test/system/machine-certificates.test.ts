@@ -1,16 +1,16 @@
+import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { readFileSync } from "fs";
 import { setTimeout as sleep } from "timers/promises";
-import * as pulumi from "@pulumi/pulumi";
-import { Tags } from "../../components/ecs/change";
-import { stackConfig } from "../../local/program";
-import { readRunbook, toScript } from "../runbook";
-import { createNetwork, Machine, Network } from "./machine";
-import { MachineCloud } from "./machine-cloud";
-import { mirrorAddress } from "./machine-services";
-import { acceptingProviders, describeProd, gateOf, idOf, testedProd, updateAll } from "./prod-servers";
-import { machinesOrSkip } from "./machines-available";
-import { testedConsul, testedVersion } from "../consul";
+import { stackConfig } from "../../cli/project/stack-file";
+import { Tags } from "../../components/ecs/instance-diff";
+import { testedConsul, testedVersion } from "../support/consul-binary";
+import { readRunbook, toScript } from "../support/runbook";
+import { createNetwork, Machine, Network } from "../support/system/machine";
+import { MachineCloud } from "../support/system/machine-cloud";
+import { mirrorAddress } from "../support/system/machine-services";
+import { machinesOrSkip } from "../support/system/machines-available";
+import { acceptingProviders, describeProd, gateOf, idOf, testedProd, updateAll } from "../support/system/prod-servers";
 
 /** From "every server certificate has expired" to healthy, by the steps of docs/repair.md, on machines. */
 describe("machines whose server certificates have all expired", function () {

@@ -1,15 +1,17 @@
+import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, match, notEqual, ok, rejects } from "assert/strict";
 import { readFileSync } from "fs";
-import * as pulumi from "@pulumi/pulumi";
-import { Tags } from "../../components/ecs/change";
-import { commandText, applyUserData } from "../../consul/machine/commands";
-import { readableUserData } from "../../consul/machine/user-data";
-import { handsOver } from "../../consul/releases";
-import { stackConfig } from "../../local/program";
-import { edit } from "../program/edit";
-import { createNetwork, Machine, Network } from "./machine";
-import { MachineCloud } from "./machine-cloud";
-import { mirrorAddress } from "./machine-services";
+import { stackConfig } from "../../cli/project/stack-file";
+import { Tags } from "../../components/ecs/instance-diff";
+import { applyUserData, renderInstanceCommand } from "../../lib/consul/commands";
+import { decompressUserData } from "../../lib/consul/instance/boothook";
+import { supportsLeadershipTransfer } from "../../lib/consul/releases";
+import { testedConsul, testedVersion } from "../support/consul-binary";
+import { edit } from "../support/program/edit";
+import { createNetwork, Machine, Network } from "../support/system/machine";
+import { MachineCloud } from "../support/system/machine-cloud";
+import { mirrorAddress } from "../support/system/machine-services";
+import { machinesOrSkip } from "../support/system/machines-available";
 import {
   acceptingProviders,
   DescribedServer,
@@ -19,10 +21,8 @@ import {
   resigned,
   testedProd,
   updateAll,
-} from "./prod-servers";
-import { machinesOrSkip } from "./machines-available";
-import { newerThan, relabelled } from "./versions";
-import { testedConsul, testedVersion } from "../consul";
+} from "../support/system/prod-servers";
+import { newerThan, relabelled } from "../support/system/versions";
 
 // Changes of the servers of Pulumi.prod.yaml while their machines run: the gate of `pulumi up` asks and changes machines
 // that were booted by cloud-init, as it does through Cloud Assistant.
@@ -197,8 +197,8 @@ describe("changes of servers whose machines run", function () {
     for (const [i, pid] of (await pids()).entries()) notEqual(pid, processes[i]);
     ok(!cloud.log.some((call) => /stop|reboot/.test(call)), cloud.log.join());
     equal(
-      cloud.log.some((call) => call.startsWith("hand-over.sh")),
-      handsOver(version),
+      cloud.log.some((call) => call.startsWith("transfer-leadership.sh")),
+      supportsLeadershipTransfer(version),
     );
   });
 
@@ -215,7 +215,7 @@ describe("changes of servers whose machines run", function () {
     await up(more(ttl));
     deepEqual(await pids(), processes);
     for (const machine of machines) deepEqual((await runs(machine)).DNSServiceTTL, { "*": "5s", orders: "30s" });
-    ok(!cloud.log.some((call) => call.startsWith("hand-over.sh")), cloud.log.join());
+    ok(!cloud.log.some((call) => call.startsWith("transfer-leadership.sh")), cloud.log.join());
 
     await up(more({ ...ttl, gossip_lan: { gossip_nodes: 4 } }));
     for (const [i, pid] of (await pids()).entries()) notEqual(pid, processes[i]);
@@ -256,11 +256,14 @@ describe("changes of servers whose machines run", function () {
     // No setting leads here; a release of this program that gets one wrong would.
     const described = await describeServers({ ...now, "consul:logLevel": "warn" });
     const first = described[0] ?? { text: "", name: "", address: "", tags: {} };
-    const broken = readableUserData(first.text).replace('"log_level": "warn"', '"log_level": "warn", "no_such_key": 1');
+    const broken = decompressUserData(first.text).replace(
+      '"log_level": "warn"',
+      '"log_level": "warn", "no_such_key": 1',
+    );
     const { digest, text } = resigned(broken);
     one.setUserData(text);
     const { code, stderr } = await one.exec("sh", {
-      input: commandText(applyUserData(digest, "restart")),
+      input: renderInstanceCommand(applyUserData(digest, "restart")),
       timeout: 120,
     });
     equal(code, 1);
@@ -350,7 +353,7 @@ describe("changes of servers whose machines run", function () {
   it("come over from release 0.1.0 by one `up`, gated, and no machine stops", async () => {
     const described = await describeServers(now);
     for (const [i, machine] of machines.entries()) {
-      machine.setUserData(earlierUserData(readableUserData(described[i]?.text ?? ""), newer));
+      machine.setUserData(earlierUserData(decompressUserData(described[i]?.text ?? ""), newer));
       await machine.run(
         "rm -rf /usr/local/lib/consul /usr/local/bin/consul /run/consul.runs /etc/systemd/system/consul*",
       );

@@ -6,14 +6,14 @@ import { AddressInfo } from "net";
 import { createMessage, generateKey, readKey, readPrivateKey, sign } from "openpgp";
 import { tmpdir } from "os";
 import { join } from "path";
-import { mirror } from "../../local/mirror/mirror";
-import { SigningKey } from "../../local/mirror/signature";
-import { releaseFiles, sha256 } from "../../local/release";
-import { createNetwork, Machine, Network } from "./machine";
-import { mirrorAddress } from "./machine-services";
-import { acceptingProviders, describeProd, testedProd } from "./prod-servers";
-import { machinesOrSkip } from "./machines-available";
-import { testedConsul, testedVersion } from "../consul";
+import { mirror } from "../../cli/commands/mirror/mirror";
+import { SigningKey } from "../../cli/commands/mirror/signature";
+import { releaseFiles, sha256 } from "../../cli/tools/release";
+import { testedConsul, testedVersion } from "../support/consul-binary";
+import { createNetwork, Machine, Network } from "../support/system/machine";
+import { mirrorAddress } from "../support/system/machine-services";
+import { machinesOrSkip } from "../support/system/machines-available";
+import { acceptingProviders, describeProd, testedProd } from "../support/system/prod-servers";
 
 // What `npm run mirror` leaves in a directory is what a machine installs, and nothing else is.
 

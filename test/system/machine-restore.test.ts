@@ -1,16 +1,24 @@
+import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { readFileSync } from "fs";
 import { join } from "path";
-import * as pulumi from "@pulumi/pulumi";
-import { Tags } from "../../components/ecs/change";
-import { stackConfig } from "../../local/program";
-import { createNetwork, Disk, Machine, Network } from "./machine";
-import { MachineCloud } from "./machine-cloud";
-import { mirrorAddress } from "./machine-services";
-import { machinesOrSkip } from "./machines-available";
-import { acceptingProviders, allReady, describeProd, DescribedServer, gateOf, idOf, testedProd } from "./prod-servers";
-import { testedConsul, testedVersion } from "../consul";
-import { findCommand, toScript } from "../runbook";
+import { stackConfig } from "../../cli/project/stack-file";
+import { Tags } from "../../components/ecs/instance-diff";
+import { testedConsul, testedVersion } from "../support/consul-binary";
+import { findCommand, toScript } from "../support/runbook";
+import { createNetwork, Disk, Machine, Network } from "../support/system/machine";
+import { MachineCloud } from "../support/system/machine-cloud";
+import { mirrorAddress } from "../support/system/machine-services";
+import { machinesOrSkip } from "../support/system/machines-available";
+import {
+  acceptingProviders,
+  allReady,
+  DescribedServer,
+  describeProd,
+  gateOf,
+  idOf,
+  testedProd,
+} from "../support/system/prod-servers";
 
 // docs/restore.md, carried out: the commands are read from the page, and each does to machines of this level what the
 // cloud, Pulumi or a shell on a server does. A command that is not known here fails the test.

@@ -1,13 +1,13 @@
+import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { readFileSync } from "fs";
-import * as pulumi from "@pulumi/pulumi";
-import { applyUserData, commandText } from "../../consul/machine/commands";
-import { handsOver } from "../../consul/releases";
-import { testedConsul, testedVersion } from "../consul";
-import { findCommand, readRunbook, RunbookCommand, toScript } from "../runbook";
-import { createNetwork, Machine, Network } from "./machine";
-import { MachineCloud } from "./machine-cloud";
-import { machinesOrSkip } from "./machines-available";
+import { applyUserData, renderInstanceCommand } from "../../lib/consul/commands";
+import { supportsLeadershipTransfer } from "../../lib/consul/releases";
+import { testedConsul, testedVersion } from "../support/consul-binary";
+import { findCommand, readRunbook, RunbookCommand, toScript } from "../support/runbook";
+import { createNetwork, Machine, Network } from "../support/system/machine";
+import { MachineCloud } from "../support/system/machine-cloud";
+import { machinesOrSkip } from "../support/system/machines-available";
 import {
   acceptingProviders,
   DescribedServer,
@@ -16,7 +16,7 @@ import {
   testedProd,
   updateAll,
   userDataOf,
-} from "./prod-servers";
+} from "../support/system/prod-servers";
 
 const page = "docs/migration.md";
 const oldAddresses = ["10.16.190.11", "10.16.190.12", "10.16.190.13"];
@@ -114,7 +114,7 @@ describe("migration rollback under systemd", function () {
       const leader = machineNamed((await findPeer("leader")).name);
       if (newServers.includes(leader)) return leader;
 
-      if (handsOver(testedVersion)) {
+      if (supportsLeadershipTransfer(testedVersion)) {
         await leader.exec(`${adminConsul} operator raft transfer-leader -id=${(await findPeer("consul-2")).id}`);
       } else {
         await leader.run("systemctl restart consul");
@@ -202,14 +202,16 @@ describe("migration rollback under systemd", function () {
     ok(server);
 
     for (const mode of ["reload", "restart"] as const) {
-      const result = await follower.exec("sh", { input: commandText(applyUserData(userDataOf(server).config, mode)) });
+      const result = await follower.exec("sh", {
+        input: renderInstanceCommand(applyUserData(userDataOf(server).config, mode)),
+      });
       notEqual(result.code, 0);
       match(result.stderr, /has left the cluster/);
     }
     await follower.run("systemctl restart consul-grow consul-acl consul");
 
     await assertStaysStopped(follower);
-    const probe = commandText([{ script: "machine/quorum.sh", args: ["1", "0"] }]);
+    const probe = renderInstanceCommand([{ script: "instance/quorum.sh", args: ["1", "0"] }]);
     match(await follower.run("sh", { input: probe }), /"unit":"left"/);
   });
 

@@ -2,8 +2,8 @@ import assert from "assert";
 import { spawn } from "child_process";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { createNetwork, Disk, leftovers, Machine, Network } from "./machine";
-import { machinesOrSkip } from "./machines-available";
+import { createNetwork, Disk, leftovers, Machine, Network } from "../support/system/machine";
+import { machinesOrSkip } from "../support/system/machines-available";
 
 const serial = "bp1smoketest00000001";
 
@@ -168,7 +168,7 @@ describe("machines", function () {
   it("leave nothing behind when the tests are killed", async function () {
     this.timeout("5m");
     const script = `
-      const { createNetwork } = require(${JSON.stringify(join(__dirname, "machine"))});
+      const { createNetwork } = require(${JSON.stringify(join(__dirname, "../support/system/machine"))});
       createNetwork().then(async (net) => {
         const machine = await net.machine({ name: "killed", address: "10.16.190.5" });
         await machine.attach(await net.disk({ serial: "killed", size: 16 }));

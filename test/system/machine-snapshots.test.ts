@@ -1,11 +1,11 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { readFileSync } from "fs";
-import { stackConfig } from "../../local/program";
-import { createNetwork, Machine, Network } from "./machine";
-import { mirrorAddress } from "./machine-services";
-import { acceptingProviders, describeProd, testedProd } from "./prod-servers";
-import { machinesOrSkip } from "./machines-available";
-import { testedConsul, testedVersion } from "../consul";
+import { stackConfig } from "../../cli/project/stack-file";
+import { testedConsul, testedVersion } from "../support/consul-binary";
+import { createNetwork, Machine, Network } from "../support/system/machine";
+import { mirrorAddress } from "../support/system/machine-services";
+import { machinesOrSkip } from "../support/system/machines-available";
+import { acceptingProviders, describeProd, testedProd } from "../support/system/prod-servers";
 
 // The timer and the service for snapshots, on machines booted from the program's user data.
 

@@ -20,7 +20,7 @@ describe("tests of machines that cannot boot", function () {
   /** What the hook of such tests says in a process of its own. @param command what starts Node, and with which rights */
   async function said(env: Record<string, string>, first = "", command: readonly string[] = []): Promise<string> {
     const script = `${first}
-      const { machinesOrSkip } = require(${JSON.stringify(join(__dirname, "machines-available"))});
+      const { machinesOrSkip } = require(${JSON.stringify(join(__dirname, "../support/system/machines-available"))});
       machinesOrSkip({ skip: () => console.error("and the tests are skipped") })
         .catch((error) => console.error("failed: " + error.message));`;
     const [program, ...args] = [...command, process.execPath, "-r", "sucrase/register/ts", "-e", script];

@@ -1,22 +1,23 @@
 import assert from "assert";
 import { readFileSync } from "fs";
-import { applyUserData, commandText } from "../../consul/machine/commands";
-import { readableUserData } from "../../consul/machine/user-data";
-import { Providers, stackConfig } from "../../local/program";
-import { createNetwork, Disk, leftovers, Machine, Network } from "./machine";
-import { mirrorAddress } from "./machine-services";
-import { acceptingProviders, describeProd, resigned, testedProd } from "./prod-servers";
-import { machinesOrSkip } from "./machines-available";
-import { newerThan, relabelled } from "./versions";
-import { testedConsul, testedVersion } from "../consul";
-import { findCommand, toScript } from "../runbook";
+import { MockProviders } from "../../cli/mocks/run-program";
+import { stackConfig } from "../../cli/project/stack-file";
+import { applyUserData, renderInstanceCommand } from "../../lib/consul/commands";
+import { decompressUserData } from "../../lib/consul/instance/boothook";
+import { testedConsul, testedVersion } from "../support/consul-binary";
+import { findCommand, toScript } from "../support/runbook";
+import { createNetwork, Disk, leftovers, Machine, Network } from "../support/system/machine";
+import { mirrorAddress } from "../support/system/machine-services";
+import { machinesOrSkip } from "../support/system/machines-available";
+import { acceptingProviders, describeProd, resigned, testedProd } from "../support/system/prod-servers";
+import { newerThan, relabelled } from "../support/system/versions";
 
 // The servers of Pulumi.prod.yaml, booted from exactly the user data that the program renders for them, with keys,
 // certificates and tokens as the real providers make them. Each test goes on with the cluster that the last test left.
 
 /** Runs the program for prod with some settings changed, and returns its servers in order. */
 async function describeServers(
-  providers: Providers,
+  providers: MockProviders,
   settings: Readonly<Record<string, string>>,
   servers: Readonly<Record<string, unknown>> = {},
 ) {
@@ -27,7 +28,7 @@ async function describeServers(
   return described.servers.map(({ text, ...server }) => ({
     ...server,
     // The mirror here has no certificate, and over http the settings ask for a checksum instead of SHA256SUMS.
-    userData: readableUserData(text).replaceAll(`https://${mirrorAddress}`, "http://" + mirrorAddress),
+    userData: decompressUserData(text).replaceAll(`https://${mirrorAddress}`, "http://" + mirrorAddress),
   }));
 }
 
@@ -434,7 +435,10 @@ describe("machines from the program's user data", function () {
     const booted = () => three.run("cat /proc/sys/kernel/random/boot_id /proc/1/stat | awk '{ print $1, $22 }'");
     const boot = await booted();
     three.setUserData(right.text);
-    const applied = await three.exec("sh", { input: commandText(applyUserData(right.digest, "reload")), timeout: 120 });
+    const applied = await three.exec("sh", {
+      input: renderInstanceCommand(applyUserData(right.digest, "reload")),
+      timeout: 120,
+    });
     assert.match(applied.stdout, /restarted\n$/, applied.stderr);
     await healthy(three);
     assert.equal(await booted(), boot);

@@ -1,9 +1,9 @@
 import * as k8s from "@kubernetes/client-node";
 import assert from "assert/strict";
-import { runFixture } from "../../local/fixtures";
-import { edit, plain } from "../program/edit";
-import { Kube, startKubeOrSkip } from "./kube";
-import { isKubernetesObject, Manifest, realNodes } from "./kube-objects";
+import { runFixture } from "../../cli/mocks/fixtures";
+import { edit, plain } from "../support/program/edit";
+import { Kube, startKubeOrSkip } from "../support/system/kube";
+import { isKubernetesObject, Manifest, realNodes } from "../support/system/kube-objects";
 
 // What Pulumi.prod.yaml and Pulumi.prod-agents.yaml put into a cluster, on a real API server with its controllers and
 // scheduler. At the end the same checks run on broken objects, to show that each can fail. kube-servers.test.ts has the

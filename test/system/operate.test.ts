@@ -4,20 +4,20 @@ import { mkdtempSync, readFileSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { delimiter, join } from "path";
 import { gunzipSync } from "zlib";
-import { Outcome } from "../../components/servers/way";
-import { Command } from "../../consul/machine/commands";
+import { createDebugCommand } from "../../cli/commands/debug/command";
+import { createStatusCommand } from "../../cli/commands/status/command";
+import type { Status } from "../../cli/commands/status/evaluate";
+import { stackConfig } from "../../cli/project/stack-file";
+import { Command } from "../../lib/consul/commands";
+import { CommandResult } from "../../lib/transport/transport";
+import { testedConsul, testedVersion } from "../support/consul-binary";
+import { fakePulumi } from "../support/fake-pulumi";
 import { runCommand } from "../support/run-command";
-import { stackConfig } from "../../local/program";
-import type { Status } from "../../operate/judge";
-import { debugTask } from "../../operate/debug";
-import { statusTask } from "../../operate/status";
-import { fakePulumi } from "../fake-pulumi";
-import { createNetwork, Machine, Network } from "./machine";
-import { MachineCloud } from "./machine-cloud";
-import { mirrorAddress } from "./machine-services";
-import { acceptingProviders, describeProd, testedProd } from "./prod-servers";
-import { machinesOrSkip } from "./machines-available";
-import { testedConsul, testedVersion } from "../consul";
+import { createNetwork, Machine, Network } from "../support/system/machine";
+import { MachineCloud } from "../support/system/machine-cloud";
+import { mirrorAddress } from "../support/system/machine-services";
+import { machinesOrSkip } from "../support/system/machines-available";
+import { acceptingProviders, describeProd, testedProd } from "../support/system/prod-servers";
 
 // `npm run status -- prod` and `npm run debug -- prod` on machines booted from the program's user data: commands run there
 // word for word as Cloud Assistant would run them.
@@ -31,7 +31,7 @@ class WatchedCloud extends MachineCloud {
   printed = "";
 
   override async run(ids: readonly string[], command: Command, seconds?: number) {
-    const outcomes: ReadonlyMap<string, Outcome> = await super.run(ids, command, seconds);
+    const outcomes: ReadonlyMap<string, CommandResult> = await super.run(ids, command, seconds);
     for (const outcome of outcomes.values()) {
       if (!("output" in outcome)) continue;
       this.longest = Math.max(this.longest, outcome.output.length);
@@ -85,7 +85,7 @@ describe("npm run status and npm run debug, on machines", function () {
   async function run(...args: string[]) {
     let [out, error] = ["", ""];
     const write = (text: string) => void (out += text);
-    const code = await runCommand(statusTask(cloud), ["prod", ...args], write, (text) => void (error += text));
+    const code = await runCommand(createStatusCommand(cloud), ["prod", ...args], write, (text) => void (error += text));
     assert.ok(!out.includes(secret));
     return { code, out, error };
   }
@@ -170,7 +170,7 @@ describe("npm run status and npm run debug, on machines", function () {
     const file = join(directory, "a.tar.gz");
     let [out, said] = ["", ""];
     const code = await runCommand(
-      debugTask(cloud),
+      createDebugCommand(cloud),
       ["prod", "--output", file],
       (text) => (out += text),
       (text) => (said += text),

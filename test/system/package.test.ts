@@ -4,13 +4,14 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, 
 import { tmpdir } from "os";
 import { delimiter, join } from "path";
 import { promisify } from "util";
-import { findConsul, wantedConsul } from "../../local/consul-binary";
-import { FixtureProviders, prodOutputs } from "../../local/fixtures";
-import { programDir, stackConfig } from "../../local/program";
-import { runProcess } from "../../lab/bench/process";
-import { clusterArgs } from "../cluster-args";
-import { committedRun } from "../committed-run";
-import { fakePulumi } from "../fake-pulumi";
+import { FixtureProviders, prodOutputs } from "../../cli/mocks/fixtures";
+import { programDir } from "../../cli/project/paths";
+import { stackConfig } from "../../cli/project/stack-file";
+import { findConsul, getReleaseSettings } from "../../cli/tools/consul-binary";
+import { runProcess } from "../../hack/bench/program-process";
+import { clusterArgs } from "../support/cluster-args";
+import { committedRun } from "../support/committed-run";
+import { fakePulumi } from "../support/fake-pulumi";
 
 // The package as people get it: npm packs it, or installs it by a git URL. Packages come from the registry.
 
@@ -58,7 +59,7 @@ describe("the package", function () {
   });
 
   it("brings a cluster up on this machine, checks it and takes it down", async () => {
-    const { binary } = await findConsul(wantedConsul(stackConfig("local")));
+    const { binary } = await findConsul(getReleaseSettings(stackConfig("local")));
     const args = ["consul-alicloud", "start", "--check"];
     const { status, stdout, stderr } = spawnSync("npx", args, {
       cwd: project,
@@ -104,7 +105,7 @@ ${change}`;
     writeFileSync(join(project, "Pulumi.yaml"), "name: mine\nruntime: { name: nodejs, options: {} }\n");
     const config = { "alicloud:region": "cn-hangzhou" };
     const made = await runProcess("prod", new CloudProviders(prodOutputs), { directory: project, config });
-    equal(made.exitCode, 0, made.log + made.printed);
+    equal(made.exitCode, 0, made.log + made.output);
     return made;
   };
   const compile = (text: string) => {

@@ -4,13 +4,13 @@ import { once } from "events";
 import { existsSync, readFileSync, rmSync } from "fs";
 import { join } from "path";
 import type { Browser, BrowserContextOptions, Page } from "playwright-core";
-import { openBrowser } from "../../lab/pictures/browser";
-import { programDir } from "../../local/program";
-import { languages, linkOf } from "../../site/links";
-import { built, documentsOfSite } from "../../site/site";
-import { codes, rows } from "../documents";
+import { programDir } from "../../cli/project/paths";
+import { openBrowser } from "../../hack/pictures/browser";
+import { listSiteDocuments, siteOutputDir } from "../../hack/site/command";
+import { languages, resolveLink } from "../../hack/site/links";
+import { codes, rows } from "../support/documents";
 
-const { isInstalled } = require("../../local/setup.js") as { isInstalled: (directory: string) => boolean };
+const { isInstalled } = require("../../cli/setup.js") as { isInstalled: (directory: string) => boolean };
 
 const base = "/consul/";
 const sources = "https://git.example.com/platform/consul/blob/main/";
@@ -21,7 +21,7 @@ describe("the site, in a real browser", function () {
   let browser: Browser | undefined;
   let url = "";
   let end: () => Promise<unknown[]> = () => Promise.resolve([]);
-  const paths = documentsOfSite().map((file) => linkOf("README.md", file, undefined)?.slice(1) ?? "");
+  const paths = listSiteDocuments().map((file) => resolveLink("README.md", file, undefined)?.slice(1) ?? "");
 
   before(async function () {
     browser = await openBrowser();
@@ -29,7 +29,7 @@ describe("the site, in a real browser", function () {
       console.log("      skipped: no chromium is on PATH (Debian: apt-get install chromium)");
       return this.skip();
     }
-    rmSync(built, { recursive: true, force: true });
+    rmSync(siteOutputDir, { recursive: true, force: true });
     const args = ["local/task.js", "site/site", `--base=${base}`, `--sources=${sources}`, "--show", "--port=0"];
     const task = spawn(process.execPath, args, { cwd: programDir, stdio: ["ignore", "pipe", "pipe"] });
     end = () => (task.kill("SIGINT"), task.exitCode === null ? once(task, "exit") : Promise.resolve([task.exitCode]));
@@ -92,7 +92,7 @@ describe("the site, in a real browser", function () {
     });
     deepEqual(dead, []);
     ok(links.filter(({ to }) => to.includes("#")).length > 500);
-    for (const file of ["local/command.ts", "docs/ram-policy.json", "lab/bench/results.md"]) {
+    for (const file of ["local/command.ts", "docs/ram-policy.json", "hack/bench/results.md"]) {
       ok(
         links.some(({ to }) => to.startsWith(sources + file)),
         file,
@@ -105,7 +105,7 @@ describe("the site, in a real browser", function () {
     // One that is not translated yet says so.
     const english = paths.filter((path) => !path.startsWith("zh/"));
     deepEqual(
-      english.filter((path) => !existsSync(join(built, "zh", path || "index.html"))),
+      english.filter((path) => !existsSync(join(siteOutputDir, "zh", path || "index.html"))),
       [],
     );
     const { page, wrong } = await open("settings.html");

@@ -1,12 +1,12 @@
 import { writeFileSync } from "fs";
 import { join } from "path";
-import { stackFile } from "../../../operate/adopt-files";
-import { look } from "../../../operate/adopt-look";
-import { waysIn } from "../../../operate/adopt-plan";
-import { print, visibleJson, WayWithFile } from "../../../operate/adopt-print";
 import { throwAsUsageError } from "../../framework/command";
 import { showProgress } from "../../framework/output";
 import { Environment, parseApiUrl, readCaFile, readToken } from "./connection";
+import { inspectCluster } from "./inspect";
+import { planAdoption } from "./plan";
+import { renderStackFile } from "./render-stack-file";
+import { formatAdoptionReport, formatEscapedJson, PlanWithStackFile } from "./report";
 
 export interface AdoptOptions {
   readonly stack?: string;
@@ -35,17 +35,19 @@ export async function adoptCluster(
   const token = readToken(options.tokenFile, environment);
 
   showProgress(`querying ${url}…`, true);
-  const cluster = await look({ url, token, ca, serverName, timeout: options.timeout * 1000 }).catch(throwAsUsageError);
+  const cluster = await inspectCluster({ url, token, ca, serverName, timeout: options.timeout * 1000 }).catch(
+    throwAsUsageError,
+  );
   showProgress("", true);
 
   const stack = options.stack ?? /^[a-z0-9_-]+$/.exec(cluster.datacenter ?? "")?.[0] ?? "adopted";
-  const strategies = waysIn(cluster, stack).map((strategy): WayWithFile => {
+  const strategies = planAdoption(cluster, stack).map((strategy): PlanWithStackFile => {
     const file = `Pulumi.${stack}${strategy.way === "stay" ? "-agents" : ""}.yaml`;
-    const content = stackFile(cluster, strategy, ca);
+    const content = renderStackFile(cluster, strategy, ca);
     return { ...strategy, file, content, written: writeIfAbsent(join(directory, file), content) };
   });
 
-  return options.json ? visibleJson({ cluster, ways: strategies }) : print(cluster, strategies);
+  return options.json ? formatEscapedJson({ cluster, ways: strategies }) : formatAdoptionReport(cluster, strategies);
 }
 
 /** @returns whether the file was written */

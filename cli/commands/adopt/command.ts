@@ -1,6 +1,6 @@
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
-import { projectDir } from "../../../local/project-dir";
 import { defineCommand, formatExamples, Subcommand } from "../../framework/command";
+import { projectDir } from "../../project/paths";
 import type { Environment } from "./connection";
 
 const description = `Inspect an existing Consul cluster and plan its migration. The cluster is not changed.

@@ -1,5 +1,5 @@
 import { readFileSync } from "fs";
-import { authority } from "../../../settings/existing-servers";
+import { caCertificatePem } from "../../../settings/existing-servers";
 import { UsageError } from "../../framework/command";
 
 // The address, token and CA with which `adopt` connects to an existing cluster.
@@ -47,7 +47,7 @@ export function readToken(file: string | undefined, environment: Environment): s
 export function readCaFile(path: string): string {
   const pem = stripBom(readUserFile(path, "CA file")).replace(/\r\n/g, "\n");
 
-  const { data, error } = authority.safeParse(pem);
+  const { data, error } = caCertificatePem.safeParse(pem);
   if (data === undefined) throw new UsageError(`${path}: ${error.issues[0]?.message ?? ""}`);
   return data;
 }

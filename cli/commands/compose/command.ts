@@ -1,8 +1,8 @@
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import { rmSync } from "fs";
 import { join, relative } from "path";
-import { projectDir } from "../../../local/project-dir";
 import { defineCommand, formatExamples } from "../../framework/command";
+import { projectDir } from "../../project/paths";
 
 const description = `Write a Docker Compose project with three servers and one client agent. Start it with \
 \`docker compose up --wait\` in its directory. The UI is published on http://127.0.0.1:8500/ui only.`;

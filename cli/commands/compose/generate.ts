@@ -1,15 +1,15 @@
 import { chmodSync, mkdirSync, rmSync, writeFileSync } from "fs";
 import { join } from "path";
 import { stringify } from "yaml";
-import { localLayout } from "../../../components/local/nodes";
-import { ConsulNode } from "../../../consul/node";
-import { consulImage } from "../../../consul/pod/image";
-import { podLayout } from "../../../consul/pod/pod";
-import { describeCluster } from "../../../local/description";
-import { ignoreComposeFiles } from "../../../local/git-ignore";
-import { LocalProviders } from "../../../local/providers";
-import { stackConfig } from "../../../local/stack-file";
-import { onLoopback } from "../../../local/supervisor";
+import { getLocalLayout } from "../../../components/local/nodes";
+import { ConsulNode } from "../../../lib/consul/node";
+import { resolveConsulImage } from "../../../lib/consul/pod/image";
+import { podLayout } from "../../../lib/consul/pod/pod";
+import { buildClusterSpec } from "../../local-cluster/cluster-spec";
+import { LocalProviders } from "../../local-cluster/providers";
+import { loopbackConfig } from "../../local-cluster/supervisor";
+import { ignoreComposeFiles } from "../../project/git-ignore";
+import { stackConfig } from "../../project/stack-file";
 import { buildComposeProject, ComposeProject } from "./project";
 
 /** The program describes a local cluster on this network; its addresses are then rewritten to the containers'. */
@@ -29,12 +29,12 @@ export async function generateComposeProject(
   mkdirSync(dir, { recursive: true, mode: 0o700 });
   ignoreComposeFiles(dir);
 
-  const config = { ...settings, ...onLoopback(loopbackPrefix, 3, 1) };
-  const cluster = await describeCluster("local", config, new LocalProviders(join(dir, "state.json")));
+  const config = { ...settings, ...loopbackConfig(loopbackPrefix, 3, 1) };
+  const cluster = await buildClusterSpec("local", config, new LocalProviders(join(dir, "state.json")));
   const nodes = cluster.nodes.map((node) => toContainerNode(node, subnet));
 
   const getSetting = (key: string) => config[`consul:${key}`] ?? "";
-  const image = consulImage({
+  const image = resolveConsulImage({
     imageRegistry: getSetting("imageRegistry"),
     imageDigest: getSetting("imageDigest"),
     imagePullSecrets: [],
@@ -50,7 +50,7 @@ export async function generateComposeProject(
  * which is harmless: nodes verify each other by the name server.<datacenter>.consul.
  */
 function toContainerNode(node: ConsulNode, subnet: string): ConsulNode {
-  const local = localLayout(node.name);
+  const local = getLocalLayout(node.name);
   const rewrite = (text: string) =>
     text
       .replaceAll(local.configDir, podLayout.configDir)

@@ -1,10 +1,10 @@
 import { basename } from "path";
-import { AclObject } from "../../../consul/acl";
-import { ports } from "../../../consul/config";
-import { ConsulFile, ConsulNode } from "../../../consul/node";
-import { leaderProbe, podCommand, podLayout } from "../../../consul/pod/pod";
-import { withApi } from "../../../consul/scripts";
-import { Description } from "../../../local/description";
+import { AclObject } from "../../../lib/consul/acl";
+import { ports } from "../../../lib/consul/config";
+import { ConsulFile, ConsulNode } from "../../../lib/consul/node";
+import { buildLeaderProbe, buildPodCommand, podLayout } from "../../../lib/consul/pod/pod";
+import { readApiScript } from "../../../lib/consul/scripts";
+import { ClusterSpec } from "../../local-cluster/cluster-spec";
 
 export interface ComposeProject {
   /** The content of compose.yaml. */
@@ -54,7 +54,7 @@ function buildNodeService(node: ConsulNode, publishUi: boolean, mounts: Mounts):
   return {
     ...serviceDefaults,
     hostname: node.name,
-    entrypoint: podCommand(node),
+    entrypoint: buildPodCommand(node),
     command: [],
     restart: "unless-stopped",
     stop_grace_period: "30s",
@@ -62,7 +62,7 @@ function buildNodeService(node: ConsulNode, publishUi: boolean, mounts: Mounts):
     volumes: [`${node.name}-data:${podLayout.dataDir}`],
     ...mounts.add(node.name, node.files),
     healthcheck: {
-      test: ["CMD", ...leaderProbe(formatHttpUrl(node))],
+      test: ["CMD", ...buildLeaderProbe(formatHttpUrl(node))],
       interval: "5s",
       timeout: "5s",
       retries: 3,
@@ -81,7 +81,7 @@ function buildAclJob(
   managementToken: string,
   mounts: Mounts,
 ): object {
-  const script = { path: "/acl/acl.sh", mode: "0644", content: withApi("scripts/acl.sh"), secret: false };
+  const script = { path: "/acl/acl.sh", mode: "0644", content: readApiScript("scripts/acl.sh"), secret: false };
   const token = { path: "/run/secrets/management-token", mode: "0600", content: `${managementToken}\n`, secret: true };
   const objects = aclObjects.map(({ file, content }) => ({
     path: `/acl/objects/${file}`,
@@ -104,7 +104,7 @@ function buildAclJob(
 
 /** Builds a Compose project from nodes that already have container paths and addresses. */
 export function buildComposeProject(
-  { nodes, acl, managementToken }: Pick<Description, "nodes" | "acl" | "managementToken">,
+  { nodes, acl, managementToken }: Pick<ClusterSpec, "nodes" | "acl" | "managementToken">,
   image: string,
   subnet: string,
 ): ComposeProject {

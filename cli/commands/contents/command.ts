@@ -1,5 +1,5 @@
 import { Argument, Command } from "@commander-js/extra-typings";
-import type { WayOptions } from "../../../operate/servers";
+import type { TransportOptions } from "../../deployment/server-transport";
 import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
 import { collectValues, resolveStack, withDeploymentOptions } from "../../framework/options";
 import { showProgress } from "../../framework/output";
@@ -25,7 +25,7 @@ const examples = formatExamples(
 );
 
 /** @param cloud replaces the ECS API in tests */
-export function createContentsCommand(cloud?: WayOptions["cloud"]): Subcommand {
+export function createContentsCommand(cloud?: TransportOptions["cloud"]): Subcommand {
   return defineCommand(
     () =>
       withDeploymentOptions(new Command("contents"))

@@ -1,14 +1,14 @@
 import { formatSection } from "../../../lib/contents/format";
-import { stackNames } from "../../../local/stack-file";
-import { connect, loadFolders, Report } from "../../../operate/contents-actions/context";
-import { diff } from "../../../operate/contents-actions/diff";
-import { pull } from "../../../operate/contents-actions/pull";
-import { push } from "../../../operate/contents-actions/push";
-import { kindOfPath, select } from "../../../operate/contents-actions/selection";
-import { WayOptions } from "../../../operate/servers";
-import { readStack, StackOptions } from "../../../operate/stack";
+import { TransportOptions } from "../../deployment/server-transport";
+import { readStack, StackOptions } from "../../deployment/stack";
 import { UsageError } from "../../framework/command";
 import { showProgress } from "../../framework/output";
+import { listStackNames } from "../../project/stack-file";
+import { connect, loadFolders, Report } from "./context";
+import { diff } from "./diff";
+import { pull } from "./pull";
+import { push } from "./push";
+import { kindOfPath, select } from "./selection";
 
 type Action = "pull" | "diff" | "push";
 
@@ -19,7 +19,7 @@ interface Target {
   readonly paths: readonly string[];
 }
 
-interface ActionOptions extends StackOptions, WayOptions {
+interface ActionOptions extends StackOptions, TransportOptions {
   readonly names?: boolean;
   readonly overwrite?: boolean;
   readonly prune?: boolean;
@@ -47,7 +47,7 @@ export function parseOperands(action: Action, operands: readonly string[], stack
 
 /** The first operand is a stack unless it is a PATH. A stack that is named like one, such as `services`, wins. */
 function isStackOperand(operand: string): boolean {
-  return kindOfPath(operand) === undefined || stackNames().includes(operand);
+  return kindOfPath(operand) === undefined || listStackNames().includes(operand);
 }
 
 /** @returns one report per folder */

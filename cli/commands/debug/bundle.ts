@@ -2,11 +2,11 @@ import { execFileSync } from "child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { basename, dirname, join, resolve } from "path";
-import { collect, Collected } from "../../../operate/collect";
-import { redact } from "../../../operate/redact";
-import { serversOf, WayOptions } from "../../../operate/servers";
-import { readStack, Stack, StackOptions } from "../../../operate/stack";
+import { createServerTransport, TransportOptions } from "../../deployment/server-transport";
+import { readStack, Stack, StackOptions } from "../../deployment/stack";
 import { showProgress } from "../../framework/output";
+import { collectDebugBundle, DebugBundle } from "./collect";
+import { redact } from "./redact";
 
 export interface Bundle {
   /** Absolute path of the archive. */
@@ -24,7 +24,7 @@ const indexFile = "contents.txt";
 export async function createBundle(
   stackName: string,
   output: string | undefined,
-  options: StackOptions & WayOptions,
+  options: StackOptions & TransportOptions,
 ): Promise<Bundle> {
   const now = new Date();
   const stack = withKubeContext(await readStack(stackName, options), options.context);
@@ -33,8 +33,8 @@ export async function createBundle(
   const file = resolve(output ?? `consul-${stack.name}-${timestamp}.tar.gz`);
   if (existsSync(file)) throw new Error(`${file} already exists. Choose another file with --output`);
 
-  const collected = await collect(stack, serversOf(stack, options), showProgress);
-  const unredacted = new Map([...collected.texts, [indexFile, formatIndex(stack.name, collected, now)]]);
+  const collected = await collectDebugBundle(stack, createServerTransport(stack, options), showProgress);
+  const unredacted = new Map([...collected.files, [indexFile, formatIndex(stack.name, collected, now)]]);
   const files = redact(unredacted, listKnownSecrets(stack));
 
   writeArchive(file, files);
@@ -48,11 +48,11 @@ function withKubeContext(stack: Stack, context: string | undefined): Stack {
   return { ...stack, settings: { ...settings, cluster: { ...settings.cluster, context } } };
 }
 
-function formatIndex(stackName: string, { texts, missing }: Collected, now: Date): string {
+function formatIndex(stackName: string, { files, missing }: DebugBundle, now: Date): string {
   const lines = [
     `Consul debug bundle of stack ${stackName}, ${now.toISOString()}. Secrets are replaced with [secret].`,
     "",
-    ...[...texts.keys()].sort(),
+    ...[...files.keys()].sort(),
   ];
   if (missing.length > 0) lines.push("", "Missing:", ...missing.map((item) => `- ${item}`));
 

@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import type { WayOptions } from "../../../operate/servers";
+import type { TransportOptions } from "../../deployment/server-transport";
 import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
 import { resolveStack, withDeploymentOptions } from "../../framework/options";
 import { waitForInterrupt } from "../../framework/signals";
@@ -16,7 +16,7 @@ const examples = formatExamples(
 );
 
 /** @param cloud replaces the ECS API in tests */
-export function createDebugCommand(cloud?: WayOptions["cloud"]): Subcommand {
+export function createDebugCommand(cloud?: TransportOptions["cloud"]): Subcommand {
   return defineCommand(
     () =>
       withDeploymentOptions(new Command("debug"))

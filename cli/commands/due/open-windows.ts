@@ -1,8 +1,8 @@
-import { projectDir } from "../../../local/project-dir";
-import { blockOf, readStackFile, stackNames } from "../../../local/stack-file";
-import { isOpen } from "../../../operate/window";
 import { schema, Settings } from "../../../settings";
-import { mistakesOf } from "../../../settings/mistakes";
+import { toValidationIssues } from "../../../settings/validation";
+import { projectDir } from "../../project/paths";
+import { listStackNames, parseConfigValue, readStackFile } from "../../project/stack-file";
+import { isWindowOpen } from "./maintenance-window";
 
 export interface OpenWindows {
   /** The stacks whose maintenance window is open. */
@@ -16,10 +16,10 @@ export function findStacksWithOpenWindow(now: Date, directory = projectDir): Ope
   const stacks: string[] = [];
   const errors: string[] = [];
 
-  for (const stack of stackNames(directory)) {
+  for (const stack of listStackNames(directory)) {
     try {
       const window = readWindow(stack, directory);
-      if (window !== undefined && isOpen(window, now)) stacks.push(stack);
+      if (window !== undefined && isWindowOpen(window, now)) stacks.push(stack);
     } catch (error) {
       errors.push((error as Error).message);
     }
@@ -32,20 +32,20 @@ function readWindow(stack: string, directory: string): Settings["maintenance"] {
   const file = `Pulumi.${stack}.yaml`;
   const key = "consul:maintenance";
 
-  const { config, unread } = readStackFile(stack, directory);
-  if (unread.some((path) => path.startsWith(key))) {
+  const { config, unresolved } = readStackFile(stack, directory);
+  if (unresolved.some((path) => path.startsWith(key))) {
     throw new Error(`${file}: ${key} is encrypted. Set it again without --secret`);
   }
   if (config[key] === undefined) return undefined;
 
-  const input = { maintenance: blockOf(config, key) };
+  const input = { maintenance: parseConfigValue(config, key) };
   const { data, error } = schema.pick({ maintenance: true }).safeParse(input);
   if (data) return data.maintenance;
 
   const isSecret = () => false;
   const describeUnknownKey = () => "unknown setting";
-  const messages = mistakesOf(error, input, isSecret, describeUnknownKey).map(
-    ({ key, value, accepted }) => `consul:${key}: ${JSON.stringify(value)} - ${accepted}`,
+  const messages = toValidationIssues(error, input, isSecret, describeUnknownKey).map(
+    ({ key, value, message }) => `consul:${key}: ${JSON.stringify(value)} - ${message}`,
   );
   throw new Error(`${file}: ${messages.join("; ")}`);
 }

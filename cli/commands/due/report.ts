@@ -1,12 +1,12 @@
-import { Deployed, Due, dueAt, isPatch } from "../../../operate/due-list";
-import { askPulumi, readDeployed } from "../../../operate/stack";
-import { isOpen, nextOpening } from "../../../operate/window";
 import { Settings } from "../../../settings";
+import { readDeployment, runPulumi } from "../../deployment/stack";
+import { DueItem, isPatchUpgrade, listDueItems, MaintenanceOutputs } from "./due-items";
+import { findNextOpening, isWindowOpen } from "./maintenance-window";
 
 /** The output of `due --json`, which the scheduled pipeline acts on. */
 export interface DueReport {
   readonly stack: string;
-  readonly due: readonly Due[];
+  readonly due: readonly DueItem[];
   /** Undefined if no maintenance window is configured, in which case the pipeline never runs `up`. */
   readonly window: { readonly open: boolean; readonly next: string } | undefined;
   /** Whether `up` has work to do and the window is open. */
@@ -29,14 +29,14 @@ interface HistoryEntry {
 
 /** @throws if the Pulumi CLI cannot read the stack */
 export async function createDueReport(stack: string, now: Date, componentName?: string): Promise<DueReport> {
-  const { settings, outputs, component } = await readDeployed(stack, componentName);
-  const { consulVersion, expiry } = outputs as unknown as Deployed;
-  const history = await askPulumi("stack", "history", "--json", "--page-size", "50", "-s", stack);
+  const { settings, outputs, component } = await readDeployment(stack, componentName);
+  const { consulVersion, expiry } = outputs as unknown as MaintenanceOutputs;
+  const history = await runPulumi("stack", "history", "--json", "--page-size", "50", "-s", stack);
 
-  const due = dueAt(settings, { consulVersion, expiry }, now);
+  const due = listDueItems(settings, { consulVersion, expiry }, now);
   const window = settings.maintenance && {
-    open: isOpen(settings.maintenance, now),
-    next: nextOpening(settings.maintenance, now).toISOString(),
+    open: isWindowOpen(settings.maintenance, now),
+    next: findNextOpening(settings.maintenance, now).toISOString(),
   };
 
   return {
@@ -50,7 +50,7 @@ export async function createDueReport(stack: string, now: Date, componentName?: 
 }
 
 function listVersionOverrides({ version, downloadSha256, imageDigest }: Settings, deployedVersion: string): string[] {
-  if (!isPatch(version, deployedVersion)) return [`consul:version=${deployedVersion}`];
+  if (!isPatchUpgrade(version, deployedVersion)) return [`consul:version=${deployedVersion}`];
 
   // The checksum and the image digest belong to the version, so all three change together (docs/mainland.md).
   return [`consul:version=${version}`, `consul:downloadSha256=${downloadSha256}`, `consul:imageDigest=${imageDigest}`];

@@ -1,8 +1,8 @@
-import { makers, pinnedVersion } from "../../../consul/releases";
+import { officialSources, pinnedVersion } from "../../../lib/consul/releases";
 
 export const mirrorDefaults = {
   version: pinnedVersion,
   arch: "amd64",
-  from: makers.downloadMirror,
+  from: officialSources.downloadMirror,
   imageFrom: "docker.io/hashicorp/consul",
 };

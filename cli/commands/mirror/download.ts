@@ -1,6 +1,6 @@
-import { checkSignature, SigningKey } from "../../../local/mirror/signature";
-import { fetched, releaseFiles, sha256, sumIn } from "../../../local/release";
-import type { Progress } from "../../../tools/progress";
+import type { Progress } from "../../tools/progress";
+import { downloadFile, findChecksum, releaseFiles, sha256 } from "../../tools/release";
+import { SigningKey, verifySignature } from "./signature";
 
 /** A download is abandoned after this long without data. */
 const idleTimeoutMs = 30_000;
@@ -29,9 +29,9 @@ export async function downloadVerifiedRelease(
   const signatureName = releaseFiles.signature(version);
   const zipName = releaseFiles.zip(version, platform);
 
-  const sums = await downloadFile(baseUrl, sumsName, progress);
-  const signature = await downloadFile(baseUrl, signatureName, progress);
-  await checkSignature(sums, signature, key).catch((cause: unknown) => {
+  const sums = await downloadReleaseFile(baseUrl, sumsName, progress);
+  const signature = await downloadReleaseFile(baseUrl, signatureName, progress);
+  await verifySignature(sums, signature, key).catch((cause: unknown) => {
     const reason = (cause as Error).message;
     throw new Error(`${baseUrl}/${sumsName} is not signed by HashiCorp's key (${reason}). Nothing was written`, {
       cause,
@@ -39,10 +39,10 @@ export async function downloadVerifiedRelease(
   });
   progress(`${sumsName} has a valid signature from ${key.fingerprint}`);
 
-  const expected = sumIn(Buffer.from(sums).toString(), zipName);
+  const expected = findChecksum(Buffer.from(sums).toString(), zipName);
   if (expected === undefined) throw new Error(`${baseUrl}/${sumsName} does not list ${zipName}. Check --arch`);
 
-  const zip = await downloadFile(baseUrl, zipName, progress);
+  const zip = await downloadReleaseFile(baseUrl, zipName, progress);
   const checksum = sha256(zip);
   if (checksum !== expected) {
     throw new Error(
@@ -59,9 +59,9 @@ export async function downloadVerifiedRelease(
   return { files, checksum };
 }
 
-async function downloadFile(baseUrl: string, name: string, progress: Progress): Promise<Uint8Array> {
+async function downloadReleaseFile(baseUrl: string, name: string, progress: Progress): Promise<Uint8Array> {
   try {
-    return await fetched(`${baseUrl}/${name}`, idleTimeoutMs, (percentage) => progress(`${name} ${percentage}`));
+    return await downloadFile(`${baseUrl}/${name}`, idleTimeoutMs, (percentage) => progress(`${name} ${percentage}`));
   } catch (error) {
     const { message, cause } = error as Error & { cause?: Error };
     throw new Error(`cannot download ${baseUrl}/${name} (${cause?.message ?? message}). Check --version and --from`, {

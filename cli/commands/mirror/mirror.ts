@@ -2,14 +2,14 @@ import { execFile } from "child_process";
 import { mkdir, rename, writeFile } from "fs/promises";
 import { dirname, join, resolve } from "path";
 import { promisify } from "util";
-import { pinnedVersion, refusedRelease } from "../../../consul/releases";
-import { bucketPlace, bucketWriter } from "../../../local/mirror/bucket";
-import { hashicorpKey } from "../../../local/mirror/signature";
-import { buildTool } from "../../../tools/build";
-import type { Progress } from "../../../tools/progress";
+import { pinnedVersion, validateRelease } from "../../../lib/consul/releases";
 import { UsageError } from "../../framework/command";
+import { buildGoTool, craneTool } from "../../tools/go-build";
+import type { Progress } from "../../tools/progress";
+import { createOssUploader, parseOssUrl } from "./bucket";
 import { mirrorDefaults } from "./defaults";
 import { downloadVerifiedRelease } from "./download";
+import { hashicorpKey } from "./signature";
 
 /** The options of `mirror`; see command.ts. */
 export interface MirrorOptions extends Partial<typeof mirrorDefaults> {
@@ -34,7 +34,7 @@ interface Destination {
 export async function mirror(options: MirrorOptions, progress: Progress, key = hashicorpKey): Promise<string[]> {
   const { to, image, version, arch, region, endpoint, from, imageFrom } = { ...mirrorDefaults, ...options };
   if (to === undefined && image === undefined) throw new UsageError("nothing to copy. Pass --to, --image or both");
-  validateRelease(version, arch);
+  validateOptions(version, arch);
 
   const settings = version === pinnedVersion ? [] : [`consul:version: ${version}`];
 
@@ -55,12 +55,12 @@ export async function mirror(options: MirrorOptions, progress: Progress, key = h
   return settings;
 }
 
-function validateRelease(version: string, arch: string): void {
+function validateOptions(version: string, arch: string): void {
   if (!/^\d+\.\d+\.\d+$/.test(version)) {
     throw new UsageError(`--version ${version}: expected a version such as ${pinnedVersion}`);
   }
 
-  const unsupportedReason = refusedRelease(version);
+  const unsupportedReason = validateRelease(version);
   if (unsupportedReason !== undefined) throw new UsageError(`--version ${version}: ${unsupportedReason}`);
 
   if (!["amd64", "arm64"].includes(arch)) throw new UsageError(`--arch ${arch}: expected amd64 or arm64`);
@@ -78,20 +78,20 @@ function openDirectory(directory: string): Destination {
 }
 
 async function openBucket(to: string, region: string | undefined, endpoint: string | undefined): Promise<Destination> {
-  const location = bucketPlace(to);
+  const location = parseOssUrl(to);
   if (location === undefined) throw new UsageError(`--to ${to}: expected a bucket such as oss://example-mirror/consul`);
   if (region === undefined) throw new UsageError(`--region is required for ${to}, such as --region cn-hangzhou`);
 
   const origin = `https://${location.bucket}.oss-${region}-internal.aliyuncs.com`;
   return {
-    write: await bucketWriter(location, region, endpoint),
+    write: await createOssUploader(location, region, endpoint),
     url: location.prefix ? `${origin}/${location.prefix}` : origin,
   };
 }
 
 /** Copies an image with crane. @returns its digest */
 async function copyImage(from: string, to: string, progress: Progress): Promise<string> {
-  const crane = await buildTool("crane", progress);
+  const crane = await buildGoTool(craneTool, progress);
 
   const runCrane = async (...args: string[]): Promise<string> => {
     try {

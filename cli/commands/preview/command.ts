@@ -28,13 +28,15 @@ export const previewCommand = defineCommand(
   async ({ args: [argument], options, write }) => {
     // A fully qualified name, org/project/stack, has the same stack file as its last part.
     const stack = (await resolveStack(argument, options.stack)).replace(/^.*\//, "");
-    const { stableJson } = await import("../../../consul/node");
-    const { render } = await import("../../../local/preview-text");
+    const { stableJson } = await import("../../../lib/consul/node");
+    const { formatPreview } = await import("./format");
     const { preview } = await import("./preview");
 
     const result = await preview(stack).catch(throwAsUsageError);
 
-    write(options.json ? stableJson(result) : render(result, { full: options.full, colours: stdoutHasColours() }));
+    write(
+      options.json ? stableJson(result) : formatPreview(result, { full: options.full, colours: stdoutHasColours() }),
+    );
     return result.violations.length > 0 ? 1 : 0;
   },
 );

@@ -1,20 +1,20 @@
 import { createPatch } from "diff";
 import { ContentsSync } from "../../../components/contents/sync";
-import { tokenUuid } from "../../../consul/secrets";
+import { formatTokenUuid } from "../../../lib/consul/secrets";
 import { maskLines } from "../../../lib/contents/mask";
 import { DeclaredItem, pathOf } from "../../../lib/contents/model";
-import { visible } from "../../../lib/visible";
-import { committedText, expectedText } from "../../../local/expected-text";
-import { FixtureRun, runFixture } from "../../../local/fixtures";
-import { Difference, Preview, Shown, unreadText, yaml } from "../../../local/preview-text";
-import type { Registered } from "../../../local/program";
-import { projectDir } from "../../../local/project-dir";
-import { readStackFile } from "../../../local/stack-file";
-import type { Seen } from "../../../policy/resources";
-import { stackSettings, violations } from "../../../policy/rules";
+import { escapeControlCharacters } from "../../../lib/escape";
+import type { ResourceView } from "../../../policy/resources";
+import { findViolations, readStackSettings } from "../../../policy/rules";
+import { FixtureRun, runFixture } from "../../mocks/fixtures";
+import type { RegisteredResource } from "../../mocks/resource-recorder";
+import { projectDir } from "../../project/paths";
+import { readStackFile } from "../../project/stack-file";
+import { formatUnresolvedSettings, formatYaml, Preview, PreviewResource, ResourceDiff } from "./format";
+import { formatGoldenFile, readGoldenFile } from "./golden-files";
 
 /** Converts a registered resource to the form that the policy rules take. */
-export function toPolicyResource({ type, name, urn, inputs, secretInputs, options }: Registered): Seen {
+export function toPolicyResource({ type, name, urn, inputs, secretInputs, options }: RegisteredResource): ResourceView {
   const { protect, additionalSecretOutputs } = options;
   return { type, name, urn, props: inputs, protect, additionalSecretOutputs, secretInputs };
 }
@@ -27,52 +27,56 @@ export function toPolicyResource({ type, name, urn, inputs, secretInputs, option
  */
 export async function preview(
   stack: string,
-  snapshot = committedText(stack),
+  snapshot = readGoldenFile(stack),
   directory = projectDir,
 ): Promise<Preview> {
-  const { config, unread } = readStackFile(stack, directory);
+  const { config, unresolved: unread } = readStackFile(stack, directory);
 
   const run = await runFixture(stack, undefined, undefined, { ...config }).catch((cause: unknown) => {
     // An encrypted setting counts as unset here, which may be the real cause of a validation error.
-    throw unread.length === 0 ? cause : new Error(`${(cause as Error).message}\n${unreadText(unread)}`, { cause });
+    throw unread.length === 0
+      ? cause
+      : new Error(`${(cause as Error).message}\n${formatUnresolvedSettings(unread)}`, { cause });
   });
 
   const secrets = listSecrets(run);
-  const resources = parseResources(expectedText(run), secrets);
-  const settings = stackSettings((key) => run.config[`consul:${key}`]);
+  const resources = parseResources(formatGoldenFile(run), secrets);
+  const settings = readStackSettings((key) => run.config[`consul:${key}`]);
 
   return {
     stack,
     unread,
     resources,
     differences: snapshot === undefined ? undefined : diffResources(parseResources(snapshot, secrets), resources),
-    violations: violations(run.resources.map(toPolicyResource), settings),
+    violations: findViolations(run.resources.map(toPolicyResource), settings),
   };
 }
 
 /** The secrets that the mock providers generated, the ACL tokens derived from them, and the secret outputs. */
 function listSecrets(run: FixtureRun): string[] {
   const generated = [...run.secrets];
-  const tokens = generated.filter((secret) => /^[0-9a-f]{32}$/.test(secret)).map(tokenUuid);
+  const tokens = generated.filter((secret) => /^[0-9a-f]{32}$/.test(secret)).map(formatTokenUuid);
   const outputs = Object.values(run.outputs).flatMap(({ value, secret }) => (secret ? [value].flat().map(String) : []));
 
   // An unused secret output is the empty string, which would match everywhere.
   return [...new Set([...generated, ...tokens, ...outputs])].filter((secret) => secret !== "");
 }
 
-function parseResources(json: string, secrets: readonly string[]): Shown[] {
+function parseResources(json: string, secrets: readonly string[]): PreviewResource[] {
   const mask = (text: string) => secrets.reduce((masked, secret) => masked.replaceAll(secret, "[secret]"), text);
-  const { resources } = JSON.parse(json) as { resources: Shown[] };
+  const { resources } = JSON.parse(json) as { resources: PreviewResource[] };
 
-  return resources.map((resource) => mapStrings(decodeInputs(resource), mask) as Shown);
+  return resources.map((resource) => mapStrings(decodeInputs(resource), mask) as PreviewResource);
 }
 
 /** Turns embedded files into plain text: user data, the items of a contents folder, and the data of a Secret. */
-function decodeInputs(resource: Shown): Shown {
+function decodeInputs(resource: PreviewResource): PreviewResource {
   if (resource.type === ContentsSync.type) {
     const items = JSON.parse(String(resource.inputs.items)) as DeclaredItem[];
     const formatValue = (item: DeclaredItem): string => (item.file && maskLines(item)?.join("\n")) ?? "[secret]";
-    const entries = items.map((item) => [visible(pathOf(item), ""), visible(formatValue(item))] as const);
+    const entries = items.map(
+      (item) => [escapeControlCharacters(pathOf(item), ""), escapeControlCharacters(formatValue(item))] as const,
+    );
     return { ...resource, inputs: Object.fromEntries(entries) };
   }
 
@@ -93,12 +97,12 @@ function mapStrings(value: unknown, transform: (text: string) => string): unknow
   return Object.fromEntries(Object.entries(value).map(([key, entry]) => [key, mapStrings(entry, transform)]));
 }
 
-function diffResources(snapshot: readonly Shown[], current: readonly Shown[]): Difference[] {
+function diffResources(snapshot: readonly PreviewResource[], current: readonly PreviewResource[]): ResourceDiff[] {
   const oldByUrn = new Map(snapshot.map((resource) => [resource.urn, resource]));
   const newByUrn = new Map(current.map((resource) => [resource.urn, resource]));
   const urns = [...new Set([...oldByUrn.keys(), ...newByUrn.keys()])].sort();
 
-  return urns.flatMap((urn): Difference[] => {
+  return urns.flatMap((urn): ResourceDiff[] => {
     const before = oldByUrn.get(urn);
     const after = newByUrn.get(urn);
     if (!before) return [{ urn, change: "added", lines: [] }];
@@ -110,8 +114,8 @@ function diffResources(snapshot: readonly Shown[], current: readonly Shown[]): D
 }
 
 /** Returns the hunks of a unified diff, without its file headers. Empty if the resources are equal. */
-function diffAsYaml(before: Shown, after: Shown): string[] {
-  const toYaml = ({ options, inputs }: Shown) => yaml({ options, inputs });
+function diffAsYaml(before: PreviewResource, after: PreviewResource): string[] {
+  const toYaml = ({ options, inputs }: PreviewResource) => formatYaml({ options, inputs });
   const patch = createPatch("", toYaml(before), toYaml(after), "", "", { context: 1 });
 
   return patch.split("\n").filter((line) => /^[ +-](?![+-]{2} )/.test(line) || line.startsWith("@@"));

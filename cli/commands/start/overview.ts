@@ -1,7 +1,7 @@
-import { ports } from "../../../consul/config";
-import type { Member } from "../../../local/api";
-import { Cluster } from "../../../local/supervisor";
+import { ports } from "../../../lib/consul/config";
 import { formatTable } from "../../framework/output";
+import type { Member } from "../../local-cluster/api";
+import { Cluster } from "../../local-cluster/supervisor";
 
 /** The output of `start --json`. */
 export interface Overview {
@@ -15,7 +15,7 @@ export interface Overview {
 const serfStatusAlive = 1;
 
 export async function getOverview(cluster: Cluster): Promise<Overview> {
-  const leader = await cluster.leaderName();
+  const leader = await cluster.waitForLeader();
   const members = await cluster.api(leader).get<Member[]>("agent/members");
   const isAlive = (name: string) => members.some(({ Name, Status }) => Name === name && Status === serfStatusAlive);
 

@@ -1,13 +1,13 @@
 import { join } from "path";
-import { checks } from "../../../local/check";
-import { contentsSteps } from "../../../local/contents";
-import { RunDirectory } from "../../../local/directory";
-import { projectDir } from "../../../local/project-dir";
-import { knownConfig } from "../../../local/stack-file";
-import { Cluster } from "../../../local/supervisor";
 import { adaptInvocations } from "../../framework/output";
 import { runUntilInterrupted } from "../../framework/signals";
+import { ClusterDirectory } from "../../local-cluster/cluster-directory";
+import { createContentsSteps } from "../../local-cluster/contents";
+import { Cluster } from "../../local-cluster/supervisor";
+import { projectDir } from "../../project/paths";
+import { loadPlaintextConfig } from "../../project/stack-file";
 import { formatWelcome, getOverview } from "./overview";
+import { createSmokeTests } from "./smoke-tests";
 import { runSteps } from "./steps";
 
 export interface StartOptions {
@@ -37,7 +37,10 @@ export async function start(options: StartOptions): Promise<number> {
   let exitCodeOnInterrupt = 130;
 
   const run = async (): Promise<number> => {
-    const steps = [...cluster.steps(), ...contentsSteps(cluster, { ...knownConfig(stack), ...config }, check)];
+    const steps = [
+      ...cluster.steps(),
+      ...createContentsSteps(cluster, { ...loadPlaintextConfig(stack), ...config }, check),
+    ];
     await runSteps(steps, { json, stopOnFailure: true });
     if (check) return runSmokeTests(cluster, json);
 
@@ -55,12 +58,12 @@ export async function start(options: StartOptions): Promise<number> {
 
 /** Checks the cluster and stops it. Its directory is kept only if a check fails. */
 async function runSmokeTests(cluster: Cluster, json: boolean): Promise<number> {
-  const results = await runSteps(checks(cluster), { json, stopOnFailure: false });
+  const results = await runSteps(createSmokeTests(cluster), { json, stopOnFailure: false });
   const overview = await getOverview(cluster);
   const ok = results.every((result) => result.ok);
 
   await cluster.stop();
-  if (ok) new RunDirectory(cluster.dir).remove();
+  if (ok) new ClusterDirectory(cluster.dir).remove();
 
   const seconds = Math.round(process.uptime() * 10) / 10;
   if (json) {

@@ -1,6 +1,6 @@
-import { Step } from "../../../local/supervisor";
-import type { Progress } from "../../../tools/progress";
 import { showProgress } from "../../framework/output";
+import { Step } from "../../local-cluster/supervisor";
+import type { Progress } from "../../tools/progress";
 
 export interface StepResult {
   readonly name: string;

@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import type { WayOptions } from "../../../operate/servers";
+import type { TransportOptions } from "../../deployment/server-transport";
 import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
 import { resolveStack, withDeploymentOptions } from "../../framework/options";
 import { stdoutHasColours } from "../../framework/output";
@@ -19,7 +19,7 @@ const examples = formatExamples(
  * @param cloud replaces the ECS API in tests
  * @param now replaces the clock in tests
  */
-export function createStatusCommand(cloud?: WayOptions["cloud"], now?: () => Date): Subcommand {
+export function createStatusCommand(cloud?: TransportOptions["cloud"], now?: () => Date): Subcommand {
   return defineCommand(
     () =>
       withDeploymentOptions(new Command("status"))
@@ -32,11 +32,11 @@ export function createStatusCommand(cloud?: WayOptions["cloud"], now?: () => Dat
     async ({ args: [argument], options, write }) => {
       const stack = await resolveStack(argument, options.stack);
       const { getStatus } = await import("./status");
-      const { print } = await import("../../../operate/print");
+      const { formatStatus } = await import("./format");
 
       const status = await getStatus(stack, { ...options, cloud }, now).catch(throwAsUsageError);
 
-      write(options.json ? `${JSON.stringify(status, null, 2)}\n` : print(status, stdoutHasColours()));
+      write(options.json ? `${JSON.stringify(status, null, 2)}\n` : formatStatus(status, stdoutHasColours()));
       return status.ok ? 0 : 1;
     },
   );

@@ -1,7 +1,7 @@
-import { ask } from "../../../operate/answers";
-import { judge, Status } from "../../../operate/judge";
-import { serversOf, WayOptions } from "../../../operate/servers";
-import { readStack, StackOptions } from "../../../operate/stack";
+import { createServerTransport, TransportOptions } from "../../deployment/server-transport";
+import { readStack, StackOptions } from "../../deployment/stack";
+import { evaluateStatus, Status } from "./evaluate";
+import { queryServers } from "./query";
 
 /**
  * Reads a stack, queries its servers and evaluates their responses.
@@ -9,11 +9,11 @@ import { readStack, StackOptions } from "../../../operate/stack";
  */
 export async function getStatus(
   stackName: string,
-  options: StackOptions & WayOptions = {},
+  options: StackOptions & TransportOptions = {},
   now = () => new Date(),
 ): Promise<Status> {
   const stack = await readStack(stackName, options);
-  const responses = await ask(stack, serversOf(stack, options));
+  const responses = await queryServers(stack, createServerTransport(stack, options));
 
-  return judge(stack, responses, now());
+  return evaluateStatus(stack, responses, now());
 }

@@ -1,8 +1,8 @@
 import { Command } from "@commander-js/extra-typings";
-import type { UiWayOptions } from "../../../operate/ui-ways";
 import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
 import { parsePort, resolveStack, withDeploymentOptions } from "../../framework/options";
 import { waitForInterrupt } from "../../framework/signals";
+import type { UiRouteOptions } from "./routes";
 
 const description = `Serve the Consul UI on 127.0.0.1 until Ctrl-C.
 
@@ -22,7 +22,7 @@ const examples = formatExamples(
  * @param waitForStop resolves when the proxy should close
  */
 export function createUiCommand(
-  overrides: UiWayOptions = {},
+  overrides: UiRouteOptions = {},
   waitForStop: () => Promise<unknown> = waitForInterrupt,
 ): Subcommand {
   return defineCommand(

@@ -1,8 +1,8 @@
-import { RunDirectory } from "../../../local/directory";
-import { readStack, Stack, StackOptions } from "../../../operate/stack";
-import { startProxy, UiProxy } from "../../../operate/ui-proxy";
-import { uiWays, UiWayOptions } from "../../../operate/ui-ways";
+import { readStack, Stack, StackOptions } from "../../deployment/stack";
 import { showProgress } from "../../framework/output";
+import { ClusterDirectory } from "../../local-cluster/cluster-directory";
+import { startProxy, UiProxy } from "./proxy";
+import { findUiRoutes, UiRouteOptions } from "./routes";
 
 export interface UiOptions extends StackOptions {
   readonly context?: string;
@@ -26,10 +26,10 @@ const lastFallbackPort = defaultPort + 20;
  * Starts a local proxy to the servers and checks that they serve the UI.
  * @throws if no server can be reached or the UI is disabled
  */
-export async function openUi(stackName: string, options: UiOptions, overrides: UiWayOptions): Promise<OpenUi> {
+export async function openUi(stackName: string, options: UiOptions, overrides: UiRouteOptions): Promise<OpenUi> {
   const stack = await readStack(stackName, options);
 
-  const [first, ...others] = await uiWays(stack, { ...overrides, context: options.context }, showProgress);
+  const [first, ...others] = await findUiRoutes(stack, { ...overrides, context: options.context }, showProgress);
   if (!first) throw new Error("no server is running");
 
   const listen = (port: number) => startProxy([first, ...others], port);
@@ -44,7 +44,7 @@ export async function openUi(stackName: string, options: UiOptions, overrides: U
 
   return {
     url: proxy.url,
-    server: proxy.way().about,
+    server: proxy.getCurrentRoute().description,
     token: formatTokenHint(stack, stackName),
     close: () => proxy.close(),
   };
@@ -61,7 +61,7 @@ async function listenOnFreePort(listen: (port: number) => Promise<UiProxy>): Pro
 }
 
 async function checkUiEnabled(proxy: UiProxy, { directory, settings }: Stack, stackName: string): Promise<void> {
-  if ((await proxy.ask("/ui/")).status === 200) return;
+  if ((await proxy.get("/ui/")).status === 200) return;
 
   if (settings.servers?.platform === "existing") {
     throw new Error("the UI is disabled on the servers. Ask their operator to set `ui_config { enabled = true }`");
@@ -71,7 +71,7 @@ async function checkUiEnabled(proxy: UiProxy, { directory, settings }: Stack, st
 }
 
 function formatTokenHint({ directory, outputs }: Stack, stackName: string): string {
-  if (directory !== undefined) return `cat '${new RunDirectory(directory).tokenFile}'`;
+  if (directory !== undefined) return `cat '${new ClusterDirectory(directory).tokenFile}'`;
   if (outputs.managementToken === "") return "if ACLs are enabled, ask the servers' operator for a token";
 
   return `pulumi stack output managementToken --show-secrets -s ${stackName}`;

@@ -1,5 +1,5 @@
 import ignore, { Ignore } from "ignore";
-import { snapshotMetricsKey } from "../../../consul/applications";
+import { snapshotMetricsKey } from "../../consul/applications";
 import { ledgerRoot } from "../ledger";
 import { directories, ItemRef } from "../model";
 

@@ -1,4 +1,4 @@
-import { getAll, Request, Send } from "../../consul-client";
+import { getAll, Request, Send } from "../../consul/client";
 import { entryKinds } from "../fields";
 import { ItemRef, Json, LiveItem, splitName } from "../model";
 import { stripGenerated } from "../normalize";

@@ -1,5 +1,5 @@
 import { groupBy } from "../../collections";
-import { mergeConcurrentCalls, Send } from "../../consul-client";
+import { mergeConcurrentCalls, Send } from "../../consul/client";
 import { indexById, Kind, LiveItem } from "../model";
 import { entryStore, listEntries } from "./entries";
 import { keyStore } from "./keys";

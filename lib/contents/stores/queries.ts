@@ -1,4 +1,4 @@
-import { getAll, Request, Send } from "../../consul-client";
+import { getAll, Request, Send } from "../../consul/client";
 import { idOf, Json, LiveItem, omit } from "../model";
 import { stripGenerated } from "../normalize";
 import type { Step } from "../step";

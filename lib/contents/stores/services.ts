@@ -1,8 +1,8 @@
-import { getAll, parseResponse, Request, Send } from "../../consul-client";
+import { getAll, parseResponse, Request, Send } from "../../consul/client";
 import { DeclaredItem, Json, LiveItem, omit, splitName } from "../model";
 import { stripGenerated } from "../normalize";
-import type { Step } from "../step";
 import { agentCheckId, checksOf, nodeOf } from "../registration";
+import type { Step } from "../step";
 import type { Store } from "./store";
 
 interface CatalogNode {

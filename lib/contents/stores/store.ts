@@ -1,4 +1,4 @@
-import type { Request, Send } from "../../consul-client";
+import type { Request, Send } from "../../consul/client";
 import type { DeclaredItem, ItemRef, LiveItem } from "../model";
 import type { Step } from "../step";
 

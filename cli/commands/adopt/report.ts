@@ -1,0 +1,130 @@
+import { escapeControlCharacters } from "../../../lib/escape";
+import { formatTable } from "../../framework/output";
+import type { Cluster, Member } from "./inspect";
+import type { AdoptionPlan } from "./plan";
+
+/** An adoption plan with its stack file. Printed by `adopt --json`. */
+export interface PlanWithStackFile extends AdoptionPlan {
+  readonly file: string;
+  readonly content: string;
+  /** False if the file already existed, in which case it is left unchanged. */
+  readonly written: boolean;
+}
+
+const maxListedNames = 20;
+
+const unknown = "unknown";
+
+/** Escapes control characters, including line breaks, in text that comes from the inspected cluster. */
+export function escapeLine(text: string): string {
+  return escapeControlCharacters(text, "");
+}
+
+/** Formats a value as JSON, escaping characters that a terminal would interpret. */
+export function formatEscapedJson(value: unknown): string {
+  return `${escapeControlCharacters(JSON.stringify(value, null, 2))}\n`;
+}
+
+/** Formats the inspection results and the adoption plans for a terminal. */
+export function formatAdoptionReport(cluster: Cluster, plans: readonly PlanWithStackFile[]): string {
+  const { address, datacenter = unknown, unseen } = cluster;
+  const lines = [
+    `Consul at ${address}, datacenter ${escapeLine(datacenter)}. No changes were made to the cluster.`,
+    "",
+    ...formatOverview(cluster),
+  ];
+
+  if (unseen.length > 0) {
+    lines.push("", "Could not be inspected", ...unseen.map(({ what, why }) => `- ${what}: ${escapeLine(why)}`));
+  }
+
+  lines.push(...plans.flatMap(formatPlan), "");
+  return lines.join("\n");
+}
+
+function formatOverview(cluster: Cluster): string[] {
+  const { servers, members, services, datacenter, datacenters } = cluster;
+  const rows = [
+    ["Servers", `${servers.length}: ${formatNames(servers)}`],
+    ["Versions", formatVersions(members)],
+    ["Gossip encryption", formatGossipEncryption(cluster)],
+    ["TLS", formatTls(cluster)],
+    ["ACLs", formatAcls(cluster)],
+    ["Services", String(services.length)],
+    ["Anonymous writes", formatAnonymousWrites(cluster)],
+  ];
+
+  const otherDatacenters = datacenters.filter((name) => name !== datacenter);
+  if (otherDatacenters.length > 0) rows.push(["Other datacenters", formatNames(otherDatacenters)]);
+  return formatTable(rows);
+}
+
+function formatNames(names: readonly string[]): string {
+  const listed = names.slice(0, maxListedNames).map(escapeLine).join(", ");
+  const omittedCount = names.length - maxListedNames;
+  return omittedCount > 0 ? `${listed} and ${omittedCount} more (use --json to see all)` : listed;
+}
+
+/** For example: "1.14.11 on 3 servers; 1.14.7 on 1 agent". */
+function formatVersions(members: readonly Member[]): string {
+  if (members.length === 0) return unknown;
+
+  const groups = new Map<string, { release: string; role: string; count: number }>();
+  for (const { version, server, enterprise } of members) {
+    const release = `${version || unknown}${enterprise ? " Enterprise" : ""}`;
+    const role = server ? "server" : "agent";
+    const key = `${release} ${role}`;
+    groups.set(key, { release, role, count: (groups.get(key)?.count ?? 0) + 1 });
+  }
+
+  return [...groups.values()]
+    .map(({ release, role, count }) => `${release} on ${count} ${role}${count === 1 ? "" : "s"}`)
+    .sort()
+    .join("; ");
+}
+
+function formatGossipEncryption({ config }: Cluster): string {
+  if (config === undefined) return unknown;
+  return config.encrypted ? "enabled" : "disabled: any host that can reach port 8301 can join";
+}
+
+function formatTls({ members, config }: Cluster): string {
+  const servers = members.filter(({ server }) => server);
+  if (servers.length === 0) return unknown;
+
+  const serversWithoutTls = servers.filter(({ tls }) => !tls).map(({ name }) => name);
+  if (serversWithoutTls.length === servers.length) return "disabled on all nodes";
+  if (serversWithoutTls.length > 0) return `disabled on servers ${formatNames(serversWithoutTls)}`;
+
+  if (config === undefined) return "enabled on all servers; unknown whether it is enforced for agents";
+  if (config.verifyIncoming) return "enabled on all nodes and enforced by the servers";
+  return "enabled on all servers but not enforced, so agents might not use it";
+}
+
+function formatAcls({ acls, config }: Cluster): string {
+  if (acls === undefined) return unknown;
+  if (!acls) return "disabled: all requests are allowed";
+  if (!config?.defaultPolicy) return "enabled";
+  return `enabled, default policy ${config.defaultPolicy === "allow" ? "allow" : "deny"}`;
+}
+
+function formatAnonymousWrites({ open, services }: Cluster): string {
+  if (open === undefined) return unknown;
+  if (services.length === 0) return "no services found";
+  if (open.length === 0) return "none: every service needs a token to register";
+  return `${open.length} of ${services.length} services can register without a token: ${formatNames(open)}`;
+}
+
+function formatPlan({ about, document, file, written, obstacles, steps }: PlanWithStackFile): string[] {
+  const fileStatus = written ? "created" : "already exists and was not overwritten; use --stack to choose another name";
+  return [
+    "",
+    `${about} (${document})`,
+    `  ${file}: ${fileStatus}`,
+    ...obstacles.map((obstacle) => `  Blocker: ${escapeLine(obstacle)}`),
+    ...steps.flatMap(({ what, applications }, index) => [
+      `  ${index + 1}. ${what}.`,
+      `     Application impact: ${applications}.`,
+    ]),
+  ];
+}

@@ -1,0 +1,114 @@
+import { existsSync } from "fs";
+import { join, relative, resolve, sep } from "path";
+import type { ConsulClient } from "../../../lib/consul/client";
+import {
+  configuredFolders,
+  DesiredState,
+  FolderSource,
+  loadDesiredState,
+  resolveSecrets,
+} from "../../../lib/contents/desired";
+import { ownerOf } from "../../../lib/contents/ledger";
+import type { ObserveOptions } from "../../../lib/contents/observe";
+import { cloudAssistantLimits, execLimits } from "../../../lib/transport/batch-requests";
+import { createRemoteClient } from "../../../lib/transport/consul-client";
+import { createAgentTransport } from "../../../lib/transport/pod-transport";
+import { connectsThroughAgents } from "../../../settings/contents";
+import { findRelatedContentsFolders } from "../../../settings/related-stacks";
+import { createServerTransport, TransportOptions } from "../../deployment/server-transport";
+import type { Stack } from "../../deployment/stack";
+import { projectDir } from "../../project/paths";
+import type { Selection } from "./selection";
+
+/** What `pull`, `diff` and `push` work with. */
+export interface Context {
+  readonly client: ConsulClient;
+  readonly desired: DesiredState;
+  readonly selection: Selection;
+}
+
+/** An action's result for one folder. */
+export interface Report {
+  readonly status: number;
+  readonly lines: readonly string[];
+  readonly json: object;
+}
+
+/** Connects through the stack's servers, or through its agents if the servers are not its own. */
+export function connect(stack: Stack, options: TransportOptions): ConsulClient {
+  const { settings, outputs } = stack;
+  const { cluster, servers } = settings;
+  const token = outputs.managementToken;
+
+  if (!connectsThroughAgents(settings)) {
+    const limits = servers?.platform === "ecs" ? cloudAssistantLimits : execLimits;
+    return createRemoteClient({
+      transport: createServerTransport(stack, options),
+      limits,
+      token,
+      managementToken: token,
+    });
+  }
+
+  if (cluster === undefined) {
+    throw new Error("the stack has neither servers nor Kubernetes agents to send requests through");
+  }
+  const kubectlOptions = { ...cluster, context: options.context ?? cluster.context };
+  return createRemoteClient({
+    transport: createAgentTransport(() => Promise.resolve(kubectlOptions)),
+    limits: execLimits,
+    token,
+  });
+}
+
+/** Loads the stack's folders, or only the given one. The others then still protect their items from deletion. */
+export function loadFolders(
+  { name, project, component, settings }: Stack,
+  folder: string | undefined,
+  isPull: boolean,
+): DesiredState {
+  const configured = configuredFolders(settings, projectDir);
+  if (folder !== undefined) checkFolderArgument(folder, configured);
+
+  // A folder that is not in the settings has its own ID, so that `pulumi up` does not delete what is pushed from it.
+  const sourceAt = (directory: string): FolderSource =>
+    configured.find((source) => source.directory === directory) ?? {
+      id: `folder ${relative(projectDir, directory)}`,
+      directory,
+    };
+
+  const defaults = configured.length > 0 ? configured : [sourceAt(resolve(projectDir, "contents", name))];
+  const sources = folder === undefined ? defaults : [sourceAt(resolve(folder))];
+  const otherDirectories = [
+    ...configured.filter((source) => !sources.includes(source)).map(({ directory }) => directory),
+    ...findRelatedContentsFolders(projectDir, name, settings),
+  ];
+
+  const owner = ownerOf(project, name, component);
+  return resolveSecrets(
+    loadDesiredState({ stack: name, owner, settings, sources, otherDirectories, isPull }),
+    settings,
+  );
+}
+
+/** Catches a PATH that lacks `kv/` or has something before it. `pull` would copy the whole store into a directory of that name. */
+function checkFolderArgument(argument: string, configured: readonly FolderSource[]): void {
+  for (const { directory } of configured) {
+    if (resolve(argument).startsWith(directory + sep)) {
+      throw new Error(`a PATH is relative to its folder. Did you mean ${relative(directory, argument)}?`);
+    }
+
+    const meant = [join(argument), join("kv", argument)].find((path) => existsSync(join(directory, path)));
+    if (!existsSync(argument) && meant !== undefined) {
+      throw new Error(`${argument} is not a folder. Did you mean ${meant}?`);
+    }
+  }
+}
+
+/** Limits a plan to the selected items of the loaded folders. */
+export function planScope({ desired, selection }: Context): ObserveOptions {
+  return {
+    isSelected: (item) => selection.includes(item) && desired.folders.some(({ id }) => id === item.folder),
+    named: selection.undeclared,
+  };
+}

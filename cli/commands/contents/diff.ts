@@ -1,0 +1,47 @@
+import { formatChanges, formatList, toChange } from "../../../lib/contents/format";
+import { pathOf } from "../../../lib/contents/model";
+import { retryTransient } from "../../../lib/contents/retry";
+import { isWrite } from "../../../lib/contents/step";
+import { planSync } from "../../../lib/contents/sync";
+import { Context, planScope, Report } from "./context";
+import { countUndeclared } from "./undeclared";
+
+/** Reports what a sync would write, or stop at. */
+export async function diff(context: Context, namesOnly: boolean): Promise<Report[]> {
+  const { client, desired, selection } = context;
+  const { stack } = desired;
+
+  const { steps } = await retryTransient(() => planSync(client, desired, planScope(context)));
+  const undeclared = await countUndeclared(context, steps);
+  selection.assertMatches([...steps.filter(({ live, record }) => live ?? record), ...undeclared]);
+
+  return desired.folders.map(({ id, directory: folder }) => {
+    const drift = steps.filter((step) => {
+      const isManaged = step.declared !== undefined || step.record !== undefined;
+      return step.folder === id && isManaged && (isWrite(step) || step.action === "conflict");
+    });
+    const onlyInConsul = undeclared.reduce((sum, group) => sum + (group.folder === id ? group.count : 0), 0);
+    const ok = drift.length === 0;
+
+    const changes = drift.map((step) => ({
+      ...toChange(step),
+      before: step.declared?.value,
+      after: step.live?.value,
+      reason: step.action === "delete" ? "the next sync deletes it" : step.reason,
+    }));
+    const details = namesOnly
+      ? [formatList(drift.map(pathOf))]
+      : ["- in the folder, + in Consul", formatChanges(changes, desired.secrets)];
+    const lines = ok
+      ? [`${stack}: Consul matches ${folder}`]
+      : [`${stack}: ${drift.length} differ from ${folder}`, ...details];
+    if (onlyInConsul > 0) lines.push(`Only in Consul: ${onlyInConsul}`);
+
+    const differences = drift.map((step) => ({
+      path: pathOf(step),
+      consul: step.live ? "has something else" : "has nothing",
+      action: step.action,
+    }));
+    return { status: ok ? 0 : 1, lines, json: { stack, folder, ok, differences, onlyInConsul } };
+  });
+}

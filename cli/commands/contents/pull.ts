@@ -1,0 +1,214 @@
+import { relative } from "path";
+import { groupBy } from "../../../lib/collections";
+import { getAll } from "../../../lib/consul/client";
+import { DesiredState, folderFor, mainFolder, StackFolder } from "../../../lib/contents/desired";
+import { findGitIgnored, gitIgnoredMessage } from "../../../lib/contents/folder/git";
+import { createIgnoreRules, IgnoreRules, isReserved } from "../../../lib/contents/folder/ignore";
+import { invalidKeyReason } from "../../../lib/contents/folder/lint";
+import { readFolder } from "../../../lib/contents/folder/read";
+import { writeFolder } from "../../../lib/contents/folder/write";
+import { formatSection } from "../../../lib/contents/format";
+import { allShards, LedgerRecord, loadLedger } from "../../../lib/contents/ledger";
+import { containsKnownSecret, looksSecret, textOfItem } from "../../../lib/contents/mask";
+import { idOf, indexById, Item, ItemRef, Json, LiveItem, omit, pathOf } from "../../../lib/contents/model";
+import { isInSync } from "../../../lib/contents/plan";
+import { runtimeStateReason } from "../../../lib/contents/runtime-state";
+import { listObjects } from "../../../lib/contents/stores";
+import { encodeKey } from "../../../lib/contents/stores/keys";
+import { getKeys } from "../../../lib/contents/transactions";
+import { showProgress } from "../../framework/output";
+import type { Context, Report } from "./context";
+
+/** An item, or part of one, that was not written to the folder. */
+interface Omission {
+  readonly path: string;
+  readonly reason: string;
+}
+
+/** What Consul has, without the values of keys. */
+interface Inventory {
+  readonly keys: readonly ItemRef[];
+  readonly objects: readonly LiveItem[];
+  readonly records: ReadonlyMap<string, readonly LedgerRecord[]>;
+}
+
+/** Copies the selected items from Consul into the folders. Writes nothing to Consul. */
+export async function pull(context: Context, overwrite: boolean): Promise<Report[]> {
+  const inventory = await listInventory(context);
+  context.selection.assertMatches([...inventory.keys, ...inventory.objects]);
+
+  const reports: Report[] = [];
+  for (const folder of context.desired.folders) {
+    const { items, skipped } = await download(context, folder, inventory);
+    const changed = items.filter(differsFromFolder(context.desired, inventory));
+    reports.push(writeAndReport(context.desired, folder, { items, changed, skipped }, overwrite));
+  }
+  return reports;
+}
+
+async function listInventory({ client: { send }, selection }: Context): Promise<Inventory> {
+  // Vault's storage is recognized by its core/ directory, which may be above the selected keys.
+  const vaultPrefixes = selection.keyPrefixes.flatMap((prefix) =>
+    [...prefix.matchAll(/\//g)].map(({ index }) => `${prefix.slice(0, index)}/core/`),
+  );
+  const names = await getAll<string[]>(
+    send,
+    [...selection.keyPrefixes, ...vaultPrefixes].map((prefix) => `kv/${encodeKey(prefix)}?keys`),
+  );
+  return {
+    keys: [...new Set(names.flatMap((list = []) => list))].map((name) => ({ kind: "keys", name })),
+    objects: await listObjects(send, selection.kinds),
+    records: groupBy((await loadLedger(send, allShards)).records, idOf),
+  };
+}
+
+/** Reads the items that belong in a folder. The value of a key that is skipped by its name is never downloaded. */
+async function download(
+  { client, desired, selection }: Context,
+  folder: StackFolder,
+  { keys, objects, records }: Inventory,
+): Promise<{ items: LiveItem[]; skipped: Omission[] }> {
+  const declared = indexById(desired.items);
+  const ignore = createIgnoreRules(folder.ignore.text, keys.map(pathOf));
+  const skipped: Omission[] = [];
+
+  const belongsHere = (item: ItemRef): boolean => {
+    const destination = declared.get(idOf(item))?.folder ?? folderFor(desired.folders, item)?.id;
+    const isListed = ignore.isListed(pathOf(item)) || folder.ignoredIds.has(idOf(item));
+    return destination === folder.id && selection.includes(item) && !isReserved(item) && !isListed;
+  };
+  const accept = (item: ItemRef, reason: string | undefined): boolean => {
+    if (reason !== undefined) skipped.push({ path: pathOf(item), reason });
+    return reason === undefined;
+  };
+  const acceptByName = (item: ItemRef): boolean => {
+    const existing = declared.get(idOf(item));
+    if (existing) return accept(item, existing.file === undefined ? "set in consul:secretKeys" : undefined);
+    return accept(item, reasonToSkip(desired, ignore, item, records.get(idOf(item)) ?? []));
+  };
+  const acceptByValue = (item: LiveItem): boolean => {
+    const existing = declared.get(idOf(item));
+    // A file that refers to secrets is compared, but never overwritten.
+    if (existing?.secret) return true;
+
+    const isRecordedSecret = records.get(idOf(item))?.some(({ secret }) => secret) ?? false;
+    if (isRecordedSecret || containsKnownSecret(textOfItem(storablePart(item)), desired.secrets)) {
+      return accept(item, "contains a Pulumi secret");
+    }
+
+    const isWanted = existing !== undefined || (ignore.isIncluded(pathOf(item)) && item.name !== item.queryId);
+    return isWanted || accept(item, runtimeStateReason(item));
+  };
+
+  const names = keys
+    .filter(belongsHere)
+    .filter(acceptByName)
+    .map(({ name }) => name);
+  showProgress(`downloading keys: ${names.length}`, true);
+  const items = [...(await getKeys(client.send, names)), ...objects.filter(belongsHere).filter(acceptByName)];
+  return { items: items.filter(acceptByValue), skipped };
+}
+
+function reasonToSkip(
+  desired: DesiredState,
+  ignore: IgnoreRules,
+  item: ItemRef,
+  records: readonly LedgerRecord[],
+): string | undefined {
+  const otherFolder = desired.elsewhere.get(idOf(item));
+  if (otherFolder !== undefined) return `declared in ${otherFolder}`;
+
+  const other = records.find(({ owner, moved }) => owner !== desired.owner && !moved);
+  if (other && !ignore.isIncluded(pathOf(item))) return `managed by stack ${other.owner}`;
+  return ignore.reasonFor(pathOf(item)) ?? invalidKeyReason(item);
+}
+
+/** Compares as a sync does, so that a file is not rewritten only because Consul normalized it. */
+function differsFromFolder(desired: DesiredState, { records }: Inventory): (live: LiveItem) => boolean {
+  const declaredById = indexById(desired.items);
+  return (live) => {
+    const declared = declaredById.get(idOf(live));
+    const record = records.get(idOf(live))?.find(({ owner }) => owner === desired.owner);
+    return !declared || !isInSync(declared, live, record);
+  };
+}
+
+function intentionsOf({ kind, value }: Item): Json[] {
+  return (kind === "entries" ? ((value as Json).Sources as Json[] | undefined) : undefined) ?? [];
+}
+
+/** Removes a query's token, and the metadata of legacy intentions, which Consul returns but does not accept. */
+function storablePart(item: Item): Item {
+  const Sources = intentionsOf(item).map((source) => omit(source, "LegacyMeta"));
+  if (Sources.length > 0) return { ...item, value: { ...(item.value as Json), Sources } };
+  return item.kind === "queries" ? { ...item, value: omit(item.value as Json, "Token") } : item;
+}
+
+/** The parts of an item that a folder does not store. */
+function omittedParts(item: LiveItem): Omission[] {
+  const path = pathOf(item);
+  if (intentionsOf(item).some(({ LegacyMeta }) => LegacyMeta)) {
+    return [{ path, reason: "LegacyMeta (also lost on update)" }];
+  }
+  if (item.flags !== undefined && item.flags !== "0") return [{ path, reason: `flags ${item.flags}` }];
+  return item.kind === "queries" && (item.value as Json).Token ? [{ path, reason: "Token" }] : [];
+}
+
+interface Pulled {
+  readonly items: readonly LiveItem[];
+  /** The items that the folder lacks or declares differently. */
+  readonly changed: readonly LiveItem[];
+  readonly skipped: readonly Omission[];
+}
+
+function writeAndReport(
+  { stack }: DesiredState,
+  folder: StackFolder,
+  { items, changed, skipped }: Pulled,
+  overwrite: boolean,
+): Report {
+  const { directory } = folder;
+  const written = writeFolder(directory, folder.items, changed.map(storablePart), overwrite);
+
+  const pulledIds = new Set(items.map(idOf));
+  const files = readFolder(directory).items.filter((item) => pulledIds.has(idOf(item)));
+  const gitIgnored = findGitIgnored(
+    directory,
+    files.map(({ file }) => file),
+  );
+  const secrets = files.filter(looksSecret).map(pathOf);
+  const omitted = items.flatMap(omittedParts);
+
+  const lines = [
+    `${stack}: pulled into ${directory}: ${written.added.length} added, ${written.changed.length} changed`,
+    ...[...groupBy(skipped, ({ reason }) => reason)].flatMap(([reason, group]) =>
+      formatSection(
+        `Skipped, ${reason}:`,
+        group.map(({ path }) => path),
+      ),
+    ),
+    ...formatSection(
+      "Not stored in the folder, so a renamed or recreated item will lack these:",
+      omitted.map(({ path, reason }) => `${path}: ${reason}`),
+    ),
+    ...formatSection("These may contain secrets. Before you commit them, see Secrets in docs/contents.md:", secrets),
+    ...formatSection(
+      overwrite
+        ? "These files differ from Consul. Edit them yourself, because they refer to secrets or declare other items:"
+        : "These files differ from Consul and were not changed. Use --overwrite to replace them:",
+      written.different,
+    ),
+    ...formatSection("These names are too long for a file:", written.unnamed),
+    ...formatSection(`Each of these files is ${gitIgnoredMessage}:`, gitIgnored),
+  ];
+  if (folder.id !== mainFolder && !folder.app && folder.items.length === 0) {
+    lines.push(`To manage this folder, set consul:contents: ${relative(".", directory)} in Pulumi.${stack}.yaml.`);
+  }
+
+  const isComplete = written.different.length + written.unnamed.length + gitIgnored.length === 0;
+  return {
+    status: isComplete ? 0 : 1,
+    lines,
+    json: { stack, folder: directory, ...written, secrets, skipped, omitted, gitIgnored },
+  };
+}

@@ -1,0 +1,95 @@
+import type { Settings } from "../../../settings";
+import type { Expiry } from "../../../stacks/expiry";
+
+/** A maintenance task that is due. Printed by `due --json`. */
+export interface DueItem {
+  readonly what: string;
+  /** "up" if an unattended `pulumi up` handles it, "person" if an operator has to change settings or supervise. */
+  readonly by: "up" | "person";
+  /** The action to take. */
+  readonly remedy: string;
+}
+
+/** The outputs of the last `pulumi up` that determine what is due. */
+export interface MaintenanceOutputs {
+  readonly expiry: Expiry;
+  readonly consulVersion: string;
+}
+
+type DueSettings = Pick<Settings, "version" | "certificates" | "gossip" | "servers" | "serversStack">;
+
+const dayMs = 86_400_000;
+
+/** Lists the maintenance that is due at a given time. */
+export function listDueItems(settings: DueSettings, outputs: MaintenanceOutputs, now: Date): DueItem[] {
+  const { certificates, gossip, servers, serversStack } = settings;
+  const items = listDueUpgrades(settings.version, outputs.consulVersion);
+
+  // Certificates and keys are rotated by whoever manages the servers.
+  if (serversStack !== undefined || servers?.platform === "existing") return items;
+
+  const { serverCertificate, gossipKey, ca } = outputs.expiry;
+  const isWithinDays = (date: string, days: number) => now.getTime() >= Date.parse(date) - days * dayMs;
+
+  if (isWithinDays(serverCertificate, certificates.renewDays)) {
+    items.push({
+      what: `a server certificate expires on ${serverCertificate}`,
+      by: "up",
+      remedy: "`pulumi up` renews it",
+    });
+  }
+
+  // The CA is due once a newly issued server certificate would outlive it.
+  const caStep = describeNextStep(getNextCaSettings(settings));
+  if (isWithinDays(ca, certificates.serverDays)) {
+    items.push({ what: `the certificate authority expires on ${ca}`, by: "person", remedy: caStep });
+  } else if (certificates.caAlsoTrusted.length > 0) {
+    items.push({ what: "a CA rotation is in progress", by: "person", remedy: caStep });
+  }
+
+  const gossipStep = describeNextStep(getNextGossipSettings(settings));
+  if (gossip.alsoAccepted.length > 0) {
+    items.push({ what: "a gossip key rotation is in progress", by: "person", remedy: gossipStep });
+  } else if (isWithinDays(gossipKey, 0)) {
+    items.push({ what: `the gossip key was due for rotation on ${gossipKey}`, by: "person", remedy: gossipStep });
+  }
+
+  return items;
+}
+
+/** A patch upgrade runs unattended, because merging it counts as approval. Other version changes need supervision. */
+function listDueUpgrades(desiredVersion: string, deployedVersion: string): DueItem[] {
+  if (desiredVersion === deployedVersion) return [];
+
+  const what = `Consul ${desiredVersion} is configured, but ${deployedVersion} is deployed`;
+  if (isPatchUpgrade(desiredVersion, deployedVersion)) return [{ what, by: "up", remedy: "`pulumi up` installs it" }];
+  return [{ what, by: "person", remedy: "deploy it manually and monitor the rollout" }];
+}
+
+/** Whether the desired version is a later patch release of the deployed minor version. */
+export function isPatchUpgrade(desiredVersion: string, deployedVersion: string): boolean {
+  const [major, minor, patch = 0] = desiredVersion.split(".").map(Number);
+  const [deployedMajor, deployedMinor, deployedPatch = 0] = deployedVersion.split(".").map(Number);
+  return major === deployedMajor && minor === deployedMinor && patch > deployedPatch;
+}
+
+/** A rotation has three steps: trust the new generation, switch to it, and remove the old one (docs/change.md). */
+function getNextCaSettings({ certificates }: DueSettings): string {
+  const current = certificates.caGeneration;
+  const [other] = certificates.caAlsoTrusted;
+  if (other === undefined) return `certificates: { caGeneration: ${current}, caAlsoTrusted: [${current + 1}] }`;
+  if (other > current) return `certificates: { caGeneration: ${other}, caAlsoTrusted: [${current}] }`;
+  return `certificates: { caGeneration: ${current} }`;
+}
+
+function getNextGossipSettings({ gossip }: DueSettings): string {
+  const current = gossip.generation;
+  const [other] = gossip.alsoAccepted;
+  if (other === undefined) return `gossip: { generation: ${current}, alsoAccepted: [${current + 1}] }`;
+  if (other > current) return `gossip: { generation: ${other}, alsoAccepted: [${current}] }`;
+  return `gossip: { generation: ${current} }`;
+}
+
+function describeNextStep(settings: string): string {
+  return `the next step is to set ${settings} (docs/change.md)`;
+}

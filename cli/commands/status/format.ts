@@ -1,0 +1,120 @@
+import { styleText } from "util";
+import { formatTable } from "../../framework/output";
+import type { Expiration, ServerStatus, SnapshotStatus, Status } from "./evaluate";
+import { formatOrphanedInstances } from "./orphaned-instances";
+
+type Style = "green" | "red" | "bold";
+
+/** Formats a status for a terminal. The summary is repeated at the end, because long output scrolls. */
+export function formatStatus(status: Status, useColor = false): string {
+  const applyStyle = (style: Style, text: string) =>
+    useColor ? styleText(style, text, { validateStream: false }) : text;
+  const formatSection = (title: string, lines: readonly string[]) =>
+    lines.length === 0 ? [] : ["", applyStyle("bold", title), ...lines];
+
+  const summary = applyStyle(status.ok ? "green" : "red", formatSummary(status));
+  const orphanedInstances = "abandoned" in status.agents ? status.agents.abandoned : [];
+
+  return [
+    summary,
+    ...formatSection("Servers", formatServers(status.servers)),
+    "",
+    ...formatOverview(status),
+    ...formatSection("Problems", status.problems.map(toBullet)),
+    ...formatSection("To do", status.toDo.map(toBullet)),
+    ...formatSection(
+      "Orphaned service instances (no token can deregister them)",
+      formatOrphanedInstances(orphanedInstances),
+    ),
+    "",
+    summary,
+    "",
+  ].join("\n");
+}
+
+function formatSummary({ stack, component, datacenter, ok, problems }: Status): string {
+  const name = component === undefined ? stack : `${stack}, ${component}`;
+  const problemCount = problems.length === 1 ? "1 problem" : `${problems.length} problems`;
+  const health = ok ? "healthy" : `UNHEALTHY, ${problemCount}`;
+  return `${name} (datacenter ${datacenter}): ${health}`;
+}
+
+function formatServers(servers: readonly ServerStatus[]): string[] {
+  const header = ["NAME", "HOST", "STATE", "ROLE", "VERSION", "CERTIFICATE", "DISK FREE", "SAFE TO STOP"];
+  const warnings = servers
+    .filter((server) => isRunning(server) && !server.mayGoDown.ok)
+    .map(({ name, mayGoDown }) => `${name} is not safe to stop: ${mayGoDown.reasons.join("; ")}`);
+
+  return [...formatTable([header, ...servers.map(formatServerRow)]), ...warnings];
+}
+
+function formatServerRow(server: ServerStatus): string[] {
+  const { name, id, state, role, version, certificate, diskFree } = server;
+  return [
+    name,
+    id,
+    state,
+    role,
+    version ?? "?",
+    certificate ? `${certificate.daysLeft} days` : "?",
+    diskFree === undefined ? "?" : `${Math.round(diskFree * 100)}%`,
+    formatSafeToStop(server),
+  ];
+}
+
+function formatSafeToStop(server: ServerStatus): string {
+  if (!isRunning(server)) return "already down";
+  return server.mayGoDown.ok ? "yes" : "no";
+}
+
+function isRunning({ state }: ServerStatus): boolean {
+  return state === "Running";
+}
+
+function formatOverview(status: Status): string[] {
+  return formatTable([
+    ["Leader", status.leader ?? "none"],
+    ["Voters", formatVoters(status)],
+    ["Agents", formatAgents(status.agents)],
+    ["Snapshot", formatSnapshot(status.snapshots)],
+    ...status.keys.map((key) => [capitalize(key.what), formatExpiration(key)]),
+  ]);
+}
+
+function formatVoters({ voters, servers }: Status): string {
+  const downVoters = servers.filter((server) => !isRunning(server) && ["leader", "voter"].includes(server.role));
+  const count = `${voters} of ${servers.length}`;
+  return downVoters.length === 0 ? count : `${count} (${downVoters.length} down)`;
+}
+
+function formatAgents(agents: Status["agents"]): string {
+  if ("problem" in agents) return "unknown";
+
+  const { members, failed, otherVersion, earlierTrust } = agents;
+  const outdated = new Set([...otherVersion.map(({ name }) => name), ...earlierTrust]);
+  return `${members} total, ${failed.length} unreachable, ${outdated.size} outdated`;
+}
+
+function formatSnapshot(snapshots: SnapshotStatus | undefined): string {
+  if (!snapshots) return "not configured (consul:backups)";
+
+  const { last, ageHours, bytes, copy } = snapshots;
+  if (last === undefined) return "none yet";
+
+  const details = [last, `${ageHours ?? "?"} hours ago`];
+  if (bytes !== undefined) details.push(`${Math.ceil(bytes / 1024)} KiB`);
+  details.push(copy === undefined ? "no bucket configured" : `uploaded to ${copy}`);
+  return details.join(", ");
+}
+
+function formatExpiration({ daysLeft, expires }: Expiration): string {
+  return `${daysLeft} days left (${expires.slice(0, 10)})`;
+}
+
+function toBullet(text: string): string {
+  return `- ${text}`;
+}
+
+function capitalize(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}

@@ -1,0 +1,171 @@
+import { Command, parseView, probeQuorum } from "../../../lib/consul/commands";
+import { buildTrustPattern } from "../../../lib/consul/config";
+import { getSamples, Server } from "../../../lib/consul/quorum";
+import { parseLabeledLines } from "../../../lib/consul/without-token";
+import { CommandResult, Host } from "../../../lib/transport/transport";
+import type { ServerTransport } from "../../deployment/server-transport";
+import type { Stack } from "../../deployment/stack";
+import { OrphanedInstance, parseOrphanedInstances } from "./orphaned-instances";
+
+/** What a server reports about itself. Values that it could not determine are undefined. */
+export interface ServerFacts {
+  readonly version?: string | undefined;
+  /** Expiry of the certificate that the server presents. */
+  readonly certificateExpires?: Date | undefined;
+  /** The file system of the data directory, in KiB. */
+  readonly disk?: { readonly size: number; readonly free: number } | undefined;
+  /** Consul's systemd units that have failed. */
+  readonly failedUnits: readonly string[];
+  /** Start time of the newest snapshot on the server's disk. */
+  readonly snapshotTaken?: Date | undefined;
+  /** The last snapshot that reached all of its destinations, as recorded in the KV store. */
+  readonly snapshot?: { readonly at: Date; readonly everyHours: number; readonly bytes: number } | undefined;
+}
+
+/** The client agents as seen by a server. Each list has at most 25 entries. Printed by `status --json`. */
+export interface AgentSummary {
+  readonly members: number;
+  readonly failed: readonly string[];
+  /** Agents that do not run the desired Consul version. */
+  readonly otherVersion: readonly { readonly name: string; readonly version: string }[];
+  /** Agents that were started with an outdated gossip key, token or CA. */
+  readonly earlierTrust: readonly string[];
+  /** Services that only an operator's token or the anonymous token may write. */
+  readonly withoutToken: readonly string[];
+  /** The instances of those services. */
+  readonly abandoned: readonly OrphanedInstance[];
+}
+
+export interface QueriedServer extends Server {
+  readonly host: Host;
+  readonly facts: ServerFacts | undefined;
+}
+
+/** The raw data from which the status of a deployment is evaluated. */
+export interface QueryResults {
+  readonly servers: readonly QueriedServer[];
+  readonly agents: AgentSummary | { readonly problem: string };
+}
+
+/**
+ * Queries the servers of a stack. Read-only.
+ * @throws if the servers cannot be listed, for example because of missing credentials or an unreachable cluster
+ */
+export async function queryServers(stack: Stack, transport: ServerTransport): Promise<QueryResults> {
+  const hosts = await transport.list();
+  const runningHosts = hosts.filter(({ status }) => status === "Running");
+
+  const { dataDir, snapshotDir, unitPattern } = transport.layout;
+  const command: Command = [
+    ...probeQuorum(),
+    { script: "diagnostics/status.sh", args: [dataDir, snapshotDir, unitPattern] },
+  ];
+  const results = await transport.run(runningHosts, command);
+  const servers = hosts.map((host) => parseServerResult(host, results.get(host.id)));
+
+  return { servers, agents: await queryAgents(stack, transport, servers) };
+}
+
+/** Gets the agent summary from the first server that responds. */
+async function queryAgents(
+  { settings, outputs }: Stack,
+  transport: ServerTransport,
+  servers: readonly QueriedServer[],
+): Promise<QueryResults["agents"]> {
+  const command: Command = [
+    { script: "diagnostics/agents.sh", args: [settings.version] },
+    { script: "scripts/outdated-nodes.sh", args: [buildTrustPattern(outputs.caCertificate, outputs)] },
+    { script: "scripts/without-token.sh", args: [] },
+  ];
+
+  // Try the leader first, because followers forward their requests to it.
+  const responsiveServers = servers
+    .filter(({ facts }) => facts?.version !== undefined)
+    .sort((a, b) => Number(isLeader(b)) - Number(isLeader(a)));
+
+  let problem = "no server is reachable";
+  for (const { host } of responsiveServers) {
+    const result = (await transport.run([host], command)).get(host.id);
+    if (result && "output" in result) return parseAgentSummary(result.output, transport.names);
+    problem = `${host.name}: ${result?.problem ?? "no response"}`;
+  }
+  return { problem };
+}
+
+function isLeader({ view }: Server): boolean {
+  return getSamples(view).at(-1)?.self?.state === "Leader";
+}
+
+function parseServerResult(host: Host, result: CommandResult | undefined): QueriedServer {
+  const { name } = host;
+  if (!result || !("output" in result)) return { name, host, view: result, facts: undefined };
+
+  const lines = result.output.trim().split("\n");
+  const quorumSamples = lines.filter((line) => line.startsWith("{")).join("\n");
+  return { name, host, view: parseView(quorumSamples), facts: parseServerFacts(lines) };
+}
+
+/** Parses the output of status.sh, in which each line is a key followed by its value. */
+export function parseServerFacts(lines: readonly string[]): ServerFacts {
+  const getValues = (key: string) =>
+    lines.filter((line) => line.startsWith(`${key} `)).map((line) => line.slice(key.length + 1));
+  const [size, free] = (getValues("disk")[0] ?? "").split(" ").map(Number);
+
+  return {
+    version: getValues("version")[0],
+    certificateExpires: parseDate(getValues("certificate")[0]),
+    disk: size === undefined || free === undefined ? undefined : { size, free },
+    failedUnits: getValues("failed"),
+    snapshotTaken: parseSnapshotTime(getValues("snapshot")[0] ?? ""),
+    snapshot: parseSnapshotMetrics(getValues("metrics")[0] ?? ""),
+  };
+}
+
+/** The name of a snapshot file starts with a timestamp such as 20270601T023000Z. */
+function parseSnapshotTime(fileName: string): Date | undefined {
+  const match = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z/.exec(fileName);
+  if (!match) return undefined;
+
+  const date = match.slice(1, 4).join("-");
+  const time = match.slice(4).join(":");
+  return parseDate(`${date}T${time}Z`);
+}
+
+function parseSnapshotMetrics(metrics: string): ServerFacts["snapshot"] {
+  const getMetric = (name: string) => Number(new RegExp(`consul_snapshot_${name} (\\d+)`).exec(metrics)?.[1] ?? NaN);
+  const lastSuccess = getMetric("last_success_timestamp_seconds");
+  if (Number.isNaN(lastSuccess)) return undefined;
+
+  return {
+    at: new Date(lastSuccess * 1000),
+    everyHours: getMetric("interval_seconds") / 3600,
+    bytes: getMetric("size_bytes"),
+  };
+}
+
+function parseDate(text: string | undefined): Date | undefined {
+  const date = new Date(text ?? "");
+  return Number.isNaN(date.getTime()) ? undefined : date;
+}
+
+/**
+ * Parses the combined output of agents.sh, outdated-nodes.sh and without-token.sh. outdated-nodes.sh prints bare node names, and the
+ * others print a key followed by its values.
+ */
+export function parseAgentSummary(output: string, serverNames: readonly string[]): AgentSummary {
+  const rows = output
+    .trim()
+    .split("\n")
+    .map((line) => line.split(" "));
+  const getRows = (key: string) => rows.filter((row) => row.length > 1 && row[0] === key);
+  const outdatedNodes = rows.filter((row) => row.length === 1).flat();
+
+  return {
+    members: Number(getRows("members")[0]?.[1] ?? 0),
+    failed: getRows("failed").map(([, name = ""]) => name),
+    otherVersion: getRows("version").map(([, name = "", version = ""]) => ({ name, version })),
+    earlierTrust: outdatedNodes.filter((name) => name !== "" && !serverNames.includes(name)),
+    withoutToken: parseLabeledLines("without-token", output),
+    abandoned: parseOrphanedInstances(output),
+  };
+}

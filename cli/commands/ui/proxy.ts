@@ -1,0 +1,132 @@
+import { Agent, createServer, IncomingMessage, request, Server, ServerResponse } from "http";
+import type { AddressInfo } from "net";
+import { Duplex } from "stream";
+import { pipeline } from "stream/promises";
+import type { UiRoute } from "./routes";
+
+/** A plain HTTP proxy to the servers that listens on loopback, so that the browser need not trust the stack's CA. */
+export interface UiProxy {
+  readonly url: string;
+  /** Returns the route of the last successful connection. */
+  getCurrentRoute(): UiRoute;
+  /** Sends a GET request to the servers. */
+  get(path: string): Promise<ProxyResponse>;
+  close(): void;
+}
+
+interface ProxyResponse {
+  readonly status: number;
+  readonly text: string;
+}
+
+/** An HTTP agent that connects through the last working route and fails over to the others. */
+class FailoverAgent extends Agent {
+  currentRoute: UiRoute;
+
+  constructor(private readonly routes: readonly [UiRoute, ...UiRoute[]]) {
+    super({ keepAlive: true });
+    [this.currentRoute] = routes;
+  }
+
+  override createConnection(_options: unknown, callback?: (error: Error | null, socket: Duplex) => void): undefined {
+    this.connect().then(
+      (socket) => callback?.(null, socket),
+      (error: unknown) => callback?.(error as Error, undefined as never),
+    );
+  }
+
+  private async connect(): Promise<Duplex> {
+    const fallbacks = this.routes.filter((route) => route !== this.currentRoute);
+    const errors: string[] = [];
+
+    for (const route of [this.currentRoute, ...fallbacks]) {
+      try {
+        const socket = await route.connect();
+        this.currentRoute = route;
+        return socket;
+      } catch (error) {
+        errors.push(`${route.description}: ${(error as Error).message}`);
+      }
+    }
+    throw new Error(`cannot connect to any server\n${errors.join("\n")}`);
+  }
+}
+
+/**
+ * Starts the proxy on 127.0.0.1.
+ * @param port 0 selects any free port
+ * @throws if the port is in use
+ */
+export async function startProxy(routes: readonly [UiRoute, ...UiRoute[]], port: number): Promise<UiProxy> {
+  const agent = new FailoverAgent(routes);
+  const server = createServer((incoming, response) => void forwardRequest(incoming, response, agent, allowedHosts));
+  await listen(server, port);
+
+  const { port: boundPort } = server.address() as AddressInfo;
+  const allowedHosts = [`127.0.0.1:${boundPort}`, `localhost:${boundPort}`];
+
+  return {
+    url: `http://127.0.0.1:${boundPort}/ui/`,
+    getCurrentRoute: () => agent.currentRoute,
+    get: (path) => sendGet(agent, path),
+    close: () => {
+      server.close();
+      server.closeAllConnections();
+      agent.destroy();
+      for (const route of routes) route.close?.();
+    },
+  };
+}
+
+function listen(server: Server, port: number): Promise<void> {
+  return new Promise((resolve, reject) => {
+    server.once("error", ({ code, message }: NodeJS.ErrnoException) => {
+      const reason = code === "EADDRINUSE" ? `port ${port} is already in use: choose another with --port` : message;
+      reject(new Error(reason));
+    });
+    server.listen(port, "127.0.0.1", resolve);
+  });
+}
+
+function sendGet(agent: Agent, path: string): Promise<ProxyResponse> {
+  return new Promise((resolve, reject) => {
+    const upstreamRequest = request({ agent, path }, (response) => {
+      let text = "";
+      response.on("data", (chunk: Buffer) => (text += chunk.toString()));
+      response.on("end", () => resolve({ status: response.statusCode ?? 0, text }));
+    });
+    upstreamRequest.on("error", reject).end();
+  });
+}
+
+async function forwardRequest(
+  incoming: IncomingMessage,
+  response: ServerResponse,
+  agent: Agent,
+  allowedHosts: readonly string[],
+): Promise<void> {
+  // Keep other websites from reaching Consul through DNS rebinding or cross-origin requests.
+  const { host = "", origin, ...headers } = incoming.headers;
+  const isAllowedOrigin = origin === undefined || allowedHosts.some((allowed) => origin === `http://${allowed}`);
+  if (!allowedHosts.includes(host) || !isAllowedOrigin) {
+    response.writeHead(403).end("forbidden: this proxy only accepts requests from the Consul UI that it serves\n");
+    return;
+  }
+
+  const { method, url: path } = incoming;
+  const upstreamRequest = request({ agent, method, path, headers: { ...headers, host: "localhost" } });
+  response.once("close", () => upstreamRequest.destroy());
+
+  try {
+    const pendingResponse = new Promise<IncomingMessage>((resolve, reject) => {
+      upstreamRequest.once("response", resolve).on("error", reject);
+    });
+    const [, upstreamResponse] = await Promise.all([pipeline(incoming, upstreamRequest), pendingResponse]);
+
+    response.writeHead(upstreamResponse.statusCode ?? 502, upstreamResponse.headers);
+    await pipeline(upstreamResponse, response);
+  } catch (error) {
+    if (response.headersSent) response.destroy();
+    else response.writeHead(502, { "content-type": "text/plain" }).end(`${(error as Error).message}\n`);
+  }
+}

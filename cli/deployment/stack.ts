@@ -1,0 +1,207 @@
+import * as pulumi from "@pulumi/pulumi";
+import { execFile } from "child_process";
+import { existsSync } from "fs";
+import { join } from "path";
+import { promisify } from "util";
+import { CloudConfig } from "../../lib/alicloud/config";
+import { loadCloudConfig, loadSettings, parseSettings, PlainSettings } from "../../settings";
+import type { Expiry } from "../../stacks/expiry";
+import { outputsVersion } from "../../stacks/outputs";
+import { readRunState } from "../local-cluster/cluster-directory";
+import { LocalProviders } from "../local-cluster/providers";
+import { runProgram } from "../mocks/run-program";
+import { packaged, projectDir } from "../project/paths";
+import {
+  hasStackFile,
+  loadPlaintextConfig,
+  parseConfigValue,
+  readProject,
+  stackConfig,
+  withoutContents,
+} from "../project/stack-file";
+import { ClusterComponent, findClusterComponents, getStackOutputs, parseState } from "./state";
+
+/** A stack's settings, and the outputs of its last `pulumi up`. */
+export interface Stack {
+  readonly name: string;
+  /** The name of the Pulumi project. */
+  readonly project: string;
+  readonly settings: PlainSettings;
+  readonly cloud: CloudConfig;
+  readonly outputs: StackOutputs;
+  /** The run directory of a local cluster. Undefined for a deployed stack. */
+  readonly directory: string | undefined;
+  /** Name of the `ConsulCluster`, if the stack runs a user's own Pulumi program. */
+  readonly component?: string;
+}
+
+/** The outputs that the commands use. The gossip keys and tokens are secret. */
+export interface StackOutputs {
+  readonly caCertificate: string;
+  readonly gossipKeys: readonly [string, ...string[]];
+  readonly agentToken: string;
+  readonly managementToken: string;
+  readonly expiry: Expiry;
+}
+
+export interface StackOptions {
+  /** The run directory of a local cluster. Defaults to `.local/cluster-<stack>`. */
+  readonly dir?: string | undefined;
+  /** Overrides of the stack file's settings, for a local cluster. */
+  readonly config?: Readonly<Record<string, string>>;
+  /** Selects a `ConsulCluster` if the program has several. */
+  readonly component?: string | undefined;
+}
+
+/** A deployed cluster with all outputs defined in stacks/outputs.ts. Contains secrets. */
+export interface Deployment extends Pick<Stack, "project" | "settings" | "cloud" | "component"> {
+  readonly outputs: Readonly<Record<string, unknown>>;
+}
+
+/** The exported state of a large program can be hundreds of megabytes. */
+const maxPulumiOutputBytes = 512 << 20;
+
+/**
+ * Reads a stack's settings and outputs. A deployed stack is read through the Pulumi CLI, which alone can decrypt its
+ * secrets. A local cluster is read from its run directory.
+ * @param stackRef a stack name, which may be fully qualified
+ * @throws if the stack does not exist or is not deployed, its settings are invalid, or the Pulumi CLI is missing
+ */
+export async function readStack(stackRef: string, options: StackOptions = {}): Promise<Stack> {
+  const name = stackRef.split("/").at(-1) ?? "";
+
+  // A user's own program defines its settings in code and may have no stack file.
+  const config = packaged && !hasStackFile(name) ? {} : stackConfig(name);
+  const servers = parseConfigValue(config, "consul:servers") as { platform?: string } | undefined;
+  if (servers?.platform === "local") return readLocalStack(name, options);
+
+  const { outputs, ...deployment } = await readDeployment(stackRef, options.component);
+  return { name, ...deployment, outputs: outputs as unknown as StackOutputs, directory: undefined };
+}
+
+/**
+ * Reads the settings and outputs of a cluster deployed by this program, or by a user's own program. In that case the
+ * settings come from the Pulumi state, where `ConsulCluster` records them.
+ * @param componentName selects a `ConsulCluster` if the program has several
+ */
+export async function readDeployment(stackRef: string, componentName?: string): Promise<Deployment> {
+  await loadPulumiConfig(stackRef);
+  const state = parseState(await runPulumi("stack", "export", "--show-secrets", "--stack", stackRef));
+  const project = state[0]?.urn.split("::")[1] ?? "";
+
+  const components = findClusterComponents(state);
+  if (components.length > 0) {
+    return { project, ...readComponent(stackRef, selectComponent(stackRef, components, componentName)) };
+  }
+
+  const outputs = getStackOutputs(state);
+  if (state.length > 1 && outputs.outputsVersion === undefined) {
+    throw new Error(
+      `${stackRef} does not contain a Consul cluster: it has no ConsulCluster resource and no "outputsVersion" output`,
+    );
+  }
+  if (componentName !== undefined) throw new Error(`${stackRef} has no ConsulCluster resource: omit --component`);
+
+  checkOutputsVersion(stackRef, outputs);
+  return { project, settings: loadSettings(), cloud: loadCloudConfig(), outputs };
+}
+
+/** Sets the Pulumi config of this process to that of the stack. */
+async function loadPulumiConfig(stackRef: string): Promise<void> {
+  const json = await runPulumi("config", "--json", "--show-secrets", "--stack", stackRef);
+  const entries = JSON.parse(json) as Record<string, { value?: string }>;
+
+  const config: Record<string, string> = { ...readProject().config };
+  for (const [key, { value }] of Object.entries(entries)) {
+    if (value === undefined) continue;
+    // Pulumi may omit the namespace from the project's own keys.
+    config[key.includes(":") ? key : `consul:${key}`] = value;
+  }
+  pulumi.runtime.setAllConfig(config);
+}
+
+function selectComponent(
+  stackRef: string,
+  components: readonly ClusterComponent[],
+  componentName: string | undefined,
+): ClusterComponent {
+  const available = components.map(({ name }) => name).join(", ");
+  const [match, ...otherMatches] = components.filter(
+    ({ name }) => componentName === undefined || name === componentName,
+  );
+
+  if (match === undefined) {
+    throw new Error(`${stackRef} has no ConsulCluster named ${componentName} (available: ${available})`);
+  }
+  if (otherMatches.length > 0) {
+    throw new Error(`${stackRef} has multiple clusters (${available}): select one, such as --component ${match.name}`);
+  }
+  return match;
+}
+
+function readComponent(stackRef: string, { name, outputs, cloud }: ClusterComponent): Omit<Deployment, "project"> {
+  checkOutputsVersion(stackRef, outputs);
+  if (outputs.settings === undefined) throw createReleaseMismatchError(stackRef);
+
+  const region = pulumi.runtime.allConfig()["alicloud:region"];
+  const settings = parseSettings(outputs.settings as Readonly<Record<string, unknown>>, undefined, region);
+  return { settings, cloud: loadCloudConfig(cloud), outputs, component: name };
+}
+
+function checkOutputsVersion(stackRef: string, outputs: Deployment["outputs"]): void {
+  if (outputs.outputsVersion === undefined) {
+    throw new Error(`the stack is not deployed: run \`pulumi up -s ${stackRef}\` first`);
+  }
+  if (outputs.outputsVersion !== outputsVersion) throw createReleaseMismatchError(stackRef);
+}
+
+function createReleaseMismatchError(stackRef: string): Error {
+  return new Error(
+    `${stackRef} was deployed by a different release of this program: run \`pulumi up -s ${stackRef}\` first`,
+  );
+}
+
+async function readLocalStack(name: string, { dir, config: overrides = {} }: StackOptions): Promise<Stack> {
+  const directory = dir ?? join(projectDir, ".local", `cluster-${name}`);
+  const stateFile = join(directory, "state.json");
+  if (!existsSync(stateFile)) {
+    throw new Error(`no local cluster found in ${directory}: start one with npm start -- --stack ${name}`);
+  }
+
+  const runningVersion = readRunState(directory)?.version;
+  const versionConfig: Record<string, string> =
+    runningVersion === undefined ? {} : { "consul:version": runningVersion };
+  const config = { ...loadPlaintextConfig(name), ...versionConfig, ...overrides };
+
+  // Only the outputs are needed, so a missing or invalid contents folder must not fail the run.
+  // The state is not saved: this run may renew a certificate that the running nodes never receive.
+  const run = await runProgram(name, withoutContents(config), new LocalProviders(stateFile));
+  pulumi.runtime.setAllConfig(config);
+
+  const keys: (keyof StackOutputs)[] = ["gossipKeys", "agentToken", "managementToken", "caCertificate", "expiry"];
+  const outputs = Object.fromEntries(keys.map((key) => [key, run.outputs[key]?.value])) as unknown as StackOutputs;
+  return { name, project: readProject().name, settings: loadSettings(), cloud: loadCloudConfig(), outputs, directory };
+}
+
+/**
+ * Runs the Pulumi CLI in the project directory.
+ * @returns its standard output, which may contain secrets
+ * @throws with the CLI's error message
+ */
+export async function runPulumi(...args: string[]): Promise<string> {
+  const env = { ...process.env, PULUMI_SKIP_UPDATE_CHECK: "true" };
+  const options = { cwd: projectDir, maxBuffer: maxPulumiOutputBytes, env };
+  try {
+    const { stdout } = await promisify(execFile)("pulumi", [...args, "--non-interactive"], options);
+    return stdout;
+  } catch (error) {
+    const { code, stderr = "", message } = error as NodeJS.ErrnoException & { stderr?: string };
+    if (code === "ENOENT") {
+      throw new Error("pulumi is not on PATH: install the Pulumi CLI to read a deployed stack", { cause: error });
+    }
+
+    const errorOutput = stderr.trim();
+    const errorLine = errorOutput.split("\n").find((line) => line.startsWith("error:"));
+    throw new Error(`pulumi ${args.slice(0, 2).join(" ")}: ${errorLine ?? (errorOutput || message)}`, { cause: error });
+  }
+}

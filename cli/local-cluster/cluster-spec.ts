@@ -1,0 +1,56 @@
+import { LocalNode } from "../../components/local/nodes";
+import type { AclObject } from "../../lib/consul/acl";
+import type { ConsulNode } from "../../lib/consul/node";
+import { runProgram } from "../mocks/run-program";
+import type { LocalProviders } from "./providers";
+
+/** The desired state of a local cluster, as declared by the Pulumi program. */
+export interface ClusterSpec {
+  readonly datacenter: string;
+  /** Servers first, then agents. */
+  readonly nodes: readonly ConsulNode[];
+  /** The cluster's ACL policies and tokens, without duplicates. */
+  readonly acl: readonly AclObject[];
+  readonly managementToken: string;
+  /** The token that all agents share. */
+  readonly agentToken: string;
+  /** PEM-encoded. */
+  readonly caCertificate: string;
+}
+
+interface LocalNodeInputs {
+  readonly node: ConsulNode;
+  readonly acl: readonly AclObject[];
+}
+
+/**
+ * Runs the Pulumi program with real keys and certificates, and saves them for the next run.
+ * @param config the stack's full configuration; structured values are JSON-encoded
+ * @throws if the settings are invalid or the program declares a resource that has no local provider
+ */
+export async function buildClusterSpec(
+  stack: string,
+  config: Readonly<Record<string, string>>,
+  providers: LocalProviders,
+): Promise<ClusterSpec> {
+  const { resources, outputs } = await runProgram(stack, config, providers);
+  providers.save();
+
+  const nodeInputs = resources
+    .filter(({ type }) => type === LocalNode.type)
+    .map(({ inputs }) => inputs as unknown as LocalNodeInputs);
+  const nodes = nodeInputs.map(({ node }) => node);
+  const servers = nodes.filter(({ role }) => role === "server");
+  const agents = nodes.filter(({ role }) => role === "agent");
+  const aclByFile = new Map(nodeInputs.flatMap(({ acl }) => acl).map((object) => [object.file, object]));
+
+  const getOutput = (name: string) => String(outputs[name]?.value);
+  return {
+    datacenter: getOutput("datacenter"),
+    nodes: [...servers, ...agents],
+    acl: [...aclByFile.values()],
+    managementToken: getOutput("managementToken"),
+    agentToken: getOutput("agentToken"),
+    caCertificate: getOutput("caCertificate"),
+  };
+}

@@ -1,0 +1,163 @@
+import { createHash } from "crypto";
+import { pinnedVersion } from "../../lib/consul/releases";
+import { formatTokenUuid } from "../../lib/consul/secrets";
+import { secretOutputs } from "../../stacks/outputs";
+import { stackConfig } from "../project/stack-file";
+import { validateCloudInputs } from "./cloud-validation";
+import { MockProviders, MockResourceResult, ProgramRun, runProgram } from "./run-program";
+import { unwrapSecrets } from "./secret-values";
+
+// Runs the Pulumi program offline with deterministic fake values, for `npm run preview`, `npm run expected` and tests.
+
+/**
+ * Mock providers that return the same fake values in every run. A resource type or function without a fixture is an
+ * error, so that a new one cannot go unnoticed.
+ */
+export class FixtureProviders implements MockProviders {
+  /** Every secret returned so far, both raw and in each encoding that the program derives from it. */
+  readonly secrets = new Set<string>();
+
+  /** @param stackOutputs the outputs returned for every StackReference */
+  constructor(private readonly stackOutputs: Readonly<Record<string, unknown>> = {}) {}
+
+  resource(args: Parameters<MockProviders["resource"]>[0]): MockResourceResult {
+    const { type, name } = args;
+    const inputs = args.inputs as Record<string, unknown>;
+    if (type.startsWith("alicloud:")) validateCloudInputs(name, unwrapSecrets(inputs) as Record<string, unknown>);
+
+    switch (type) {
+      case "random:index/randomPassword:RandomPassword": {
+        const length = Number(inputs.length);
+        const result = createHash("sha512").update(name).digest("hex").slice(0, length);
+        this.secrets.add(result);
+        this.secrets.add(Buffer.from(result, "hex").toString("base64"));
+        this.secrets.add(formatTokenUuid(result));
+        return { id: "none", state: { ...inputs, result } };
+      }
+      case "random:index/randomUuid7:RandomUuid7":
+        return { id: `${name}-id`, state: { ...inputs, result: "047a33a8-7800-7000-8000-000000000000" } };
+      case "tls:index/privateKey:PrivateKey": {
+        const privateKeyPem = `-----BEGIN FIXTURE KEY-----\n${name}\n-----END FIXTURE KEY-----\n`;
+        this.secrets.add(privateKeyPem);
+        return { id: `${name}-id`, state: { ...inputs, privateKeyPem } };
+      }
+      case "tls:index/certRequest:CertRequest":
+        return { id: `${name}-id`, state: { ...inputs, certRequestPem: fakePem("REQUEST", name) } };
+      case "tls:index/selfSignedCert:SelfSignedCert":
+      case "tls:index/locallySignedCert:LocallySignedCert": {
+        const dates = { validityStartTime: "2026-11-21T00:00:00Z", validityEndTime: "2126-11-19T00:00:00Z" };
+        return { id: `${name}-id`, state: { ...inputs, certPem: fakePem("CERTIFICATE", name), ...dates } };
+      }
+      case "pulumi:pulumi:StackReference": {
+        const secretOutputNames = [...secretOutputs];
+        return { id: name, state: { name, outputs: this.stackOutputs, secretOutputNames } };
+      }
+      case "pulumi:index:Stash":
+        return { id: `${name}-id`, state: inputs };
+      case "alicloud:ecs/ecsDisk:EcsDisk":
+        return { id: `d-${createHash("sha256").update(name).digest("hex").slice(0, 20)}`, state: inputs };
+      case "alicloud:ram/role:Role":
+        return {
+          id: `${name}-id`,
+          state: { ...inputs, arn: `acs:ram::1234567890123456:role/${String(inputs.roleName)}` },
+        };
+      case "kubernetes:core/v1:Service": {
+        const spec = { clusterIP: "10.96.0.53", ...(inputs.spec as object) };
+        return { id: `${name}-id`, state: { ...inputs, spec } };
+      }
+      case "kubernetes:core/v1:Secret": {
+        if (inputs.type !== "kubernetes.io/service-account-token") break;
+        const token = `fixture token of ${name}`;
+        this.secrets.add(token);
+        return { id: `${name}-id`, state: { ...inputs, data: fakeServiceAccountData(token) } };
+      }
+    }
+
+    if (/^(alicloud|kubernetes|pulumi:providers):/.test(type)) return { id: `${name}-id`, state: inputs };
+    throw new Error(`no fixture for resource type ${type} (${name})`);
+  }
+
+  call({ token }: Parameters<MockProviders["call"]>[0]): Record<string, unknown> {
+    if (token === "alicloud:cs/getClusterCredential:getClusterCredential") {
+      this.secrets.add("fixture kubeconfig");
+      return { kubeConfig: "fixture kubeconfig" };
+    }
+    throw new Error(`no fixture for the function ${token}`);
+  }
+}
+
+/** Returns the data that Kubernetes adds to a service account token Secret. */
+export function fakeServiceAccountData(token: string): Record<string, string> {
+  return {
+    token: Buffer.from(token).toString("base64"),
+    "ca.crt": Buffer.from(fakePem("CERTIFICATE", "cluster")).toString("base64"),
+  };
+}
+
+function fakePem(label: string, name: string): string {
+  return `-----BEGIN ${label}-----\n${name}\n-----END ${label}-----\n`;
+}
+
+/** Fake outputs of the prod stack. */
+export const prodOutputs: Readonly<Record<string, unknown>> = {
+  outputsVersion: 1,
+  environment: "prod",
+  datacenter: "aly-consul",
+  consulVersion: pinnedVersion,
+  consulImage: `hashicorp/consul:${pinnedVersion}`,
+  retryJoin: ["10.16.190.28", "10.16.190.40", "10.16.190.70"],
+  serverNames: ["consul-1", "consul-2", "consul-3"],
+  serverUrls: ["https://10.16.190.28:8501", "https://10.16.190.40:8501", "https://10.16.190.70:8501"],
+  caCertificate: fakePem("CERTIFICATE", "ca"),
+  gossipKey: "Zml4dHVyZSBnb3NzaXAga2V5IG9mIHRoZSBwcm9kIHM=",
+  gossipKeys: ["Zml4dHVyZSBnb3NzaXAga2V5IG9mIHRoZSBwcm9kIHM="],
+  agentToken: "f1c70e5a-0000-4000-8000-00000000a9e7",
+  managementToken: "f1c70e5a-0000-4000-8000-000000003a9a",
+  machineUserData: "",
+  appEnvironment: [],
+  dnsSnippet: "",
+  expiry: { ca: "2126-11-19T00:00:00Z", serverCertificate: "2126-11-21T00:00:00Z", gossipKey: "2126-11-21T00:00:00Z" },
+  daysLeft: { ca: 36_500, serverCertificate: 36_500, gossipKey: 36_500 },
+};
+
+/** Fake outputs of the prod-servers stack. Every agents-only stack uses them. */
+export const prodServersOutputs: Readonly<Record<string, unknown>> = {
+  ...prodOutputs,
+  datacenter: "aly-consul-sh",
+  retryJoin: ["10.18.190.28", "10.18.190.40", "10.18.190.70"],
+  serverUrls: ["https://10.18.190.28:8501", "https://10.18.190.40:8501", "https://10.18.190.70:8501"],
+};
+
+/** A program run, with its configuration and the fake secrets that it used. */
+export interface FixtureRun extends ProgramRun {
+  readonly config: Readonly<Record<string, string>>;
+  readonly secrets: ReadonlySet<string>;
+}
+
+/** The stacks that have a snapshot in test/expected. */
+export const environments = [
+  "dev",
+  "staging",
+  "prod",
+  "staging-servers",
+  "staging-agents",
+  "prod-servers",
+  "prod-agents",
+  "local",
+] as const;
+
+/**
+ * Runs the program for a committed stack file with `FixtureProviders`.
+ * @param editConfig modifies the configuration before the run
+ * @param config replaces the configuration in the stack file
+ */
+export async function runFixture(
+  environment: string,
+  editConfig: (config: Record<string, string>) => void = () => undefined,
+  providers = new FixtureProviders(prodServersOutputs),
+  config = stackConfig(environment),
+): Promise<FixtureRun> {
+  editConfig(config);
+  const run = await runProgram(environment, config, providers);
+  return { ...run, config, secrets: providers.secrets };
+}

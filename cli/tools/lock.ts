@@ -1,0 +1,67 @@
+import { rmSync } from "fs";
+import { readFile, rm, stat, utimes, writeFile } from "fs/promises";
+import { setTimeout as sleep } from "timers/promises";
+
+const heartbeatIntervalMs = 5_000;
+const staleAfterMs = 30_000;
+const retryIntervalMs = 500;
+
+/** The lock files that this process holds. */
+const heldLocks = new Set<string>();
+
+/**
+ * Waits for an exclusive file lock, which also excludes other callers in this process. The holder updates the file's
+ * modification time as a heartbeat, so the lock of a dead process expires. If two processes ever held it at once, the
+ * only cost would be a duplicate build, because each renames its result into place atomically.
+ * @param onWait called periodically while the lock is held by someone else
+ * @returns a function that releases the lock
+ */
+export async function acquireLock(file: string, onWait: () => void): Promise<() => Promise<void>> {
+  for (let attempt = 0; !(await tryCreateLockFile(file)); attempt++) {
+    // If this process was suspended, its own lock has missed heartbeats but is still held.
+    if (!heldLocks.has(file) && (await isStale(file))) {
+      await rm(file, { force: true });
+    } else {
+      if (attempt % 20 === 0) onWait();
+      await sleep(retryIntervalMs);
+    }
+  }
+
+  const touch = () => void utimes(file, new Date(), new Date()).catch(() => undefined);
+  const heartbeat = setInterval(touch, heartbeatIntervalMs);
+  const removeOnExit = () => rmSync(file, { force: true });
+  process.once("exit", removeOnExit);
+
+  return async () => {
+    clearInterval(heartbeat);
+    process.off("exit", removeOnExit);
+    await rm(file, { force: true });
+    heldLocks.delete(file);
+  };
+}
+
+async function tryCreateLockFile(file: string): Promise<boolean> {
+  try {
+    await writeFile(file, `${process.pid}\n`, { flag: "wx" });
+    heldLocks.add(file);
+    return true;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
+    return false;
+  }
+}
+
+async function isStale(file: string): Promise<boolean> {
+  try {
+    const [{ mtimeMs }, content] = await Promise.all([stat(file), readFile(file, "utf8")]);
+    if (Date.now() - mtimeMs > staleAfterMs) return true;
+
+    // Signal 0 only checks that the process exists.
+    const holderPid = Number(content);
+    if (holderPid > 0) process.kill(holderPid, 0);
+    return false;
+  } catch (error) {
+    // ESRCH: the holder has exited. ENOENT: the lock was just released. EPERM: the holder is running as another user.
+    return ["ESRCH", "ENOENT"].includes((error as NodeJS.ErrnoException).code ?? "");
+  }
+}

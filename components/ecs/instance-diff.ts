@@ -1,0 +1,118 @@
+import * as pulumi from "@pulumi/pulumi";
+import { findChangedFiles, UserData } from "../../lib/consul/instance/user-data";
+import { stableJson } from "../../lib/consul/node";
+import { resolveOutput } from "../resolve-output";
+
+export type Tags = Readonly<Record<string, string>>;
+export type Inputs = Readonly<Record<string, unknown>>;
+
+/** How an update affects a server, from least to most disruptive. Each effect includes the ones before it. */
+export type UpdateEffect = "none" | "reload" | "restart" | "stop";
+
+/** The difference between an instance's current and desired state. */
+export interface InstanceDiff {
+  readonly oldTags: Tags;
+  readonly newTags: Tags;
+  /** The changed inputs that make the provider stop the instance. */
+  readonly stoppingInputs: readonly string[];
+}
+
+const effectDescriptions: Readonly<Record<UpdateEffect, string>> = {
+  none: "no change to Consul",
+  reload: "Consul will reload",
+  restart: "Consul will restart, the instance keeps running",
+  stop: "the instance will stop and start",
+};
+
+/** Instance inputs that can change while it runs (docs/facts/cloud.md). Any other change may stop the instance. */
+const onlineInputs = new Set([
+  "tags",
+  "volumeTags",
+  "instanceName",
+  "description",
+  "securityGroups",
+  "roleName",
+  "deletionProtection",
+  "httpTokens",
+  "httpEndpoint",
+  "internetMaxBandwidthOut",
+  "instanceChargeType",
+  "maintenanceAction",
+  "systemDiskSize",
+  "systemDiskPerformanceLevel",
+  "systemDiskName",
+  "systemDiskDescription",
+  // Listed in ignoreChanges. A change of user data shows up as a change of the tags.
+  "userData",
+  "stoppedMode",
+  // Internal to the provider.
+  "__defaults",
+]);
+
+/** Inputs that only some deployments set. Removing one of these is a real change. */
+const optionalInputs = new Set(["keyName", "deploymentSetId"]);
+
+const maxFilesInPreview = 6;
+
+/** Returns the tags that record the desired configuration. Only the instance itself knows what it actually runs. */
+export function getConfigTags({ config, start, files }: UserData): Tags {
+  return { "consul-config": config, "consul-start": start, "consul-files": files };
+}
+
+/** @param stoppingInputs the result of `findStoppingInputs` */
+export function getUpdateEffect(oldTags: Tags, newTags: Tags, stoppingInputs: readonly string[]): UpdateEffect {
+  const hasChanged = (tag: string) => oldTags[tag] !== newTags[tag];
+  if (stoppingInputs.length > 0) return "stop";
+  if (!hasChanged("consul-config")) return "none";
+  return hasChanged("consul-start") ? "restart" : "reload";
+}
+
+/** Lists the changed inputs for which the provider stops the instance, or may stop it. */
+export async function findStoppingInputs(oldInputs: Inputs, newInputs: Inputs): Promise<string[]> {
+  const keys = new Set([...Object.keys(oldInputs), ...Object.keys(newInputs)]);
+  const stopping: string[] = [];
+  for (const key of keys) {
+    if (onlineInputs.has(key)) continue;
+    const oldValue = await unwrapSecret(oldInputs[key]);
+    const newValue = await unwrapSecret(newInputs[key]);
+
+    // A refresh adds the cloud's defaults, such as autoRenewPeriod, to the old inputs. Their absence is not a change.
+    if (newValue === undefined && !optionalInputs.has(key)) continue;
+    if (stableJson([oldValue]) !== stableJson([newValue])) stopping.push(key);
+  }
+  return stopping;
+}
+
+/** A resource hook receives secret inputs as outputs. */
+function unwrapSecret(value: unknown): unknown {
+  return pulumi.Output.isInstance(value) ? resolveOutput(value) : value;
+}
+
+/** Logs in a preview how the update will affect a server, and which inputs and files cause that. */
+export function logPlannedEffect(server: string, diff: InstanceDiff, userData: pulumi.Output<UserData>): void {
+  const { oldTags, newTags, stoppingInputs } = diff;
+  const log = (description: string, causes: readonly string[]) => {
+    const suffix = causes.length > 0 ? ` (${causes.join(", ")})` : "";
+    void pulumi.log.info(`${server}: ${description}${suffix}`);
+  };
+
+  // The digests are unknown in a preview if they depend on resources that do not exist yet.
+  const digestsAreKnown = ["consul-config", "consul-start"].every((tag) => typeof newTags[tag] === "string");
+  if (digestsAreKnown) {
+    const effect = getUpdateEffect(oldTags, newTags, stoppingInputs);
+    userData.apply((resolved) => {
+      const files = abbreviate(findChangedFiles(oldTags["consul-files"] ?? "", resolved));
+      log(effectDescriptions[effect], effect === "none" ? [] : [...stoppingInputs, ...files]);
+    });
+  } else if (stoppingInputs.length > 0) {
+    log(effectDescriptions.stop, stoppingInputs);
+  } else {
+    log("Consul will reload or restart, depending on values that are not known until the update", []);
+  }
+}
+
+function abbreviate(files: readonly string[]): readonly string[] {
+  if (files.length <= maxFilesInPreview) return files;
+  const shown = files.slice(0, maxFilesInPreview - 1);
+  return [...shown, `${files.length - shown.length} more`];
+}

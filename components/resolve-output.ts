@@ -1,0 +1,11 @@
+import * as pulumi from "@pulumi/pulumi";
+
+/** Resolves to the value of an output. Never resolves if the value is unknown, which can happen in a preview. */
+export function resolveOutput<T>(output: pulumi.Output<T>): Promise<T> {
+  return new Promise((resolve) => void output.apply(resolve));
+}
+
+/** Waits for the engine to finish with a resource, like `dependsOn`, but records no dependency in the state. */
+export function waitUntilRegistered({ urn }: pulumi.Resource): Promise<unknown> {
+  return (urn as unknown as { promise(): Promise<unknown> }).promise();
+}

@@ -1,0 +1,159 @@
+// Service registration and client load, shared by all drills.
+
+import assert from "assert/strict";
+import { Resolver } from "../../cli/local-cluster/dns";
+import type { Cluster } from "../../cli/local-cluster/supervisor";
+import { elementAt, eventually, listNodeNames, ObservableCluster } from "../harness/health";
+import { formatErrorWithCause, LoadGenerator, lookUpWithRetry, RequestStats } from "../harness/load";
+
+export const lookupProtocols = ["DNS", "HTTP"] as const;
+export type LookupProtocol = (typeof lookupProtocols)[number];
+
+/** A lookup that returns no instances counts as failed. */
+interface LookupStats extends RequestStats {
+  /** The error of the first lookup that still failed after all retries. Empty if every lookup eventually succeeded. */
+  readonly unanswered: string;
+}
+
+export type LookupResults = Readonly<Record<LookupProtocol, LookupStats>>;
+
+/** A service, and the node at which it is registered or looked up. */
+export interface ServiceTarget {
+  readonly service: string;
+  readonly node: string;
+}
+
+/** A TTL check that the application keeps passing, like Spring Cloud's `heartbeat.enabled`. */
+export const ttlCheck = { TTL: "30s", Status: "passing" };
+
+/** Looks up services over DNS and HTTP. */
+export class LookupClient {
+  private readonly resolver = new Resolver();
+  private generators: readonly LoadGenerator[] = [];
+  private readonly retries: Promise<unknown>[] = [];
+  private readonly unanswered = { DNS: "", HTTP: "" };
+
+  constructor(private readonly cluster: Cluster) {}
+
+  /** Sends one lookup per protocol at each interval, until stopped. */
+  start(intervalMs: number, pickTarget: (sequence: number) => ServiceTarget): void {
+    this.generators = lookupProtocols.map(
+      (protocol) => new LoadGenerator(intervalMs, async (sequence) => this.probe(protocol, pickTarget(sequence))),
+    );
+  }
+
+  async stop(): Promise<LookupResults> {
+    const stats = await Promise.all(this.generators.map((generator) => generator.stop()));
+    await Promise.all(this.retries);
+    this.resolver.close();
+
+    const entries = lookupProtocols.map((protocol, index) => [
+      protocol,
+      { ...stats[index], unanswered: this.unanswered[protocol] },
+    ]);
+    return Object.fromEntries(entries) as LookupResults;
+  }
+
+  /** Looks up a service once. @throws if the lookup fails or returns no instances */
+  async find(protocol: LookupProtocol, target: ServiceTarget): Promise<void> {
+    const instances = await this.query(protocol, target);
+    assert(instances.length > 0, `service ${target.service} not found via ${target.node}`);
+  }
+
+  findWithRetry(protocol: LookupProtocol, target: ServiceTarget): Promise<unknown> {
+    return lookUpWithRetry(() => this.query(protocol, target));
+  }
+
+  /** A failed lookup is retried in the background, but counts as failed whatever the retry's result. */
+  private async probe(protocol: LookupProtocol, target: ServiceTarget): Promise<void> {
+    try {
+      await this.find(protocol, target);
+    } catch (error) {
+      const retry = this.findWithRetry(protocol, target).catch((retryError: unknown) => {
+        this.unanswered[protocol] ||= formatErrorWithCause(retryError);
+      });
+      this.retries.push(retry);
+      throw error;
+    }
+  }
+
+  private query(protocol: LookupProtocol, { service, node }: ServiceTarget): Promise<unknown[]> {
+    return protocol === "DNS"
+      ? this.resolver.addresses(this.cluster.node(node).address, `${service}.service.consul`)
+      : this.cluster.api(node, null).get<unknown[]>(`health/service/${service}?passing`);
+  }
+}
+
+/** Registers services, optionally with a health check, and waits until they are in the catalog. */
+export async function registerServices(
+  cluster: Cluster,
+  targets: readonly ServiceTarget[],
+  check?: object,
+): Promise<void> {
+  const register = ({ service, node }: ServiceTarget) =>
+    cluster.api(node).put("agent/service/register", { ID: service, Name: service, Port: 8080, Check: check });
+  await Promise.all(targets.map(register));
+  await waitForCatalog(cluster, targets, "present");
+}
+
+/** Deregisters services and waits until they have left the catalog. */
+export async function deregisterServices(cluster: Cluster, targets: readonly ServiceTarget[]): Promise<void> {
+  const deregister = ({ service, node }: ServiceTarget) => cluster.api(node).put(`agent/service/deregister/${service}`);
+  await Promise.all(targets.map(deregister));
+  await waitForCatalog(cluster, targets, "absent");
+}
+
+/** Waits until all of the services are present in the catalog, or all are absent. */
+export async function waitForCatalog(
+  cluster: Cluster,
+  targets: readonly ServiceTarget[],
+  state: "present" | "absent",
+): Promise<void> {
+  const shouldExist = state === "present";
+  const problem = shouldExist ? "services are missing from the catalog" : "services are still in the catalog";
+
+  await eventually(problem, async () => {
+    const catalog = await cluster.api(await cluster.waitForLeader()).get<Record<string, unknown>>("catalog/services");
+    const pending = targets.filter(({ service }) => (shouldExist ? !(service in catalog) : service in catalog));
+    assert.equal(pending.length, 0, `${pending.length} in total, including ${pending[0]?.service ?? ""}`);
+  });
+}
+
+interface LookupLoad {
+  readonly agents: string[];
+  readonly services: ServiceTarget[];
+  readonly lookupClient: LookupClient;
+}
+
+/** Registers one service per agent, waits until every agent resolves all of them, and starts continuous lookups. */
+export async function startLookupLoad(cluster: Cluster): Promise<LookupLoad> {
+  const agents = listNodeNames(cluster, "agent");
+  const services = agents.map((node) => ({ service: `drill-${node}`, node }));
+  await registerServices(cluster, services);
+
+  // After four consecutive failures to reach a server, an agent backs off for 2 s, 4 s, 8 s and so on. After an earlier
+  // drill it can therefore be slow to learn about new services.
+  const lookupClient = new LookupClient(cluster);
+  for (const node of agents) {
+    for (const { service } of services) {
+      for (const protocol of lookupProtocols) {
+        await eventually(`${protocol} lookups still fail`, () => lookupClient.find(protocol, { service, node }));
+      }
+    }
+  }
+
+  lookupClient.start(50, (sequence) => ({
+    node: elementAt(agents, sequence % agents.length),
+    service: elementAt(services, Math.floor(sequence / agents.length) % services.length).service,
+  }));
+  return { agents, services, lookupClient };
+}
+
+/** Starts 40 KV writes per second, round-robin across the servers. */
+export function startWriteLoad(cluster: ObservableCluster): LoadGenerator {
+  const servers = listNodeNames(cluster, "server");
+  return new LoadGenerator(25, (sequence) => {
+    const server = elementAt(servers, sequence % servers.length);
+    return cluster.api(server).put("kv/drill/write", `${sequence}`);
+  });
+}

@@ -1,0 +1,54 @@
+import { Command } from "@commander-js/extra-typings";
+import { writeFileSync } from "fs";
+import { join } from "path";
+import {
+  baseEnvironments,
+  formatGoldenFile,
+  getGoldenFilePath,
+  renameStackInUrns,
+} from "../../cli/commands/preview/golden-files";
+import { createLineDiff } from "../../cli/commands/preview/line-diff";
+import { defineCommand } from "../../cli/framework/command";
+import { environments, runFixture } from "../../cli/mocks/fixtures";
+import { programDir } from "../../cli/project/paths";
+import {
+  generateArgTypes,
+  generateSettingsDoc,
+  generateStackFileSchema,
+  schemaFile,
+  tablesFile,
+  typesFile,
+} from "./settings-codegen";
+
+const description = `Regenerate the resource snapshots in test/expected/ and the files that derive from the settings \
+schema: ${tablesFile}, ${schemaFile} and ${typesFile}.
+
+Commit them with the change that causes the difference, so that reviewers see its effect.`;
+
+export const command = defineCommand(
+  () => new Command("expected").description(description),
+
+  async ({ write }) => {
+    const save = (file: string, text: string) => {
+      writeFileSync(join(programDir, file), text);
+      write(`${file}: ${text.split("\n").length} lines\n`);
+    };
+
+    save(tablesFile, await generateSettingsDoc());
+    save(schemaFile, await generateStackFileSchema());
+    save(typesFile, await generateArgTypes());
+
+    const snapshots = new Map<string, string>();
+    for (const stack of environments) snapshots.set(stack, formatGoldenFile(await runFixture(stack)));
+
+    for (const [stack, snapshot] of snapshots) {
+      // A stack that closely resembles another one is stored as a diff against it.
+      const base = baseEnvironments[stack];
+      const text = base
+        ? createLineDiff(renameStackInUrns(snapshots.get(base) ?? "", base, stack), snapshot)
+        : snapshot;
+      save(getGoldenFilePath(stack), text);
+    }
+    return 0;
+  },
+);

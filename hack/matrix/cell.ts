@@ -1,0 +1,172 @@
+import { setTimeout as sleep } from "timers/promises";
+import type { Cluster } from "../../cli/local-cluster/supervisor";
+import { waitUntilHealthy } from "../harness/health";
+import { formatErrorWithCause } from "../harness/load";
+import { Fault, faults } from "./faults";
+import { Operation, operations } from "./operations";
+import { Testbed } from "./testbed";
+import type { WorkloadResult } from "./workload";
+
+/** A cell of the matrix: one operation combined with one fault. */
+export interface CellId {
+  readonly operation: string;
+  readonly fault: string;
+}
+
+export interface CellResult extends CellId {
+  /**
+   * - done: the operation completed despite the fault.
+   * - stopped: it stopped without data loss, its error message gave the fix, and it completed after that fix.
+   * - unfit: the fault does not apply to the operation.
+   * - failed: anything else.
+   * - not run: the cell cannot run on this host, or has not run yet.
+   */
+  readonly outcome: "done" | "stopped" | "unfit" | "failed" | "not run";
+  /** The operation's error or warning, or why the cell failed or does not apply. */
+  readonly said: string;
+  /** The duration, excluding cluster startup. */
+  readonly seconds?: number;
+  /** The longest time without an acknowledged write, in seconds. */
+  readonly writeGap?: number;
+  /** How many reads and writes were checked for linearizability. */
+  readonly history?: number;
+  /** How many DNS lookups were sent. */
+  readonly lookups?: number;
+  readonly lookupsFailed?: number;
+}
+
+type CellStatus = Pick<CellResult, "outcome" | "said">;
+
+/** consul:gate.waitMinutes, unless the fault overrides it. */
+const defaultWaitMinutes = 2;
+const stepTimeoutSeconds = 240;
+
+/** Returns why a fault does not apply to an operation, or undefined if it does. */
+export function findSkipReason({ operation, fault }: CellId): string | undefined {
+  return operations[operation]?.notApplicable?.[fault];
+}
+
+/**
+ * Starts a cluster, injects the fault and runs the operation. If the operation stops, repairs the fault and retries.
+ * @param dir the cluster's directory
+ * @param prefix the first three octets of the nodes' addresses
+ * @param onCreate called with the cluster before any process starts
+ */
+export async function runCell(
+  id: CellId,
+  dir: string,
+  prefix: string,
+  progress: (line: string) => void,
+  onCreate: (cluster: Cluster) => void,
+): Promise<CellResult> {
+  const operation = operations[id.operation];
+  const fault = faults[id.fault];
+  if (!operation || !fault) throw new Error(`unknown cell ${id.operation}/${id.fault}`);
+
+  const skipReason = findSkipReason(id);
+  if (skipReason !== undefined) return { ...id, outcome: "unfit", said: skipReason };
+
+  progress("starting the cluster");
+  const testbed = await Testbed.start(dir, prefix, { ...operation.testbedOptions, ...fault.testbedOptions }, onCreate);
+  const startedAt = Date.now();
+
+  let status: CellStatus;
+  try {
+    if (operation.prepare) await withTimeout(operation.prepare(testbed));
+    status = await runWithFault(testbed, operation, fault, progress);
+  } catch (error) {
+    status = { outcome: "failed", said: formatError(error) };
+  }
+
+  progress("checking linearizability");
+  let workload: WorkloadResult;
+  try {
+    workload = await withTimeout(testbed.workload.stop());
+  } catch (error) {
+    return { ...id, ...markFailed(status, [formatError(error)]) };
+  }
+
+  const problems = findWorkloadProblems(workload);
+  if (problems.length > 0) status = markFailed(status, problems);
+  return {
+    ...id,
+    ...status,
+    seconds: Math.round((Date.now() - startedAt) / 1000),
+    writeGap: Math.round(workload.writeGap * 100) / 100,
+    history: workload.operations,
+    lookups: workload.lookups.total,
+    lookupsFailed: workload.lookups.failed,
+  };
+}
+
+async function runWithFault(
+  testbed: Testbed,
+  operation: Operation,
+  fault: Fault,
+  progress: (line: string) => void,
+): Promise<CellStatus> {
+  const { rollout } = testbed;
+
+  progress("injecting the fault");
+  await withTimeout(Promise.resolve(fault.inject(testbed)));
+
+  progress("running the operation");
+  testbed.warnings.length = 0;
+  rollout.waitMinutes = fault.waitMinutes ?? defaultWaitMinutes;
+  const errorMessage = await withTimeout(operation.run(testbed)).then(() => undefined, formatError);
+  rollout.restartingAgent = "";
+  const lastWarning = toSingleLine(testbed.warnings.at(-1) ?? "");
+
+  if (errorMessage !== undefined) {
+    if (!fault.expectedHint) throw new Error(`the operation stopped unexpectedly: ${errorMessage}`);
+    if (!fault.expectedHint.test(errorMessage)) {
+      throw new Error(`the error message does not give the expected fix: ${errorMessage}`);
+    }
+    const stoppedSafely = operation.mayLoseQuorum === true || (await testbed.acceptsWrites());
+    if (!stoppedSafely) throw new Error(`the operation stopped and the cluster rejects writes: ${errorMessage}`);
+  }
+
+  progress("repairing the fault");
+  await sleep(200); // Let the unhandled rejections of the first attempt settle.
+  rollout.waitMinutes = defaultWaitMinutes;
+  await fault.repair(testbed);
+  if (errorMessage !== undefined) await withTimeout(operation.run(testbed));
+
+  progress("verifying the result");
+  if (operation.finish) {
+    await withTimeout(rollout.up({})); // An outdated stack must catch up with the current step first.
+    await withTimeout(operation.finish(testbed));
+  }
+  await withTimeout(rollout.up({}));
+  await waitUntilHealthy(testbed.cluster);
+  await operation.verify(testbed);
+
+  if (errorMessage !== undefined) return { outcome: "stopped", said: errorMessage };
+  return { outcome: "done", said: lastWarning };
+}
+
+function findWorkloadProblems({ violation, lookups }: WorkloadResult): string[] {
+  const problems: string[] = [];
+  if (violation !== "") problems.push(violation);
+  if (lookups.failed > 0) problems.push(`${lookups.failed} DNS lookups failed: ${lookups.error}`);
+  return problems;
+}
+
+function markFailed(status: CellStatus, problems: readonly string[]): CellStatus {
+  return { outcome: "failed", said: [status.said, ...problems].join("; ") };
+}
+
+async function withTimeout<T>(step: Promise<T>): Promise<T> {
+  const timeout = sleep(stepTimeoutSeconds * 1000, undefined, { ref: false }).then(() => {
+    throw new Error(`timed out after ${stepTimeoutSeconds} s`);
+  });
+  return Promise.race([step, timeout]);
+}
+
+function formatError(error: unknown): string {
+  return toSingleLine(formatErrorWithCause(error));
+}
+
+function toSingleLine(text: string): string {
+  return text.replace(/\s+/g, " ").trim();
+}

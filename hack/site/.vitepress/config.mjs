@@ -1,0 +1,97 @@
+import { readFileSync } from "fs";
+import { defineConfig } from "vitepress";
+import { buildSidebar, languages, resolveLink, slugifyHeading, toSourcePath } from "../links";
+import { uiStrings } from "../ui-strings";
+
+// hack/site/command.ts copies the docs to .cache/pages and runs VitePress with this config from the site directory.
+const repositoryUrl = process.env.SITE_SOURCES || undefined;
+
+/**
+ * Splits text into search terms, including Chinese, which has no spaces between words. This function is serialized and
+ * runs in the browser, so it must not refer to anything outside itself.
+ */
+function tokenize(text) {
+  const segments = [...new Intl.Segmenter("zh", { granularity: "word" }).segment(text)];
+  // Split on punctuation too, so that each part of a setting's key is searchable.
+  return segments.flatMap(({ segment }) => segment.split(/[^\p{L}\p{N}]+/u)).filter(Boolean);
+}
+
+/** Points links at site pages or at the repository. A link that resolves to neither is rendered as plain text. */
+function rewriteLinks(md) {
+  md.core.ruler.push("rewrite-links", ({ tokens, env }) => {
+    const resolve = (link) => resolveLink(toSourcePath(env.relativePath), link, repositoryUrl);
+
+    for (const { children } of tokens) {
+      const openLinks = [];
+      for (const token of children ?? []) {
+        if (token.type === "image") token.attrSet("src", resolve(token.attrGet("src")));
+        if (token.type === "link_open") {
+          const link = resolve(token.attrGet("href"));
+          if (link === undefined) Object.assign(token, { tag: "span", attrs: null, type: "span_open" });
+          else token.attrSet("href", link);
+          openLinks.push(link);
+        }
+        if (token.type === "link_close" && openLinks.pop() === undefined) token.tag = "span";
+      }
+    }
+  });
+}
+
+/** Removes line breaks within Chinese text, which would otherwise be rendered as spaces. */
+function joinChineseLines(md) {
+  const han = /\p{Script=Han}/u;
+  const fullWidthPunctuation = /[\u3000-\u303f\uff00-\uffef]/;
+
+  md.core.ruler.push("join-chinese-lines", ({ tokens }) => {
+    for (const { children } of tokens) {
+      for (const [index, token] of (children ?? []).entries()) {
+        if (token.type !== "softbreak") continue;
+
+        const before = children[index - 1]?.content.at(-1) ?? "";
+        const after = children[index + 1]?.content.at(0) ?? "";
+        const isBetweenHan = han.test(before) && han.test(after);
+        const isNextToPunctuation = fullWidthPunctuation.test(before) || fullWidthPunctuation.test(after);
+        if (isBetweenHan || isNextToPunctuation) Object.assign(token, { type: "text", content: "" });
+      }
+    }
+  });
+}
+
+function buildLocale(language) {
+  const { folder, readme } = languages[language];
+  const { label, lang, title, description, home, theme } = uiStrings[language];
+
+  const groups = buildSidebar(readme, readFileSync(`../${readme}`, "utf8"));
+  const sidebar = [{ text: home, link: `/${folder}` }, ...groups];
+  return { label, lang, title, description, themeConfig: { ...theme, sidebar } };
+}
+
+const icon = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 16 16" fill="#bf3989" stroke="#bf3989">
+<path d="M8 3 3 12H13Z" fill="none"/><circle cx="8" cy="3" r="2.5"/><circle cx="3" cy="12" r="2.5"/><circle cx="13" cy="12" r="2.5"/></svg>`;
+
+export default defineConfig({
+  base: process.env.SITE_BASE || "/",
+  srcDir: ".cache/pages",
+  outDir: "dist",
+  cacheDir: "node_modules/.vitepress",
+  head: [["link", { rel: "icon", href: `data:image/svg+xml,${encodeURIComponent(icon)}` }]],
+  locales: { root: buildLocale("en"), zh: buildLocale("zh") },
+  themeConfig: {
+    search: {
+      provider: "local",
+      options: {
+        locales: { zh: { translations: uiStrings.zh.search } },
+        miniSearch: { options: { tokenize } },
+      },
+    },
+  },
+  // Links to localhost refer to ports that the reader has forwarded.
+  ignoreDeadLinks: "localhostLinks",
+  markdown: {
+    anchor: { slugify: slugifyHeading },
+    config: (md) => {
+      rewriteLinks(md);
+      joinChineseLines(md);
+    },
+  },
+});

@@ -1,0 +1,167 @@
+import { execFile } from "child_process";
+import { createHash } from "crypto";
+import { existsSync, readdirSync, readFileSync } from "fs";
+import { cp, mkdir, mkdtemp, rename, rm } from "fs/promises";
+import { homedir, tmpdir } from "os";
+import { dirname, join, relative } from "path";
+import { promisify } from "util";
+import { getCacheHome } from "../../cli/tools/go-build";
+import { acquireLock } from "../../cli/tools/lock";
+
+/** An application in `examples/` that must be compiled, or have its dependencies installed, before it can run. */
+export type Example = "spring-app" | "python-app" | "go-app" | "node-app";
+
+interface Recipe {
+  /** Commands that print the toolchain's versions. If one fails, the toolchain is considered not installed. */
+  readonly versionCommands: readonly (readonly string[])[];
+  /** The build command, which runs in a copy of the example's directory. */
+  readonly build: readonly string[];
+  /** Path of the runnable artifact, relative to that directory. */
+  readonly artifact: string;
+}
+
+const recipes: Readonly<Record<Example, Recipe>> = {
+  "spring-app": {
+    versionCommands: [
+      ["mvn", "--version"],
+      ["java", "-version"],
+    ],
+    build: ["mvn", "--quiet", "--batch-mode", "package"],
+    artifact: "target/orders.jar",
+  },
+  "python-app": {
+    versionCommands: [
+      ["python3", "--version"],
+      ["python3", "-m", "pip", "--version"],
+    ],
+    build: ["python3", "-m", "pip", "install", "--quiet", "--target", "lib", "--requirement", "requirements.txt"],
+    artifact: ".",
+  },
+  "go-app": {
+    versionCommands: [["go", "version"]],
+    build: ["go", "build", "-mod=readonly", "-o", "orders", "."],
+    artifact: "orders",
+  },
+  "node-app": {
+    versionCommands: [
+      ["node", "--version"],
+      ["npm", "--version"],
+    ],
+    build: ["npm", "ci", "--ignore-scripts"],
+    artifact: ".",
+  },
+};
+
+export const examples = Object.keys(recipes) as Example[];
+
+/** Files in an example that are not build inputs: docs, manifests, and the output of local builds. */
+const ignoredPaths = /(^|\/)(node_modules|target|lib|__pycache__|README\.md|kubernetes\.yaml)(\/|$)/;
+
+/** An example's toolchain is not installed. Tests skip the example, since not every developer has every language. */
+export class ToolchainMissingError extends Error {}
+
+/**
+ * Builds an example and caches the artifact under `${XDG_CACHE_HOME:-~/.cache}/consul-alicloud/examples` until a source
+ * file or the toolchain version changes. The first build downloads dependencies from the language's package registry.
+ *
+ * @param progress receives a line before each slow step
+ * @returns the absolute path of the artifact
+ * @throws ToolchainMissingError if a required tool is missing, or Error with the build output if the build fails
+ */
+export async function buildExample(
+  example: Example,
+  progress: (line: string) => void = () => undefined,
+): Promise<string> {
+  const { versionCommands, build, artifact } = recipes[example];
+  const sourceDir = join(__dirname, "../../examples", example);
+  const versions = await Promise.all(versionCommands.map((command) => readToolchainVersion(example, command)));
+
+  const cacheDir = join(getCacheHome(process.env, homedir()), "consul-alicloud", "examples");
+  const outputDir = join(cacheDir, example, hashBuildInputs(sourceDir, [...versions, ...build]));
+  const artifactPath = join(outputDir, artifact);
+  if (existsSync(outputDir)) return artifactPath;
+
+  await mkdir(dirname(outputDir), { recursive: true });
+  const unlock = await acquireLock(join(cacheDir, "lock"), () =>
+    progress(`waiting for another build to finish before building ${example}`),
+  );
+  const workDir = await mkdtemp(join(tmpdir(), `${example}-`));
+  const stagingDir = `${outputDir}.tmp`;
+
+  try {
+    // Another process may have built it while this one waited for the lock.
+    if (existsSync(outputDir)) return artifactPath;
+
+    progress(`building examples/${example} (first run only)`);
+    await cp(sourceDir, workDir, { recursive: true, filter: (path) => !ignoredPaths.test(path) });
+    await runBuildCommand(example, build, workDir);
+
+    await cp(join(workDir, artifact), join(stagingDir, artifact), { recursive: true });
+    await rename(stagingDir, outputDir);
+    return artifactPath;
+  } finally {
+    await rm(workDir, { recursive: true, force: true });
+    await rm(stagingDir, { recursive: true, force: true });
+    await unlock();
+  }
+}
+
+async function runBuildCommand(
+  example: Example,
+  [program = "", ...args]: readonly string[],
+  cwd: string,
+): Promise<void> {
+  try {
+    await promisify(execFile)(program, args, { cwd, maxBuffer: 64 * 1024 * 1024 });
+  } catch (cause) {
+    const { stdout, stderr } = cause as { stdout: string; stderr: string };
+    const output = `${stdout}${stderr}`.trim().slice(-2000);
+    throw new Error(`failed to build examples/${example}: ${output}`, { cause });
+  }
+}
+
+async function readToolchainVersion(example: Example, [program = "", ...args]: readonly string[]): Promise<string> {
+  try {
+    const { stdout, stderr } = await promisify(execFile)(program, args);
+    return stdout + stderr;
+  } catch (cause) {
+    const command = [program, ...args].join(" ");
+    throw new ToolchainMissingError(
+      `examples/${example} needs a toolchain that is not installed: \`${command}\` failed`,
+      { cause },
+    );
+  }
+}
+
+/** Returns the cache key for the source files in `sourceDir` and the build's other inputs. */
+function hashBuildInputs(sourceDir: string, otherInputs: readonly string[]): string {
+  const files = readdirSync(sourceDir, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map((entry) => join(entry.parentPath, entry.name))
+    .filter((file) => !ignoredPaths.test(relative(sourceDir, file)))
+    .sort();
+
+  const hash = createHash("sha256").update(JSON.stringify(otherInputs));
+  for (const file of files) {
+    const content = readFileSync(file);
+    hash.update(JSON.stringify([relative(sourceDir, file), content.length])).update(content);
+  }
+  return hash.digest("hex").slice(0, 16);
+}
+
+async function main(names: readonly string[]): Promise<void> {
+  const hasUnknownName = names.some((name) => !Object.hasOwn(recipes, name));
+  if (names.length === 0 || hasUnknownName) {
+    console.error(`usage: node --require sucrase/register/ts hack/tools/examples.ts ${examples.join("|")}…`);
+    process.exit(2);
+  }
+
+  for (const name of names) console.log(await buildExample(name as Example, (line) => console.error(line)));
+}
+
+if (require.main === module) {
+  main(process.argv.slice(2)).catch((error: unknown) => {
+    console.error(error instanceof Error ? error.message : error);
+    process.exit(1);
+  });
+}

@@ -1,0 +1,28 @@
+import type { Command } from "../consul/commands";
+import type { CommandResult, Host } from "../transport/transport";
+
+/** The ECS operations that a rollout needs. None of them requires network access to the VPC. */
+export interface Cloud {
+  /** Lists the instances in a VPC that have the tag. */
+  machines(vpcId: string, tag: { readonly key: string; readonly value: string }): Promise<Host[]>;
+  /**
+   * Runs a command as root on each instance. A failure on an instance is returned as its result, not thrown.
+   * @param timeoutSeconds defaults to 120
+   */
+  run(ids: readonly string[], command: Command, timeoutSeconds?: number): Promise<ReadonlyMap<string, CommandResult>>;
+  /**
+   * Replaces an instance's user data. The metadata service serves it immediately, and it runs at the next boot.
+   * @param userData base64-encoded; contains secrets
+   * @throws MustBeStoppedError
+   */
+  storeUserData(id: string, userData: string): Promise<void>;
+  /** Requests a reboot, a stop (which keeps the capacity reserved) or a start. May return before the action begins. */
+  power(id: string, action: PowerAction): Promise<void>;
+}
+
+export type PowerAction = "reboot" | "stop" | "start";
+
+export const assistantOfflineMessage = "the Cloud Assistant agent is not online";
+
+/** ECS rejected new user data because the instance is not stopped. */
+export class MustBeStoppedError extends Error {}

@@ -1,0 +1,195 @@
+import { createCipheriv, createDecipheriv, pbkdf2Sync, randomBytes } from "crypto";
+import { AclObject, aclOwners, deriveAccessorId } from "./acl";
+import { formatKeyDigests, formatKeyring, GossipKeys } from "./gossip";
+import { aclDir } from "./instance/layout";
+import { normalizeSample, ProbeResult, Sample, sampling } from "./quorum";
+import { readApiScript, readScript, ScriptPath, stripComments } from "./scripts";
+
+/** One script run on a server, as root. Arguments must hold no secret: Cloud Assistant keeps commands for weeks. */
+export interface ScriptCall {
+  readonly script: ScriptPath;
+  readonly args: readonly string[];
+  readonly environment?: Readonly<Record<string, string>>;
+  /** Secret files by name. They are written to a temporary directory, whose path becomes the last argument. */
+  readonly files?: Readonly<Record<string, string>>;
+  /** Encrypts `files` in transit to an instance. Without it, they can be sent only to servers in pods. */
+  readonly managementToken?: string;
+}
+
+/** Scripts that run in order, stopping at the first failure. */
+export type Command = readonly ScriptCall[];
+
+/** Samples a server's view of the cluster. `parseView` reads the output. */
+export function probeQuorum(samples: number = sampling.samples): Command {
+  return [{ script: "instance/quorum.sh", args: [String(samples), String(sampling.seconds)] }];
+}
+
+export function parseView(output: string): ProbeResult {
+  try {
+    const lines = output.trim().split("\n");
+    return { samples: lines.map((line) => normalizeSample(JSON.parse(line) as Sample)) };
+  } catch {
+    return { problem: `unexpected output ${JSON.stringify(output.slice(0, 200))}` };
+  }
+}
+
+/** Installs a version next to the running one. Run it before switching versions, because the download may fail. */
+export function installConsul(version: string, mirror: string, sha256: string): Command {
+  const args = sha256 === "" ? [version, mirror] : [version, mirror, sha256];
+  return [{ script: "instance/install.sh", args }];
+}
+
+const applyResults = ["reloaded", "restarted", "unchanged", "restart needed"] as const;
+export type ApplyResult = (typeof applyResults)[number];
+
+/** How long the metadata service may keep returning old user data after an update. */
+const staleUserDataSeconds = 120;
+
+export function applyUserData(configDigest: string, mode: "reload" | "restart"): Command {
+  return [{ script: "instance/apply.sh", args: [configDigest, mode, String(staleUserDataSeconds)] }];
+}
+
+export function parseApplyResult(output: string): ApplyResult {
+  const result = applyResults.find((candidate) => candidate === getLastLine(output));
+  if (result === undefined) throw new Error(`unexpected output from apply.sh: ${JSON.stringify(output.slice(-200))}`);
+  return result;
+}
+
+/** Installs the keys on every member and makes the first one primary. */
+export function useGossipKeys(keys: GossipKeys, managementToken: string): Command {
+  return [{ script: "scripts/keyring.sh", args: ["use"], files: { keyring: formatKeyring(keys) }, managementToken }];
+}
+
+export function removeOtherKeys(keys: GossipKeys): Command {
+  return [{ script: "scripts/keyring.sh", args: ["only", formatKeyDigests(keys)] }];
+}
+
+/** Revokes every agent token except those in the files that user data wrote to the instance. */
+export const revokeTokens: Command = [
+  { script: "scripts/acl.sh", args: [aclDir], environment: { ACL_OWNER: aclOwners.agents } },
+];
+
+/** Creates or updates an owner's ACL objects, and revokes its other ones. Only for servers in pods. */
+export function applyAclObjects(owner: string, objects: readonly AclObject[]): Command {
+  const files = Object.fromEntries(objects.map(({ file, content }) => [file, content]));
+  return [{ script: "scripts/acl.sh", args: [], environment: { ACL_OWNER: owner }, files }];
+}
+
+/** Prints `key` for each installed gossip key other than these, and `token` for each agent token other than this. */
+export function findStaleCredentials(keys: GossipKeys, agentToken: string): Command {
+  return [
+    {
+      script: "scripts/stale-credentials.sh",
+      args: [aclOwners.agents, deriveAccessorId(agentToken), formatKeyDigests(keys)],
+    },
+  ];
+}
+
+export const certificateDates: Command = [{ script: "instance/certificate.sh", args: ["dates"] }];
+export const podCertificateDates: Command = [{ script: "pod/certificate.sh", args: [] }];
+
+/** Unix times, in seconds. */
+export interface CertificateDates {
+  readonly from: number;
+  readonly until: number;
+  /** The current time on the server's clock. */
+  readonly now: number;
+}
+
+/** Returns undefined if the output has no dates, for example because the instance does not exist. */
+export function parseCertificateDates(output: string): CertificateDates | undefined {
+  const parseDate = (name: string) => Date.parse(new RegExp(`${name}=(.*)`).exec(output)?.[1] ?? "") / 1000;
+  const from = parseDate("notBefore");
+  const until = parseDate("notAfter");
+  const now = Number(getLastLine(output));
+  return from && until && now ? { from, until, now } : undefined;
+}
+
+/** @param pem the certificate and its private key */
+export function renewCertificate(pem: string, managementToken: string): Command {
+  return [{ script: "instance/certificate.sh", args: ["renew"], files: { pem }, managementToken }];
+}
+
+function getLastLine(output: string): string {
+  return output.trim().split("\n").at(-1) ?? "";
+}
+
+const heredocEnd = "END_OF_SCRIPT";
+const header = ["#!/bin/sh", "set -eu"];
+const instanceEnvironment =
+  "export CONSUL_HTTP_ADDR=http://127.0.0.1:8500 CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token";
+
+/** Every instance image that can verify certificates has openssl. */
+const decryptCommand = 'openssl enc -d -aes-256-cbc -pbkdf2 -md sha256 -base64 -A -pass "file:$CONSUL_HTTP_TOKEN_FILE"';
+
+/** Renders a command as a shell script for a server instance. Secret files are encrypted. */
+export function renderInstanceCommand(command: Command): string {
+  const calls = command.flatMap((call) => renderCall(call, { encryptFiles: true }));
+  return [...header, instanceEnvironment, ...shareJsonFunctions(calls), ""].join("\n");
+}
+
+/**
+ * Renders a command for a shell whose environment already has Consul's address and token file, as in a pod. The result
+ * is secret: it contains the files in plain text.
+ */
+export function renderPlainCommand(command: Command): string {
+  const calls = command.flatMap((call) => renderCall(call, { encryptFiles: false }));
+  return [...header, ...calls, ""].join("\n");
+}
+
+/** Sends json.sh only once if several scripts include it, because Cloud Assistant limits a command to 18 KB. */
+function shareJsonFunctions(parts: readonly string[]): readonly string[] {
+  const functions = stripComments(readScript("scripts/json.sh"));
+  if (parts.filter((part) => part.includes(functions)).length < 2) return parts;
+
+  return [
+    `export JSON_FUNCTIONS=${shellQuote(functions)}`,
+    ...parts.map((part) => part.replace(functions, () => 'eval "$JSON_FUNCTIONS"\n')),
+  ];
+}
+
+function renderCall(call: ScriptCall, { encryptFiles }: { encryptFiles: boolean }): string[] {
+  const { script, environment = {}, files, managementToken } = call;
+  const assignments = Object.entries(environment).map(([name, value]) => `${name}=${shellQuote(value)} `);
+  const args = call.args.map(shellQuote);
+  if (files !== undefined) args.push('"$secrets"');
+
+  const shell = `${assignments.join("")}sh -s -- ${args.join(" ")}`;
+  const run = `${shell} <<'${heredocEnd}'\n${readApiScript(script)}${heredocEnd}`;
+  if (files === undefined) return [run];
+
+  if (encryptFiles && managementToken === undefined) {
+    throw new Error(`${script}: cannot send secret files unencrypted, because Cloud Assistant stores commands`);
+  }
+  const passphrase = encryptFiles ? managementToken : undefined;
+  const writeFiles = Object.entries(files).flatMap(([name, text]) => renderSecretFile(name, text, passphrase));
+  return ["umask 077", "secrets=$(mktemp -d)", `trap 'rm -rf "$secrets"' EXIT`, ...writeFiles, run];
+}
+
+function renderSecretFile(name: string, text: string, passphrase: string | undefined): string[] {
+  const redirections = `<<'${heredocEnd}' >"$secrets"/${shellQuote(name)}`;
+  if (passphrase === undefined) return [`cat ${redirections}`, text.trimEnd(), heredocEnd];
+  return [`${decryptCommand} ${redirections}`, encrypt(text, passphrase), heredocEnd];
+}
+
+export function shellQuote(word: string): string {
+  return `'${word.replaceAll("'", `'\\''`)}'`;
+}
+
+/** Encrypts in the format of `openssl enc -aes-256-cbc -pbkdf2 -md sha256 -base64 -A`. */
+export function encrypt(content: string | Buffer, passphrase: string): string {
+  const salt = randomBytes(8);
+  const cipher = createCipheriv("aes-256-cbc", ...deriveKeyAndIv(passphrase, salt));
+  return Buffer.concat([Buffer.from("Salted__"), salt, cipher.update(content), cipher.final()]).toString("base64");
+}
+
+export function decrypt(encrypted: string, passphrase: string): Buffer {
+  const bytes = Buffer.from(encrypted, "base64");
+  const decipher = createDecipheriv("aes-256-cbc", ...deriveKeyAndIv(passphrase, bytes.subarray(8, 16)));
+  return Buffer.concat([decipher.update(bytes.subarray(16)), decipher.final()]);
+}
+
+function deriveKeyAndIv(passphrase: string, salt: Buffer): [key: Buffer, iv: Buffer] {
+  const derived = pbkdf2Sync(passphrase, salt, 10_000, 48, "sha256");
+  return [derived.subarray(0, 32), derived.subarray(32)];
+}

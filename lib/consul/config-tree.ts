@@ -1,0 +1,30 @@
+/** Consul configuration as a JSON object. */
+export type ConfigTree = Readonly<Record<string, unknown>>;
+
+export function isConfigTree(value: unknown): value is ConfigTree {
+  return value !== null && typeof value === "object" && !Array.isArray(value);
+}
+
+/** Merges maps recursively. Any other value in `overrides`, including a list, replaces the base value. */
+export function mergeConfig(base: ConfigTree, overrides: ConfigTree): ConfigTree {
+  const result: Record<string, unknown> = { ...base };
+  for (const [key, value] of Object.entries(overrides)) {
+    const baseValue = result[key];
+    result[key] = isConfigTree(baseValue) && isConfigTree(value) ? mergeConfig(baseValue, value) : value;
+  }
+  return result;
+}
+
+/** Removes dotted keys, such as `ports.grpc_tls`, and any maps that are left empty. */
+export function omitKeys(config: ConfigTree, keys: readonly string[]): ConfigTree {
+  return keys.reduce((result, key) => omitPath(result, key.split(".")), config);
+}
+
+function omitPath(config: ConfigTree, [key = "", ...subpath]: readonly string[]): ConfigTree {
+  const { [key]: child, ...siblings } = config;
+  if (subpath.length === 0) return siblings;
+  if (!isConfigTree(child)) return config;
+
+  const prunedChild = omitPath(child, subpath);
+  return Object.keys(prunedChild).length === 0 ? siblings : { ...siblings, [key]: prunedChild };
+}

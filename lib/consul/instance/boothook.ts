@@ -1,0 +1,96 @@
+// The parts of the cloud-init boothook that servers and agents share.
+import { gunzipSync, gzipSync } from "fflate";
+import { ConsulFile } from "../node";
+import { readScript, ScriptPath, stripComments } from "../scripts";
+import { dataMount, etcDir } from "./layout";
+
+/** ECS accepts 32 KB of user data, measured before base64 encoding (RunInstances, ModifyInstanceAttribute). */
+export const userDataLimit = 32 * 1024;
+
+const archiveStart = "base64 -d <<'END_OF_PACK' | gzip -dc >\"$stage/pack\"";
+const archiveEnd = "END_OF_PACK";
+
+/**
+ * Renders the lines after the boothook's header. They take a lock, stage `files`, and then run `scripts`.
+ * @param setup shell lines that set the scripts' variables and create private directories
+ */
+export function renderBoothookBody(
+  files: readonly ConsulFile[],
+  scripts: readonly ScriptPath[],
+  setup: readonly string[],
+): string[] {
+  const secretFileLines = files.filter(({ secret }) => secret).flatMap(renderStagedFile);
+  const publicFileLines = files.filter(({ secret }) => !secret).flatMap(renderStagedFile);
+  const scriptText = stripComments(scripts.map(readScript).join(""));
+
+  return [
+    "set -eu",
+    "umask 077",
+    "# One at a time: a boot, or a change that `pulumi up` applies.",
+    "exec 9>/run/consul.lock",
+    "flock -w 300 9",
+    "stage=/run/consul.stage",
+    "trap 'rm -rf \"$stage\"' EXIT",
+    "getent passwd consul >/dev/null ||",
+    `  useradd --system --user-group --home-dir ${dataMount} --no-create-home --shell /usr/sbin/nologin consul`,
+    `install -d -m 0750 -o root -g consul ${etcDir}`,
+    ...setup,
+    'rm -rf "$stage"',
+    "",
+    "# put PATH MODE GROUP: standard input is to become the file.",
+    "put() {",
+    '  mkdir -p "$stage${1%/*}"',
+    '  cat >"$stage$1"',
+    '  echo "$1 $2 $3" >>"$stage/list"',
+    "}",
+    "",
+    ...secretFileLines,
+    ...compressScript([...publicFileLines, scriptText].join("\n")),
+    "",
+  ];
+}
+
+function renderStagedFile(file: ConsulFile): string[] {
+  const delimiter = "END_OF_FILE";
+  if (file.content.split("\n").includes(delimiter)) {
+    throw new Error(`${file.path} cannot be embedded in user data: it contains the heredoc delimiter ${delimiter}`);
+  }
+
+  const group = file.path.startsWith(`${etcDir}/`) ? "consul" : "root";
+  const content = file.content.endsWith("\n") ? file.content : `${file.content}\n`;
+  return [`put ${file.path} ${file.mode} ${group} <<'${delimiter}'`, `${content}${delimiter}`];
+}
+
+/**
+ * Returns shell lines that decompress and run `script`, which would not fit in user data uncompressed. This uses a
+ * pinned fflate rather than zlib so that the bytes are the same on every Node.js version.
+ */
+function compressScript(script: string): string[] {
+  const base64 = Buffer.from(gzipSync(Buffer.from(script), { level: 9, mtime: 0 })).toString("base64");
+  const base64Lines = base64.match(/.{1,120}/g) ?? [];
+  return [archiveStart, ...base64Lines, archiveEnd, '. "$stage/pack"'];
+}
+
+/** Returns an equivalent script with the compressed part expanded, for display and for tests. */
+export function decompressUserData(userData: string): string {
+  const [uncompressed = "", archive = ""] = userData.split(`${archiveStart}\n`);
+  const [base64 = ""] = archive.split(`\n${archiveEnd}\n`);
+  if (base64 === "") return userData;
+
+  const script = Buffer.from(gunzipSync(Buffer.from(base64.replace(/\n/g, ""), "base64"))).toString();
+  return `${uncompressed}# In the text that the machine gets, what follows is packed.\n${script}`;
+}
+
+/**
+ * @param target who the user data is for, as shown in the error message
+ * @throws if the user data exceeds `userDataLimit`
+ */
+export function checkUserDataSize(userData: string, target: string): void {
+  const size = Buffer.byteLength(userData);
+  if (size <= userDataLimit) return;
+
+  throw new Error(
+    `user data for ${target} is ${size} bytes, which exceeds the ECS limit of ${userDataLimit} (32 KB): ` +
+      "shorten the settings that it includes, such as extraConfig",
+  );
+}

@@ -1,0 +1,105 @@
+# shellcheck shell=sh disable=SC2154 # user-data.ts sets the variables listed below.
+# The last part of a server's user data. Applies the files in $stage at each boot, and on a running instance if
+# CONSUL_APPLY is set (apply.sh). Uses the variables of staged-files.sh, config and start (digests), units (a list), lib and
+# acl (directories), left_marker (a path) and legacy_servers (a count).
+log() { echo "consul-converge: $*"; }
+
+if [ -n "${CONSUL_APPLY:-}" ] && [ -e "$left_marker" ]; then
+  fail "this server has left the cluster. To rejoin, run as root: rm $left_marker && systemctl start consul"
+fi
+validate_config
+
+# consul.service records the digests that it starts with.
+running_digests=$(cat /run/consul.runs 2>/dev/null) || running_digests=
+needs_restart() { [ "${running_digests#* }" != "$start" ] || ! systemctl is-active --quiet consul.service; }
+
+# If Consul is not installed, as after a first boot with a wrong mirror, a restart interrupts nothing.
+not_installed=
+if [ ! -x "$consul" ] && ! systemctl is-active --quiet consul.service; then not_installed=yes; fi
+if [ "${CONSUL_APPLY:-}" = reload ] && [ -z "$not_installed" ] && needs_restart; then
+  echo "restart needed"
+  exit 0
+fi
+
+install_staged_files "$etc"/* "$acl"/* "$lib"/*.* /etc/systemd/system/consul-snapshot.*
+echo "$config $start" >"$lib/wanted"
+chmod 0644 "$lib/wanted"
+# shellcheck disable=SC2086 # Each unit is one argument.
+systemctl enable --quiet $units
+
+if [ -z "${CONSUL_APPLY:-}" ]; then
+  [ "$(stat -fc %T /sys/fs/cgroup)" = cgroup2fs ] ||
+    log "cgroup v1: systemd ignores IPAddressDeny, so Consul can reach the metadata service (docs/security.md)"
+  # This runs before the disk and the network are available, and the units wait for them.
+  # shellcheck disable=SC2086 # Each unit is one argument.
+  systemctl start --no-block $units
+  exit 0
+fi
+
+if [ -n "$not_installed" ]; then
+  # The unit installs Consul from the new mirror and waits for the other servers.
+  systemctl restart --no-block consul.service
+  echo restarted
+  exit 0
+fi
+
+# shellcheck disable=SC2034 # Used by api.sh.
+CONSUL_HTTP_ADDR=http://127.0.0.1:8500 CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token API_SECONDS=30
+
+# During a migration, the cluster rejects this stack's management token until a new server has been the leader.
+token_is_pending() {
+  [ "$legacy_servers" -gt 0 ] && api_body GET acl/token/self 2>/dev/null | grep -q 'ACL not found'
+}
+
+reload_consul() {
+  if token_is_pending; then
+    systemctl reload consul.service || fail "consul.service failed to reload: $(recent_logs)"
+    return
+  fi
+
+  # Prefer the API: SIGHUP returns before Consul has read anything, and reports no errors.
+  # The ECS rollout matches on "Consul does not answer" to suggest a reboot.
+  response=$(api_request PUT agent/reload 2>&1) || fail "Consul does not answer: $response"
+  case $response in *' 200') ;; *) fail "Consul failed to reload: $response" ;; esac
+}
+
+if needs_restart; then
+  restart_consul
+  result=restarted
+elif [ "$running_digests" != "$config $start" ]; then
+  reload_consul
+  cp "$lib/wanted" /run/consul.runs
+  result=reloaded
+else
+  result=unchanged
+fi
+
+# A reload does not require a leader: the new certificates may be what allows an election.
+is_applied() {
+  [ "$(cat /run/consul.runs 2>/dev/null)" = "$config $start" ] || return 1
+  [ "$result" != restarted ] || api_body GET status/leader 2>/dev/null | grep -q :8300
+}
+deadline=$(($(date +%s) + 60))
+until is_applied; do
+  [ "$(date +%s)" -lt "$deadline" ] || fail "Consul is running but has no leader after 60 seconds: $(recent_logs)"
+  sleep 0.2
+done
+
+# The digest is recorded only after the ACLs are applied, so that an interrupted run is repeated.
+acl_digest=$(cat "$acl"/* "$lib/acl.sh" | sha256sum)
+if token_is_pending; then
+  # The unit retries until the token is accepted.
+  systemctl restart --no-block consul-acl.service
+elif [ "$(cat /run/consul.acl 2>/dev/null)" != "$acl_digest" ]; then
+  timeout 90 systemctl restart consul-acl.service ||
+    fail "cannot apply ACL policies and tokens: see journalctl -u consul-acl"
+  echo "$acl_digest" >/run/consul.acl
+fi
+
+for unit in $units; do
+  case $unit in *.timer) ;; *) continue ;; esac
+  if has_changed "/etc/systemd/system/$unit" || ! systemctl is-active --quiet "$unit"; then
+    systemctl restart "$unit"
+  fi
+done
+echo "$result"

@@ -1,0 +1,57 @@
+# shellcheck shell=sh
+# quorum.sh SAMPLES INTERVAL_SECONDS: prints this server's view of the cluster, one line of JSON per sample
+# (lib/consul/quorum.ts).
+# @include scripts/json.sh
+find_json_parser
+export API_SECONDS=3
+
+# get_json PATH: prints the response, or null if there is none. Autopilot returns 429 with a valid body if a server is
+# unhealthy.
+get_json() {
+  body=$(api_body GET "$1" 2>/dev/null) || body=
+  case $body in
+    '{'* | '['* | '"'*) printf '%s' "$body" ;;
+    *) printf null ;;
+  esac
+}
+
+# The next two responses are filtered here, because Cloud Assistant truncates output at 24 KB.
+get_server_members() {
+  api_rows agent/members '*' Tags.role Name Status 2>/dev/null |
+    awk -F '\t' '$1 == "consul" { printf "%s{\"Name\":\"%s\",\"Status\":%d}", count++ ? "," : "", $2, $3 }'
+}
+
+get_raft_state() {
+  api_rows agent/self Stats.raft state applied_index 2>/dev/null |
+    awk -F '\t' '$1 != "" { printf "\"applied_index\":\"%s\",\"state\":\"%s\"", $2, $1 }'
+}
+
+get_unit_state() {
+  state=$(systemctl show --property SubState consul.service 2>/dev/null) || state=
+  # The unit does not exist until user data has run at the first boot.
+  case $(systemctl show --property LoadState consul.service 2>/dev/null) in *not-found) state=absent ;; esac
+  if [ -e /opt/consul/left-cluster ]; then state=left; fi
+  printf '%s' "${state#SubState=}"
+}
+
+# The digests of the configuration that Consul was started with or last reloaded.
+running_digests=$(cat /run/consul.runs 2>/dev/null) || running_digests=
+
+sample=0
+while [ "$sample" -lt "$1" ]; do
+  [ "$sample" -eq 0 ] || sleep "$2"
+  sample=$((sample + 1))
+
+  leader=$(get_json status/leader)
+  if [ "$leader" = null ]; then
+    printf '{"leader":null,"health":null,"raft":null,"members":null,"self":null,'
+    printf '"runs":"%s","minQuorum":0,"unit":"%s"}\n' "${running_digests% *}" "$(get_unit_state)"
+    exit 0
+  fi
+
+  min_quorum=$(api_rows operator/autopilot/configuration . MinQuorum 2>/dev/null) || min_quorum=
+  # Read the local Raft state last: a caught-up server has then applied the index that the leader reported earlier.
+  printf '{"leader":%s,"health":%s,"raft":%s,"members":[%s],"self":{%s},"runs":"%s","minQuorum":%s}\n' "$leader" \
+    "$(get_json operator/autopilot/health)" "$(get_json operator/raft/configuration)" "$(get_server_members)" \
+    "$(get_raft_state)" "${running_digests% *}" "${min_quorum:-0}"
+done

@@ -1,0 +1,131 @@
+import { AclObject } from "../acl";
+import { ConfigTree } from "../config-tree";
+import { ConsulFile, ConsulNode, secretFile, stableJson } from "../node";
+import { selectRestartConfig } from "../reload";
+import { readApiScript } from "../scripts";
+import { digest, fingerprint, splitFingerprints } from "../secrets";
+import { buildSnapshotFiles, SnapshotConfig } from "../snapshots/snapshots";
+import { checkUserDataSize, renderBoothookBody } from "./boothook";
+import {
+  aclDir,
+  buildMirrorFile,
+  ConsulDownload,
+  etcDir,
+  getInstanceLayout,
+  leftMarker,
+  scriptDir,
+  scriptFile,
+} from "./layout";
+import { buildServerUnits } from "./units";
+
+export interface ServerInstanceConfig extends ConsulDownload {
+  readonly node: ConsulNode;
+  /** ID of the data disk (`d-...`). Inside the instance, the disk's serial number is this ID without the prefix. */
+  readonly diskId: string;
+  readonly managementToken: string;
+  readonly acl: readonly AclObject[];
+  readonly snapshots?: SnapshotConfig | undefined;
+  /** Set during a migration; `servers` are the legacy servers that are still in the cluster. */
+  readonly migration?: { readonly servers: readonly string[] } | undefined;
+}
+
+/** A server's user data. Only `text` is secret; the digests are safe to show. */
+export interface UserData {
+  readonly text: string;
+  /** Digest of the whole text. If it changes, Consul is at least reloaded. */
+  readonly config: string;
+  /** Digest of everything that Consul reads only at startup. If it changes, Consul is restarted. */
+  readonly start: string;
+  /** Concatenated fingerprints of each file's path and content, so that a preview can list the changed files. */
+  readonly files: string;
+  /** Paths of the files, in the order of `files`. */
+  readonly paths: readonly string[];
+}
+
+const fileFingerprintLength = 3;
+
+/** Encodes user data as base64, so that the value that the provider reads back equals its input. */
+export function encodeUserData({ text }: UserData): string {
+  return Buffer.from(text).toString("base64");
+}
+
+/**
+ * Renders a server's user data as a cloud-init boothook. cloud-init fetches and runs it on every boot, before
+ * sysinit.target, so anything that has to wait runs in a systemd unit instead (docs/facts/cloud.md).
+ * @throws if the result exceeds the ECS size limit
+ */
+export function renderUserData(server: ServerInstanceConfig): UserData {
+  const files = buildServerFiles(server);
+  const restartDigest = computeRestartDigest(server, files);
+
+  const units = ["consul.service", "consul-acl.service", "consul-grow.timer"];
+  if (server.snapshots) units.push("consul-snapshot.timer");
+
+  const header = [
+    "#cloud-boothook",
+    "#!/bin/sh",
+    `# Consul server ${server.node.name}. Runs at every boot; written by Pulumi, changes made here by hand are lost.`,
+  ];
+  const setup = [
+    `lib=${scriptDir} etc=${etcDir} acl=${aclDir} consul=${getInstanceLayout(server.version).consul}`,
+    `left_marker=${leftMarker} legacy_servers=${server.migration?.servers.length ?? 0}`,
+    `units="${units.join(" ")}"`,
+    `install -d -m 0700 ${aclDir}`,
+  ];
+  const body = [
+    `start=${restartDigest}`,
+    ...renderBoothookBody(files, ["scripts/api.sh", "instance/staged-files.sh", "instance/converge.sh"], setup),
+  ];
+
+  const configDigest = digest([...header, ...body].join("\n")).slice(0, 16);
+  const text = [...header, `config=${configDigest}`, ...body].join("\n");
+  checkUserDataSize(text, server.node.name);
+
+  return {
+    text,
+    config: configDigest,
+    start: restartDigest,
+    files: files.map(({ path, content }) => fingerprint(`${path}\n${content}`, fileFingerprintLength)).join(""),
+    paths: files.map(({ path }) => path),
+  };
+}
+
+function buildServerFiles(server: ServerInstanceConfig): ConsulFile[] {
+  const { node, snapshots } = server;
+  return [
+    ...node.files,
+    scriptFile("instance/install.sh"),
+    buildMirrorFile(server),
+    scriptFile("instance/disk.sh"),
+    scriptFile("scripts/acl.sh", readApiScript("scripts/acl.sh")),
+    secretFile("/etc/consul.management-token", "0600", `${server.managementToken}\n`),
+    ...server.acl.map(({ file, content }) => secretFile(`${aclDir}/${file}`, "0600", content)),
+    ...buildServerUnits(server),
+    ...(snapshots ? buildSnapshotFiles(snapshots, node) : []),
+  ];
+}
+
+/**
+ * Hashes everything that requires a restart: the systemd unit (which contains the Consul version), the non-reloadable
+ * configuration and the management token. Certificates, private keys and the agent token are applied by a reload, and
+ * gossip keys through the keyring API.
+ */
+function computeRestartDigest(server: ServerInstanceConfig, files: readonly ConsulFile[]): string {
+  const getContent = (name: string) => files.find(({ path }) => path.endsWith(`/${name}`))?.content ?? "";
+
+  const restartConfig = selectRestartConfig(JSON.parse(getContent("consul.json")) as ConfigTree);
+  return digest(stableJson([getContent("consul.service"), restartConfig, server.managementToken])).slice(0, 16);
+}
+
+/**
+ * Returns the base names of the files that are new or changed.
+ * @param previousFiles `files` of the previous user data
+ */
+export function findChangedFiles(previousFiles: string, { files, paths }: Pick<UserData, "files" | "paths">): string[] {
+  const previous = new Set(splitFingerprints(previousFiles, fileFingerprintLength));
+
+  return splitFingerprints(files, fileFingerprintLength).flatMap((fileFingerprint, index) => {
+    if (previous.has(fileFingerprint)) return [];
+    return [(paths[index] ?? "").replace(/^.*\//, "")];
+  });
+}

@@ -1,0 +1,17 @@
+import { ConsulNode, NodeLayout, publicFile } from "./node";
+import { readScript, stripComments } from "./scripts";
+
+/**
+ * Adds scripts/sweep.sh, which wraps the agent process, to an agent's files. The script can live in the configuration
+ * directory because Consul loads only JSON and HCL files from there.
+ */
+export function addSweepScript(agent: ConsulNode, { configDir }: NodeLayout): ConsulNode {
+  const script = publicFile(`${configDir}/sweep.sh`, "0644", stripComments(readScript("scripts/sweep.sh")));
+  return { ...agent, files: [...agent.files, script] };
+}
+
+/** The arguments that precede a node's command to run it under sweep.sh. Empty if the node does not have the script. */
+export function getCommandWrapper({ files }: Pick<ConsulNode, "files">): string[] {
+  const script = files.find(({ path }) => path.endsWith("/sweep.sh"));
+  return script === undefined ? [] : ["/bin/sh", script.path];
+}

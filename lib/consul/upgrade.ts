@@ -1,0 +1,95 @@
+// Validates changes that must be made in steps: Consul upgrades and rotations of the CA, gossip key and agent token.
+
+import { formatGossipTag, GossipGenerations, validateGossipKeyChange } from "./gossip";
+import { formatSeries, getMaxUpgradeSeries, getSeriesIndex, isNewer } from "./releases";
+
+/**
+ * The Consul version and the secret generations that the servers should run. It is stored in instance tags or
+ * StatefulSet annotations, so a preview can reject an unsafe change without contacting the servers.
+ *
+ * The CA and gossip key generations are written as `1`, `1+2` or `2+1`. The first is the one that signs or encrypts.
+ */
+export type RolloutTarget = Readonly<
+  Record<"consul-version" | "consul-ca" | "consul-gossip" | "consul-agent-token", string>
+>;
+
+export function getRolloutTarget(settings: {
+  readonly version: string;
+  readonly certificates: { readonly caGeneration: number; readonly caAlsoTrusted: readonly number[] };
+  readonly gossip: GossipGenerations;
+  readonly tokens: { readonly agentGeneration: number };
+}): RolloutTarget {
+  const { caGeneration, caAlsoTrusted } = settings.certificates;
+  return {
+    "consul-version": settings.version,
+    "consul-ca": [caGeneration, ...caAlsoTrusted].join("+"),
+    "consul-gossip": formatGossipTag(settings.gossip),
+    "consul-agent-token": String(settings.tokens.agentGeneration),
+  };
+}
+
+/** Returns the generation of the CA that signs certificates, if known. */
+export function getSigningCa(target: Partial<RolloutTarget>): string | undefined {
+  return target["consul-ca"]?.split("+")[0];
+}
+
+/**
+ * Checks that the servers can reach the target in one update. Values that are missing in `from` count as unchanged.
+ * @returns an error message, or undefined if the change is allowed
+ */
+export function validateTargetChange(from: Partial<RolloutTarget>, to: RolloutTarget): string | undefined {
+  const current = { ...to, ...from };
+  return (
+    validateVersionChange(current["consul-version"], to["consul-version"]) ??
+    validateCaChange(current["consul-ca"], to["consul-ca"]) ??
+    validateGossipKeyChange(current["consul-gossip"], to["consul-gossip"]) ??
+    validateAgentTokenChange(Number(current["consul-agent-token"]), Number(to["consul-agent-token"]))
+  );
+}
+
+/** Rejects a downgrade, and an upgrade that skips more releases than Consul's upgrade guide supports. */
+export function validateVersionChange(from: string, to: string): string | undefined {
+  if (isNewer(from, to)) {
+    return (
+      `cannot downgrade Consul from ${from} to ${to}: its data may be in a newer format. Set consul:version to ` +
+      `${from} or later. To roll back, create a new cluster and restore a snapshot that was taken with ${to}`
+    );
+  }
+  if (getSeriesIndex(to) > getMaxUpgradeSeries(from)) {
+    return (
+      `cannot upgrade Consul from ${from} to ${to} in one step: first set consul:version to ` +
+      `${formatSeries(getMaxUpgradeSeries(from))}.x and run \`pulumi up\`, then continue the upgrade`
+    );
+  }
+  return undefined;
+}
+
+/** Old and new servers must trust each other during the rollout, so both signing CAs must be trusted on both sides. */
+export function validateCaChange(from: string, to: string): string | undefined {
+  const trustedBefore = from.split("+");
+  const trustedAfter = to.split("+");
+  const [oldSigningCa = ""] = trustedBefore;
+  const [newSigningCa = ""] = trustedAfter;
+
+  if (!trustedBefore.includes(newSigningCa)) {
+    return (
+      `no node trusts CA generation ${newSigningCa} yet: first set consul:certificates to caGeneration ` +
+      `${oldSigningCa} with caAlsoTrusted [${newSigningCa}] and run \`pulumi up\`, then continue the rotation`
+    );
+  }
+  if (!trustedAfter.includes(oldSigningCa)) {
+    return (
+      `the other servers still present certificates signed by CA generation ${oldSigningCa}: keep it in ` +
+      "certificates.caAlsoTrusted for this step, run `pulumi up`, then remove it"
+    );
+  }
+  return undefined;
+}
+
+function validateAgentTokenChange(from: number, to: number): string | undefined {
+  if (to >= from) return undefined;
+  return (
+    `cannot roll back the agent token from generation ${from} to ${to}: token ${from} would stay valid. Set ` +
+    `consul:tokens.agentGeneration to ${from + 1}, which creates a new token and revokes all earlier ones`
+  );
+}

@@ -1,0 +1,78 @@
+import { randomUUID } from "crypto";
+import type { ConsulClient, Request, Response } from "../consul/client";
+import { shellQuote } from "../consul/commands";
+import { readScript, stripComments } from "../consul/scripts";
+import { exchange, ExchangeArgs } from "./batch-requests";
+
+export interface ClientArgs extends ExchangeArgs {
+  /** The ACL token for requests. Empty if ACLs are disabled. Secret. */
+  readonly token: string;
+}
+
+/** A Consul client that needs no network route: it runs curl on one of the nodes, and fails over to the next. */
+export function createRemoteClient(args: ClientArgs): ConsulClient {
+  const prelude = [stripComments(readScript("contents/requests.sh")), heredoc("cat >token", tokenHeader(args.token))];
+  /** Tried first, so that a hung node costs one timeout and not one per call. */
+  let lastWorkingNode: string | undefined;
+
+  async function run(commands: readonly string[]): Promise<string> {
+    const nodes = (await args.transport.list()).filter(({ status }) => status === "Running");
+    nodes.sort((a, b) => Number(b.id === lastWorkingNode) - Number(a.id === lastWorkingNode));
+
+    let failure: unknown = new Error("no Consul server is running");
+    for (const node of nodes) {
+      try {
+        const output = await exchange(args, node, [...prelude, ...commands, ""].join("\n"));
+        lastWorkingNode = node.id;
+        return output;
+      } catch (error) {
+        failure = error;
+      }
+    }
+    throw failure;
+  }
+
+  return {
+    runScript: (script, words) => run([`set -- ${words.map(shellQuote).join(" ")}`, stripComments(readScript(script))]),
+    send: async (requests) => {
+      if (requests.length === 0) return [];
+
+      const boundary = randomUUID();
+      const config = requests.flatMap((request, i) => curlOptions(request, i, boundary)).join("\n");
+      const output = await run([...requests.flatMap(storeBody), heredoc("send_requests", config)]);
+      return splitResponses(requests, output, boundary);
+    },
+  };
+}
+
+/** Passes text on standard input, to keep it out of the process list. It must be JSON, base64 or a curl config. */
+function heredoc(command: string, text: string): string {
+  return `${command} <<'END_OF_INPUT'\n${text}\nEND_OF_INPUT`;
+}
+
+function tokenHeader(token: string): string {
+  return token === "" ? "" : `header = ${JSON.stringify(`X-Consul-Token: ${token}`)}`;
+}
+
+/** Bodies go into files because curl limits the length of a config line. */
+function storeBody({ body }: Request, index: number): string[] {
+  if (body === undefined) return [];
+  if (typeof body === "string") return [heredoc(`cat >body-${index}`, body)];
+  return [heredoc(`base64 -d >body-${index}`, body.toString("base64"))];
+}
+
+function curlOptions({ method, path, body, token }: Request, index: number, boundary: string): string[] {
+  return [
+    `url = ${JSON.stringify(`/v1/${path}`)}`,
+    "globoff",
+    `request = ${method}`,
+    token === undefined ? "client-token" : tokenHeader(token),
+    `write-out = "\\n${boundary} %{http_code}\\n"`,
+    ...(body === undefined ? [] : [`data-binary = @body-${index}`]),
+  ];
+}
+
+function splitResponses(requests: readonly Request[], output: string, boundary: string): Response[] {
+  const pieces = output.split(new RegExp(`\\n${boundary} (\\d+)\\n`));
+  return requests.map((request, i) => ({ request, text: pieces[2 * i] ?? "", status: Number(pieces[2 * i + 1] ?? 0) }));
+}

@@ -1,0 +1,88 @@
+import { mkdtempSync, rmSync, writeFileSync } from "fs";
+import { tmpdir } from "os";
+import { join } from "path";
+import { execute } from "./execute";
+
+/** The settings of `consul:cluster` that say how to reach the cluster. */
+export interface KubectlOptions {
+  readonly namespace: string;
+  readonly ackClusterId?: string | undefined;
+  readonly kubeconfig?: string | undefined;
+  readonly context?: string | undefined;
+}
+
+/** The flags and the environment that point kubectl at a cluster and a namespace. */
+export interface KubectlInvocation {
+  readonly args: string[];
+  readonly env: NodeJS.ProcessEnv;
+  /** Deletes the temporary kubeconfig, if there is one. Also runs when this process exits. */
+  readonly cleanUp: () => void;
+}
+
+export interface KubectlRunOptions {
+  /** Written to standard input. */
+  readonly input?: string;
+  /** The timeout. Defaults to 30. */
+  readonly seconds?: number;
+}
+
+/** Selects the context. If the settings contain a kubeconfig, writes it to a temporary file. */
+export async function prepareKubectl(cluster: KubectlOptions): Promise<KubectlInvocation> {
+  const { namespace, kubeconfig } = cluster;
+  const env = { ...process.env };
+
+  let tempDirectory: string | undefined;
+  const cleanUp = (): void => {
+    process.off("exit", cleanUp);
+    if (tempDirectory !== undefined) rmSync(tempDirectory, { recursive: true, force: true });
+  };
+  process.once("exit", cleanUp);
+
+  try {
+    if (kubeconfig !== undefined) {
+      tempDirectory = mkdtempSync(join(tmpdir(), "consul-kubeconfig-"));
+      env.KUBECONFIG = join(tempDirectory, "config");
+      writeFileSync(env.KUBECONFIG, kubeconfig, { mode: 0o600 });
+    }
+
+    const context = await findContext(cluster, env);
+    const contextFlags = context === undefined ? [] : [`--context=${context}`];
+    return { args: [...contextFlags, `--namespace=${namespace}`], env, cleanUp };
+  } catch (error) {
+    cleanUp();
+    throw error;
+  }
+}
+
+/**
+ * Runs kubectl in the cluster's Consul namespace and returns its standard output.
+ * @throws the last line of its standard error, if it fails
+ */
+export async function kubectl(
+  cluster: KubectlOptions,
+  args: readonly string[],
+  { input = "", seconds = 30 }: KubectlRunOptions = {},
+): Promise<string> {
+  try {
+    const invocation = await prepareKubectl(cluster);
+    const options = { input, seconds, env: invocation.env };
+    return await execute("kubectl", [...invocation.args, ...args], options).finally(invocation.cleanUp);
+  } catch (error) {
+    throw new Error(`kubectl ${args[0] ?? ""}: ${(error as Error).message}`, { cause: error });
+  }
+}
+
+/** The configured context, or else the one for the ACK cluster. ACK context names end with the cluster ID. */
+async function findContext(
+  { context, ackClusterId }: KubectlOptions,
+  env: NodeJS.ProcessEnv,
+): Promise<string | undefined> {
+  if (context !== undefined || ackClusterId === undefined) return context;
+
+  const output = await execute("kubectl", ["config", "get-contexts", "-o", "name"], { input: "", seconds: 10, env });
+  const matches = output.split("\n").filter((name) => name.endsWith(ackClusterId));
+  if (matches.length === 1) return matches[0];
+
+  const count = matches.length === 0 ? "no context" : "more than one context";
+  throw new Error(`the kubeconfig has ${count} for ACK cluster ${ackClusterId}. Select a context with --context`);
+}

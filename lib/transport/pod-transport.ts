@@ -1,0 +1,155 @@
+import { renderPlainCommand } from "../consul/commands";
+import { listServerPods, serverStatefulSetName } from "../consul/pod/pod";
+import { kubectl, KubectlOptions, KubectlRunOptions } from "./kubectl";
+import { CommandResult, Host, NonRetryableError, Transport } from "./transport";
+
+/** The fields of `kubectl get pods -o json` that are used here. */
+interface Pod {
+  readonly metadata: { readonly name: string; readonly deletionTimestamp?: string };
+  readonly status: {
+    readonly phase?: string;
+    readonly conditions?: readonly { readonly type: string; readonly status: string }[];
+    readonly containerStatuses?: readonly {
+      readonly state?: { readonly waiting?: { readonly reason?: string }; readonly terminated?: object };
+    }[];
+  };
+}
+
+interface PodSummary {
+  readonly name: string;
+  readonly status: string;
+  readonly isReady: boolean;
+}
+
+/** How many agents a request tries, one after another, before the servers count as unreachable. */
+const maxAgentsToTry = 3;
+
+/** Errors of kubectl that a retry cannot fix. */
+const permanentError = /is not on PATH|\(Forbidden\)|\(Unauthorized\)/;
+
+/**
+ * Runs commands in the server pods with `kubectl exec`.
+ * @param count the desired number of servers. During a scale-down, the extra pods are listed until they are gone.
+ */
+export function createPodTransport(count: number, getKubectlOptions: () => Promise<KubectlOptions>): Transport {
+  const names = listServerPods(count, "").map(({ name }) => name);
+
+  return {
+    names,
+    list: async () => {
+      const cluster = await getKubectlOptions();
+      const pods = await listPods(cluster, "server");
+      const allNames = new Set([...names, ...pods.map(({ name }) => name).sort()]);
+
+      return [...allNames].map((name) => {
+        const pod = pods.find((pod) => pod.name === name);
+        if (!pod) return describeMissingPod(name);
+        return {
+          id: name,
+          name,
+          status: pod.status,
+          restartCommand: `kubectl -n ${cluster.namespace} delete pod ${name}`,
+        };
+      });
+    },
+    run: async (hosts, command, seconds = 60) => {
+      const cluster = await getKubectlOptions();
+      return runOnEachHost(hosts, ({ id }) => {
+        const args = ["exec", "-i", id, "-c", "consul", "--", "sh"];
+        return runKubectl(cluster, args, { input: renderPlainCommand(command), seconds });
+      });
+    },
+  };
+}
+
+/** Runs commands in agent pods, which forward requests to the servers. For servers that this stack does not manage. */
+export function createAgentTransport(
+  getKubectlOptions: () => Promise<KubectlOptions>,
+): Pick<Transport, "list" | "run"> {
+  return {
+    ...createPodTransport(0, getKubectlOptions),
+    list: async () => {
+      const cluster = await getKubectlOptions();
+      const pods = await listPods(cluster, "agent");
+
+      const readyPods = pods.filter(({ isReady, status }) => isReady && status !== "Terminating");
+      if (readyPods.length === 0) {
+        throw new Error(
+          `no Consul agent pod in namespace ${cluster.namespace} is ready. Requests to the servers go through an agent`,
+        );
+      }
+      return readyPods.slice(0, maxAgentsToTry).map(({ name }) => ({ id: name, name, status: "Running" }));
+    },
+  };
+}
+
+async function listPods(cluster: KubectlOptions, component: "server" | "agent"): Promise<PodSummary[]> {
+  const selector = `app.kubernetes.io/name=consul,app.kubernetes.io/component=${component}`;
+  const output = await runKubectl(cluster, ["get", "pods", "-l", selector, "-o", "json"]);
+
+  const { items } = JSON.parse(output) as { items: Pod[] };
+  return items.map((pod) => ({ name: pod.metadata.name, status: getPodStatus(pod), isReady: isPodReady(pod) }));
+}
+
+/** @throws RefusedError, which lists the prerequisites, if kubectl is missing or access is denied */
+async function runKubectl(
+  cluster: KubectlOptions,
+  args: readonly string[],
+  options?: KubectlRunOptions,
+): Promise<string> {
+  try {
+    return await kubectl(cluster, args, options);
+  } catch (error) {
+    const { message } = error as Error;
+    if (!permanentError.test(message)) throw error;
+
+    throw new NonRetryableError(
+      `${message}. Querying Consul in Kubernetes requires kubectl, and permission to list pods and to create ` +
+        `pods/exec in namespace ${cluster.namespace}`,
+    );
+  }
+}
+
+/** The host of a server that has no pod at the moment. The StatefulSet will create or recreate it. */
+export function describeMissingPod(name: string): Host {
+  return {
+    id: `the pod does not exist in StatefulSet ${serverStatefulSetName}`,
+    name,
+    status: "missing",
+    recreatedAutomatically: true,
+  };
+}
+
+/** The status in the style of `kubectl get pods`, such as Running, Terminating or CrashLoopBackOff. */
+function getPodStatus({ metadata, status }: Pod): string {
+  if (metadata.deletionTimestamp !== undefined) return "Terminating";
+
+  const containerState = status.containerStatuses?.[0]?.state;
+  if (containerState?.terminated !== undefined) return "Terminated";
+  return containerState?.waiting?.reason ?? status.phase ?? "Unknown";
+}
+
+function isPodReady(pod: Pod): boolean {
+  const { conditions = [] } = pod.status;
+  return conditions.some(({ type, status }) => type === "Ready" && status === "True");
+}
+
+/**
+ * Calls `run` for all hosts concurrently.
+ * @returns the results by host ID, including failures
+ * @throws RefusedError, which is not specific to one host
+ */
+export async function runOnEachHost(
+  hosts: readonly Host[],
+  run: (host: Host) => Promise<string>,
+): Promise<Map<string, CommandResult>> {
+  const results = hosts.map(async (host): Promise<[string, CommandResult]> => {
+    try {
+      return [host.id, { output: await run(host) }];
+    } catch (error) {
+      if (error instanceof NonRetryableError) throw error;
+      return [host.id, { problem: (error as Error).message }];
+    }
+  });
+  return new Map(await Promise.all(results));
+}

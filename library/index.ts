@@ -1,3 +1,0 @@
-export type * from "./args";
-export { ConsulCluster } from "./cluster";
-export * from "../stacks/outputs";

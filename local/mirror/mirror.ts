@@ -1,1 +1,0 @@
-export { mirror } from "../../cli/commands/mirror/mirror"; // ALIAS

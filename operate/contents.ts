@@ -1,1 +1,0 @@
-export { createContentsCommand as contentsTask } from "../cli/commands/contents/command"; // ALIAS

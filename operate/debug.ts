@@ -1,1 +1,0 @@
-export { createDebugCommand as debugTask } from "../cli/commands/debug/command"; // ALIAS

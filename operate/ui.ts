@@ -1,1 +1,0 @@
-export { createUiCommand as uiTask } from "../cli/commands/ui/command"; // ALIAS

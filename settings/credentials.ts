@@ -1,0 +1,75 @@
+import { z } from "zod";
+import { rule } from "./validation";
+import { generation, generations, gossipKey, integer } from "./values";
+
+function hasDuplicates(values: readonly number[]): boolean {
+  return new Set(values).size < values.length;
+}
+
+export const gossip = z
+  .strictObject({
+    generation: generation.describe(
+      "Generation of the primary gossip encryption key. Rotation takes three steps. See docs/change.md.",
+    ),
+    alsoAccepted: generations.describe(
+      "Other key generations in every node's keyring. During a rotation, list the new key before it becomes primary, and the old key until no node starts with it.",
+    ),
+    lifetimeDays: integer(1, 3650, "days")
+      .default(365)
+      .describe("Number of days after which the gossip key is due for rotation."),
+    existingKey: gossipKey
+      .optional()
+      .describe(
+        "Gossip key of the cluster being migrated (16, 24 or 32 bytes, base64-encoded). Used as generation 1. Set it with `--secret`. See docs/migration.md.",
+      ),
+  })
+  .check(
+    rule(({ generation, alsoAccepted, existingKey }, report) => {
+      const keyring = [generation, ...alsoAccepted];
+      if (hasDuplicates(keyring)) report(["alsoAccepted"], "must not contain duplicates or gossip.generation");
+
+      if (existingKey !== undefined && !keyring.includes(1)) {
+        report(
+          ["existingKey"],
+          "must be removed: it is the key of generation 1, which is no longer in gossip.generation or gossip.alsoAccepted",
+        );
+      }
+    }),
+  );
+
+export const certificates = z
+  .strictObject({
+    caGeneration: generation.describe(
+      "Generation of the CA that signs certificates. Rotation takes three steps. See docs/change.md.",
+    ),
+    caAlsoTrusted: generations.describe(
+      "Other CA generations to trust. During a rotation, list the new CA before it signs, and the old CA until it is no longer in use.",
+    ),
+    caDays: integer(30, 7300, "days").default(3650).describe("Validity period of the CA certificate, in days."),
+    serverDays: integer(2, 3650, "days")
+      .default(365)
+      .describe("Validity period of server certificates, in days. Must not exceed `certificates.caDays`."),
+    renewDays: integer(1, 365, "days")
+      .default(60)
+      .describe(
+        "`pulumi up` renews server certificates that expire within this many days. Must be less than `certificates.serverDays`.",
+      ),
+    warnDays: integer(1, 365, "days")
+      .default(30)
+      .describe("Previews warn if a certificate, the CA or the gossip key expires within this many days."),
+  })
+  .check(
+    rule(({ renewDays, serverDays, caDays, caGeneration, caAlsoTrusted }, report) => {
+      if (renewDays >= serverDays) report(["renewDays"], "must be less than certificates.serverDays");
+      if (serverDays > caDays) {
+        report(["serverDays"], `must not exceed certificates.caDays (${caDays}): a certificate cannot outlive its CA`);
+      }
+      if (hasDuplicates([caGeneration, ...caAlsoTrusted])) {
+        report(["caAlsoTrusted"], "must not contain duplicates or certificates.caGeneration");
+      }
+    }),
+  );
+
+export const tokens = z.strictObject({
+  agentGeneration: generation.describe("Increment to rotate the agents' ACL token."),
+});

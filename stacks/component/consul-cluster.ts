@@ -1,0 +1,51 @@
+import * as pulumi from "@pulumi/pulumi";
+import { explainCreateFailures } from "../../components/create-failures";
+import { withRejectionHandlers } from "../../components/error-reporting";
+import { Cloud } from "../../lib/alicloud/cloud";
+import { createPodTransport } from "../../lib/transport/pod-transport";
+import { parseSettings } from "../../settings";
+import { collectWarnings } from "../../settings/warnings";
+import { createConsulStack } from "../consul";
+import type { ConsulOutputs } from "../outputs";
+import type { ConsulClusterArgs } from "./args";
+import { createCloudClient } from "./cloud-client";
+import { parseWithOutputs } from "./with-outputs";
+
+/** The component exposes the outputs of a Consul stack as properties. */
+// eslint-disable-next-line @typescript-eslint/no-unsafe-declaration-merging, @typescript-eslint/no-empty-object-type -- the constructor assigns every property
+export interface ConsulCluster extends ConsulOutputs {}
+
+/**
+ * A highly available Consul cluster: servers, agents, keys, certificates and tokens. The arguments are the stack file
+ * settings without the `consul:` prefix. IDs can be outputs of other resources.
+ *
+ * Child resource names are prefixed with the component's name. Two clusters in one program need different names and
+ * different datacenters. A component named `consul` adopts the resources of a stack that was deployed with the
+ * standalone program, without changing them.
+ */
+// eslint-disable-next-line @typescript-eslint/no-unsafe-declaration-merging -- see the interface above
+export class ConsulCluster extends pulumi.ComponentResource {
+  /** @param transports for tests: replacements for the ECS API client and for kubectl */
+  constructor(
+    name: string,
+    args: ConsulClusterArgs,
+    opts: pulumi.ComponentResourceOptions = {},
+    transports: object = {},
+  ) {
+    const transformations = [...(opts.transformations ?? []), explainCreateFailures];
+    super("consul:index:ConsulCluster", name, {}, { ...opts, transformations });
+
+    const region = pulumi.runtime.allConfig()["alicloud:region"];
+    const settings = parseWithOutputs({ ...args }, (plainArgs) => parseSettings(plainArgs, undefined, region));
+    for (const warning of collectWarnings(settings, region)) void pulumi.log.warn(warning, this);
+
+    const { cloud, pods } = transports as { readonly cloud?: Cloud; readonly pods?: typeof createPodTransport };
+    // The alias matches the standalone program, which creates the same resources at the root of the stack.
+    const scope = { name, opts: { parent: this, aliases: [{ parent: pulumi.rootStackResource }] } };
+    const outputs = withRejectionHandlers(createConsulStack(settings, cloud ?? createCloudClient(this), pods, scope));
+
+    Object.assign(this, outputs);
+    // Commands such as `status` read the settings from the state, because they are not in a stack file.
+    this.registerOutputs({ ...outputs, settings: pulumi.secret(args) });
+  }
+}

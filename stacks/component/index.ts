@@ -1,0 +1,3 @@
+export * from "../outputs";
+export type * from "./args";
+export { ConsulCluster } from "./consul-cluster";

@@ -1,0 +1,97 @@
+import * as pulumi from "@pulumi/pulumi";
+import { AccessTokens, TokenJobArgs } from "../components/kubernetes/access-tokens";
+import { ClusterAccess } from "../components/kubernetes/cluster";
+import { createRandomToken } from "../components/random";
+import { buildAgentRules } from "../lib/consul/acl";
+import { buildGrantObjects } from "../lib/consul/applications";
+import { ports } from "../lib/consul/config";
+import { mergeConfig } from "../lib/consul/config-tree";
+import { buildAgentOverrides } from "../lib/consul/existing-servers";
+import { ExistingServersSettings, Settings } from "../settings";
+import type { Expiry } from "./expiry";
+import type { ServerOutputs, Servers } from "./servers";
+import { getStackName, Stack } from "./stack";
+
+type ExistingServers = Pick<Servers, "outputs" | "addresses"> & Partial<Pick<Servers, "ready">>;
+
+/**
+ * Describes servers that are managed outside Pulumi, from the settings. A secret that is not set becomes "". If the
+ * settings have a management token but no agent token, this creates the agent token.
+ */
+export function useExistingServers(stack: Stack, servers: ExistingServersSettings): ExistingServers {
+  const { addresses } = servers;
+  const outputs = buildServerOutputs(stack.settings, servers);
+
+  const needsAgentToken = servers.agentToken === undefined && servers.managementToken !== undefined;
+  if (!needsAgentToken || !stack.cluster) return { outputs, addresses };
+
+  const { agentToken, access } = createAgentToken(stack, stack.cluster, outputs);
+  return { outputs: { ...outputs, agentToken }, addresses, ready: pulumi.output([access]) };
+}
+
+function buildServerOutputs({ datacenter }: Settings, servers: ExistingServersSettings): ServerOutputs {
+  const { addresses, gossipKey, otherGossipKey, caCertificate } = servers;
+  const gossipKeys = [gossipKey, otherGossipKey].filter((key) => key !== undefined);
+  const scheme = caCertificate === undefined ? "http" : "https";
+
+  return {
+    datacenter: pulumi.output(datacenter),
+    retryJoin: pulumi.output([...addresses]),
+    serverNames: pulumi.output<string[]>([]),
+    serverUrls: pulumi.output(addresses.map((address) => `${scheme}://${address}:${ports[scheme]}`)),
+    // The certificate is public, even if the stack file stores it encrypted.
+    caCertificate: pulumi.unsecret(pulumi.output(caCertificate ?? "")).apply((pem) => pem && `${pem.trim()}\n`),
+    gossipKey: toSecretOrEmpty(gossipKey),
+    gossipKeys: pulumi.secret(pulumi.all(gossipKeys)),
+    agentToken: toSecretOrEmpty(servers.agentToken),
+    managementToken: toSecretOrEmpty(servers.managementToken),
+    // The operator of these servers renews their certificates and keys.
+    expiry: pulumi.output({} as Expiry),
+  };
+}
+
+/** An empty string must not be secret: `npm run debug` redacts every secret, and "" matches everywhere. */
+function toSecretOrEmpty(value: pulumi.Input<string> | undefined): pulumi.Output<string> {
+  return value === undefined ? pulumi.output("") : pulumi.secret(value);
+}
+
+/** Generates the agents' ACL token, and runs a Job that creates it on the existing servers. */
+function createAgentToken(
+  { settings, scope }: Stack,
+  cluster: ClusterAccess,
+  serverOutputs: TokenJobArgs["serverOutputs"],
+): { agentToken: pulumi.Output<string>; access: pulumi.Resource } {
+  const { agentGeneration } = settings.tokens;
+  const createToken = (generation: number) => createRandomToken(`${scope.name}-agent-token-${generation}`, scope.opts);
+
+  const agentToken = createToken(agentGeneration);
+  const validTokens = [agentToken];
+  // The previous token stays valid, because agents use it until the rollout reaches them.
+  if (agentGeneration > 1) validTokens.push(createToken(agentGeneration - 1));
+
+  // Use a separate owner. The applications' Job revokes every token of its owner that is not on its own list.
+  const owner = { ...getStackName(), stack: `${pulumi.getStack()} (agents)` };
+  const rules = buildAgentRules(settings.version);
+  const objects = pulumi
+    .all(validTokens)
+    .apply((secrets) => buildGrantObjects(owner, [{ name: "agents", rules, secrets }]));
+
+  const access = new AccessTokens(
+    `${scope.name}-agents-access`,
+    {
+      holders: [],
+      extraObjects: pulumi.secret(objects),
+      stackName: owner,
+      protect: false,
+      job: { cluster, serverOutputs, serviceAccountName: "consul-agents-token" },
+    },
+    cluster.opts,
+  );
+  return { agentToken, access };
+}
+
+/** The agents' `extraConfig`, plus the settings that they need to be compatible with existing servers. */
+export function getAgentExtraConfig({ agents, servers }: Settings): Readonly<Record<string, unknown>> {
+  const extraConfig = agents?.extraConfig ?? {};
+  return servers?.platform === "existing" ? mergeConfig(extraConfig, buildAgentOverrides(servers)) : extraConfig;
+}

@@ -1,0 +1,98 @@
+import { deepEqual, equal, match, ok } from "assert/strict";
+import { spawnSync } from "child_process";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "fs";
+import { tmpdir } from "os";
+import { join } from "path";
+import { runCommand } from "../../../support/run-command";
+import { task } from "../../library/completion";
+
+// What shells complete, by the shells themselves.
+
+describe("completion of consul-alicloud", function () {
+  this.timeout(60_000);
+  const directory = mkdtempSync(join(tmpdir(), "completion-"));
+  after(() => rmSync(directory, { recursive: true }));
+
+  /** What the task prints, in a file. */
+  async function script(shell: string): Promise<string> {
+    let text = "";
+    equal(await runCommand(task as Task, [shell], (part) => (text += part), console.error), 0);
+    const file = join(directory, `completion.${shell}`);
+    writeFileSync(file, text);
+    return file;
+  }
+
+  before(() => {
+    for (const name of ["prod", "two-words", "$(touch hacked)", "`touch hacked`"]) {
+      writeFileSync(join(directory, `Pulumi.${name}.yaml`), "");
+    }
+    writeFileSync(join(directory, "Pulumi.yaml"), "");
+  });
+
+  function run(context: Mocha.Context, shell: string, args: readonly string[], text: string): string {
+    const { error, stdout, stderr } = spawnSync(shell, [...args, text], {
+      cwd: directory,
+      encoding: "utf8",
+      timeout: 30_000,
+    });
+    if (error && "code" in error && error.code === "ENOENT") {
+      console.log(`    skipped: ${shell} is not on PATH: install ${shell}`);
+      context.skip();
+    }
+    equal(stderr, "");
+    ok(!existsSync(join(directory, "hacked")));
+    return stdout;
+  }
+
+  it("has tasks, their options and stacks in bash", async function () {
+    const file = await script("bash");
+    const complete = (...words: string[]) => {
+      const given = words.map((word) => `'${word}'`).join(" ");
+      const call = `source ${file}; COMP_WORDS=(consul-alicloud ${given}); COMP_CWORD=${words.length}; _consul_alicloud`;
+      return run(this, "bash", ["--norc", "-c"], `${call}; printf '%s\\n' "\${COMPREPLY[@]}"`)
+        .trim()
+        .split("\n")
+        .sort();
+    };
+    deepEqual(complete("sta"), ["start", "status"]);
+    deepEqual(complete("status", ""), ["prod", "two-words"]);
+    deepEqual(complete("status", "prod", "--co"), ["--component", "--config", "--context"]);
+    // Left to bash, which completes files.
+    deepEqual(complete("start", "--dir", ""), [""]);
+    deepEqual(complete("debug", "-o", ""), [""]);
+  });
+
+  it("has them in fish, with what they mean", async function () {
+    const file = await script("fish");
+    const complete = (line: string) =>
+      run(this, "fish", ["--no-config", "-c"], `source ${file}; complete -C 'consul-alicloud ${line}'`)
+        .trim()
+        .split("\n");
+    match(complete("sta").join(), /^start\t.*,status\thow a deployment is/);
+    ok(complete("status ").includes("prod\tstack"));
+    match(complete("status --js").join(), /^--json\tthe same as JSON$/);
+    deepEqual(complete("start --dir /us"), ["/usr/"]);
+  });
+
+  it("has them in zsh", async function () {
+    const file = await script("zsh");
+    // zsh completes in a terminal alone: this one is zsh's own.
+    const complete = (line: string) =>
+      run(
+        this,
+        "zsh",
+        ["-f", "-c"],
+        `zmodload zsh/zpty
+zpty shell 'TERM=dumb PS1="> " zsh -f -i'
+zpty -w shell 'autoload -U compinit; compinit -D -u; zstyle ":completion:*" list-prompt ""; LISTMAX=1000; source ${file}; echo rea""dy'
+zpty -r -m shell seen '*ready*'
+zpty -w -n shell $'consul-alicloud ${line}\\t\\t'
+sleep 1
+while zpty -r -t shell part; do print -rn -- "$part"; done
+zpty -d shell`,
+      );
+    match(complete("statu"), /status /);
+    match(complete("status "), /prod[^]*two-words/);
+    match(complete("status --js"), /--json/);
+  });
+});

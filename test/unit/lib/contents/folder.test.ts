@@ -1,0 +1,314 @@
+import { deepEqual, equal, match, ok, throws } from "assert/strict";
+import { execFileSync } from "child_process";
+import fc from "fast-check";
+import { existsSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "fs";
+import { tmpdir } from "os";
+import { join } from "path";
+import { readFolder } from "../../../../lib/contents/folder/read";
+import { writeFolder } from "../../../../lib/contents/folder/write";
+import { Item, Json, toKeyValue, Value } from "../../../../lib/contents/model";
+import { loadStack } from "../../../support/contents-project";
+import { Files, writeFiles } from "../../../support/files";
+
+describe("the folder of contents", () => {
+  let folder = "";
+  beforeEach(() => {
+    folder = mkdtempSync(join(tmpdir(), "contents-"));
+  });
+  afterEach(() => rmSync(folder, { recursive: true, force: true }));
+
+  const put = (files: Files): void => writeFiles(folder, files);
+  const readValues = (): Record<string, Value> => {
+    const { items, errors } = readFolder(folder);
+    deepEqual(errors, []);
+    return Object.fromEntries(items.map(({ name, value }) => [name, value]));
+  };
+  const keysOf = (files: Files): Record<string, Value> => {
+    writeFiles(join(folder, "kv"), files);
+    return readValues();
+  };
+
+  it("has a file for each key, and what editors and git leave beside is none", () => {
+    const leftovers = [
+      ".DS_Store",
+      "._x",
+      "Thumbs.db",
+      "desktop.ini",
+      "x~",
+      ".x.swp",
+      ".gitkeep",
+      "#x#",
+      ".#x",
+      "~$x.doc",
+    ];
+    deepEqual(
+      keysOf({
+        "config/orders/application.yml": "a: 1\nb: 2\n",
+        "config/orders/limit": "5\n",
+        "config/.env": "A=1",
+        empty: "",
+        ...Object.fromEntries(leftovers.map((name) => [`config/${name}`, "?"])),
+      }),
+      { "config/.env": "A=1", "config/orders/application.yml": "a: 1\nb: 2\n", "config/orders/limit": "5", empty: "" },
+    );
+  });
+
+  it("says the same however an editor or Windows has saved it", () => {
+    const text = "greeting: Grüße\nlimit: 5\n";
+    const utf16 = Buffer.from(`\ufeff${text}`, "utf16le");
+    const windows = text.replaceAll("\n", "\r\n");
+    const saved = {
+      plain: text,
+      mark: `\ufeff${text}`,
+      crlf: windows,
+      mac: text.replaceAll("\n", "\r"),
+      notepad: `\ufeff${windows}`,
+      utf16,
+      utf16be: Buffer.from(utf16).swap16(),
+    };
+    deepEqual(keysOf(saved), Object.fromEntries(Object.keys(saved).map((name) => [name, text])));
+    deepEqual(keysOf({ "a b/Grüße": "x" })["a b/Grüße"], "x");
+    deepEqual(keysOf({ [`decomposed/Gru\u0308ße`]: "x" })["decomposed/Grüße"], "x");
+  });
+
+  it("drops the new line at the end of a single line alone", () => {
+    deepEqual(keysOf({ a: "5432", b: "5432\n", c: "5432\r\n", d: "1\n2\n", e: "1\n2", f: "\n", g: "5432\n\n" }), {
+      ...{ a: "5432", b: "5432", c: "5432", d: "1\n2\n", e: "1\n2", f: "" },
+      g: "5432\n",
+    });
+  });
+
+  it("keeps what is no text byte for byte, and text too where the name ends with %bytes", () => {
+    const binary = Buffer.from([0, 13, 10, 255, 10]);
+    const marked = Buffer.from("\ufeffa\r\nb\r\n");
+    deepEqual(keysOf({ logo: binary, "script%bytes": marked, "old%bytes": Buffer.from("Grüße\n", "latin1") }), {
+      logo: { base64: binary.toString("base64") },
+      old: { base64: Buffer.from("Grüße\n", "latin1").toString("base64") },
+      script: "\ufeffa\r\nb\r\n",
+    });
+  });
+
+  it("names a key that is a folder too, and characters that no file system takes", () => {
+    deepEqual(
+      keysOf({ "orders%value": "1", "orders/x": "2", "dir/%value": "", "a%3Ab": "3", "100%": "4", "50%25": "5" }),
+      { "100%": "4", "50%": "5", "a:b": "3", "dir/": "", orders: "1", "orders/x": "2" },
+    );
+  });
+
+  it("tells all mistakes at once, each with its file and what to do", () => {
+    put({
+      "kv/big": Buffer.alloc(512 * 1024 + 1, "x"),
+      "kv/most": Buffer.alloc(512 * 1024, "x"),
+      "kv/latin": Buffer.from("a: 1\nb: Grüße\n", "latin1"),
+      "kv/utf16": Buffer.from("a: 1\n", "utf16le"),
+      "kv/a%FF": "",
+      "kv/twice": "1",
+      "kv/twice%bytes": "1",
+      "keys/x": "1",
+      "orders.yml": "1",
+      "README.md": "what this is",
+      "entries/broken.hcl": 'Kind = "mesh"\nx = {',
+      "entries/broken.json": '{\n "Kind": "mesh",\n}',
+      "entries/broken.yaml": "Kind: mesh\na: [",
+      "entries/web.hcl": 'Kind = "service-default"\nName = "web"',
+      "entries/api.hcl": 'Kind = "service-defaults"\nProtocl = "http"\nMaxInboundConnections = "many"',
+      "entries/notes.txt": "",
+      "queries/near.json": '{"Service": {"Service": "orders"}, "Token": "x", "remarks": ""}',
+      "services/db.json": '{"Node": "rds", "Service": {"Port": 3306}}',
+    });
+    symlinkSync("/etc/hostname", join(folder, "kv/link"));
+    const mistakes = readFolder(folder).errors;
+    const expected = [
+      /^keys: only kv\/, entries\/, queries\/, services\/ are read\. Keys belong in kv\/$/,
+      /^orders\.yml: only/,
+      /^kv\/a%FF: %FF in its name is no character: a percent sign itself is written %25$/,
+      /^kv\/big: the value has 524289 bytes, and Consul accepts 524288 \(512 KB\)$/,
+      /^kv\/latin: line 2 is not UTF-8.*Save it as UTF-8/,
+      /^kv\/link: it is a symbolic link/,
+      /^kv\/twice%bytes: kv\/twice also declares twice\. Keep one of the two$/,
+      /^kv\/utf16: it looks like UTF-16 without a byte-order mark/,
+      /^entries\/api\.hcl: MaxInboundConnections: "many" is no number$/,
+      /^entries\/api\.hcl: Protocl: Consul has no such field: did you mean Protocol\?$/,
+      /^entries\/api\.hcl: Name: required$/,
+      /^entries\/broken\.hcl: line 2: /,
+      /^entries\/broken\.json: line 3: /,
+      /^entries\/broken\.yaml: line 2: /,
+      /^entries\/notes\.txt: the file name must end with \.hcl, /,
+      /^entries\/web\.hcl: Kind: there is no kind service-default: did you mean service-defaults\?$/,
+      /^queries\/near\.json: remarks: Consul has no such field: leave it out$/,
+      /^queries\/near\.json: Name: /,
+      /^queries\/near\.json: Token: a token is a secret/,
+      /^services\/db\.json: Address: /,
+      /^services\/db\.json: Service\.Service: /,
+    ];
+    for (const [i, pattern] of expected.entries()) match(mistakes[i] ?? "nothing", pattern);
+    equal(mistakes.length, expected.length, mistakes.join("\n"));
+    throws(
+      () => loadStack(folder, "prod", { contents: "nowhere" }),
+      /nowhere\): 1 error:\n {2}there is no such folder/,
+    );
+  });
+
+  it("reads back any keys that it wrote, under names that no file system confuses", () => {
+    const namePieces =
+      "a|A|b|config|Config|ü|u\u0308|Ü|%|%41|%value|%bytes|:|\\|..|.| |~|#|.DS_Store|CON|nul.txt|配置|😀|\n|*|.git|/.consulignore|x.yml|/|/|/|/|\u0001";
+    const textPieces = ["a", "\n", "\r\n", "\r", "ü", "\ufeff", "\t", "\0", "😀", "\u001b", " ", "Сʱ", "<<<<<<< "];
+    const name = fc.string({ unit: fc.constantFrom(...namePieces.split("|")), maxLength: 4 }).map((rest) => `k${rest}`);
+    const value = fc.oneof(
+      fc.string({ unit: fc.constantFrom(...textPieces), maxLength: 5 }),
+      fc.uint8Array().map((bytes) => toKeyValue(Buffer.from(bytes))),
+    );
+    const keys = fc.dictionary(name, value, { noNullPrototype: true });
+    const write = (values: Record<string, Value>, overwrite: boolean): Record<string, Value> => {
+      const items = Object.entries(values).map(([name, value]): Item => ({ kind: "keys", name, value }));
+      writeFolder(folder, readFolder(folder).items, items, overwrite);
+      return readValues();
+    };
+
+    const property = fc.property(keys, keys, (first, second) => {
+      rmSync(folder, { recursive: true });
+      deepEqual(write(first, false), first);
+      deepEqual(write(second, false), { ...second, ...first });
+      deepEqual(write(second, true), { ...first, ...second });
+
+      const spellings = readdirSync(folder, { recursive: true }).map((path) => String(path).toLowerCase().normalize());
+      equal(new Set(spellings).size, spellings.length);
+    });
+    fc.assert(property, { seed: 1 });
+  });
+
+  it("keeps the spelling of any number in a string field, in YAML, JSON and HCL", () => {
+    const property = fc.property(fc.stringMatching(/^-?[1-9]\d{0,3}(\.\d{1,20}0?)?$/), (number) => {
+      put({
+        "entries/a.yml": `Kind: service-defaults\nName: a\nMeta: {v: ${number}, t: "x 1.10"}\nMaxInboundConnections: 1.0`,
+        "entries/b.json": `{"Kind": "service-defaults", "Name": "b", "Meta": {"v": ${number}, "t": "x 1.10"}, "MaxInboundConnections": 1.0}`,
+        "entries/c.hcl": `Kind = "service-defaults" # "1.0\nName = "c"\nMeta { v = ${number} t = "x 1.10" }\nMaxInboundConnections = 1.0`,
+      });
+      const fields = (Object.values(readValues()) as Json[]).map((entry) => [entry.Meta, entry.MaxInboundConnections]);
+      deepEqual(fields, Array(3).fill([{ v: number, t: "x 1.10" }, 1]));
+    });
+    fc.assert(property, { seed: 1, numRuns: 30, examples: [["1.10"], ["12345678901234567890"], ["1e3"]] });
+  });
+
+  it("keeps YAML's other unquoted scalars as text", () => {
+    put({ "entries/a.yml": "Kind: mesh\nMeta: {a: 007, b: 0x1F, c: True, 1.10: &d 2.50, e: *d}" });
+    deepEqual((readValues()["mesh/mesh"] as Json).Meta, { a: "007", b: "0x1F", c: "True", "1.10": "2.50", e: "2.50" });
+  });
+
+  it("rejects GBK that is also valid UTF-8, but not words of other languages", () => {
+    for (const text of ["小时", "да", "café", "25 °C", "5 µs", "Hawaiʻi", "10kΩ", "5μs", "مرحبا", "nơi", "a ÷ b"]) {
+      equal(keysOf({ word: text }).word, text);
+    }
+    // 小时, 状态, 系统 and 模式
+    for (const hex of ["d0a1cab1", "d7b4ccac", "cfb5cdb3", "c4a3cabd"]) {
+      put({ "kv/word": Buffer.concat([Buffer.from("unit: 1"), Buffer.from(hex, "hex")]) });
+      match(readFolder(folder).errors.join(), /looks like GBK/);
+    }
+  });
+
+  it("warns about a misspelled secret reference", () => {
+    put({ "kv/a": "${pulumi_secret:db}" });
+    match(loadStack(folder, "prod", { contents: "." }).warnings.join(), /kv\/a: has a misspelled reference,/);
+  });
+
+  it("rejects a field that is set twice, such as a second entry in an HCL file", () => {
+    const intention = (name: string): string =>
+      `Kind = "service-intentions"\nName = "${name}"\nSources = [{ Name = "a", Action = "allow" }]\n`;
+    put({
+      "entries/two.hcl": intention("db") + intention("cache"),
+      "services/db.json": '{"Node": "a", "Address": "a",\n"Service": {"Service": "a", "Port": 1, "Port": 2}}',
+    });
+    deepEqual(readFolder(folder).errors, [
+      "entries/two.hcl: line 4: Kind is set twice. An HCL file holds one entry",
+      "services/db.json: line 2: Port is set twice. Keep one",
+    ]);
+  });
+
+  it("accepts a field's name again in other blocks, comments and strings", () => {
+    put({
+      "entries/db.hcl": `
+        Kind = "service-intentions" # Kind = "mesh" }
+        Name = "db"
+        /* Name = "cache" */
+        Sources = [{ Name = "a", Action = "allow", Description = "} Name = \\"b\\"" }]
+        Sources = [{ Name = "b", Action = "allow" }]
+        Sources { Name = "c" Action = "deny" }`,
+    });
+    equal(((readValues()["service-intentions/db"] as Json).Sources as Json[]).length, 3);
+  });
+
+  it("rejects a Git LFS pointer and a nested ignore file", () => {
+    put({
+      "kv/app/.consulignore": "last-run\n",
+      "kv/logo": `version https://git-lfs.github.com/spec/v1\r\noid sha256:${"0".repeat(64)}\r\nsize 5\r\n`,
+    });
+    match(readFolder(folder).errors.join(), /app\/\.consulignore: .* only at the top.*kv\/logo: .*LFS pointer/);
+  });
+
+  describe("in a git repository", () => {
+    const git = (directory: string, ...args: string[]): void => {
+      const identity = ["-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgSign=false"];
+      execFileSync("git", [...identity, ...args], { cwd: join(folder, directory), stdio: "pipe" });
+    };
+    const commitAll = (directory: string): void => {
+      git(directory, "init");
+      git(directory, "add", ".");
+      git(directory, "commit", "--message=Add keys");
+    };
+    const listKeys = (checkout: string): string[] =>
+      loadStack(join(folder, checkout), "prod", { contents: "prod" }).items.map(({ name }) => name);
+
+    beforeEach(() => put({ "origin/prod/kv/a/limit": "1", "origin/prod/kv/b/limit": "2" }));
+
+    it("rejects a submodule that is not checked out, unless it is ignored", () => {
+      commitAll("origin/prod/kv/b");
+      commitAll("origin");
+      git(".", "clone", "origin", "clone");
+
+      deepEqual(listKeys("origin"), ["a/limit", "b/limit"]);
+      throws(() => listKeys("clone"), /kv\/b: a git submodule that is not checked out/);
+      put({ "clone/prod/.consulignore": "kv/b/" });
+      deepEqual(listKeys("clone"), ["a/limit"]);
+    });
+
+    it("rejects a folder that is itself such a submodule", () => {
+      commitAll("origin/prod");
+      commitAll("origin");
+      git(".", "clone", "origin", "clone");
+      throws(() => listKeys("clone"), /a git submodule that is not checked out/);
+    });
+
+    it("rejects a sparse checkout, but not a deleted file", () => {
+      commitAll("origin");
+      put({ "origin/prod/kv/b": null });
+      deepEqual(listKeys("origin"), ["a/limit"]);
+
+      git("origin", "checkout", ".");
+      git("origin", "sparse-checkout", "set", "prod/kv/a");
+      throws(() => listKeys("origin"), /kv\/b\/limit: missing from this sparse checkout/);
+    });
+  });
+
+  it("rejects services that disagree about their node", () => {
+    put({ "services/db.json": ["a", "b"].map((name) => ({ Node: "db", Address: name, Service: { Service: name } })) });
+    match(readFolder(folder).errors.join(), /Address: differs from/);
+  });
+
+  it("does not overwrite a file that declares other items, and reports names that are too long", () => {
+    put({ "entries/all.yaml": "Kind: mesh\n---\nKind: proxy-defaults\n", "queries/near.json": '{"Name": "far"}' });
+    const long = `a/${"x".repeat(300)}`;
+    const items: Item[] = [
+      { kind: "keys", name: long, value: "1" },
+      { kind: "keys", name: "a/b", value: "2" },
+      { kind: "entries", name: "mesh/mesh", value: { Kind: "mesh", Meta: { a: "1" } } },
+      { kind: "queries", name: "near", value: { Name: "near" } },
+    ];
+    deepEqual(writeFolder(folder, readFolder(folder).items, items, true), {
+      added: ["kv/a/b"],
+      changed: [],
+      different: ["entries/all.yaml", "queries/near.json"],
+      unnamed: [long],
+    });
+    ok(existsSync(join(folder, ".gitattributes")));
+  });
+});

@@ -1,0 +1,31 @@
+import { deepEqual } from "assert/strict";
+import { mkdtempSync, rmSync } from "fs";
+import { tmpdir } from "os";
+import { basename, join } from "path";
+import { findRelatedContentsFolders } from "../../../settings/related-stacks";
+import { writeFiles } from "../../support/files";
+
+describe("foldersOfRelatedStacks", () => {
+  const project = mkdtempSync(join(tmpdir(), "related-stacks-"));
+  after(() => rmSync(project, { recursive: true }));
+
+  it("finds the folders of stacks on the same servers, and of no other environment", () => {
+    const agents = (folder: string): string =>
+      `config:\r\n  consul:serversStack: org/consul/prod\r\n  consul:apps: [{ contents: ${folder} }]`;
+    writeFiles(project, {
+      "Pulumi.prod.yaml": "config:\n  contents: main",
+      "Pulumi.a.yaml": agents("orders"),
+      "Pulumi.b.yaml": Buffer.from(`\ufeff${agents("billing")}`, "utf16le"),
+      "Pulumi.staging.yaml": "config:\n  consul:contents: staging\n  consul:apps: { secure: x }",
+      "Pulumi.legacy.yaml": `config:\n  consul:contents: legacy\n  consul:servers: '{"addresses": ["s1", "s2"]}'`,
+      "Pulumi.empty.yaml": "",
+    });
+    const find = (stack: string, settings: object): string[] =>
+      findRelatedContentsFolders(project, stack, settings).map((folder) => basename(folder));
+
+    deepEqual(find("prod", {}), ["orders", "billing"]);
+    deepEqual(find("a", { serversStack: "prod" }), ["billing", "main"]);
+    deepEqual(find("staging", {}), []);
+    deepEqual(find("other", { servers: { addresses: ["s2"] } }), ["legacy"]);
+  });
+});
