@@ -1,4 +1,4 @@
-// What `npm start` and `npm test` do first on a fresh clone. Plain JavaScript: nothing is installed yet.
+// Installs the npm packages of a fresh clone before a command runs. Plain JavaScript, because nothing is installed yet.
 "use strict";
 const { spawnSync } = require("child_process");
 const { readFileSync } = require("fs");
@@ -7,8 +7,8 @@ const { join } = require("path");
 const root = join(__dirname, "..");
 
 /**
- * Whether node_modules holds what the lockfile says; npm keeps a lockfile of its own in there.
- * @param omit "dev" where packages for development do not matter
+ * Whether node_modules matches the lockfile, according to npm's record of what it installed.
+ * @param omit "dev" to ignore development dependencies
  */
 function isInstalled(directory = root, omit = "") {
   const packages = (...path) => JSON.parse(readFileSync(join(directory, ...path), "utf8")).packages;
@@ -23,7 +23,7 @@ function isInstalled(directory = root, omit = "") {
   }
 }
 
-/** Ends the process where Node is too old for the packages. */
+/** Exits if Node is too old. */
 function needNode() {
   const [major, minor] = process.versions.node.split(".").map(Number);
   if (major < 20 || (major === 20 && minor < 19)) {
@@ -32,14 +32,14 @@ function needNode() {
   }
 }
 
-/** Installs the packages of a directory's lockfile, unless they are there. Ends the process where that fails. */
+/** Runs `npm ci` in a directory unless it is up to date. Exits if that fails. */
 function setUp(directory = root, omit = "") {
   needNode();
   if (isInstalled(directory, omit)) return;
-  console.error("Installing packages with npm ci, only until package-lock.json changes…");
+  console.error("Installing packages with npm ci…");
   const npm = process.env.npm_execpath ? [process.execPath, process.env.npm_execpath] : ["npm"];
-  // No scripts of packages: none is needed here, and some would fetch plugins that only `pulumi up` uses.
-  // Its messages are shown even under `npm start --silent`.
+  // Install scripts are skipped: some would download plugins that only `pulumi up` needs.
+  // The log level keeps npm's errors visible under `npm start --silent`.
   const args = [
     ...npm.slice(1),
     "ci",
@@ -50,7 +50,7 @@ function setUp(directory = root, omit = "") {
   const { status, error } = spawnSync(npm[0], args, { cwd: directory, stdio: ["ignore", 2, 2] });
   if (status === 0) return;
   console.error(
-    `npm ci failed${error ? ` (${error.message})` : ""}: see above; a registry that npm can reach is needed`,
+    `npm ci failed${error ? ` (${error.message})` : ""}. See the errors above, and check that npm can reach its registry`,
   );
   process.exit(1);
 }

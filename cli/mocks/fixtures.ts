@@ -9,6 +9,8 @@ import { unwrapSecrets } from "./secret-values";
 
 // Runs the Pulumi program offline with deterministic fake values, for `npm run preview`, `npm run expected` and tests.
 
+export class UnsupportedFixtureError extends Error {}
+
 /**
  * Mock providers that return the same fake values in every run. A resource type or function without a fixture is an
  * error, so that a new one cannot go unnoticed.
@@ -74,7 +76,7 @@ export class FixtureProviders implements MockProviders {
     }
 
     if (/^(alicloud|kubernetes|pulumi:providers):/.test(type)) return { id: `${name}-id`, state: inputs };
-    throw new Error(`no fixture for resource type ${type} (${name})`);
+    throw new UnsupportedFixtureError(`no fixture for resource type ${type} (${name})`);
   }
 
   call({ token }: Parameters<MockProviders["call"]>[0]): Record<string, unknown> {
@@ -82,7 +84,7 @@ export class FixtureProviders implements MockProviders {
       this.secrets.add("fixture kubeconfig");
       return { kubeConfig: "fixture kubeconfig" };
     }
-    throw new Error(`no fixture for the function ${token}`);
+    throw new UnsupportedFixtureError(`no fixture for the function ${token}`);
   }
 }
 

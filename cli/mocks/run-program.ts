@@ -102,6 +102,7 @@ export async function runProgram(
   config: Readonly<Record<string, string>>,
   providers: MockProviders,
   program?: () => unknown,
+  { dryRun = false } = {},
 ): Promise<ProgramRun> {
   const failures = new FailureTracker();
   let cloud = providers.cloud;
@@ -120,7 +121,7 @@ export async function runProgram(
     },
     call: (args) => failures.track(() => providers.call(args)),
   };
-  await pulumi.runtime.setMocks(mocks, project.name, stack, false, "organization");
+  await pulumi.runtime.setMocks(mocks, project.name, stack, dryRun, "organization");
   pulumi.runtime.setAllConfig({ ...config });
   const resources = recordResources();
 
@@ -165,7 +166,7 @@ async function resolveOutputs(
   return outputs;
 }
 
-function createHealthyCloud({ servers, version }: Settings): FakeCloud {
+export function createHealthyCloud({ servers, version }: Settings): FakeCloud {
   const names = servers?.platform === "ecs" ? servers.nodes.map(({ name }) => name) : [];
   return new FakeCloud({ names, version });
 }

@@ -20,6 +20,10 @@ export interface StackFile {
 /** The contents of Pulumi.yaml. */
 export interface ProjectFile {
   readonly name: string;
+  /** The language runtime, such as nodejs. */
+  readonly runtime: string | undefined;
+  /** Path of the program, if it is not the project directory. */
+  readonly main: string | undefined;
   /** Project-level configuration, which a stack file can override. */
   readonly config: Record<string, string>;
 }
@@ -82,7 +86,15 @@ export function readProject(directory = projectDir): ProjectFile {
       const value = isMap(entry) ? (entry.get("value") ?? entry.get("default") ?? null) : entry;
       if (value !== null) config[key] = encodeConfigValue(value, key, []);
     }
-    return { name, config };
+
+    const runtime = file.get("runtime") ?? null;
+    const asString = (value: YamlValue | undefined) => (typeof value === "string" ? value : undefined);
+    return {
+      name,
+      runtime: asString(isMap(runtime) ? runtime.get("name") : runtime),
+      main: asString(file.get("main")),
+      config,
+    };
   });
 }
 

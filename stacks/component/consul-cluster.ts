@@ -1,14 +1,13 @@
 import * as pulumi from "@pulumi/pulumi";
 import { explainCreateFailures } from "../../components/create-failures";
 import { withRejectionHandlers } from "../../components/error-reporting";
-import { Cloud } from "../../lib/alicloud/cloud";
-import { createPodTransport } from "../../lib/transport/pod-transport";
 import { parseSettings } from "../../settings";
 import { collectWarnings } from "../../settings/warnings";
 import { createConsulStack } from "../consul";
 import type { ConsulOutputs } from "../outputs";
 import type { ConsulClusterArgs } from "./args";
 import { createCloudClient } from "./cloud-client";
+import { getFakeTransports, Transports } from "./transports";
 import { parseWithOutputs } from "./with-outputs";
 
 /** The component exposes the outputs of a Consul stack as properties. */
@@ -39,7 +38,7 @@ export class ConsulCluster extends pulumi.ComponentResource {
     const settings = parseWithOutputs({ ...args }, (plainArgs) => parseSettings(plainArgs, undefined, region));
     for (const warning of collectWarnings(settings, region)) void pulumi.log.warn(warning, this);
 
-    const { cloud, pods } = transports as { readonly cloud?: Cloud; readonly pods?: typeof createPodTransport };
+    const { cloud, pods } = { ...getFakeTransports(settings), ...(transports as Transports) };
     // The alias matches the standalone program, which creates the same resources at the root of the stack.
     const scope = { name, opts: { parent: this, aliases: [{ parent: pulumi.rootStackResource }] } };
     const outputs = withRejectionHandlers(createConsulStack(settings, cloud ?? createCloudClient(this), pods, scope));

@@ -1,9 +1,10 @@
-import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
+import { deepEqual, equal, match, ok } from "assert/strict";
 import { execFile, spawnSync } from "child_process";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { delimiter, join } from "path";
 import { promisify } from "util";
+import { Preview } from "../../cli/commands/preview/format";
 import { FixtureProviders, prodOutputs } from "../../cli/mocks/fixtures";
 import { programDir } from "../../cli/project/paths";
 import { stackConfig } from "../../cli/project/stack-file";
@@ -13,9 +14,9 @@ import { clusterArgs } from "../support/cluster-args";
 import { committedRun } from "../support/committed-run";
 import { fakePulumi } from "../support/fake-pulumi";
 
-// The package as people get it: npm packs it, or installs it by a git URL. Packages come from the registry.
+// Tests the npm package as users install it: from a tarball and from a git URL. Dependencies come from the registry.
 
-/** Gives ids of the form that the cloud's have. */
+/** Returns VPC and vSwitch IDs in Alibaba Cloud's format. */
 class CloudProviders extends FixtureProviders {
   override resource(args: Parameters<FixtureProviders["resource"]>[0]) {
     const [, kind] = /^alicloud:vpc\/(network|switch):/.exec(args.type) ?? [];
@@ -46,40 +47,47 @@ describe("the package", function () {
   });
   after(() => rmSync(directory, { recursive: true, force: true }));
 
-  it("holds compiled code and what is read at run time, and no sources", () => {
-    const own = join(project, "node_modules/consul-alicloud");
-    const files = readdirSync(own, { recursive: true }).map(String);
+  function runCli(cwd: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
+    return spawnSync("npx", ["consul-alicloud", ...args], { cwd, encoding: "utf8", env: { ...process.env, ...env } });
+  }
+
+  async function assertStartCheckPasses(cwd: string): Promise<void> {
+    const { binary } = await findConsul(getReleaseSettings(stackConfig("local")));
+    const { status, stdout, stderr } = runCli(cwd, ["start", "--check"], { CONSUL_BIN: binary });
+
+    equal(status, 0, stdout + stderr);
+    match(stdout, /^All checks passed/m);
+  }
+
+  it("contains compiled code and run-time assets, but no sources or development tools", () => {
+    const files = readdirSync(join(project, "node_modules/consul-alicloud"), { recursive: true }).map(String);
+    const isSource = (name: string) => name.endsWith(".ts") && !name.endsWith(".d.ts");
+
     deepEqual(
-      files.filter((name) => name.endsWith(".ts") && !name.endsWith(".d.ts")),
+      files.filter((name) => isSource(name) || /^(dist\/)?(hack|test)\b/.test(name)),
       [],
     );
-    for (const needed of ["dist/consul/scripts/acl.sh", "dist/monitoring/rules.yaml", "dist/Pulumi.local.yaml"]) {
-      ok(files.includes(needed), needed);
+    for (const asset of [
+      "dist/lib/consul/scripts/acl.sh",
+      "dist/monitoring/rules.yaml",
+      "dist/Pulumi.local.yaml",
+      "dist/cli/tools/consul/go.sum",
+      "dist/cli/tools/crane/go.sum",
+    ]) {
+      ok(files.includes(asset), asset);
     }
   });
 
-  it("brings a cluster up on this machine, checks it and takes it down", async () => {
-    const { binary } = await findConsul(getReleaseSettings(stackConfig("local")));
-    const args = ["consul-alicloud", "start", "--check"];
-    const { status, stdout, stderr } = spawnSync("npx", args, {
-      cwd: project,
-      encoding: "utf8",
-      env: { ...process.env, CONSUL_BIN: binary },
-    });
-    equal(status, 0, stdout + stderr);
-    match(stdout, /^All is well/m);
+  it("passes start --check", () => assertStartCheckPasses(project));
+
+  it("names its own command in hints, instead of the npm aliases", () => {
+    const { status, stderr } = runCli(project, ["status", "local"]);
+
+    equal(status, 2);
+    match(stderr, /npx consul-alicloud start --stack local/);
   });
 
-  it("names its tasks as it is called, and what is wrong with a call", () => {
-    const call = (...args: string[]) =>
-      spawnSync("npx", ["consul-alicloud", ...args], { cwd: project, encoding: "utf8" });
-    match(call("start", "--help").stdout, /^npx consul-alicloud start \[OPTION…\]/);
-    const wrong = call("strat");
-    equal(wrong.status, 2);
-    match(wrong.stderr, /^there is no task strat\n[\s\S]* {2}start /);
-  });
-
-  it("asks for a cluster of somebody's own program, which has no stack file", () => {
+  it("shows the status of a component in a user's program, which has no stack file", () => {
     const bin = join(directory, "bin");
     mkdirSync(bin);
     fakePulumi(bin, {}, {});
@@ -87,11 +95,11 @@ describe("the package", function () {
     const outputs = { outputsVersion: 1, settings };
     const resources = [{ urn: "urn::a", type: "consul:index:ConsulCluster", outputs }];
     writeFileSync(join(bin, "export.json"), JSON.stringify({ deployment: { resources } }));
-    writeFileSync(join(bin, "kubectl"), '#!/bin/sh\necho "error: asked with $*" >&2\nexit 1\n', { mode: 0o755 });
+    writeFileSync(join(bin, "kubectl"), '#!/bin/sh\necho "error: called with $*" >&2\nexit 1\n', { mode: 0o755 });
     const env = { ...process.env, PATH: `${bin}${delimiter}${process.env.PATH ?? ""}` };
     const args = ["consul-alicloud", "status", "prod"];
     const { status, stderr } = spawnSync("npx", args, { cwd: project, encoding: "utf8", env });
-    match(stderr, /^status: kubectl get: error: asked with .*--context[ =]nowhere/);
+    match(stderr, /^status: kubectl get: error: called with .*--context[ =]nowhere/);
     equal(status, 2);
   });
 
@@ -104,9 +112,9 @@ ${change}`;
     writeFileSync(join(project, "index.ts"), text);
     writeFileSync(join(project, "Pulumi.yaml"), "name: mine\nruntime: { name: nodejs, options: {} }\n");
     const config = { "alicloud:region": "cn-hangzhou" };
-    const made = await runProcess("prod", new CloudProviders(prodOutputs), { directory: project, config });
-    equal(made.exitCode, 0, made.log + made.output);
-    return made;
+    const result = await runProcess("prod", new CloudProviders(prodOutputs), { directory: project, config });
+    equal(result.exitCode, 0, result.log + result.output);
+    return result;
   };
   const compile = (text: string) => {
     writeFileSync(join(project, "index.ts"), text);
@@ -115,38 +123,83 @@ ${change}`;
     return spawnSync(process.execPath, [tsc, ...options], { cwd: project, encoding: "utf8" });
   };
 
-  it("gives its types to a program, with what each setting means", () => {
+  it("provides types with the description of each setting", () => {
     match(compile(program('new ConsulCluster("b", { enviroment: "dev" });')).stdout, /'enviroment' does not exist/);
     const { status, stdout } = compile(program());
     equal(status, 0, stdout);
-    const types = readFileSync(join(project, "node_modules/consul-alicloud/dist/library/args.d.ts"), "utf8");
-    match(types, /name of the Consul datacenter; "dc1" unless given/);
+    const types = readFileSync(join(project, "node_modules/consul-alicloud/dist/stacks/component/args.d.ts"), "utf8");
+    match(types, /Consul datacenter[^]{0,80}Default: "dc1"/);
   });
 
-  it("compiles the examples of the documents, and makes a cluster by the first, which is the template's too", async () => {
+  it("compiles the manual's examples; the first is the template and creates a cluster", async () => {
     const page = readFileSync(join(programDir, "docs/library.md"), "utf8");
     const examples = [...page.matchAll(/```ts\n([\s\S]*?)```/g)].map(([, text = ""]) => text);
     equal(examples.length, 2);
     for (const text of examples) equal(compile(text).stdout, "");
     const [example = ""] = examples;
     equal(readFileSync(join(programDir, "templates/typescript/index.ts"), "utf8"), example);
-    const made = await preview(example);
-    equal(made.types.filter((type) => type === "alicloud:ecs/instance:Instance").length, 3);
+    const result = await preview(example);
+    equal(result.types.filter((type) => type === "alicloud:ecs/instance:Instance").length, 3);
   });
 
   it("previews the same resources as the stack with the same settings", async () => {
-    const made = await preview(program());
+    const result = await preview(program());
     const { resources } = await committedRun("prod");
-    const own = ["pulumi:pulumi:Stack", "consul:index:ConsulCluster"];
-    deepEqual(made.types.filter((type) => !own.includes(type)).sort(), resources.map(({ type }) => type).sort());
+    const wrapperTypes = ["pulumi:pulumi:Stack", "consul:index:ConsulCluster"];
+    deepEqual(
+      result.types.filter((type) => !wrapperTypes.includes(type)).sort(),
+      resources.map(({ type }) => type).sort(),
+    );
   });
 
-  it("is installed by a git URL too", async () => {
+  describe("consul-alicloud preview", () => {
+    const template = readFileSync(join(programDir, "templates/typescript/index.ts"), "utf8");
+
+    function previewProject(source: string, runtime = "nodejs") {
+      writeFileSync(join(project, "index.ts"), source);
+      writeFileSync(join(project, "Pulumi.yaml"), `name: mine\nruntime: ${runtime}\n`);
+      writeFileSync(join(project, "Pulumi.prod.yaml"), "config:\n  alicloud:region: cn-hangzhou\n");
+      return runCli(project, ["preview", "--stack", "prod", "--json"], { USER_SECRET: "not-for-the-preview" });
+    }
+
+    it("previews the project's own program as a dry run, and masks its secrets", () => {
+      const { status, stdout, stderr } = previewProject(`${template}
+import * as pulumi from "@pulumi/pulumi";
+import * as random from "@pulumi/random";
+if (!pulumi.runtime.isDryRun()) throw new Error("not a dry run");
+new random.RandomPet("pet", { prefix: pulumi.secret(process.env.USER_SECRET) });`);
+
+      equal(status, 0, stdout + stderr);
+      const { resources } = JSON.parse(stdout) as Preview;
+      const countType = (type: string) => resources.filter((resource) => resource.type === type).length;
+      deepEqual([countType("alicloud:vpc/switch:Switch"), countType("alicloud:ecs/instance:Instance")], [3, 3]);
+      deepEqual(resources.find(({ name }) => name === "pet")?.inputs, { prefix: "[secret]" });
+    });
+
+    it("reports invalid arguments of the component", () => {
+      const { status, stderr } = previewProject(template.replace('"prod"', '"production"'));
+
+      equal(status, 2);
+      match(stderr, /environment: "production"/);
+    });
+
+    it("refers to `pulumi preview` for a data source or another language", () => {
+      const dataSource = previewProject(`${template}\nexport const zones = alicloud.getZonesOutput({});`);
+      equal(dataSource.status, 2);
+      match(dataSource.stderr, /calls alicloud:index\/getZones:getZones, .*Run `pulumi preview` instead/);
+
+      const python = previewProject(template, "python");
+      equal(python.status, 2);
+      match(python.stderr, /this one uses python\. Run `pulumi preview` instead/);
+    });
+  });
+
+  it("passes start --check when installed from a git URL", async () => {
     const other = join(directory, "by-git");
     mkdirSync(other);
     writeFileSync(join(other, "package.json"), JSON.stringify({ name: "mine", private: true }));
     await run(other, "npm", "install", "--no-audit", `git+file://${programDir}`);
-    ok(existsSync(join(other, "node_modules/consul-alicloud/dist/library/index.js")));
-    notEqual(await run(other, "npx", "consul-alicloud", "--help"), "");
+    ok(existsSync(join(other, "node_modules/consul-alicloud/dist/stacks/component/index.js")));
+    await assertStartCheckPasses(other);
   });
 });

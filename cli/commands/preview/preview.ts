@@ -12,6 +12,7 @@ import { projectDir } from "../../project/paths";
 import { readStackFile } from "../../project/stack-file";
 import { formatUnresolvedSettings, formatYaml, Preview, PreviewResource, ResourceDiff } from "./format";
 import { formatGoldenFile, readGoldenFile } from "./golden-files";
+import { findUserProgram, runUserProgram } from "./user-program";
 
 /** Converts a registered resource to the form that the policy rules take. */
 export function toPolicyResource({ type, name, urn, inputs, secretInputs, options }: RegisteredResource): ResourceView {
@@ -30,26 +31,46 @@ export async function preview(
   snapshot = readGoldenFile(stack),
   directory = projectDir,
 ): Promise<Preview> {
-  const { config, unresolved: unread } = readStackFile(stack, directory);
+  const { config, unresolved } = readStackFile(stack, directory);
+  const userProgram = findUserProgram(directory, stack);
 
-  const run = await runFixture(stack, undefined, undefined, { ...config }).catch((cause: unknown) => {
+  const running =
+    userProgram === undefined
+      ? runFixture(stack, undefined, undefined, { ...config })
+      : runUserProgram(userProgram, stack, config);
+  const run = await running.catch((cause: unknown) => {
+    if (unresolved.length === 0) throw cause;
     // An encrypted setting counts as unset here, which may be the real cause of a validation error.
-    throw unread.length === 0
-      ? cause
-      : new Error(`${(cause as Error).message}\n${formatUnresolvedSettings(unread)}`, { cause });
+    throw new Error(`${(cause as Error).message}\n${formatUnresolvedSettings(unresolved)}`, { cause });
   });
 
   const secrets = listSecrets(run);
   const resources = parseResources(formatGoldenFile(run), secrets);
-  const settings = readStackSettings((key) => run.config[`consul:${key}`]);
+
+  // As in the policy pack, the stack name stands in for a missing environment: prod-b is prod.
+  const policyConfig: Record<string, string | undefined> = { "consul:environment": stack.split("-")[0], ...run.config };
+  const settings = readStackSettings((key) => policyConfig[`consul:${key}`]);
 
   return {
     stack,
-    unread,
-    resources,
+    unread: unresolved,
+    resources: userProgram === undefined ? resources : maskSecretInputs(resources, run),
     differences: snapshot === undefined ? undefined : diffResources(parseResources(snapshot, secrets), resources),
     violations: findViolations(run.resources.map(toPolicyResource), settings),
   };
+}
+
+/** Masks secret inputs as a whole. A user's program can hold real secrets, for example from environment variables. */
+function maskSecretInputs(resources: readonly PreviewResource[], run: FixtureRun): PreviewResource[] {
+  const secretInputsByUrn = new Map(run.resources.map(({ urn, secretInputs }) => [urn, secretInputs]));
+
+  return resources.map((resource) => {
+    const inputs = { ...resource.inputs };
+    for (const key of secretInputsByUrn.get(resource.urn) ?? []) {
+      if (key in inputs) inputs[key] = "[secret]";
+    }
+    return { ...resource, inputs };
+  });
 }
 
 /** The secrets that the mock providers generated, the ACL tokens derived from them, and the secret outputs. */
