@@ -9,10 +9,10 @@ runtime:
     typescript: false
     nodeargs: --require ./lib/typescript-loader.js
 main: index.ts
-# No `config` here: `pulumi new` would write each answer, and each default, over the settings in the stack's own file.
+# The template has no `config`, because `pulumi new` would overwrite the stack file's settings with its answers and defaults.
 template:
   displayName: Consul on Alibaba Cloud
   description: HashiCorp Consul, highly available, on Alibaba Cloud
   quickstart: |
-    Keep the name "consul": Pulumi puts it in front of the settings' keys. Put your own ids and addresses into the stack's file,
-    Pulumi.<stack>.yaml (docs/first-deployment.md), then look at what would be made: npm run preview -- <stack>
+    Keep the project name "consul", which is the namespace of the settings. Set your IDs and addresses in
+    Pulumi.<stack>.yaml (docs/first-deployment.md), then preview the resources: npm run preview -- <stack>

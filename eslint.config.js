@@ -4,7 +4,7 @@ require("./lib/typescript-loader");
 const { userFolderGlobs } = require("./hack/user-folders");
 
 module.exports = tseslint.config(
-  // The template's package is there once somebody has made a program of it: test/system/package.test.ts compiles that one.
+  // The template imports the installed package, so test/system/package.test.ts compiles it instead.
   { ignores: ["templates/", "node_modules/", "bin/", "**/dist/", ".cache/", ".local/", ".npm/", ".pulumi/"] },
   { ignores: userFolderGlobs() },
   ...tseslint.configs.strictTypeChecked,
@@ -15,12 +15,13 @@ module.exports = tseslint.config(
     rules: {
       curly: ["error", "multi-line"],
       eqeqeq: "error",
+      "no-useless-rename": "error",
+      "object-shorthand": ["error", "properties"],
       "no-console": "error",
-      // Numbers in messages are what messages are for.
       "@typescript-eslint/restrict-template-expressions": ["error", { allowNumber: true }],
-      // The program is CommonJS: index.ts exports with `export =`, and one place loads it late.
+      // The program is CommonJS: index.ts uses `export =`, and slow modules are loaded lazily.
       "@typescript-eslint/no-require-imports": "off",
-      // `export =` in index.ts and `() => void wrong(...)` are deliberate.
+      // `() => void call()` marks a discarded result.
       "@typescript-eslint/no-confusing-void-expression": [
         "error",
         { ignoreArrowShorthand: true, ignoreVoidOperator: true },

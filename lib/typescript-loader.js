@@ -1,43 +1,42 @@
-// What reads TypeScript here: Sucrase, which keeps line numbers. A file is translated once, until it changes, and
-// node_modules/.cache has the translations: Sucrase itself is slow to load. Plain JavaScript: it
-// is there before any TypeScript can be read.
+// Lets Node load TypeScript through Sucrase, which preserves line numbers. Sucrase is slow to load, so its output is cached
+// in node_modules/.cache until the source changes.
 "use strict";
 const { createHash } = require("crypto");
 const { mkdirSync, readFileSync, renameSync, writeFileSync } = require("fs");
 const { dirname, join, relative } = require("path");
 
-/** The same function, whose answers for the files below `root` are kept in a directory. */
-function remembering(translate, root, directory) {
+/** Wraps a transpiler with an on-disk cache for the files under `root`. */
+function remembering(transpile, root, directory) {
   return (code, file) => {
     const path = relative(root, file);
-    if (path.startsWith("..")) return translate(code, file);
-    const keptFile = join(directory, path);
-    // Stands before the translation, in one line with its beginning.
+    if (path.startsWith("..")) return transpile(code, file);
+    const cacheFile = join(directory, path);
+    // The cache key shares the first line with the code, which keeps line numbers intact.
     const key = `/* ${createHash("sha256").update(code).digest("hex")} */`;
     try {
-      const kept = readFileSync(keptFile, "utf8");
-      if (kept.startsWith(key)) return kept;
+      const cached = readFileSync(cacheFile, "utf8");
+      if (cached.startsWith(key)) return cached;
     } catch {
-      // Nothing is kept yet.
+      // Not cached yet.
     }
-    const translation = key + translate(code, file);
+    const output = key + transpile(code, file);
     try {
-      mkdirSync(dirname(keptFile), { recursive: true });
-      // Other processes read at any moment: they find all of a translation, or none.
-      writeFileSync(`${keptFile}.${process.pid}`, translation);
-      renameSync(`${keptFile}.${process.pid}`, keptFile);
+      mkdirSync(dirname(cacheFile), { recursive: true });
+      // Write atomically, because other processes may be reading the cache.
+      writeFileSync(`${cacheFile}.${process.pid}`, output);
+      renameSync(`${cacheFile}.${process.pid}`, cacheFile);
     } catch {
-      // Whoever may not write there translates each time.
+      // With a read-only cache, transpile on every run.
     }
-    return translation;
+    return output;
   };
 }
 
 const { version } = require("sucrase/package.json");
 const root = join(__dirname, "..");
-// From Node 22 on, what V8 makes of all JavaScript is kept too.
+// Node 22 and later can also cache V8's compiled code.
 require("module").enableCompileCache?.(join(root, "node_modules/.cache/v8"));
-const translated = remembering(
+const transpile = remembering(
   (code, filePath) => require("sucrase").transform(code, { transforms: ["imports", "typescript"], filePath }).code,
   root,
   join(root, `node_modules/.cache/sucrase-${version}-plain`),
@@ -45,7 +44,7 @@ const translated = remembering(
 require.extensions[".ts"] = (module, file) => {
   // A shebang is valid only at the very start of a file, which is where the cache key goes.
   const source = readFileSync(file, "utf8").replace(/^#!/, "//");
-  module._compile(translated(source, file), file);
+  module._compile(transpile(source, file), file);
 };
 
 module.exports = { remembering };

@@ -40,7 +40,7 @@ const outputTypes: Readonly<Record<keyof ConsulOutputs, TypeSpec>> = {
 
 export const outputNames = Object.keys(outputTypes) as (keyof ConsulOutputs)[];
 
-export const packageName = "consul-alicloud";
+const packageName = "consul-alicloud";
 export const componentType = `${packageName}:index:ConsulCluster`;
 
 /** Returns the package schema as JSON, for the Pulumi engine. */

@@ -3,5 +3,4 @@ export { loadSettings } from "./load";
 export { parseSettings } from "./parse";
 export type * from "./schema";
 export { jsonSchema, schema } from "./schema";
-export { SettingsError, ValidationIssue } from "./validation";
-export { collectWarnings } from "./warnings";
+export { SettingsError } from "./validation";

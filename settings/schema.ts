@@ -171,4 +171,3 @@ export type ClusterSettings = NonNullable<Settings["cluster"]>;
 export type DnsSettings = Settings["dns"];
 export type BackupsSettings = NonNullable<Settings["backups"]>;
 export type MaintenanceSettings = NonNullable<Settings["maintenance"]>;
-export type MonitoringSettings = NonNullable<Settings["monitoring"]>;

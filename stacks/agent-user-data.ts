@@ -3,7 +3,7 @@ import { combineJoinConfig } from "../components/agent-node";
 import { renderAgentUserData } from "../lib/consul/instance/agent-user-data";
 import { Settings } from "../settings";
 import { getAgentExtraConfig } from "./existing-servers";
-import { Servers } from "./servers";
+import { Servers } from "./server-types";
 
 /** Builds user data that runs a client agent on another stack's instances. Empty without consul:machines. */
 export function buildMachineUserData(settings: Settings, servers: Servers): pulumi.Output<string> {

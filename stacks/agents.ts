@@ -5,7 +5,7 @@ import { createClusterDns } from "../components/kubernetes/dns";
 import { getLocalLayout, LocalNode } from "../components/local/nodes";
 import { deriveAgentNodeId } from "../lib/consul/config";
 import { getAgentExtraConfig } from "./existing-servers";
-import { Servers } from "./servers";
+import { Servers } from "./server-types";
 import { Stack } from "./stack";
 
 export interface Agents {

@@ -9,7 +9,7 @@ import { buildAppRules, metricsRules, snapshotRules } from "../lib/consul/applic
 import { Settings } from "../settings";
 import { connectToConsul } from "./contents";
 import { ConsulOutputs } from "./outputs";
-import { Servers } from "./servers";
+import { Servers } from "./server-types";
 import { getStackName, Stack } from "./stack";
 
 const snapshotTokenName = "consul-snapshots";

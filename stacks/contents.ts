@@ -14,7 +14,7 @@ import { Settings } from "../settings";
 import { connectsThroughAgents } from "../settings/contents";
 import { findRelatedContentsFolders } from "../settings/related-stacks";
 import type { Agents } from "./agents";
-import type { Servers } from "./servers";
+import type { Servers } from "./server-types";
 import { Stack } from "./stack";
 
 /** Reads and validates the contents folders before any resource is created. Undefined if the stack has none. */

@@ -9,7 +9,7 @@ import { mergeConfig } from "../lib/consul/config-tree";
 import { buildAgentOverrides } from "../lib/consul/existing-servers";
 import { ExistingServersSettings, Settings } from "../settings";
 import type { Expiry } from "./expiry";
-import type { ServerOutputs, Servers } from "./servers";
+import type { ServerOutputs, Servers } from "./server-types";
 import { getStackName, Stack } from "./stack";
 
 type ExistingServers = Pick<Servers, "outputs" | "addresses"> & Partial<Pick<Servers, "ready">>;

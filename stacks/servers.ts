@@ -9,40 +9,11 @@ import { ports, ServerConfig } from "../lib/consul/config";
 import { listServerDnsNames, listServerPods } from "../lib/consul/pod/pod";
 import { isNewer } from "../lib/consul/releases";
 import { createAgentTransport } from "../lib/transport/pod-transport";
-import { Transport } from "../lib/transport/transport";
 import { ExistingServersSettings, ServersSettings } from "../settings";
 import { useExistingServers } from "./existing-servers";
-import { ConsulOutputs, consulOutputs } from "./outputs";
+import { consulOutputs } from "./outputs";
+import { ServerOutputs, Servers } from "./server-types";
 import { Stack } from "./stack";
-
-/** The addresses and credentials of the servers, regardless of who manages them. */
-export type ServerOutputs = Pick<
-  ConsulOutputs,
-  | "datacenter"
-  | "retryJoin"
-  | "serverNames"
-  | "serverUrls"
-  | "caCertificate"
-  | "gossipKey"
-  | "gossipKeys"
-  | "agentToken"
-  | "managementToken"
-  | "expiry"
->;
-
-export interface Servers {
-  readonly outputs: ServerOutputs;
-  /** The servers' IP addresses, if the settings contain them. */
-  readonly addresses: readonly string[];
-  /** Runs commands on the servers, or on agents if this stack does not manage the servers. Undefined for local ones. */
-  readonly transport?: Pick<Transport, "list" | "run"> | undefined;
-  /** The resources that must exist before anything sends a request to the servers. */
-  readonly created: pulumi.Output<pulumi.Resource[]>;
-  /** Like `created`, but resolves only when every server is healthy and runs the desired configuration. */
-  readonly ready: pulumi.Output<pulumi.Resource[]>;
-  /** Removes unused gossip keys and agent tokens once `after` has resolved. The result resolves when that is done. */
-  readonly retire: (after: pulumi.Output<unknown>) => pulumi.Output<void>;
-}
 
 type Deployment = Omit<Servers, "outputs" | "addresses">;
 type ManagedServersSettings = Exclude<ServersSettings, ExistingServersSettings>;

@@ -8,7 +8,14 @@ import { ClusterSettings, Settings } from "../../settings";
 import { explicitProviders } from "../providers";
 import { resolveOutput } from "../resolve-output";
 import { Scope } from "../scope";
-import type { PodImage, PodMetadataSettings } from "./pod";
+
+/** User-defined labels and annotations for pods, for example for cost allocation or log collection. */
+export type PodMetadataSettings = Pick<ClusterSettings, "podLabels" | "podAnnotations">;
+
+export interface PodImage {
+  readonly name: pulumi.Input<string>;
+  readonly pullSecrets: readonly string[];
+}
 
 /** Access to a Kubernetes cluster for Pulumi and for kubectl, and the namespace that Consul runs in. */
 export interface ClusterAccess {

@@ -3,14 +3,11 @@ import { Secret } from "@pulumi/kubernetes/core/v1/secret";
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
 import { podLayout } from "../../lib/consul/pod/pod";
-import { ClusterSettings } from "../../settings";
+import { PodImage, PodMetadataSettings } from "./cluster";
 import { Component, encodeSecretData } from "./objects";
 
 type PodSpec = inputs.core.v1.PodSpec;
 type Container = inputs.core.v1.Container;
-
-/** User-defined labels and annotations for pods, for example for cost allocation or log collection. */
-export type PodMetadataSettings = Pick<ClusterSettings, "podLabels" | "podAnnotations">;
 
 /** Merges pod labels and annotations. Later settings override earlier ones, and the built-in labels override all. */
 export function buildPodMetadata(
@@ -36,11 +33,6 @@ export interface Mount {
   readonly subPathExpr?: string;
   /** The volume source. Omit it for a volume that comes from a StatefulSet's claim template. */
   readonly volume?: Omit<inputs.core.v1.Volume, "name">;
-}
-
-export interface PodImage {
-  readonly name: pulumi.Input<string>;
-  readonly pullSecrets: readonly string[];
 }
 
 /** The fields of a pod's only container, plus pod-level fields in `spec`. Both override the defaults. */

@@ -4,14 +4,14 @@ runtime:
   name: nodejs
   options:
     packagemanager: npm
-# No `config` here: `pulumi new` would write each answer, and each default, over the settings in a stack's own file.
+# The template has no `config`, because `pulumi new` would overwrite a stack file's settings with its answers and defaults.
 template:
   displayName: Consul on Alibaba Cloud, in a program of your own
   description: A VPC, and a highly available Consul cluster in it
   quickstart: |
-    Add the package, from the repository that this template came from, and say where the cluster is to be:
+    Install the package from the repository of this template, and set the region:
 
       npm install git+https://HOST/consul-alicloud.git#TAG
       pulumi config set alicloud:region cn-hangzhou
 
-    Then put your own zones, addresses and image into index.ts, and look at what would be made: pulumi preview
+    Then set your zones, addresses and image in index.ts, and run: pulumi preview

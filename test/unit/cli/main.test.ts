@@ -1,90 +1,169 @@
+import { Command } from "@commander-js/extra-typings";
 import { deepEqual, equal, match, ok } from "assert/strict";
-import { execFileSync } from "child_process";
-import { readFileSync } from "fs";
-import { join } from "path";
+import { spawnSync } from "child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "fs";
+import { tmpdir } from "os";
+import { delimiter, join } from "path";
+import { parseOperands } from "../../../cli/commands/contents/run";
+import { defineCommand, runCli } from "../../../cli/framework/command";
+import { createProgram, subcommands } from "../../../cli/main";
 import { programDir } from "../../../cli/project/paths";
-import { runCommand } from "../../support/run-command";
+import { devCommands } from "../../../hack/main";
+import { scripts, version } from "../../../package.json";
 
-const { scripts } = JSON.parse(readFileSync(join(programDir, "package.json"), "utf8")) as {
-  scripts: Record<string, string>;
+/** The options that were released for each command. None of them may be removed. */
+const releasedOptions: Readonly<Record<string, string>> = {
+  start: "--check --reset --json --config -c --stack --dir",
+  preview: "--full --json",
+  status: "--json --component --context --dir --config -c",
+  debug: "--output -o --component --context --dir --config -c",
+  ui: "--port --json --component --context --dir --config -c",
+  contents: "--json --names --overwrite --without --component --context --dir --config -c",
+  due: "--json --component --at --open",
+  adopt: "--json --stack --token-file --ca-file --tls-server-name --timeout",
+  mirror: "--to --image --version --arch --region --endpoint --from --image-from",
+  compose: "--dir --subnet --reset",
 };
-/** Tasks that local/task.js runs, by their names, each with its file. */
-const files = Object.entries(scripts).flatMap(([name, command]) => {
-  const file = /^exec node local\/task\.js (\S+)$/.exec(command)?.[1];
-  return file === undefined ? [] : [{ name, file }];
-});
 
-/** What a task says for a command line. */
-async function said(task: Task, ...args: string[]) {
-  let out = "";
-  let error = "";
-  const write = (text: string) => void (out += text);
-  const status = await runCommand(task, args, write, (text) => void (error += text));
-  return { status, out, error };
+async function run(argv: readonly string[], commands = subcommands) {
+  let stdout = "";
+  let stderr = "";
+  const exitCode = await runCli(createProgram(), commands, argv, {
+    write: (text) => void (stdout += text),
+    writeError: (text) => void (stderr += text),
+  });
+  return { exitCode, stdout, stderr };
 }
 
-describe("a task of package.json", () => {
-  it("runs by local/task.js, but for the tests and what other programs do", () => {
-    ok(files.length >= 8);
-    const others = Object.keys(scripts).filter((name) => !files.some((one) => one.name === name));
-    deepEqual(
-      others.filter((name) => !/^(test|test:.*|prepare|format|check)$/.test(name)),
-      [],
-    );
-  });
+describe("consul-alicloud", () => {
+  for (const [name, options] of Object.entries(releasedOptions)) {
+    it(`documents ${name} with its released options and an example, and has an npm alias for it`, async () => {
+      const help = await run(["help", name]);
 
-  for (const { name, file } of files) {
-    it(`says what it does and takes, and refuses what it does not know: ${name}`, async () => {
-      const { task } = (await import(join(programDir, file))) as { task: Task };
-      equal(task.name, name);
-      const command = `npm ${name === "start" ? "" : "run "}${name}`;
-      const help = await said(task, "--help");
-      deepEqual([help.status, help.error], [0, ""]);
-      ok(help.out.startsWith(`${command} `), help.out);
-      for (const flag of Object.keys({ ...task.flags, help: {} })) {
-        match(help.out, new RegExp(`^  --${flag}( [A-Z][A-Z.=]*)? +\\S`, "m"));
-      }
-      deepEqual(
-        help.out.split("\n").filter((line) => line.length > 125),
-        [],
-      );
-      deepEqual(await said(task, "--nope", "--neither=1"), {
-        status: 2,
-        out: "",
-        error: `${name}: there is no option --nope, --neither (${command} -- --help)\n`,
-      });
+      deepEqual([help.exitCode, help.stderr], [0, ""]);
+      ok(help.stdout.startsWith(`Usage: consul-alicloud ${name} `), help.stdout);
+      for (const option of options.split(" ")) match(help.stdout, new RegExp(`^  (-\\w, )?${option}[ ,]`, "m"));
+      match(help.stdout, new RegExp(`^Examples:\\n  consul-alicloud ${name}\\b`, "m"));
+      deepEqual(await run([name, "--help"]), help);
+      equal((scripts as Record<string, string>)[name], `exec node cli/bin.js ${name}`);
     });
   }
 
-  it("says it where it is run, too", () => {
-    const options = { cwd: programDir, encoding: "utf8" } as const;
-    match(execFileSync("npm", ["run", "--silent", "expected", "--", "--help"], options), /^npm run expected /);
+  it("prints its version, but leaves --version after `mirror` to that command", async () => {
+    deepEqual(await run(["--version"]), { exitCode: 0, stdout: `${version}\n`, stderr: "" });
+
+    const { exitCode, stderr } = await run(["mirror", "--to", "unused", "--version", "latest"]);
+    equal(exitCode, 2);
+    match(stderr, /^mirror: --version latest: expected a version/);
   });
 
-  it("is told what npm took for itself, answers in JSON where it was asked for JSON, and wants what an option needs", async () => {
-    const task: Task = {
-      name: "x",
-      about: "nothing",
-      flags: {
-        json: { type: "boolean", about: "j" },
-        "new-name": { type: "boolean", about: "n" },
-        dir: { type: "string", value: "DIR", about: "d" },
-      },
-      run: () => Promise.reject(new Error("it failed")),
-    };
-    deepEqual(await said(task, "--json"), {
-      status: 1,
-      out: '{"ok":false,"error":"it failed"}\n',
-      error: "x: it failed\n",
+  it("lists the commands and exits with 2 if none is given", async () => {
+    const { exitCode, stdout, stderr } = await run([]);
+
+    deepEqual([exitCode, stdout], [2, ""]);
+    match(stderr, /^ {2}status +show the health/m);
+  });
+
+  it("suggests the closest command or option", async () => {
+    const command = await run(["statsu"]);
+    equal(command.exitCode, 2);
+    match(command.stderr, /unknown command 'statsu'\n\(Did you mean status\?\)/);
+
+    const option = await run(["status", "--jsno"]);
+    equal(option.exitCode, 2);
+    match(
+      option.stderr,
+      /^status: unknown option '--jsno'\n\(Did you mean --json\?\)\nRun `consul-alicloud status --help`/,
+    );
+  });
+
+  it("rejects a missing option value, an extra argument and two different stacks", async () => {
+    for (const [argv, message] of [
+      [["start", "--dir"], /argument missing/],
+      [["start", "extra"], /too many arguments/],
+      [["start", "--config", "logLevel"], /Expected KEY=VALUE/],
+      [["status", "prod", "--stack", "dev"], /two stacks given, prod and --stack dev/],
+    ] as const) {
+      const { exitCode, stderr } = await run(argv);
+      equal(exitCode, 2, stderr);
+      match(stderr, message);
+    }
+  });
+
+  const failing = defineCommand(
+    () => new Command("fail").option("--json").option("--new-name"),
+    () => Promise.reject(new Error("it failed")),
+  );
+
+  it("also reports a failure as JSON if --json was given", async () => {
+    deepEqual(await run(["fail", "--json"], [failing]), {
+      exitCode: 1,
+      stdout: '{"ok":false,"error":"it failed"}\n',
+      stderr: "fail: it failed\n",
     });
-    match((await said(task, "--dir")).error, /^x: Option '--dir <value>' argument missing \(npm run x -- --help\)$/m);
-    match((await said(task, "name")).error, /^x: nothing is known of name/);
+  });
+
+  it("does not run if npm consumed one of the options", async () => {
     process.env.npm_config_new_name = "true";
     try {
-      const { status, error } = await said(task);
-      deepEqual([status, error], [2, "x: npm took --new-name for itself: put -- before it (npm run x -- --help)\n"]);
+      const { exitCode, stderr } = await run(["fail"], [failing]);
+      equal(exitCode, 2);
+      match(stderr, /^fail: npm consumed --new-name\. .*: npm run fail -- --new-name\n$/);
     } finally {
       delete process.env.npm_config_new_name;
     }
+  });
+});
+
+describe("the stack that a command acts on", () => {
+  /** Runs `preview` with a fake Pulumi CLI. No stack here has a file, so the error shows which one was chosen. */
+  function previewWith(pulumiScript: string, ...args: string[]): string {
+    const bin = mkdtempSync(join(tmpdir(), "selected-stack-"));
+    try {
+      writeFileSync(join(bin, "pulumi"), `#!/bin/sh\n${pulumiScript}\n`, { mode: 0o755 });
+      const env = { ...process.env, PATH: `${bin}${delimiter}${process.env.PATH ?? ""}` };
+      const result = spawnSync(process.execPath, ["cli/bin.js", "preview", ...args], { cwd: programDir, env });
+
+      equal(result.status, 2);
+      return result.stderr.toString();
+    } finally {
+      rmSync(bin, { recursive: true });
+    }
+  }
+
+  it("is the selected Pulumi stack by default", () => {
+    match(previewWith("echo acme/selected"), /Pulumi\.selected\.yaml not found/);
+  });
+
+  it("can be given with -s", () => {
+    match(previewWith("echo selected", "-s", "other"), /Pulumi\.other\.yaml not found/);
+  });
+
+  it("must be given if none is selected", () => {
+    match(previewWith("exit 255"), /no stack selected\. Pass --stack NAME/);
+  });
+
+  it("is the first operand of `contents`, unless that is a path or --stack is given", () => {
+    const paths = ["kv/a"];
+    deepEqual(parseOperands("push", ["prod", "data", "kv/a"], undefined), { stack: "prod", folder: "data", paths });
+    deepEqual(parseOperands("push", ["kv/a"], undefined), { stack: undefined, folder: undefined, paths });
+    deepEqual(parseOperands("push", ["data", "kv/a"], "prod"), { stack: undefined, folder: "data", paths });
+  });
+});
+
+describe("the development commands", () => {
+  for (const [name, load] of Object.entries(devCommands)) {
+    it(`has an npm script and help for ${name}`, async () => {
+      const { command } = await load();
+
+      equal((scripts as Record<string, string>)[name], `exec node hack/run.js ${name}`);
+      match((await run([name, "--help"], [command])).stdout, new RegExp(`^Usage: \\S+ ${name} `));
+    });
+  }
+
+  it("runs through npm", () => {
+    const { stdout } = spawnSync("npm", ["run", "--silent", "expected", "--", "--help"], { cwd: programDir });
+
+    match(stdout.toString(), /^Usage: npm run expected /);
   });
 });

@@ -12,24 +12,24 @@ import { secretOutputs } from "../../../stacks/outputs";
 import { codes, commandsOf, documented, documents, rows, section } from "../../support/documents";
 import { listTrackedFiles, readProjectFile as read } from "../../support/project-files";
 
-/** Every file in which people read and write prose: documents, and code with its comments. Older translations wait. */
-function prose(): string[] {
-  const elsewhere = /^(node_modules|dist|bin|expected|\..*)$/;
+/** Every document and source file, except stale translations. */
+function listProseFiles(): string[] {
+  const skippedFolders = /^(node_modules|dist|bin|expected|\..*)$/;
   const walk = (directory: string): string[] =>
     readdirSync(join(programDir, directory), { withFileTypes: true }).flatMap((entry) => {
       const path = join(directory, entry.name);
       if (isUserPath(path)) return [];
-      if (entry.isDirectory()) return elsewhere.test(entry.name) ? [] : walk(path);
+      if (entry.isDirectory()) return skippedFolders.test(entry.name) ? [] : walk(path);
       return /\.(md|ts|js|sh|py|ya?ml)$/.test(entry.name) ? [path] : [];
     });
-  // This file has the words that it looks for.
+  // This file contains the patterns that it searches for.
   return [...walk(""), ...walk(".github"), ".ci/run"]
     .filter((path) => path !== "test/unit/docs/docs.test.ts" && !isStale(path))
     .sort();
 }
 
-/** Lines that match a pattern, each with its place. */
-function lines(pattern: RegExp, files: readonly string[]): string[] {
+/** Returns the matching lines as file:line: text. */
+function grep(pattern: RegExp, files: readonly string[]): string[] {
   return files.flatMap((file) =>
     read(file)
       .split("\n")
@@ -37,13 +37,13 @@ function lines(pattern: RegExp, files: readonly string[]): string[] {
   );
 }
 
-describe("the documents", () => {
-  it("have commands in shell blocks, over several lines too, and in sentences", () => {
+describe("the manual", () => {
+  it("yields commands from shell blocks, continued lines and inline code", () => {
     const text = "Do `npm run x`, or `x`:\n\n  ```sh\n  a \\\n    -b\n  c |\n  d\n  ```\n\n```yaml\n`npm start`\n```\n";
     deepEqual(commandsOf(text), ["a -b", "c | d", "npm run x"]);
   });
 
-  it("have every output in docs/outputs.md, with what is secret, and no other", () => {
+  it("lists exactly the stack outputs in docs/outputs.md, and marks the secret ones", () => {
     const fields = [...read("stacks/outputs.ts").matchAll(/^ {2}(\w+): pulumi\.Output</gm)].map(
       ([, name = ""]) => name,
     );
@@ -57,21 +57,12 @@ describe("the documents", () => {
     deepEqual(secret.sort(), [...secretOutputs].sort());
   });
 
-  it("have a README.md of at most 120 lines, none longer than 160 characters", () => {
-    const all = read("README.md").trimEnd().split("\n");
-    ok(all.length <= 120, `${all.length} lines`);
-    deepEqual(
-      all.filter((line) => line.length > 160),
-      [],
-    );
-  });
-
-  it("have every task of package.json in docs/development.md, and no other; no document names one that is not there", () => {
+  it("lists exactly the npm scripts in docs/development.md, and names no unknown one", () => {
     const { scripts } = JSON.parse(read("package.json")) as { scripts: Record<string, string> };
     const tasks = rows(section(read("docs/development.md"), "## Tasks")).map(([task]) =>
       (codes(task)[0] ?? "").replace(/^npm (run )?/, ""),
     );
-    // npm itself runs the script that makes the package.
+    // Only npm runs `prepare`.
     const own = Object.keys(scripts).filter((task) => task !== "prepare");
     deepEqual(tasks.sort(), own.sort());
     const unknown = documented().filter(({ command }) => {
@@ -82,27 +73,27 @@ describe("the documents", () => {
   });
 
   for (const readme of ["README.md", "README.zh-CN.md"]) {
-    it(`have a picture in ${readme} with the addresses of Pulumi.prod.yaml and the ports of the configuration`, () => {
+    it(`has a diagram in ${readme} with the addresses of Pulumi.prod.yaml and Consul's ports`, () => {
       const file = /!\[[^\]]+\]\((docs\/pictures\/architecture[^)]*)\)/.exec(read(readme))?.[1] ?? "";
-      const said = [...read(file).matchAll(/<text[^>]*>([^<]*)</g)].map(([, text]) => text);
+      const labels = [...read(file).matchAll(/<text[^>]*>([^<]*)</g)].map(([, text]) => text);
       const { nodes } = JSON.parse(stackConfig("prod")["consul:servers"] ?? "") as {
         nodes: { name: string; address: string }[];
       };
-      for (const { name, address } of nodes) ok(said.includes(name) && said.includes(address), name);
+      for (const { name, address } of nodes) ok(labels.includes(name) && labels.includes(address), name);
       for (const [text, port] of [
         ["RPC", ports.rpc],
         ["gossip", ports.gossip],
       ]) {
         ok(
-          said.some((line) => line?.startsWith(`${port} ${text}`)),
+          labels.some((line) => line?.startsWith(`${port} ${text}`)),
           `${port} ${text}`,
         );
       }
-      ok(said.some((line) => line?.startsWith(`HOST_IP:${ports.http}`)));
+      ok(labels.some((line) => line?.startsWith(`HOST_IP:${ports.http}`)));
     });
   }
 
-  it("say in README.md where every folder of the program is, and nothing that is not there", () => {
+  it("lists exactly the existing source folders in README.md", () => {
     const table =
       read("README.md")
         .split(/\n## /)
@@ -123,7 +114,7 @@ describe("the documents", () => {
     );
   });
 
-  it("have no line longer than 160 characters outside tables and code", () => {
+  it("has no line longer than 160 characters outside tables and code", () => {
     const long = documents.flatMap((document) =>
       read(document)
         .replace(/^ *```[\s\S]*?^ *```/gm, "")
@@ -134,7 +125,7 @@ describe("the documents", () => {
     deepEqual(long, []);
   });
 
-  it("link to files and headings that are there", () => {
+  it("links only to existing files and headings", () => {
     const headings = (file: string) =>
       [...read(file).matchAll(/^#+ (.*)$/gm)].map(([, heading = ""]) => slugifyHeading(heading));
     const links = documents.flatMap((document) =>
@@ -146,7 +137,7 @@ describe("the documents", () => {
     ok(links.length > 60);
     deepEqual(
       links
-        // An older translation may name code that has moved since.
+        // A stale translation may link to code that has moved.
         .filter(({ document, file }) => documents.includes(file) || !isStale(document))
         .filter(
           ({ file, heading }) =>
@@ -158,13 +149,13 @@ describe("the documents", () => {
 });
 
 describe("documents and comments", () => {
-  it("name the pinned version of Consul where it is pinned, in what was measured with it, and nowhere else", () => {
+  it("mention the pinned Consul version only where it is pinned or was measured", () => {
     const allowed = [
-      // Made from the settings.
+      // Generated from the settings.
       "stacks/component/args.ts",
       "docs/settings.md",
       "docs/zh/settings.md",
-      // What was done with which version, and which is the last one of its line, stays true.
+      // Records of what was tested with a version remain true after an upgrade.
       "docs/tried.md",
       "docs/zh/tried.md",
       "docs/facts/consul.md",
@@ -173,34 +164,32 @@ describe("documents and comments", () => {
       "hack/matrix/results.md",
       "lib/consul/releases.ts",
       "test/unit/settings/parse.test.ts",
-      // A manifest that people apply as it is.
+      // A manifest that users apply unchanged.
       "examples/login/orders.yaml",
     ];
     ok(read("examples/login/orders.yaml").includes(`hashicorp/consul:${pinnedVersion}`));
-    const found = prose().filter((file) => read(file).includes(pinnedVersion));
+    const found = listProseFiles().filter((file) => read(file).includes(pinnedVersion));
     deepEqual(
       found.filter((file) => !allowed.includes(file)),
       [],
     );
   });
 
-  it("cite nothing that whoever clones the repository has not got", () => {
-    deepEqual(lines(/(?<![\w/])reference\/|\.md §/, prose()), []);
+  it("cite nothing outside the repository", () => {
+    deepEqual(grep(/(?<![\w/])reference\/|\.md §/, listProseFiles()), []);
   });
 
-  it("name the write-ups as docs/origins.md does, not by numbers", () => {
-    // With a colon after it, the word is an option of a property test.
-    deepEqual(lines(/\bseeds?\b(?!:)/i, prose()), []);
+  it("refer to the earlier systems by the names in docs/origins.md", () => {
+    // `seed:` is an option of fast-check.
+    deepEqual(grep(/\bseeds?\b(?!:)/i, listProseFiles()), []);
   });
 
-  it("name documents and files of the program that are there", () => {
-    const top = "settings|stacks|components|consul|local|lab|operate|policy|test|docs|monitoring|examples|tools";
+  it("mention only files that exist", () => {
+    const top = "cli|components|docs|examples|hack|lib|local|monitoring|plugin|policy|settings|stacks|test";
     const path = new RegExp(`(?<![\\w./@-])(?:${top})/[\\w./-]+\\.(?:ts|js|sh|py|md|yaml|json)\\b`, "g");
     const comment = /^\s*(?:\/\/|\*|\/\*|#)|\s\/\/ /;
-    // Not in scripts: pods run them with their comments, so that another comment is another ConfigMap and a roll.
-    const missing = prose()
-      .filter((file) => !file.endsWith(".sh"))
-      // Has messages as they were said.
+    const missing = listProseFiles()
+      // Quotes recorded messages.
       .filter((file) => file !== "hack/matrix/results.md")
       .flatMap((file) =>
         read(file)

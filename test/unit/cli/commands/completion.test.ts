@@ -3,20 +3,29 @@ import { spawnSync } from "child_process";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
+import { createCompletionCommand } from "../../../../cli/commands/completion/command";
+import { subcommands } from "../../../../cli/main";
 import { runCommand } from "../../../support/run-command";
-import { task } from "../../library/completion";
 
-// What shells complete, by the shells themselves.
+// Runs the generated scripts in the real shells.
 
 describe("completion of consul-alicloud", function () {
   this.timeout(60_000);
   const directory = mkdtempSync(join(tmpdir(), "completion-"));
   after(() => rmSync(directory, { recursive: true }));
 
-  /** What the task prints, in a file. */
+  /** Writes the completion script for a shell. @returns its path */
   async function script(shell: string): Promise<string> {
     let text = "";
-    equal(await runCommand(task as Task, [shell], (part) => (text += part), console.error), 0);
+    equal(
+      await runCommand(
+        createCompletionCommand(() => subcommands),
+        [shell],
+        (part) => (text += part),
+        console.error,
+      ),
+      0,
+    );
     const file = join(directory, `completion.${shell}`);
     writeFileSync(file, text);
     return file;
@@ -44,7 +53,7 @@ describe("completion of consul-alicloud", function () {
     return stdout;
   }
 
-  it("has tasks, their options and stacks in bash", async function () {
+  it("completes commands, options and stacks in bash", async function () {
     const file = await script("bash");
     const complete = (...words: string[]) => {
       const given = words.map((word) => `'${word}'`).join(" ");
@@ -57,26 +66,27 @@ describe("completion of consul-alicloud", function () {
     deepEqual(complete("sta"), ["start", "status"]);
     deepEqual(complete("status", ""), ["prod", "two-words"]);
     deepEqual(complete("status", "prod", "--co"), ["--component", "--config", "--context"]);
-    // Left to bash, which completes files.
+    deepEqual(complete("start", "--stack", "p"), ["prod"]);
+    // With no candidates, bash completes file names.
     deepEqual(complete("start", "--dir", ""), [""]);
     deepEqual(complete("debug", "-o", ""), [""]);
   });
 
-  it("has them in fish, with what they mean", async function () {
+  it("completes them in fish, with descriptions", async function () {
     const file = await script("fish");
     const complete = (line: string) =>
       run(this, "fish", ["--no-config", "-c"], `source ${file}; complete -C 'consul-alicloud ${line}'`)
         .trim()
         .split("\n");
-    match(complete("sta").join(), /^start\t.*,status\thow a deployment is/);
+    match(complete("sta").join(), /^start\t.*,status\tshow the health/);
     ok(complete("status ").includes("prod\tstack"));
-    match(complete("status --js").join(), /^--json\tthe same as JSON$/);
+    match(complete("status --js").join(), /^--json\tprint JSON$/);
     deepEqual(complete("start --dir /us"), ["/usr/"]);
   });
 
-  it("has them in zsh", async function () {
+  it("completes them in zsh", async function () {
     const file = await script("zsh");
-    // zsh completes in a terminal alone: this one is zsh's own.
+    // zsh completes only in a terminal, so run it in a pseudo-terminal.
     const complete = (line: string) =>
       run(
         this,

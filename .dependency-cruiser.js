@@ -1,0 +1,45 @@
+// Enforces the layers of docs/development.md: a folder may import only from the layers below it.
+"use strict";
+
+require("./lib/typescript-loader");
+const { findUserFolders } = require("./hack/user-folders");
+
+/** From top to bottom. */
+const layers = [
+  { name: "development", path: "^(test|hack)/" },
+  { name: "cli", path: "^cli/" },
+  { name: "entry-points", path: "^(policy|plugin)/" },
+  { name: "stacks", path: "^(index\\.ts$|stacks/)" },
+  { name: "components", path: "^components/" },
+  { name: "settings", path: "^settings/" },
+  { name: "lib", path: "^lib/" },
+];
+
+const layerRules = layers.slice(1).map(({ name, path }, index) => ({
+  name: `${name}-imports-upward`,
+  severity: "error",
+  from: { path },
+  to: { path: layers.slice(0, index + 1).map((layer) => layer.path) },
+}));
+
+const escapeRegExp = (text) => text.replace(/[.*+?^${}()|[\]\\]/g, "\\$&");
+
+module.exports = {
+  forbidden: [
+    ...layerRules,
+    { name: "no-cycles", severity: "error", from: {}, to: { circular: true } },
+    {
+      name: "no-pulumi-in-lib",
+      severity: "error",
+      from: { path: "^lib/" },
+      to: { path: "node_modules/@pulumi/" },
+    },
+  ],
+  options: {
+    doNotFollow: { path: "node_modules" },
+    exclude: {
+      path: ["^hack/site/(node_modules|dist|\\.)", ...findUserFolders().map((path) => `^${escapeRegExp(path)}/`)],
+    },
+    tsPreCompilationDeps: true,
+  },
+};

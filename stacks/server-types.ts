@@ -1,0 +1,32 @@
+import * as pulumi from "@pulumi/pulumi";
+import { Transport } from "../lib/transport/transport";
+import { ConsulOutputs } from "./outputs";
+
+/** The addresses and credentials of the servers, regardless of who manages them. */
+export type ServerOutputs = Pick<
+  ConsulOutputs,
+  | "datacenter"
+  | "retryJoin"
+  | "serverNames"
+  | "serverUrls"
+  | "caCertificate"
+  | "gossipKey"
+  | "gossipKeys"
+  | "agentToken"
+  | "managementToken"
+  | "expiry"
+>;
+
+export interface Servers {
+  readonly outputs: ServerOutputs;
+  /** The servers' IP addresses, if the settings contain them. */
+  readonly addresses: readonly string[];
+  /** Runs commands on the servers, or on agents if this stack does not manage the servers. Undefined for local ones. */
+  readonly transport?: Pick<Transport, "list" | "run"> | undefined;
+  /** The resources that must exist before anything sends a request to the servers. */
+  readonly created: pulumi.Output<pulumi.Resource[]>;
+  /** Like `created`, but resolves only when every server is healthy and runs the desired configuration. */
+  readonly ready: pulumi.Output<pulumi.Resource[]>;
+  /** Removes unused gossip keys and agent tokens once `after` has resolved. The result resolves when that is done. */
+  readonly retire: (after: pulumi.Output<unknown>) => pulumi.Output<void>;
+}
