@@ -1,6 +1,6 @@
-import { clientSuite } from "../support/local/client-suite";
+import { describeClientApp } from "../support/local/client-suite";
 
-clientSuite({
+describeClientApp({
   example: "node-app",
   prefix: "127.74.0",
   manifest: "kubernetes.yaml",

@@ -1,36 +1,35 @@
 import { deepEqual, equal, rejects } from "assert/strict";
 import { fetchServerCertificate } from "../../hack/harness/trust";
-import { Operations } from "../support/local/operations";
+import { OperationsFixture } from "../support/local/operations";
 
-describe("operations: another certificate authority", function () {
+describe("operations: CA rotation", function () {
   this.timeout(900_000);
-  let operations: Operations;
+  let fixture: OperationsFixture;
 
   before(async function () {
-    this.timeout(1_800_000); // the first build of Consul
-    operations = await Operations.start("127.53.0");
+    this.timeout(1_800_000); // Consul may have to be built first
+    fixture = await OperationsFixture.start("127.53.0");
   });
-  after(() => operations.end());
+  after(() => fixture.stop());
 
-  it("replaces the certificate authority in three steps, and refuses to leave one out", async () => {
-    const { cluster, rollout } = operations;
-    const issuers = async () =>
-      Promise.all(
-        ["server-1", "server-2", "server-3"].map(async (s) => (await fetchServerCertificate(cluster, s)).issuer.CN),
-      );
-    await rejects(
-      rollout.up({ "consul:certificates": '{"caGeneration":2}' }),
-      /nobody trusts certificate authority 2 yet/,
-    );
-    await operations.under({ "consul:certificates": '{"caAlsoTrusted":[2]}' });
-    deepEqual(new Set(await issuers()), new Set(["Consul CA 1 local"]));
-    await rejects(
-      rollout.up({ "consul:certificates": '{"caGeneration":2}' }),
-      /still present certificates of authority 1/,
-    );
-    await operations.under({ "consul:certificates": '{"caGeneration":2,"caAlsoTrusted":[1]}' });
-    deepEqual(new Set(await issuers()), new Set(["Consul CA 2 local"]));
-    await operations.under({ "consul:certificates": '{"caGeneration":2}' });
+  it("rotates the CA in three steps, and rejects skipping one", async () => {
+    const { cluster, rollout } = fixture;
+    const fetchIssuers = async () => {
+      const servers = ["server-1", "server-2", "server-3"];
+      const certificates = await Promise.all(servers.map((server) => fetchServerCertificate(cluster, server)));
+      return new Set(certificates.map(({ issuer }) => issuer.CN));
+    };
+    const finalSettings = { "consul:certificates": '{"caGeneration":2}' };
+
+    await rejects(rollout.up(finalSettings), /no node trusts CA generation 2 yet/);
+    await fixture.upUnderLoad({ "consul:certificates": '{"caAlsoTrusted":[2]}' });
+    deepEqual(await fetchIssuers(), new Set(["Consul CA 1 local"]));
+
+    await rejects(rollout.up(finalSettings), /still present certificates signed by CA generation 1/);
+    await fixture.upUnderLoad({ "consul:certificates": '{"caGeneration":2,"caAlsoTrusted":[1]}' });
+    deepEqual(await fetchIssuers(), new Set(["Consul CA 2 local"]));
+
+    await fixture.upUnderLoad(finalSettings);
     equal(cluster.caCertificate.match(/BEGIN CERTIFICATE/g)?.length, 1);
   });
 });

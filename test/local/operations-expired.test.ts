@@ -1,130 +1,139 @@
 import { equal, match, notEqual, ok, rejects } from "assert/strict";
 import { setTimeout as sleep } from "timers/promises";
 import { fetchServerCertificate } from "../../hack/harness/trust";
-import { Operations } from "../support/local/operations";
+import { OperationsFixture } from "../support/local/operations";
 import { runInServerShell } from "../support/local/server-shell";
 import { readRunbook, toScript } from "../support/runbook";
 
 const servers = ["server-1", "server-2", "server-3"];
 
 /**
- * From "every server certificate has expired" to healthy, by the steps of docs/repair.md. Certificates are made by a
- * clock that is behind by their lifetime, less the seconds that they are good for here.
+ * Follows docs/repair.md from "every server certificate has expired" to a healthy cluster. Certificates are issued with
+ * a clock that is behind by almost their whole lifetime, so that they expire during the test.
  */
 describe("operations: every server certificate has expired", function () {
   this.timeout(900_000);
-  const seconds = 45;
-  let operations: Operations;
-  /** Milliseconds by which the clock is behind that certificates are made by. */
-  let behind = 0;
+  const secondsUntilExpiry = 45;
+  let fixture: OperationsFixture;
+  /** How far the clock that issues certificates is behind. */
+  let clockLagMs = 0;
 
-  const certificates = (serverDays: number) => ({
+  const certificateConfig = (serverDays: number) => ({
     "consul:certificates": JSON.stringify({ serverDays, renewDays: 1 }),
   });
-  const lag = (days: number) => days * 86_400_000 - seconds * 1000;
+  const getLagToExpireSoon = (serverDays: number) => serverDays * 86_400_000 - secondsUntilExpiry * 1000;
 
-  const ends = async () =>
+  const fetchExpiryTimes = async () =>
     Promise.all(
-      servers.map(async (server) => Date.parse((await fetchServerCertificate(operations.cluster, server)).valid_to)),
+      servers.map(async (server) => Date.parse((await fetchServerCertificate(fixture.cluster, server)).valid_to)),
     );
 
   before(async function () {
-    this.timeout(1_800_000); // the first build of Consul
-    behind = lag(2);
-    operations = await Operations.start("127.88.0", {
-      config: certificates(2),
-      now: () => new Date(Date.now() - behind),
+    this.timeout(1_800_000); // Consul may have to be built first
+    clockLagMs = getLagToExpireSoon(2);
+    fixture = await OperationsFixture.start("127.88.0", {
+      config: certificateConfig(2),
+      now: () => new Date(Date.now() - clockLagMs),
     });
   });
-  after(() => operations.end());
+  after(() => fixture.stop());
 
-  /** Waits until the certificates that the servers show have expired; the next ones are good. */
-  async function expired(): Promise<void> {
-    const last = Math.max(...(await ends()));
-    ok(last - Date.now() < seconds * 1000, "these are not the ones that expire");
-    await sleep(Math.max(0, last - Date.now()) + 1500);
-    behind = 0;
+  /** Waits until the servers' certificates have expired, then corrects the clock so that the next ones are valid. */
+  async function waitForExpiry(): Promise<void> {
+    const lastExpiry = Math.max(...(await fetchExpiryTimes()));
+    ok(lastExpiry - Date.now() < secondsUntilExpiry * 1000, "the servers do not have the short-lived certificates");
+
+    await sleep(Math.max(0, lastExpiry - Date.now()) + 1500);
+    clockLagMs = 0;
   }
 
-  /** Gives all servers certificates that expire in a moment, and lets them. */
+  /** Rolls out certificates that are about to expire, and waits until they have. */
   async function expireAgain(serverDays: number): Promise<void> {
-    behind = lag(serverDays);
-    await operations.rollout.up(certificates(serverDays));
-    await expired();
+    clockLagMs = getLagToExpireSoon(serverDays);
+    await fixture.rollout.up(certificateConfig(serverDays));
+    await waitForExpiry();
   }
 
-  /** What a reader is told to do, carried out: `pulumi up` is the gate with its machines here. */
-  async function runbook(change: Record<string, string> = {}): Promise<void> {
+  /** Runs the runbook's commands, with the simulated rollout in place of `pulumi up`. */
+  async function followRunbook(change: Record<string, string> = {}): Promise<void> {
     const [first, ...checks] = readRunbook("docs/repair.md").filter(
       ({ heading, inBlock }) => heading === "Certificates that have expired" && inBlock,
     );
     equal(first?.command, "pulumi up");
-    await operations.rollout.up(change);
+    await fixture.rollout.up(change);
 
-    const peers = await runInServerShell(operations.cluster, "server-1", checks.map(toScript).join("\n"));
+    const peers = await runInServerShell(fixture.cluster, "server-1", checks.map(toScript).join("\n"));
     equal(peers.match(/\btrue\b/g)?.length, 3, peers);
-    for (const end of await ends()) ok(end > Date.now() + 86_400_000, new Date(end).toISOString());
+    for (const expiry of await fetchExpiryTimes()) ok(expiry > Date.now() + 86_400_000, new Date(expiry).toISOString());
   }
 
-  /** New connections are what expired certificates refuse: none of these may be left. */
-  async function restartEach(): Promise<void> {
+  /** Proves that no expired certificate is still in use: it would only be rejected on a new connection. */
+  async function restartEachServer(): Promise<void> {
     for (const server of servers) {
-      await operations.cluster.restart(server);
-      await operations.rollout.up({});
+      await fixture.cluster.restart(server);
+      await fixture.rollout.up({});
     }
   }
 
-  const leader = (server: string) =>
-    operations.cluster.waitFor(`${server} does not answer`, () =>
-      operations.cluster.api(server, null).get<string>("status/leader"),
+  /** Waits until a server responds. @returns the leader that it reports, or "" */
+  const fetchLeader = (server: string) =>
+    fixture.cluster.waitFor(`${server} is not responding`, () =>
+      fixture.cluster.api(server, null).get<string>("status/leader"),
     );
 
-  it("and all run on: a change that restarts Consul gives each one its new certificate first", async () => {
-    await expired();
-    notEqual(await leader("server-1"), "");
-    await operations.under({ "consul:telemetryRetention": "3h" });
-    await runbook();
-    match(
-      operations.said.join("\n"),
-      /server-3: its certificate has expired today; it gets the new one before anything/,
-    );
-    await restartEach();
+  it("renews the certificates of running servers before a change that restarts Consul", async () => {
+    await waitForExpiry();
+    notEqual(await fetchLeader("server-1"), "");
+
+    await fixture.upUnderLoad({ "consul:telemetryRetention": "3h" });
+    await followRunbook();
+
+    match(fixture.messages.join("\n"), /server-3: its certificate expired today; renewing it before any other change/);
+    await restartEachServer();
   });
 
-  it("and one was restarted since, so that it is alone", async () => {
+  it("recovers a server that was restarted after the expiry and cannot rejoin", async () => {
     await expireAgain(3);
-    await operations.cluster.restart("server-2");
-    await leader("server-2");
-    await sleep(5000); // it would find one in that time
-    equal(await leader("server-2"), "");
-    await runbook({ "consul:telemetryRetention": "4h" });
+    await fixture.cluster.restart("server-2");
+    await fetchLeader("server-2");
+    await sleep(5000); // long enough to find the leader, if it could
+    equal(await fetchLeader("server-2"), "");
+
+    await followRunbook({ "consul:telemetryRetention": "4h" });
   });
 
-  it("and all were restarted since, so that there is no leader", async () => {
+  it("recovers a cluster that has no leader because all servers were restarted after the expiry", async () => {
     await expireAgain(2);
-    for (const server of servers) await operations.cluster.restart(server);
-    for (const server of servers) await leader(server);
+    for (const server of servers) await fixture.cluster.restart(server);
+    for (const server of servers) await fetchLeader(server);
     await sleep(5000);
-    for (const server of servers) equal(await leader(server), "");
-    // Consul reloads: the gate asks nobody before, and a server without a leader may know no token.
-    await runbook({ "consul:logLevel": "debug" });
-    await operations.cluster.waitUntilReady();
-    await restartEach();
+    for (const server of servers) equal(await fetchLeader(server), "");
+
+    // This change is only a reload, which skips the quorum gate. Without a leader, a server may not resolve any token.
+    await followRunbook({ "consul:logLevel": "debug" });
+
+    await fixture.cluster.waitUntilReady();
+    await restartEachServer();
   });
 
-  it("or was made by a clock that is a day ahead: no server is given it, and another one once the clock is right", async () => {
-    const before = await ends();
-    behind = -86_400_000;
+  it("installs no certificate from a clock that is a day ahead, and reissues once the clock is correct", async () => {
+    const expiryBefore = await fetchExpiryTimes();
+
+    clockLagMs = -86_400_000;
     await rejects(
-      operations.rollout.up(certificates(9)),
-      /made by a clock that is ahead: .* by the clock of server-\d .*another number of consul:certificates\.serverDays/,
+      fixture.rollout.up(certificateConfig(9)),
+      /clock skew: .* but the time on server-\d .*by changing consul:certificates\.serverDays/,
     );
-    equal(String(await ends()), String(before));
-    behind = 0;
-    // The one that is not valid yet stays in Pulumi's state.
-    await rejects(operations.rollout.up(certificates(9)), /made by a clock that is ahead/);
-    await operations.rollout.up(certificates(10));
-    for (const end of await ends()) ok(end > Date.now() + 9 * 86_400_000, new Date(end).toISOString());
-    await restartEach();
+    equal(String(await fetchExpiryTimes()), String(expiryBefore));
+
+    // The certificates that are not valid yet are still in the Pulumi state.
+    clockLagMs = 0;
+    await rejects(fixture.rollout.up(certificateConfig(9)), /clock skew: the new server certificates are not valid/);
+
+    await fixture.rollout.up(certificateConfig(10));
+    for (const expiry of await fetchExpiryTimes()) {
+      ok(expiry > Date.now() + 9 * 86_400_000, new Date(expiry).toISOString());
+    }
+    await restartEachServer();
   });
 });

@@ -2,30 +2,32 @@ import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { readFileSync } from "fs";
 import { join } from "path";
 import { fetchKeyring } from "../../hack/harness/trust";
-import { Operations } from "../support/local/operations";
+import { OperationsFixture } from "../support/local/operations";
 
-describe("operations: the gossip key", function () {
+describe("operations: gossip key rotation", function () {
   this.timeout(900_000);
-  let operations: Operations;
+  let fixture: OperationsFixture;
 
   before(async function () {
-    this.timeout(1_800_000); // the first build of Consul
-    operations = await Operations.start("127.50.0");
+    this.timeout(1_800_000); // Consul may have to be built first
+    fixture = await OperationsFixture.start("127.50.0");
   });
-  after(() => operations.end());
+  after(() => fixture.stop());
 
-  const gossip = (generation: number, ...alsoAccepted: number[]) => ({
+  const outdatedNodesWarning = "still use an old gossip key";
+  const gossipConfig = (generation: number, ...alsoAccepted: number[]) => ({
     "consul:gossip": JSON.stringify({ generation, alsoAccepted }),
   });
 
-  it("is the only one again after a step that was given up half-way", async () => {
-    const { cluster, rollout } = operations;
-    const [old] = Object.keys((await fetchKeyring(cluster)).Keys);
-    const stop = new Error("interrupted");
-    const interrupt = (node: string) => (node === "server-2" ? Promise.reject(stop) : Promise.resolve());
-    await rejects(rollout.up(gossip(1, 2), interrupt), stop);
+  it("removes the new key when an interrupted first step is rolled back", async () => {
+    const { cluster, rollout } = fixture;
+    const [oldKey] = Object.keys((await fetchKeyring(cluster)).Keys);
+    const interruption = new Error("interrupted");
+    const interrupt = (node: string) => (node === "server-2" ? Promise.reject(interruption) : Promise.resolve());
+    await rejects(rollout.up(gossipConfig(1, 2), interrupt), interruption);
     deepEqual(Object.values((await fetchKeyring(cluster)).Keys), [6, 6]);
-    // A member that is too busy to answer in time: Consul says no keys at all then.
+
+    // If one member is too busy to respond in time, Consul lists no keys at all.
     rollout.wrapCloud = (cloud) => ({
       machines: (...args) => cloud.machines(...args),
       power: (...args) => cloud.power(...args),
@@ -38,14 +40,15 @@ describe("operations: the gossip key", function () {
         return cloud.run(ids, command, ...args);
       },
     });
-    await rollout.up(gossip(1));
+    await rollout.up(gossipConfig(1));
     rollout.wrapCloud = (cloud) => cloud;
-    deepEqual((await fetchKeyring(cluster)).Keys, { [old ?? ""]: 6 });
+
+    deepEqual((await fetchKeyring(cluster)).Keys, { [oldKey ?? ""]: 6 });
   });
 
-  /** A first step that is killed when it has called the cloud in some way, before any server's tag says so. */
-  async function killedAfter(call: "run" | "storeUserData", change: Record<string, string>): Promise<void> {
-    const { rollout } = operations;
+  /** Kills an update right after a cloud API call, before any instance tag records the change. */
+  async function killUpdateAfter(call: "run" | "storeUserData", change: Record<string, string>): Promise<void> {
+    const { rollout } = fixture;
     const killed = new Error("killed");
     rollout.wrapCloud = (cloud) => ({
       machines: (...args) => cloud.machines(...args),
@@ -60,82 +63,89 @@ describe("operations: the gossip key", function () {
         return outcomes;
       },
     });
+
     await rejects(rollout.up(change), killed);
     rollout.wrapCloud = (cloud) => cloud;
   }
 
-  it("is the only one again after a first step that was killed before any tag, and reverted; so is the agents' token", async () => {
-    const { cluster, rollout } = operations;
-    const [old] = Object.keys((await fetchKeyring(cluster)).Keys);
-    await killedAfter("storeUserData", gossip(1, 2));
+  it("removes the new key, or agent token, when an update that was killed before tagging is rolled back", async () => {
+    const { cluster, rollout } = fixture;
+    const [oldKey] = Object.keys((await fetchKeyring(cluster)).Keys);
+    await killUpdateAfter("storeUserData", gossipConfig(1, 2));
     deepEqual(Object.values((await fetchKeyring(cluster)).Keys), [6, 6]);
-    await rollout.up(gossip(1));
-    deepEqual((await fetchKeyring(cluster)).Keys, { [old ?? ""]: 6 });
+    await rollout.up(gossipConfig(1));
+    deepEqual((await fetchKeyring(cluster)).Keys, { [oldKey ?? ""]: 6 });
 
-    const agents = async () => {
+    const listAgentTokens = async () => {
       const tokens = await cluster.api("server-1").get<{ Description: string; AccessorID: string }[]>("acl/tokens");
       return tokens.filter(({ Description }) => Description.startsWith("Agents ")).map(({ AccessorID }) => AccessorID);
     };
-    const before = await agents();
-    await killedAfter("run", { "consul:tokens": '{"agentGeneration":2}' });
-    equal((await agents()).length, 2);
+    const before = await listAgentTokens();
+    await killUpdateAfter("run", { "consul:tokens": '{"agentGeneration":2}' });
+    equal((await listAgentTokens()).length, 2);
     await rollout.up({ "consul:tokens": '{"agentGeneration":1}' });
-    deepEqual(await agents(), before);
-    deepEqual([before.length, operations.said.some((line) => line.includes("earlier gossip key"))], [1, false]);
+    deepEqual(await listAgentTokens(), before);
+    deepEqual([before.length, fixture.messages.some((line) => line.includes(outdatedNodesWarning))], [1, false]);
   });
 
-  it("is replaced in three steps, none of which may be left out", async () => {
-    const { cluster, rollout } = operations;
-    const servers = () => ["server-1", "server-2", "server-3"].map((name) => cluster.pid(name));
-    const before = servers();
-    const [old] = Object.keys((await fetchKeyring(cluster)).Keys);
-    await rejects(rollout.up(gossip(2)), /no node knows gossip key 2 yet/);
-    await operations.under(gossip(1, 2));
+  it("rotates the key in three steps without restarting a server, and rejects skipping one", async () => {
+    const { cluster, rollout } = fixture;
+    const getServerPids = () => ["server-1", "server-2", "server-3"].map((name) => cluster.pid(name));
+    const pidsBefore = getServerPids();
+    const [oldKey] = Object.keys((await fetchKeyring(cluster)).Keys);
+
+    await rejects(rollout.up(gossipConfig(2)), /gossip key 2 is not installed on any node yet/);
+    await fixture.upUnderLoad(gossipConfig(1, 2));
     const both = await fetchKeyring(cluster);
-    deepEqual([Object.values(both.Keys), both.PrimaryKeys], [[6, 6], { [old ?? ""]: 6 }]);
-    await rejects(rollout.up(gossip(2)), /the nodes still start with gossip key 1/);
-    await operations.under(gossip(2, 1));
+    deepEqual([Object.values(both.Keys), both.PrimaryKeys], [[6, 6], { [oldKey ?? ""]: 6 }]);
+
+    await rejects(rollout.up(gossipConfig(2)), /gossip key 1 is still the nodes' primary key/);
+    await fixture.upUnderLoad(gossipConfig(2, 1));
     const switched = await fetchKeyring(cluster);
     deepEqual(Object.values(switched.Keys), [6, 6]);
-    ok(!((old ?? "") in switched.PrimaryKeys));
+    ok(!((oldKey ?? "") in switched.PrimaryKeys));
     deepEqual(Object.values(switched.PrimaryKeys), [6]);
-    await operations.under(gossip(2));
+
+    await fixture.upUnderLoad(gossipConfig(2));
     const { Keys, PrimaryKeys, NumNodes } = await fetchKeyring(cluster);
     deepEqual([Keys, NumNodes], [switched.PrimaryKeys, 6]);
     deepEqual(PrimaryKeys, switched.PrimaryKeys);
-    deepEqual(servers(), before, "no server was restarted for a key");
+    deepEqual(getServerPids(), pidsBefore, "a server was restarted");
   });
 
-  it("goes on with a step that was interrupted, and names a node that was away", async () => {
-    const { cluster, rollout, said } = operations;
-    const stop = new Error("interrupted");
-    const interrupt = (node: string) => (node === "server-3" ? Promise.reject(stop) : Promise.resolve());
-    await rollout.up(gossip(2, 3));
-    await rejects(rollout.up(gossip(3, 2), interrupt), stop);
+  it("resumes an interrupted step, and warns about a node that was down", async () => {
+    const { cluster, rollout, messages } = fixture;
+    const interruption = new Error("interrupted");
+    const interrupt = (node: string) => (node === "server-3" ? Promise.reject(interruption) : Promise.resolve());
+    await rollout.up(gossipConfig(2, 3));
+    await rejects(rollout.up(gossipConfig(3, 2), interrupt), interruption);
     const halfway = await fetchKeyring(cluster);
     deepEqual([Object.values(halfway.Keys), Object.values(halfway.PrimaryKeys)], [[6, 6], [6]]);
 
     await cluster.stopNode("agent-3");
-    await operations.under({});
-    match(said.at(-1) ?? "", /with an earlier gossip key, token or authority: agent-3\. What they need is kept/);
+    await fixture.upUnderLoad({});
+    match(
+      messages.at(-1) ?? "",
+      /still use an old gossip key, token or CA: agent-3\. The old keys and tokens were kept/,
+    );
 
-    // It comes back with the new configuration and finds everybody.
+    // The agent rejoins with the new configuration.
     cluster.start("agent-3");
     await cluster.waitUntilReady();
     await cluster.waitForCatalogSync();
-    said.length = 0;
+    messages.length = 0;
     await rollout.up({});
-    await rollout.up(gossip(3));
-    ok(!said.some((line) => line.includes("earlier gossip key")));
+    await rollout.up(gossipConfig(3));
+    ok(!messages.some((line) => line.includes(outdatedNodesWarning)));
     const { Keys, PrimaryKeys } = await fetchKeyring(cluster);
     deepEqual([Object.values(Keys), Object.values(PrimaryKeys)], [[6], [6]]);
   });
 
-  it("lets a node back in that was away until the old gossip key was gone", async () => {
-    const { cluster, rollout } = operations;
+  it("lets a node rejoin that was down during a whole rotation", async () => {
+    const { cluster, rollout } = fixture;
     await cluster.stopNode("agent-3");
-    await cluster.waitFor("agent-3 is still there", async () => {
-      // Once gossip has forgotten it, the leader takes it out of the catalog.
+    await cluster.waitFor("agent-3 is still in the catalog", async () => {
+      // The leader deregisters the node once it is pruned from the gossip pool.
       await cluster
         .api("server-1")
         .put("agent/force-leave/agent-3?prune")
@@ -143,14 +153,17 @@ describe("operations: the gossip key", function () {
       const nodes = await cluster.api("server-1").get<{ Node: string }[]>("catalog/nodes");
       ok(!nodes.some(({ Node }) => Node === "agent-3"));
     });
-    await rollout.up(gossip(3, 4));
-    await rollout.up(gossip(4, 3));
-    await rollout.up(gossip(4));
+
+    await rollout.up(gossipConfig(3, 4));
+    await rollout.up(gossipConfig(4, 3));
+    await rollout.up(gossipConfig(4));
     deepEqual(Object.values((await fetchKeyring(cluster)).Keys), [5]);
-    // What the node remembers is the key that is gone.
-    const remembers = readFileSync(join(cluster.dir, "agent-3/data/serf/local.keyring"), "utf8");
-    const [remembered] = JSON.parse(remembers) as [string];
-    ok(!(remembered in (await fetchKeyring(cluster)).Keys));
+
+    // The node's keyring file still has the removed key.
+    const keyringFile = readFileSync(join(cluster.dir, "agent-3/data/serf/local.keyring"), "utf8");
+    const [storedKey] = JSON.parse(keyringFile) as [string];
+    ok(!(storedKey in (await fetchKeyring(cluster)).Keys));
+
     cluster.start("agent-3");
     await cluster.waitUntilReady();
     deepEqual(Object.values((await fetchKeyring(cluster)).Keys), [6]);

@@ -1,46 +1,49 @@
 import { deepEqual, equal } from "assert/strict";
 import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { eventually } from "../support/local/kube-cluster";
-import { Operations } from "../support/local/operations";
+import { OperationsFixture } from "../support/local/operations";
 
 const prefix = "127.51.0";
 
-describe("operations: the number of servers", function () {
+describe("operations: scaling the servers", function () {
   this.timeout(900_000);
-  let operations: Operations;
+  let fixture: OperationsFixture;
 
   before(async function () {
-    this.timeout(1_800_000); // the first build of Consul
-    operations = await Operations.start(prefix);
+    this.timeout(1_800_000); // Consul may have to be built first
+    fixture = await OperationsFixture.start(prefix);
   });
-  after(() => operations.end());
+  after(() => fixture.stop());
 
-  it("makes five servers of three, and three of five again", async () => {
-    const { cluster, crashes } = operations;
+  it("scales from three servers to five and back", async () => {
+    const { cluster, crashes } = fixture;
     type Peers = { Servers: { Node: string; Voter: boolean }[] };
-    const raft = async () => {
+    const listPeers = async () => {
       const { Servers } = await cluster.api("server-1").get<Peers>("operator/raft/configuration");
       return Servers.map(({ Node, Voter }) => `${Node} ${Voter}`).sort();
     };
-    const voters = (count: number) => Array.from({ length: count }, (_, i) => `server-${i + 1} true`);
-    const servers = (count: number) => ({ "consul:servers": loopbackConfig(prefix, count)["consul:servers"] ?? "" });
-    const order: string[] = [];
-    await operations.under(servers(5), (node) => Promise.resolve(void order.push(node)));
-    // New machines are made before any other server changes.
-    deepEqual(order.slice(0, 5), ["server-4", "server-5", "server-1", "server-2", "server-3"]);
-    deepEqual(await raft(), voters(5));
+    const expectedVoters = (count: number) => Array.from({ length: count }, (_, i) => `server-${i + 1} true`);
+    const serversConfig = (count: number) => ({
+      "consul:servers": loopbackConfig(prefix, count)["consul:servers"] ?? "",
+    });
 
-    // As docs/servers.md says: tell autopilot first, then let the servers leave that are too many.
+    const order: string[] = [];
+    await fixture.upUnderLoad(serversConfig(5), (node) => Promise.resolve(void order.push(node)));
+    // New servers are created before any existing one changes.
+    deepEqual(order.slice(0, 5), ["server-4", "server-5", "server-1", "server-2", "server-3"]);
+    deepEqual(await listPeers(), expectedVoters(5));
+
+    // As in docs/servers.md: configure Autopilot first, then make the surplus servers leave.
     const autopilot = await cluster.api("server-1").get<object>("operator/autopilot/configuration");
     await cluster.api("server-1").put("operator/autopilot/configuration", { ...autopilot, MinQuorum: 5 });
     for (const name of ["server-4", "server-5"]) {
       await cluster.api(name).leave();
-      await eventually(`${name} has ended`, () => {
+      await eventually(`${name} is still running`, () => {
         equal(cluster.pid(name), undefined);
       });
     }
     equal(crashes.splice(0).length, 2);
-    await operations.under(servers(3));
-    deepEqual(await raft(), voters(3));
+    await fixture.upUnderLoad(serversConfig(3));
+    deepEqual(await listPeers(), expectedVoters(3));
   });
 });

@@ -1,19 +1,19 @@
 import { deepEqual, equal, notEqual, rejects } from "assert/strict";
 import { fetchServerCertificate } from "../../hack/harness/trust";
-import { Operations } from "../support/local/operations";
+import { OperationsFixture } from "../support/local/operations";
 
-describe("operations: the agents' token, certificates, and agents of another stack", function () {
+describe("operations: agent token rotation, certificate renewal, and agents in another stack", function () {
   this.timeout(900_000);
-  let operations: Operations;
+  let fixture: OperationsFixture;
 
   before(async function () {
-    this.timeout(1_800_000); // the first build of Consul
-    operations = await Operations.start("127.52.0");
+    this.timeout(1_800_000); // Consul may have to be built first
+    fixture = await OperationsFixture.start("127.52.0");
   });
-  after(() => operations.end());
+  after(() => fixture.stop());
 
-  const agentsTokens = async () => {
-    const tokens = await operations.cluster
+  const listAgentTokens = async () => {
+    const tokens = await fixture.cluster
       .api("server-1")
       .get<{ AccessorID: string; Description: string }[]>("acl/tokens");
     return tokens
@@ -21,45 +21,53 @@ describe("operations: the agents' token, certificates, and agents of another sta
       .map(({ AccessorID }) => AccessorID);
   };
 
-  it("replaces the agents' token: the new one first, then the roll, then the old one goes", async () => {
-    const { cluster } = operations;
-    const [old] = await agentsTokens();
+  it("creates the new agent token, restarts the agents, and only then revokes the old token", async () => {
+    const { cluster } = fixture;
+    const [oldAccessor] = await listAgentTokens();
     const oldSecret = cluster.agentToken;
-    const during: string[][] = [];
-    await operations.under({ "consul:tokens": '{"agentGeneration":2}' }, async (node) => {
-      if (node.startsWith("agent")) during.push(await agentsTokens());
+    const tokensDuringRollout: string[][] = [];
+
+    await fixture.upUnderLoad({ "consul:tokens": '{"agentGeneration":2}' }, async (node) => {
+      if (node.startsWith("agent")) tokensDuringRollout.push(await listAgentTokens());
     });
-    for (const tokens of during) deepEqual([tokens.length, tokens.includes(old ?? "")], [2, true]);
-    equal(during.length, 3);
-    const now = await agentsTokens();
-    deepEqual([now.length, now.includes(old ?? "")], [1, false]);
+
+    for (const tokens of tokensDuringRollout) deepEqual([tokens.length, tokens.includes(oldAccessor ?? "")], [2, true]);
+    equal(tokensDuringRollout.length, 3);
+    const tokensAfter = await listAgentTokens();
+    deepEqual([tokensAfter.length, tokensAfter.includes(oldAccessor ?? "")], [1, false]);
     notEqual(cluster.agentToken, oldSecret);
     await rejects(cluster.api("server-1", oldSecret).get("catalog/nodes"), /403/);
   });
 
-  it("renews the servers' certificates one by one", async () => {
-    const { cluster } = operations;
-    const serial = async () =>
+  it("renews the servers' certificates one at a time", async () => {
+    const { cluster } = fixture;
+    const fetchSerials = async () =>
       Promise.all(
-        ["server-1", "server-2", "server-3"].map(async (s) => (await fetchServerCertificate(cluster, s)).serialNumber),
+        ["server-1", "server-2", "server-3"].map(
+          async (name) => (await fetchServerCertificate(cluster, name)).serialNumber,
+        ),
       );
-    const before = await serial();
-    await operations.under({ "consul:certificates": '{"serverDays":366}' });
-    for (const [i, now] of (await serial()).entries()) notEqual(now, before[i]);
+    const serialsBefore = await fetchSerials();
+
+    await fixture.upUnderLoad({ "consul:certificates": '{"serverDays":366}' });
+
+    for (const [i, serial] of (await fetchSerials()).entries()) notEqual(serial, serialsBefore[i]);
   });
 
-  it("does not switch to an authority that an agent of another stack does not trust yet", async () => {
-    const { cluster, rollout } = operations;
+  it("does not switch to a CA that an agent in another stack does not trust yet", async () => {
+    const { cluster, rollout } = fixture;
     rollout.otherStackAgents = ["agent-3"];
     await rollout.up({ "consul:certificates": '{"caGeneration":1,"caAlsoTrusted":[2]}' });
     const leader = await cluster.waitForLeader();
+
     rollout.waitMinutes = 0.2;
     const switched = '{"caGeneration":2,"caAlsoTrusted":[1]}';
     await rejects(
       rollout.up({ "consul:certificates": switched }),
-      /^Error: server-1 is not updated \(configuration\) after .*:\n +these nodes do not trust the new authority yet: agent-3$/m,
+      /^Error: cannot update server-1 \(configuration\), timed out after .*:\n +these nodes do not trust the new CA yet: agent-3$/m,
     );
     equal(await cluster.waitForLeader(), leader);
+
     rollout.waitMinutes = 3;
     rollout.otherStackAgents = [];
     await cluster.restart("agent-3");

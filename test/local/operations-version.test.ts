@@ -3,95 +3,107 @@ import { logToStderr } from "../../cli/tools/progress";
 import { findPreviousConsul } from "../../hack/harness/previous-consul";
 import { isNewer } from "../../lib/consul/releases";
 import { testedConsul, testedVersion } from "../support/consul-binary";
-import { Operations } from "../support/local/operations";
+import { OperationsFixture } from "../support/local/operations";
 
-describe("operations: a new version, another setting, and something wrong beforehand", function () {
+describe("operations: upgrades, configuration changes, and an unhealthy cluster", function () {
   this.timeout(900_000);
-  let operations: Operations;
-  /** The version in the settings and a binary of it; the cluster begins with one of a minor version earlier. */
-  let wanted: string;
-  let consul: string;
-  let previous: string;
+  let fixture: OperationsFixture;
+  /** The version to upgrade to. The cluster starts one minor version earlier. */
+  let targetVersion: string;
+  let targetBinary: string;
+  let previousBinary: string;
 
   before(async function () {
-    this.timeout(1_800_000); // the first build of Consul
-    consul = await testedConsul();
-    wanted = testedVersion;
-    const before = await findPreviousConsul(wanted, logToStderr);
-    previous = before.binary;
-    operations = await Operations.start("127.47.0", { config: { "consul:version": before.version }, binary: previous });
+    this.timeout(1_800_000); // Consul may have to be built first
+    targetBinary = await testedConsul();
+    targetVersion = testedVersion;
+    const previous = await findPreviousConsul(targetVersion, logToStderr);
+    previousBinary = previous.binary;
+    fixture = await OperationsFixture.start("127.47.0", {
+      config: { "consul:version": previous.version },
+      binary: previousBinary,
+    });
   });
-  after(() => operations.end());
+  after(() => fixture.stop());
 
-  it("takes a new version of Consul, one by one, and no older one after that", async () => {
-    const { cluster, rollout } = operations;
-    const versions = async () => {
+  it("upgrades Consul one node at a time, and rejects a downgrade", async () => {
+    const { cluster, rollout } = fixture;
+    const fetchVersions = async () => {
       const members = await cluster.api("server-1").get<{ Name: string; Tags: { build: string } }[]>("agent/members");
       return members.map(({ Tags }) => Tags.build.replace(/:.*/, ""));
     };
-    const old = await versions();
-    equal(new Set(old).size, 1);
-    ok(isNewer(wanted, old[0] ?? ""), `${wanted} after ${old[0] ?? ""}`);
-    cluster.consul = consul;
-    // Gossip tells server-1 of the last agent's new version a moment after that agent is back.
-    const allNew = () =>
-      cluster.waitFor("a node says another version", async () => {
-        deepEqual(await versions(), Array(6).fill(wanted));
+    const oldVersions = await fetchVersions();
+    equal(new Set(oldVersions).size, 1);
+    ok(isNewer(targetVersion, oldVersions[0] ?? ""), `${targetVersion} after ${oldVersions[0] ?? ""}`);
+
+    cluster.consul = targetBinary;
+    // Gossip delivers the last agent's new version to server-1 shortly after that agent has restarted.
+    const waitUntilUpgraded = () =>
+      cluster.waitFor("a node reports a different version", async () => {
+        deepEqual(await fetchVersions(), Array(6).fill(targetVersion));
       });
-    await operations.under({ "consul:version": wanted });
-    await allNew();
-    cluster.consul = previous;
-    await rejects(rollout.up({ "consul:version": old[0] ?? "" }), /Consul cannot go back from/);
-    cluster.consul = consul;
-    await rollout.up({ "consul:version": wanted });
-    await allNew();
+    await fixture.upUnderLoad({ "consul:version": targetVersion });
+    await waitUntilUpgraded();
+
+    cluster.consul = previousBinary;
+    await rejects(rollout.up({ "consul:version": oldVersions[0] ?? "" }), /cannot downgrade Consul from/);
+
+    cluster.consul = targetBinary;
+    await rollout.up({ "consul:version": targetVersion });
+    await waitUntilUpgraded();
   });
 
-  it("reloads servers and restarts agents for a changed log level, one by one", async () => {
-    const { cluster } = operations;
+  it("reloads servers and restarts agents one at a time when the log level changes", async () => {
+    const { cluster } = fixture;
     const order: string[] = [];
     const leaders: string[] = [];
-    await operations.under({ "consul:logLevel": "warn" }, async (node) => {
+
+    await fixture.upUnderLoad({ "consul:logLevel": "warn" }, async (node) => {
       order.push(node);
       leaders.push(await cluster.waitForLeader());
     });
+
     deepEqual(order, ["server-1", "server-2", "server-3", "agent-1", "agent-2", "agent-3"]);
     for (const name of order.slice(0, 3)) ok(!(cluster.logs(name).split("\n").at(-2) ?? "").includes("[INFO]"));
     equal(await cluster.waitForLeader(), leaders.at(3));
   });
 
-  describe("with something wrong beforehand, touches no server", () => {
-    before(() => (operations.rollout.waitMinutes = 0.2));
-    after(() => (operations.rollout.waitMinutes = 3));
-    const pids = () => ["server-1", "server-2", "server-3"].map((name) => operations.cluster.pid(name));
+  describe("if the cluster is already unhealthy", () => {
+    before(() => (fixture.rollout.waitMinutes = 0.2));
+    after(() => (fixture.rollout.waitMinutes = 3));
+    const getServerPids = () => ["server-1", "server-2", "server-3"].map((name) => fixture.cluster.pid(name));
 
-    it("a server that is stopped", async () => {
-      const { cluster, rollout } = operations;
+    it("restarts no server while one is stopped", async () => {
+      const { cluster, rollout } = fixture;
       await cluster.kill("server-2");
-      const before = pids();
+      const pidsBefore = getServerPids();
+
       await rejects(
-        rollout.up({ "consul:telemetryRetention": "400s" }), // this takes a restart: a reload asks nobody
-        /server-1 is not updated \(configuration\):\n {2}server-2 \(i-server-2\) is Stopped: start it: `aliyun ecs StartInstance --InstanceId i-server-2`/,
+        rollout.up({ "consul:telemetryRetention": "400s" }), // needs a restart; a reload would skip the quorum gate
+        /cannot update server-1 \(configuration\):\n {2}server-2 \(i-server-2\) is Stopped: start it: `aliyun ecs StartInstance --InstanceId i-server-2`/,
       );
-      deepEqual(pids(), before);
+
+      deepEqual(getServerPids(), pidsBefore);
       cluster.start("server-2");
     });
 
-    it("a server that is paused", async () => {
-      const { cluster, rollout } = operations;
+    it("restarts no server while one is unresponsive", async () => {
+      const { cluster, rollout } = fixture;
       cluster.pause("server-3");
-      const before = pids();
+      const pidsBefore = getServerPids();
+
       await rejects(
         rollout.up({}),
-        /server-1 is not updated \(configuration\) after .*:\n +server-3 runs, but its Consul does not answer/,
+        /cannot update server-1 \(configuration\), timed out after .*:\n +server-3 is running, but Consul is not responding/,
       );
-      deepEqual(pids(), before);
+
+      deepEqual(getServerPids(), pidsBefore);
       cluster.resume("server-3");
     });
 
-    it("and goes on once that is put right", async () => {
-      operations.rollout.waitMinutes = 3;
-      await operations.under({});
+    it("resumes once the cluster is healthy", async () => {
+      fixture.rollout.waitMinutes = 3;
+      await fixture.upUnderLoad({});
     });
   });
 });

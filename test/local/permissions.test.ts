@@ -19,21 +19,19 @@ import { buildLoginObjects, getAuthMethodName } from "../../lib/consul/logins";
 import { supportsPolicyBinding } from "../../lib/consul/releases";
 import { section } from "../support/documents";
 
-// Every cell of the table in docs/applications.md, tried on a real cluster with the tokens that the program makes. The
-// login is a real one; the API server that Consul asks whose token it is, is a part of this test. A real API server is in
-// test/system/logins.test.ts.
+// Verifies every cell of the permissions table in docs/applications.md on a real cluster, with the tokens that the
+// program creates. The login is real, but Consul sends its TokenReview to a fake Kubernetes API server.
+// test/system/logins.test.ts uses a real one.
 
 const stackName = { project: "consul", stack: "prod" };
 const uuid = (n: number) => `f1c70e5a-0000-4000-8000-${String(n).padStart(12, "0")}`;
 const kv = { read: ["config/orders/"], write: ["state/orders/"] };
 
-/** One holder's ways to try something. */
+/** The API clients of one token holder. */
 interface Holder {
-  /** Different for each, so that nobody writes what is there already: Consul allows that to everybody. */
+  /** Makes each holder's writes unique, because Consul lets any token write what is already stored. */
   readonly name: string;
-  /** An agent's API. */
   readonly agent: Api;
-  /** A server's. */
   readonly server: Api;
 }
 type Attempt = (holder: Holder) => Promise<unknown>;
@@ -47,36 +45,36 @@ const get = (path: string): Attempt => {
 const put = (path: string, body?: unknown): Attempt => {
   return ({ server }) => server.put(path, body);
 };
-/** What Consul leaves out of a list that one may not see counts as refused. */
-const lists = (path: string, complete: (found: unknown) => boolean): Attempt => {
+/** Consul filters lists by ACL instead of returning an error, so an incomplete list counts as denied. */
+const listAll = (path: string, isComplete: (actual: unknown) => boolean): Attempt => {
   return async ({ server }) => {
-    if (!complete(await server.get(path))) throw new ApiError(`GET ${path}`, 403, "not all of it is listed");
+    if (!isComplete(await server.get(path))) throw new ApiError(`GET ${path}`, 403, "the list is filtered");
   };
 };
-const atLeast = (wanted: number) => (found: unknown) => (found as unknown[]).length >= wanted;
-/** Changes what the catalog says of a node, and not where it is. */
-const node = (Node: string, Address: string): Attempt => {
+const atLeast = (count: number) => (actual: unknown) => (actual as unknown[]).length >= count;
+/** Changes a node's metadata in the catalog, but not its address. */
+const updateNode = (Node: string, Address: string): Attempt => {
   return ({ server, name }) => server.put("catalog/register", { Node, Address, NodeMeta: { "tried-by": name } });
 };
 
-/** Each row of the table, by its words. */
+/** One attempt for each row of the table, keyed by the row's label. */
 const attempts: Readonly<Record<string, Attempt>> = {
-  "find every service": lists("health/service/consul", atLeast(3)),
-  "find every node": lists("catalog/nodes", atLeast(5)),
+  "find every service": listAll("health/service/consul", atLeast(3)),
+  "find every node": listAll("catalog/nodes", atLeast(5)),
   "register its own service, `orders`": register("orders"),
   "register `orders-sidecar-proxy`": register("orders-sidecar-proxy"),
   "register another's service": register("billing"),
   "register `consul-members`": register("consul-members"),
   "register as `consul`": register("consul"),
-  "write an agent's entry in the catalog": node("agent-2", "127.59.0.22"),
-  "write a server's entry in the catalog": node("server-3", "127.59.0.13"),
+  "write an agent's entry in the catalog": updateNode("agent-2", "127.59.0.22"),
+  "write a server's entry in the catalog": updateNode("server-3", "127.59.0.13"),
   "write the entry of a node that there is not": ({ server, name }) =>
     server.put("catalog/register", { Node: `made-up-${name}`, Address: "10.0.0.1" }),
   "read its configuration, `config/orders/`": get("kv/config/orders/db"),
   "change its configuration": put("kv/config/orders/db", "orders-db"),
   "write its state, `state/orders/`": put("kv/state/orders/cursor", "1"),
   "read another's keys": get("kv/config/billing/db"),
-  "list the names of all keys": lists("kv/?keys", (keys) => (keys as string[]).includes("config/billing/db")),
+  "list the names of all keys": listAll("kv/?keys", (keys) => (keys as string[]).includes("config/billing/db")),
   "read when the last snapshot was taken": get(`kv/${snapshotMetricsKey}`),
   "write when the last snapshot was taken": put(`kv/${snapshotMetricsKey}`, "1"),
   "read metrics": get("agent/metrics?format=prometheus"),
@@ -100,20 +98,21 @@ const attempts: Readonly<Record<string, Attempt>> = {
   "change the mesh's configuration": put("config", { Kind: "service-defaults", Name: "billing", Protocol: "http" }),
 };
 
-describe("what a token may do", function () {
+describe("ACL permissions", function () {
   this.timeout(300_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-rights-"));
+  const directory = mkdtempSync(join(tmpdir(), "consul-permissions-"));
   let cluster: Cluster;
   let apiServer: Server;
-  /** Secrets by the table's columns; null for no token. */
+  /** Token secrets by column heading. null means no token. */
   const holders = new Map<string, string | null>();
 
   before(async function () {
-    this.timeout(1_800_000); // a first build of Consul
+    this.timeout(1_800_000); // Consul may have to be built first
     cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig("127.59.0", 3, 2) });
     const api = cluster.api("server-1");
-    const { server, reviewer } = await startApiServer();
+    const { server, reviewer } = await startFakeApiServer();
     apiServer = server;
+
     const rules = {
       orders: buildAppRules({ services: ["orders"], kv }),
       metrics: metricsRules,
@@ -128,8 +127,9 @@ describe("what a token may do", function () {
       if (kind === "auth-method") await api.put("acl/auth-method", content);
     }
     for (const { file, content } of buildLoginObjects(stackName, [login], reviewer)) {
-      if (file.startsWith("rule.")) await api.put("acl/binding-rule", await bindable(content));
+      if (file.startsWith("rule.")) await api.put("acl/binding-rule", await adaptBindingRule(content));
     }
+
     for (const [key, value] of [
       ["config/orders/db", "orders-db"],
       ["config/billing/db", "billing-db"],
@@ -137,13 +137,14 @@ describe("what a token may do", function () {
     ] as const) {
       await api.put(`kv/${key}`, value);
     }
-    const ofServer = cluster.acl.find(({ content }) => content.includes('"Server server-1 ['))?.content ?? "{}";
+
+    const serverToken = cluster.acl.find(({ content }) => content.includes('"Server server-1 ['))?.content ?? "{}";
     holders
       .set("nobody", null)
       .set("application", uuid(0))
       .set("login", "")
       .set("agents", cluster.agentToken)
-      .set("server", (JSON.parse(ofServer) as { SecretID: string }).SecretID)
+      .set("server", (JSON.parse(serverToken) as { SecretID: string }).SecretID)
       .set("`consul-metrics`", uuid(1))
       .set("`consul-snapshots`", uuid(2))
       .set("operator", cluster.managementToken);
@@ -155,36 +156,37 @@ describe("what a token may do", function () {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  /** A binding rule; by way of a role where Consul is too old to bind a policy, so that the same rights are tried. */
-  async function bindable(content: string): Promise<string> {
+  /** If Consul is too old to bind a policy, binds a role with that policy, which grants the same permissions. */
+  async function adaptBindingRule(content: string): Promise<string> {
     const rule = JSON.parse(content) as { BindType: string; BindName: string };
     if (rule.BindType !== "policy" || supportsPolicyBinding(cluster.version)) return content;
     await cluster.api("server-1").put("acl/role", { Name: rule.BindName, Policies: [{ Name: rule.BindName }] });
     return JSON.stringify({ ...rule, BindType: "role" });
   }
 
-  /** Answers for one service account, `orders` in the namespace `shop`, whatever token is shown. */
-  async function startApiServer() {
+  /** Authenticates every token as the service account `orders` in the namespace `shop`. */
+  async function startFakeApiServer() {
     const key = generatePrivateKey({ algorithm: "ECDSA", ecdsaCurve: "P256" }).outputs.privateKeyPem as string;
     const subject = { commonName: "kube-apiserver" };
     const certificate = { privateKeyPem: key, subject, ipAddresses: ["127.59.0.1"], validityPeriodHours: 1 };
     const allowedUses = ["digital_signature", "cert_signing", "server_auth"];
-    const made = await issueSelfSignedCert({ ...certificate, allowedUses, isCaCertificate: true }, new Date());
-    const cert = made.outputs.certPem as string;
+    const issued = await issueSelfSignedCert({ ...certificate, allowedUses, isCaCertificate: true }, new Date());
+    const cert = issued.outputs.certPem as string;
+
     const server = createServer({ key, cert }, (request, response) => {
-      const review = request.method === "POST";
+      const isTokenReview = request.method === "POST";
       const user = { username: "system:serviceaccount:shop:orders", uid: "1" };
-      const answer = review
+      const body = isTokenReview
         ? { apiVersion: "authentication.k8s.io/v1", kind: "TokenReview", status: { authenticated: true, user } }
         : { apiVersion: "v1", kind: "ServiceAccount", metadata: { name: "orders", namespace: "shop" } };
-      response.writeHead(review ? 201 : 200, { "content-type": "application/json" }).end(JSON.stringify(answer));
+      response.writeHead(isTokenReview ? 201 : 200, { "content-type": "application/json" }).end(JSON.stringify(body));
     });
     await new Promise<void>((resolve) => server.listen(0, "127.59.0.1", resolve));
     const { port } = server.address() as AddressInfo;
     return { server, reviewer: { apiServer: `https://127.59.0.1:${port}`, caCertificate: cert, token: jwt } };
   }
   const encode = (part: object) => Buffer.from(JSON.stringify(part)).toString("base64url");
-  /** Consul checks the form; the API server checks the rest. */
+  /** Consul only checks the format, and leaves validation to the API server. */
   const jwt = `${encode({ alg: "RS256" })}.${encode({ sub: "orders" })}.c2lnbmF0dXJl`;
 
   async function login(): Promise<string> {
@@ -193,26 +195,27 @@ describe("what a token may do", function () {
     return SecretID;
   }
 
-  /** What a token may do of all attempts. */
-  async function tried(name: string, secret: string | null): Promise<Record<string, string>> {
+  /** Runs every attempt with one token. @returns its column of the table */
+  async function probePermissions(name: string, secret: string | null): Promise<Record<string, string>> {
     const token = name === "login" ? await login() : secret;
     const holder = {
       name: name.replaceAll("`", ""),
       agent: cluster.api("agent-1", token),
       server: cluster.api("server-1", token),
     };
-    const known = () => Promise.all([holder.agent, holder.server].map((api) => api.get("agent/services")));
-    if (token !== null) await cluster.waitFor("the token is not known", known);
+    const useToken = () => Promise.all([holder.agent, holder.server].map((api) => api.get("agent/services")));
+    if (token !== null) await cluster.waitFor("the token cannot be resolved", useToken);
+
     const cells: Record<string, string> = {};
-    // The logout ends the token.
-    const last = (row: string) => (row === "log out" ? 1 : 0);
-    for (const row of Object.keys(attempts).sort((a, b) => last(a) - last(b))) {
+    // Logging out deletes the token, so it runs last.
+    const rank = (row: string) => (row === "log out" ? 1 : 0);
+    for (const row of Object.keys(attempts).sort((a, b) => rank(a) - rank(b))) {
       cells[row] =
         (await attempts[row]?.(holder).then(
           () => "yes",
           (error: unknown) => {
             ok(error instanceof ApiError, `${name}, ${row}: ${String(error)}`);
-            // A server that refuses a snapshot hangs up at once, now and then before the answer is read.
+            // A server that denies a snapshot closes the connection, sometimes before its response is read.
             ok(
               [401, 403].includes(error.status) || error.message.includes("snapshot: 500 failed to decode"),
               `${name}, ${row}: ${error.message}`,
@@ -224,19 +227,23 @@ describe("what a token may do", function () {
     return cells;
   }
 
-  it("is what the table in docs/applications.md says, in every cell", async () => {
-    const found: Record<string, Record<string, string>> = {};
-    for (const [name, secret] of holders) found[name] = await tried(name, secret);
+  it("match every cell of the table in docs/applications.md", async () => {
+    const actual: Record<string, Record<string, string>> = {};
+    for (const [name, secret] of holders) actual[name] = await probePermissions(name, secret);
     const names = [...holders.keys()];
-    const table = Object.keys(attempts).map((row) => [row, ...names.map((name) => found[name]?.[row] ?? "")]);
+    const table = Object.keys(attempts).map((row) => [row, ...names.map((name) => actual[name]?.[row] ?? "")]);
+
     const text = section(readFileSync(join(programDir, "docs/applications.md"), "utf8"), "## What a token may do");
-    const written = [...text.matchAll(/^\|(.*)\|$/gm)].map(([, row = ""]) => row.split("|").map((cell) => cell.trim()));
-    const [heads = [], , ...rows] = written;
-    console.log(`      ${rows.length * (heads.length - 1)} cells`);
-    if (process.env.SHOW_RIGHTS) {
+    const documented = [...text.matchAll(/^\|(.*)\|$/gm)].map(([, row = ""]) =>
+      row.split("|").map((cell) => cell.trim()),
+    );
+    const [headings = [], , ...rows] = documented;
+    console.log(`      ${rows.length * (headings.length - 1)} cells`);
+    if (process.env.SHOW_PERMISSIONS) {
       console.log([["", ...names], ...table].map((row) => `| ${row.join(" | ")} |`).join("\n"));
     }
-    deepEqual(heads.slice(1), names);
+
+    deepEqual(headings.slice(1), names);
     deepEqual(rows, table);
   });
 });

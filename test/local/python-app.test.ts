@@ -1,6 +1,6 @@
-import { clientSuite } from "../support/local/client-suite";
+import { describeClientApp } from "../support/local/client-suite";
 
-clientSuite({
+describeClientApp({
   example: "python-app",
   prefix: "127.72.0",
   manifest: "kubernetes.yaml",

@@ -20,8 +20,8 @@ import {
 
 const read = (file: string) => readFileSync(join(programDir, file), "utf8");
 
-/** Every kind of plot, of what is committed. */
-async function everyPlot(): Promise<Chart[]> {
+/** Renders one plot of each kind, from the committed benchmark data. */
+async function renderAllPlots(): Promise<Chart[]> {
   const timelines = JSON.parse(read("hack/bench/data/timeline.json")) as Timeline[];
   return [
     await plotLeaderFailure(timelines),
@@ -35,7 +35,7 @@ async function everyPlot(): Promise<Chart[]> {
   ];
 }
 
-describe("a report, in a real browser", function () {
+describe("the HTML report, in a real browser", function () {
   this.timeout(300_000);
   let directory: string;
   let browser: Browser | undefined;
@@ -44,7 +44,7 @@ describe("a report, in a real browser", function () {
     directory = mkdtempSync(join(tmpdir(), "report-"));
     browser = await openBrowser();
     if (browser) return;
-    console.log("      skipped: no chromium is on PATH (Debian: apt-get install chromium)");
+    console.log("      skipped: chromium is not on PATH (Debian: apt-get install chromium)");
     this.skip();
   });
   after(async () => {
@@ -52,66 +52,71 @@ describe("a report, in a real browser", function () {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  /** Opens a page. @returns what is wrong with it, and each figure's points: those it has, and those it should have */
-  async function looked(file: string, colorScheme: "light" | "dark") {
+  /** Opens a page. @returns its errors and external requests, measurements of its figures, and its background colour */
+  async function inspectPage(file: string, colorScheme: "light" | "dark") {
     ok(browser);
     const page = await browser.newPage({ colorScheme, viewport: { width: 1100, height: 900 } });
-    const wrong: string[] = [];
-    page.on("console", (message) => void (message.type() === "error" && wrong.push(message.text())));
-    page.on("pageerror", (error) => void wrong.push(error.message));
-    page.on("request", (request) => void (/^(file|data):/.test(request.url()) || wrong.push(request.url())));
+    const problems: string[] = [];
+    page.on("console", (message) => void (message.type() === "error" && problems.push(message.text())));
+    page.on("pageerror", (error) => void problems.push(error.message));
+    page.on("request", (request) => void (/^(file|data):/.test(request.url()) || problems.push(request.url())));
+
     await page.goto(`file://${file}`);
-    const figures = await page.evaluate<{ wanted: number; found: number; outside: string[] }[]>(inPage);
-    const ground = await page.evaluate<string>("getComputedStyle(document.body).backgroundColor");
+    const figures = await page.evaluate<{ expected: number; visible: number; outside: string[] }[]>(measureFigures);
+    const background = await page.evaluate<string>("getComputedStyle(document.body).backgroundColor");
     await page.close();
-    return { wrong, figures, ground };
+    return { problems, figures, background };
   }
-  /** For each figure: how many points it has, and should have, and words that stand outside of its picture. */
-  const inPage = `[...document.querySelectorAll("figure")].map((figure) => {
+
+  /** Runs in the page. For each figure: the expected and visible number of points, and any text outside the SVG. */
+  const measureFigures = `[...document.querySelectorAll("figure")].map((figure) => {
     const frame = figure.querySelector("svg").getBoundingClientRect();
-    const inside = ({ left, right, top, bottom }) =>
+    const isInside = ({ left, right, top, bottom }) =>
       left >= frame.left && right <= frame.right && top >= frame.top && bottom <= frame.bottom;
     return {
-      wanted: Number(figure.dataset.points),
-      found: [...figure.querySelectorAll("circle")].filter((one) => inside(one.getBoundingClientRect())).length,
+      expected: Number(figure.dataset.points),
+      visible: [...figure.querySelectorAll("circle")].filter((dot) => isInside(dot.getBoundingClientRect())).length,
       outside: [...figure.querySelectorAll("text")]
-        .filter((one) => !inside(one.getBoundingClientRect())).map((one) => one.textContent),
+        .filter((label) => !isInside(label.getBoundingClientRect())).map((label) => label.textContent),
     };
   })`;
 
-  it("has every point of every plot, words inside, no error, nothing from elsewhere, in light and in dark", async () => {
+  it("renders all points and labels in light and dark mode, without errors or external requests", async () => {
     const file = join(directory, "report.html");
-    const plots = await everyPlot();
+    const plots = await renderAllPlots();
     writeReport(file, "A <report>", [
       { title: "one", markdown: "words & more\n\n| a | b |\n| --- | --- |\n| 1 | 2 |", plots },
     ]);
-    const grounds = [];
+
+    const backgrounds = [];
     for (const scheme of ["light", "dark"] as const) {
-      const { wrong, figures, ground } = await looked(file, scheme);
-      deepEqual(wrong, []);
+      const { problems, figures, background } = await inspectPage(file, scheme);
+      deepEqual(problems, []);
       deepEqual(
         figures,
-        plots.map(({ points }) => ({ wanted: points, found: points, outside: [] })),
+        plots.map(({ points }) => ({ expected: points, visible: points, outside: [] })),
       );
-      grounds.push(ground);
+      backgrounds.push(background);
     }
-    ok(grounds[0] !== grounds[1], "dark is light");
+    ok(backgrounds[0] !== backgrounds[1], "both colour schemes have the same background");
   });
 
-  it("is left by a drill, with its plots", async () => {
+  it("is written by a drill, with its plots", async () => {
     const file = join(programDir, ".local/drill.html");
     rmSync(file, { force: true });
-    const args = ["local/task.js", "lab/drill", "blackout", "accident"];
-    // Whether every promise is kept is for faults.test.ts, which has the machine for itself.
-    let said = "";
+    const args = ["hack/run.js", "drill", "blackout", "accident"];
+
+    // Exit code 1 (a violated guarantee) is accepted here. faults.test.ts checks the guarantees, and runs alone.
+    let drillErrors = "";
     await promisify(execFile)(process.execPath, args, { cwd: programDir }).catch((error: unknown) => {
       const { code, stderr } = error as { code: number; stderr: string };
       equal(code, 1, stderr);
-      said = stderr;
+      drillErrors = stderr;
     });
-    ok(existsSync(file), said);
-    const { wrong, figures } = await looked(file, "light");
-    deepEqual(wrong, []);
-    deepEqual(figures, [{ wanted: 3 * 2, found: 3 * 2, outside: [] }]);
+
+    ok(existsSync(file), drillErrors);
+    const { problems, figures } = await inspectPage(file, "light");
+    deepEqual(problems, []);
+    deepEqual(figures, [{ expected: 3 * 2, visible: 3 * 2, outside: [] }]);
   });
 });

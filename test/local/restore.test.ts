@@ -1,7 +1,9 @@
 import { deepEqual, equal, match, notEqual, ok, rejects } from "assert/strict";
 import { execFile } from "child_process";
 import { createHash, randomBytes } from "crypto";
+import { once } from "events";
 import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "fs";
+import { AddressInfo, createServer } from "net";
 import { tmpdir } from "os";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
@@ -20,14 +22,14 @@ const uuid = (n: number) => `f1c70e5a-0000-4000-8000-${String(n).padStart(12, "0
 const orders = { services: ["orders"], kv: { read: ["config/"], write: ["state/"] } };
 const servers = ["server-1", "server-2", "server-3"];
 
-describe("snapshots and restore, on a real cluster", function () {
+describe("snapshot and restore, on a real cluster", function () {
   this.timeout(600_000);
   const directory = mkdtempSync(join(tmpdir(), "consul-restore-"));
   const snapshots = join(directory, "snapshots");
   let cluster: Cluster;
 
   before(async function () {
-    this.timeout(1_800_000); // a first build of Consul
+    this.timeout(1_800_000); // Consul may have to be built first
     cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig("127.63.0", 3, 2) });
     const grants = [
       { name: "orders", rules: buildAppRules(orders), secrets: [uuid(1)] },
@@ -40,7 +42,7 @@ describe("snapshots and restore, on a real cluster", function () {
       ...{ Node: "outside", Address: "10.9.9.9" },
       Service: { Service: "database", Port: 5432 },
     });
-    await cluster.waitFor("the token is not known yet", () =>
+    await cluster.waitFor("the agent cannot resolve the token", () =>
       cluster.api("agent-1", uuid(1)).put("agent/service/register", { Name: "orders", Port: 80, Tags: ["v1"] }),
     );
     await cluster.waitFor("orders is not in the catalog", async () => {
@@ -53,15 +55,15 @@ describe("snapshots and restore, on a real cluster", function () {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  const files = () => readdirSync(snapshots).sort();
-  const newest = () => join(snapshots, files().at(-1) ?? "");
-  const keys = async (node: string) =>
+  const listSnapshots = () => readdirSync(snapshots).sort();
+  const getNewestSnapshot = () => join(snapshots, listSnapshots().at(-1) ?? "");
+  const fetchKeys = async (node: string) =>
     (await cluster.api(node).get<{ Key: string; Value: string; CreateIndex: number }[]>("kv/config/?recurse")).map(
       ({ Key, Value, CreateIndex }) => [Key, Value, CreateIndex],
     );
 
-  /** What must be the same afterwards: every key, every service, every policy and token. */
-  async function contents(node: string) {
+  /** Fetches everything that a restore must preserve: keys, services, policies and tokens. */
+  async function fetchState(node: string) {
     const api = cluster.api(node);
     const names = Object.keys(await api.get<object>("catalog/services")).sort();
     type Service = { Node: string; ServiceID: string; ServiceTags: string[]; ServicePort: number };
@@ -78,7 +80,7 @@ describe("snapshots and restore, on a real cluster", function () {
     ]);
     return {
       keys: createHash("sha256")
-        .update(stableJson(await keys(node)))
+        .update(stableJson(await fetchKeys(node)))
         .digest("hex"),
       services: services
         .flat()
@@ -88,30 +90,30 @@ describe("snapshots and restore, on a real cluster", function () {
     };
   }
 
-  /** @throws where a server knows of no leader */
-  async function leaderOf(server: string): Promise<string> {
+  /** @throws if the server sees no leader */
+  async function fetchLeader(server: string): Promise<string> {
     const leader = await cluster.api(server, null).get<string>("status/leader");
     if (leader === "") throw new Error("no leader");
     return leader;
   }
 
-  /** Waits for three healthy voters. Servers that came back empty have new ids, and the leader looks once a minute for those. */
-  async function allVote(): Promise<void> {
-    const wanted = [true, true, true, true];
+  /** Waits for three healthy voters. A wiped server has a new node ID, and the leader reconciles only once a minute. */
+  async function waitForHealthyVoters(): Promise<void> {
+    const expected = [true, true, true, true];
     await cluster.waitFor(
-      "not three healthy voters",
+      "there are not three healthy voters",
       async () => {
         type Health = { Healthy: boolean; Servers: { Voter: boolean }[] };
         const health = await cluster.api(await cluster.waitForLeader()).get<Health>("operator/autopilot/health");
-        deepEqual([health.Healthy, ...health.Servers.map(({ Voter }) => Voter)], wanted);
+        deepEqual([health.Healthy, ...health.Servers.map(({ Voter }) => Voter)], expected);
       },
       150,
     );
   }
 
   /**
-   * A new cluster has a leader before it has a Connect CA, and a restore in between breaks the CA (docs/facts/consul.md).
-   * A consistent read succeeds only after the leader has finished initializing.
+   * A new cluster has a leader before it has a Connect CA, and a restore in between breaks the CA
+   * (docs/facts/consul.md). A consistent read succeeds only after the leader has finished initializing.
    */
   async function waitForConnectCa(server: string): Promise<void> {
     await cluster.waitFor("the Connect CA is not initialized", async () => {
@@ -123,48 +125,52 @@ describe("snapshots and restore, on a real cluster", function () {
   async function restore(file: string, server: string): Promise<number> {
     await waitForConnectCa(server);
 
-    const began = Date.now();
+    const startedAt = Date.now();
     await promisify(execFile)(cluster.consul, ["snapshot", "restore", file], {
       env: {
         CONSUL_HTTP_ADDR: `http://${cluster.node(server).address}:${ports.http}`,
         CONSUL_HTTP_TOKEN_FILE: cluster.tokenFile,
       },
     });
-    return (Date.now() - began) / 1000;
+    return (Date.now() - startedAt) / 1000;
   }
 
-  it("are taken by the server that leads, and by no other", async () => {
+  it("takes a snapshot only on the leader", async () => {
     const leader = await cluster.waitForLeader();
-    const others = servers.filter((name) => name !== leader);
-    for (const said of await Promise.all(others.map((server) => takeSnapshot(cluster, server, snapshots)))) {
-      match(said, /nothing to do here, the leader is "127\.63\.0\.1\d:8300"/);
+    const followers = servers.filter((name) => name !== leader);
+
+    for (const output of await Promise.all(followers.map((server) => takeSnapshot(cluster, server, snapshots)))) {
+      match(output, /skipped, the leader is "127\.63\.0\.1\d:8300"/);
     }
     ok(!readdirSync(directory).includes("snapshots"));
+
     match(await takeSnapshot(cluster, leader, snapshots), /\.snap, raft index \d{3,}\n$/);
-    equal(files().length, 1);
+    equal(listSnapshots().length, 1);
   });
 
-  it("are kept as many as asked for, the newest, and for root's eyes only", async () => {
+  it("retains the configured number of newest snapshots, readable only by their owner", async () => {
     const leader = await cluster.waitForLeader();
-    const first = files();
+    const [oldest = ""] = listSnapshots();
+
     for (let i = 0; i < 3; i++) {
-      await sleep(1000); // names have seconds
+      await sleep(1000); // file names have a resolution of one second
       await takeSnapshot(cluster, leader, snapshots, { keep: 3 });
     }
-    equal(files().length, 3);
-    ok(!files().includes(first[0] ?? ""));
-    equal(statSync(newest()).mode & 0o777, 0o600);
+
+    equal(listSnapshots().length, 3);
+    ok(!listSnapshots().includes(oldest));
+    equal(statSync(getNewestSnapshot()).mode & 0o777, 0o600);
     equal(statSync(snapshots).mode & 0o777, 0o700);
   });
 
-  it("say when they were taken, where Prometheus finds it", async () => {
+  it("publishes the time and size of the last snapshot as Prometheus metrics", async () => {
     const text = await cluster.api("agent-1").get<string>(`kv/${snapshotMetricsKey}?raw`);
-    const value = (name: string) => Number(new RegExp(`^${name} (\\S+)$`, "m").exec(text)?.[1]);
-    ok(Math.abs(value("consul_snapshot_last_success_timestamp_seconds") - Date.now() / 1000) < 60);
-    equal(value("consul_snapshot_size_bytes"), statSync(newest()).size);
+    const getMetric = (name: string) => Number(new RegExp(`^${name} (\\S+)$`, "m").exec(text)?.[1]);
+    ok(Math.abs(getMetric("consul_snapshot_last_success_timestamp_seconds") - Date.now() / 1000) < 60);
+    equal(getMetric("consul_snapshot_size_bytes"), statSync(getNewestSnapshot()).size);
   });
 
-  it("are taken by the CronJob's pod over HTTPS, through any server, with no more than the token for it", async () => {
+  it("takes a snapshot as the CronJob does: over HTTPS, through any server, with only the snapshot token", async () => {
     const token = join(directory, "snapshot-token");
     writeFileSync(token, uuid(2), { mode: 0o600 });
     for (const server of servers) {
@@ -177,13 +183,16 @@ describe("snapshots and restore, on a real cluster", function () {
     }
   });
 
-  it("that fail leave no file that looks like one, and no word of success", async () => {
+  it("leaves no invalid snapshot file and does not update the metrics on failure", async () => {
     const leader = await cluster.waitForLeader();
     const before = await cluster.api(leader).get(`kv/${snapshotMetricsKey}?raw`);
+
+    // A token without permission.
     const token = join(directory, "wrong-token");
     writeFileSync(token, uuid(1), { mode: 0o600 });
     await rejects(takeSnapshot(cluster, leader, join(directory, "failed"), { token }), /Permission denied/);
-    // One that is damaged on its way, as inspection finds it.
+
+    // A snapshot that is corrupted in transit, which the inspection detects.
     const bin = join(directory, "damaging");
     mkdirSync(bin);
     const damage = 'for last; do :; done; case $2 in save) truncate -s -100 "$last" ;; esac';
@@ -191,42 +200,45 @@ describe("snapshots and restore, on a real cluster", function () {
     chmodSync(join(bin, "consul"), 0o755);
     const env = { PATH: `${bin}:${process.env.PATH ?? ""}` };
     await rejects(takeSnapshot(cluster, leader, join(directory, "failed"), { env }), /Error verifying|Error reading/);
-    // And one that does not arrive in the bucket.
-    const unreachable = { METADATA_URL: "http://127.0.0.1:1" };
+
+    // An upload that fails because the metadata service drops every connection.
+    const metadata = createServer((socket) => socket.destroy()).listen(0, "127.0.0.1");
+    await once(metadata, "listening");
+    const uploadEnv = { METADATA_URL: `http://127.0.0.1:${(metadata.address() as AddressInfo).port}` };
     await rejects(
-      takeSnapshot(cluster, leader, join(directory, "uploads"), { env: unreachable, args: ["bucket", "prefix/"] }),
-      /no copy of \S+\.snap in bucket bucket/,
-    );
+      takeSnapshot(cluster, leader, join(directory, "uploads"), { env: uploadEnv, args: ["bucket", "prefix/"] }),
+      /cannot upload \S+\.snap to bucket bucket/,
+    ).finally(() => metadata.close());
+
     deepEqual(
       readdirSync(join(directory, "failed")).filter((name) => name.endsWith(".snap")),
       [],
     );
-    equal(readdirSync(join(directory, "uploads")).length, 1, "the one on the disk is good, and stays");
+    equal(readdirSync(join(directory, "uploads")).length, 1, "the valid local snapshot must be kept");
     equal(await cluster.api(leader).get(`kv/${snapshotMetricsKey}?raw`), before);
   });
 
-  it("bring everything back after all servers and their disks are lost, agents running on", async () => {
+  it("restores everything after all servers lose their disks while the agents keep running", async () => {
     await takeSnapshot(cluster, await cluster.waitForLeader(), snapshots);
-    const before = await contents(await cluster.waitForLeader());
+    const before = await fetchState(await cluster.waitForLeader());
     await Promise.all(servers.map((name) => cluster.kill(name)));
     servers.forEach((name) => cluster.wipe(name));
 
-    const began = Date.now();
+    const startedAt = Date.now();
     servers.forEach((name) => cluster.start(name));
-    // New servers are a working cluster with the same keys and tokens, and nothing in it.
+    // The new servers form an empty cluster with the same gossip key, CA and tokens.
     await cluster.waitForLeader();
     await cluster.applyAcl();
-    notEqual((await contents(await cluster.waitForLeader()).catch(() => undefined))?.keys, before.keys);
-    const seconds = await restore(newest(), "server-1");
+    notEqual((await fetchState(await cluster.waitForLeader()).catch(() => undefined))?.keys, before.keys);
+
+    const seconds = await restore(getNewestSnapshot(), "server-1");
     await cluster.waitUntilReady();
     await cluster.waitForCatalogSync();
     for (const name of servers) {
-      await cluster.waitFor(`${name} differs`, async () => deepEqual(await contents(name), before));
+      await cluster.waitFor(`${name} differs`, async () => deepEqual(await fetchState(name), before));
     }
-    const total = (Date.now() - began) / 1000;
-    console.log(
-      `      restored in ${seconds.toFixed(1)} s, everything as before ${total.toFixed(1)} s after the first start`,
-    );
+    const total = (Date.now() - startedAt) / 1000;
+    console.log(`      restored in ${seconds.toFixed(1)} s, all data back ${total.toFixed(1)} s after the first start`);
 
     const app = cluster.api("agent-1", uuid(1));
     await cluster.waitFor("the application's token does not work", () => app.put("kv/state/orders", "1"));
@@ -236,132 +248,150 @@ describe("snapshots and restore, on a real cluster", function () {
       const { answers } = await ask({ address, port: ports.dns }, "orders.service.consul");
       equal(answers.length, 1, name);
     }
-    // Nobody was called impostor: agents and servers are who they were, and a restart finds the same.
+
+    // No node is rejected for a conflicting identity, even after a restart.
     await cluster.restart("agent-2");
     await cluster.restart("server-2");
     await cluster.waitUntilReady();
   });
 
-  it("give way to the new servers' ids once the old ones' checks are gone, and `consul` is found all the while", async () => {
+  it("registers the new server IDs once the old serfHealth checks are removed, with no failed lookup", async () => {
     const api = cluster.api(await cluster.waitForLeader());
-    const known = async () => {
+    const compareNodeIds = async () => {
       const nodes = await api.get<{ Node: string; ID: string }[]>("catalog/nodes");
-      const selves = await Promise.all(
+      const agentConfigs = await Promise.all(
         servers.map((name) => cluster.api(name).get<{ Config: { NodeID: string } }>("agent/self")),
       );
-      return selves.map(({ Config }, i) => nodes.find(({ Node }) => Node === servers[i])?.ID === Config.NodeID);
+      return agentConfigs.map(({ Config }, i) => nodes.find(({ Node }) => Node === servers[i])?.ID === Config.NodeID);
     };
-    deepEqual(await known(), [false, false, false]);
+    deepEqual(await compareNodeIds(), [false, false, false]);
+
     const lookups = new LoadGenerator(10, async () => {
       equal((await cluster.api("agent-1").get<unknown[]>("health/service/consul?passing")).length, 3);
     });
     for (const Node of servers) await api.put("catalog/deregister", { Node, CheckID: "serfHealth" });
-    // The leader compares the catalog with the members once a minute.
-    await cluster.waitFor("old ids", async () => deepEqual(await known(), [true, true, true]), 120);
+    // The leader reconciles the catalog with the gossip members once a minute.
+    await cluster.waitFor(
+      "the catalog still has the old IDs",
+      async () => deepEqual(await compareNodeIds(), [true, true, true]),
+      120,
+    );
+
     const { failed, total, error } = await lookups.stop();
     deepEqual([failed, error], [0, ""]);
     ok(total > 10);
   });
 
-  it("are not needed while one server's disk is left: the others start empty and take it over", async () => {
-    // The survivor must be a voter. After a start from empty disks one server may have to wait for that: the others took
-    // its old id from the agents.
-    await allVote();
+  it("recovers from one surviving disk without a snapshot, by replicating to the empty servers", async () => {
+    // The survivor must be a voter. After a start from empty disks, one server's promotion can be delayed because the
+    // others learned its old node ID from the agents.
+    await waitForHealthyVoters();
     await cluster.api(await cluster.waitForLeader()).put("kv/config/newest", "since the last snapshot");
-    // A server that restarts and leads again before it has heard of every agent drops what those have registered; the
-    // agents bring it back.
-    const whole = ["consul-members agent-1", "consul-members agent-2", "orders agent-1"];
-    const before = await cluster.waitFor("not everything is registered again", async () => {
-      const found = await contents(await cluster.waitForLeader());
-      const registered = found.services.map(({ ServiceID, Node }) => `${ServiceID} ${Node}`);
-      deepEqual(registered.filter((entry) => whole.includes(entry)).sort(), whole);
-      return found;
+
+    // If a restarted server becomes the leader before it has seen every agent, it deregisters their services. The
+    // agents then register them again.
+    const expectedServices = ["consul-members agent-1", "consul-members agent-2", "orders agent-1"];
+    const before = await cluster.waitFor("some services are not registered again", async () => {
+      const state = await fetchState(await cluster.waitForLeader());
+      const registered = state.services.map(({ ServiceID, Node }) => `${ServiceID} ${Node}`);
+      deepEqual(registered.filter((entry) => expectedServices.includes(entry)).sort(), expectedServices);
+      return state;
     });
+
     const [survivor = "", ...lost] = [...servers].reverse();
     await Promise.all(servers.map((name) => cluster.kill(name)));
     lost.forEach((name) => cluster.wipe(name));
 
-    const began = Date.now();
+    const startedAt = Date.now();
     lost.forEach((name) => cluster.start(name));
-    await sleep(3000); // two empty servers of three wait for the third
-    await rejects(cluster.waitFor("no leader", () => leaderOf("server-1"), 0));
+    await sleep(3000); // the two empty servers must wait for the third
+    await rejects(cluster.waitFor("no leader", () => fetchLeader("server-1"), 0));
+
     cluster.start(survivor);
     equal(await cluster.waitForLeader(), survivor);
     for (const name of servers) {
-      await cluster.waitFor(`${name} differs`, async () => deepEqual(await contents(name), before));
+      await cluster.waitFor(`${name} differs`, async () => deepEqual(await fetchState(name), before));
     }
-    const back = (Date.now() - began) / 1000 - 3;
-    await allVote();
-    const healthy = (Date.now() - began) / 1000 - 3;
+    const recoveredAfter = (Date.now() - startedAt) / 1000 - 3;
+    await waitForHealthyVoters();
+    const healthyAfter = (Date.now() - startedAt) / 1000 - 3;
     console.log(
-      `      everything as before ${back.toFixed(1)} s after the survivor's start, three voters after ${healthy.toFixed(1)} s`,
+      `      all data back ${recoveredAfter.toFixed(1)} s after the survivor's start, ` +
+        `three voters after ${healthyAfter.toFixed(1)} s`,
     );
   });
 
-  it("bring everything back after every machine and every disk is lost", async () => {
+  it("restores everything after all servers and agents lose their disks", async () => {
     await takeSnapshot(cluster, await cluster.waitForLeader(), snapshots);
-    const before = await contents(await cluster.waitForLeader());
-    const everyone = cluster.nodes.map(({ name }) => name);
-    await Promise.all(everyone.map((name) => cluster.kill(name)));
-    everyone.forEach((name) => cluster.wipe(name));
+    const before = await fetchState(await cluster.waitForLeader());
+    const allNodes = cluster.nodes.map(({ name }) => name);
+    await Promise.all(allNodes.map((name) => cluster.kill(name)));
+    allNodes.forEach((name) => cluster.wipe(name));
 
     servers.forEach((name) => cluster.start(name));
     await cluster.waitForLeader();
-    await restore(newest(), "server-3");
-    // The leader drops nodes that do not run, and what was registered there: that comes back with them.
-    const there = ({ services, ...rest }: typeof before) => ({
+    await restore(getNewestSnapshot(), "server-3");
+
+    // The leader deregisters nodes that are down, with their services. Those return when the nodes do.
+    const omitAgentServices = ({ services, ...rest }: typeof before) => ({
       ...rest,
       services: services.filter(({ Node }) => !Node.startsWith("agent-")),
     });
     for (const name of servers) {
-      await cluster.waitFor(`${name} differs`, async () => deepEqual(there(await contents(name)), there(before)));
+      await cluster.waitFor(`${name} differs`, async () =>
+        deepEqual(omitAgentServices(await fetchState(name)), omitAgentServices(before)),
+      );
     }
+
     ["agent-1", "agent-2"].forEach((name) => cluster.start(name));
     await cluster.waitUntilReady();
-    // The agent's disk had the application's registration; the application registers again, as at any start.
+    // The registration was lost with the agent's disk. The application registers again, as it does at every start.
     await cluster.waitFor("orders cannot register again", () =>
       cluster.api("agent-1", uuid(1)).put("agent/service/register", { Name: "orders", Port: 80, Tags: ["v1"] }),
     );
   });
 
-  it("go back in time under load without one failed lookup", async () => {
-    await cluster.waitFor("orders is not found", async () => {
+  it("rolls back to a snapshot under load without a failed lookup", async () => {
+    await cluster.waitFor("orders has no passing instance", async () => {
       equal((await cluster.api("agent-2").get<unknown[]>("health/service/orders?passing")).length, 1);
     });
     await takeSnapshot(cluster, await cluster.waitForLeader(), snapshots);
     await cluster.api("agent-1").put("kv/config/0", "a mistake");
 
     const resolver = new Resolver();
-    const [anyone, writer] = [cluster.api("agent-2", null), cluster.api("agent-1")];
+    const [anonymous, writer] = [cluster.api("agent-2", null), cluster.api("agent-1")];
     const { address } = cluster.node("agent-2");
-    const acknowledged: { turn: number; began: number; ended: number }[] = [];
+    const acknowledged: { sequence: number; startedAt: number; endedAt: number }[] = [];
     const http = new LoadGenerator(20, async () => {
-      equal((await anyone.get<unknown[]>("health/service/orders?passing")).length, 1);
+      equal((await anonymous.get<unknown[]>("health/service/orders?passing")).length, 1);
     });
     const dns = new LoadGenerator(20, async () =>
       equal((await resolver.addresses(address, "orders.service.consul")).length, 1),
     );
-    const writes = new LoadGenerator(20, async (turn) => {
-      const began = Date.now();
-      await writer.put(`kv/load/${turn}`, String(turn));
-      acknowledged.push({ turn, began, ended: Date.now() });
+    const writes = new LoadGenerator(20, async (sequence) => {
+      const startedAt = Date.now();
+      await writer.put(`kv/load/${sequence}`, String(sequence));
+      acknowledged.push({ sequence, startedAt, endedAt: Date.now() });
     });
     await sleep(1000);
-    const seconds = await restore(newest(), "server-1");
-    const restored = Date.now();
-    const after = () => acknowledged.filter(({ began }) => began > restored);
-    await eventually("writes go on", () => ok(after().length > 20));
-    const [ofHttp, ofDns, ofWrites] = await Promise.all([http.stop(), dns.stop(), writes.stop()]);
+
+    const seconds = await restore(getNewestSnapshot(), "server-1");
+    const restoredAt = Date.now();
+    const getWritesAfterRestore = () => acknowledged.filter(({ startedAt }) => startedAt > restoredAt);
+    await eventually("writes have not resumed", () => ok(getWritesAfterRestore().length > 20));
+    const [httpResult, dnsResult, writeResult] = await Promise.all([http.stop(), dns.stop(), writes.stop()]);
     resolver.close();
-    const ends = acknowledged.map(({ ended }) => ended).sort((x, y) => x - y);
-    const gap = Math.max(...ends.map((end, i) => end - (ends[i - 1] ?? end)));
+
+    const endTimes = acknowledged.map(({ endedAt }) => endedAt).sort((x, y) => x - y);
+    const gap = Math.max(...endTimes.map((end, i) => end - (endTimes[i - 1] ?? end)));
     console.log(
-      `      ${seconds.toFixed(1)} s; lookups ${ofHttp.total} HTTP, ${ofDns.total} DNS; ` +
-        `${ofWrites.total} writes, ${ofWrites.failed} refused, longest gap ${gap} ms`,
+      `      ${seconds.toFixed(1)} s; lookups ${httpResult.total} HTTP, ${dnsResult.total} DNS; ` +
+        `${writeResult.total} writes, ${writeResult.failed} failed, longest gap ${gap} ms`,
     );
-    deepEqual([ofHttp.failed, ofHttp.error, ofDns.failed, ofDns.error], [0, "", 0, ""]);
-    ok(ofHttp.total > 20 && ofDns.total > 20);
-    for (const { turn } of after()) equal(await writer.get(`kv/load/${turn}?raw`), String(turn));
+    deepEqual([httpResult.failed, httpResult.error, dnsResult.failed, dnsResult.error], [0, "", 0, ""]);
+    ok(httpResult.total > 20 && dnsResult.total > 20);
+    for (const { sequence } of getWritesAfterRestore())
+      equal(await writer.get(`kv/load/${sequence}?raw`), String(sequence));
     notEqual(await cluster.api("agent-1").get("kv/config/0?raw"), "a mistake");
     match(readFileSync(cluster.logFile("server-1"), "utf8"), /restore/i);
   });

@@ -14,13 +14,13 @@ import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/s
 import { programDir } from "../../cli/project/paths";
 import { buildAppRules } from "../../lib/consul/applications";
 
-describe("instances whose token was revoked", function () {
+describe("service instances whose token was revoked", function () {
   this.timeout(300_000);
   const directory = mkdtempSync(join(tmpdir(), "consul-revoked-"));
   let cluster: Cluster;
 
   before(async function () {
-    this.timeout(1_800_000); // a first build of Consul
+    this.timeout(1_800_000); // Consul may have to be built first
     cluster = await startCluster({ dir: directory, config: loopbackConfig("127.64.0", 3, 2) });
     const Rules = buildAppRules({ services: ["orders*"], kv: { read: [], write: [] } }).join("\n");
     await cluster.api("server-1").put("acl/policy", { Name: "orders", Rules });
@@ -30,8 +30,8 @@ describe("instances whose token was revoked", function () {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  /** Makes a token that may register orders. @returns what the agent takes with it, and how to revoke it */
-  async function tokenFor() {
+  /** Creates a token that can register `orders`. @returns an agent client that uses it, and a function to revoke it */
+  async function createToken() {
     const SecretID = randomUUID();
     const management = cluster.api("server-1");
     const { AccessorID } = await management.put<{ AccessorID: string }>("acl/token", {
@@ -42,93 +42,101 @@ describe("instances whose token was revoked", function () {
     return {
       api,
       secret: SecretID,
-      /** Tries again while the agent has not heard of the token. */
+      /** Retries until the agent can resolve the token. */
       register: (service: object) =>
-        cluster.waitFor("the token is not known", () => api.put("agent/service/register", service)),
+        cluster.waitFor("the agent cannot resolve the token", () => api.put("agent/service/register", service)),
       revoke: () => management.delete(`acl/token/${AccessorID}`),
     };
   }
 
-  /** Ids of the instances that others find. */
-  const found = async () =>
+  /** Lists the IDs of the passing instances, as seen from another node. */
+  const discover = async () =>
     (await cluster.api("agent-2", null).get<{ Service: { ID: string } }[]>("health/service/orders?passing"))
       .map(({ Service: { ID } }) => ID)
       .sort();
-  const untilFound = (...ids: string[]) =>
-    cluster.waitFor("others find other instances", async () => deepEqual(await found(), ids));
-  const ttl = (ID: string, seconds: number) => ({
+  const waitForInstances = (...ids: string[]) =>
+    cluster.waitFor("discovery returns different instances", async () => deepEqual(await discover(), ids));
+  const withTtlCheck = (ID: string, seconds: number) => ({
     ...{ ID, Name: "orders", Port: 80 },
     Check: { TTL: `${seconds}s`, Status: "passing" },
   });
 
-  it("are gone when their TTL ends, and others stay", async () => {
-    const [old, valid] = [await tokenFor(), await tokenFor()];
-    const odd = 'orders "2" \\ é';
-    await old.register(ttl("orders-1", 5));
-    await old.register(ttl(odd, 5));
-    await valid.register(ttl("orders-3", 600));
-    await untilFound(odd, "orders-1", "orders-3");
-    await old.revoke();
-    const revoked = Date.now();
-    await untilFound("orders-3");
-    console.log(`      gone ${((Date.now() - revoked) / 1000).toFixed(1)} s after its token, with a TTL of 5 s`);
-    // The application comes back with another token.
-    await valid.register(ttl("orders-1", 600));
-    await valid.api.put("agent/check/pass/service:orders-1");
-    await untilFound("orders-1", "orders-3");
-    for (const id of ["orders-1", "orders-3"]) await valid.api.put(`agent/service/deregister/${id}`);
-    await untilFound();
+  it("drop out of discovery when their TTL expires, without affecting other instances", async () => {
+    const [oldToken, validToken] = [await createToken(), await createToken()];
+    const unusualId = 'orders "2" \\ é';
+    await oldToken.register(withTtlCheck("orders-1", 5));
+    await oldToken.register(withTtlCheck(unusualId, 5));
+    await validToken.register(withTtlCheck("orders-3", 600));
+    await waitForInstances(unusualId, "orders-1", "orders-3");
+
+    await oldToken.revoke();
+    const revokedAt = Date.now();
+    await waitForInstances("orders-3");
+    console.log(`      dropped ${((Date.now() - revokedAt) / 1000).toFixed(1)} s after the revocation, with a 5 s TTL`);
+
+    // The application registers again with a new token.
+    await validToken.register(withTtlCheck("orders-1", 600));
+    await validToken.api.put("agent/check/pass/service:orders-1");
+    await waitForInstances("orders-1", "orders-3");
+    for (const id of ["orders-1", "orders-3"]) await validToken.api.put(`agent/service/deregister/${id}`);
+    await waitForInstances();
   });
 
-  it("are gone where the token went before they were deregistered", async () => {
-    const { api, register, revoke } = await tokenFor();
+  it("drop out of discovery if they are deregistered after the revocation", async () => {
+    const { api, register, revoke } = await createToken();
     await register({ ID: "orders-4", Name: "orders", Port: 80 });
-    await untilFound("orders-4");
+    await waitForInstances("orders-4");
+
     await revoke();
     // The agent still has the token in its cache.
     await api.put("agent/service/deregister/orders-4");
-    await untilFound();
+    await waitForInstances();
   });
 
-  it("stay while they live, over a restart of their agent", async () => {
-    const { register, revoke } = await tokenFor();
+  it("stay in discovery while they are healthy, even across an agent restart", async () => {
+    const { register, revoke } = await createToken();
     const instance = createServer((_, response) => response.end()).listen(0, "127.64.0.21");
     await once(instance, "listening");
     const HTTP = `http://127.64.0.21:${(instance.address() as AddressInfo).port}`;
     const service = { ID: "orders-5", Name: "orders", Check: { HTTP, Interval: "12s", Status: "passing" } };
     await register(service);
-    await untilFound("orders-5");
+    await waitForInstances("orders-5");
+
     await revoke();
     await cluster.restart("agent-1");
     await cluster.waitUntilReady();
     const end = Date.now() + 20_000;
     while (Date.now() < end) {
-      deepEqual(await found(), ["orders-5"]);
+      deepEqual(await discover(), ["orders-5"]);
       await sleep(250);
     }
+
     instance.closeAllConnections();
     instance.close();
-    await untilFound();
+    await waitForInstances();
   });
 
-  it("are never left by the example that logs in: it is killed without a word, and its token is gone", async () => {
+  it("are not orphaned by the login example, even if it is killed and its token is deleted", async () => {
     const [, deployment] = parseAllDocuments(readFileSync(join(programDir, "examples/login/orders.yaml"), "utf8"));
     const { containers } = (deployment?.toJS() as V1Deployment).spec?.template.spec ?? {};
-    const { api, secret, revoke } = await tokenFor();
+    const { api, secret, revoke } = await createToken();
     const tokenFile = join(directory, "orders-token");
     writeFileSync(tokenFile, `${secret}\n`, { mode: 0o600 });
     const env = { PATH: process.env.PATH, CONSUL_HTTP_ADDR: api.address, CONSUL_HTTP_TOKEN_FILE: tokenFile };
-    const instance = (name: string) =>
+    const startInstance = (name: string) =>
       spawn("sh", ["-c", containers?.[0]?.args?.[0]?.replace("30s", "6s") ?? ""], {
         env: { ...env, POD_NAME: name, POD_IP: "127.64.0.21" },
         detached: true,
       });
-    const [stopped, killed] = [instance("6"), instance("7")];
-    await untilFound("orders-6", "orders-7");
+
+    const [stopped, killed] = [startInstance("6"), startInstance("7")];
+    await waitForInstances("orders-6", "orders-7");
+
     stopped.kill("SIGTERM");
-    await untilFound("orders-7");
+    await waitForInstances("orders-7");
+
     process.kill(-(killed.pid ?? 0), "SIGKILL");
     await revoke();
-    await untilFound();
+    await waitForInstances();
   });
 });

@@ -1,11 +1,11 @@
-import { clientSuite } from "../support/local/client-suite";
+import { describeClientApp } from "../support/local/client-suite";
 
-clientSuite({
+describeClientApp({
   example: "spring-app",
   prefix: "127.75.0",
   manifest: "spring-app/kubernetes.yaml",
-  // With a profile, whose folder of keys has a name of its own.
+  // A Spring profile has its own KV prefix.
   key: "config/orders,prod/data",
   command: (jar) => ["java", "-XX:TieredStopAtLevel=1", "-Xmx128m", "-Dspring.profiles.active=prod", "-jar", jar],
-  exit: 143, // a JVM that SIGTERM ended
+  exit: 143, // the JVM's exit code after SIGTERM
 });

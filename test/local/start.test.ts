@@ -19,13 +19,13 @@ interface Overview {
 describe("npm start", function () {
   this.timeout(600_000);
   let dir: string;
-  let running: ChildProcess[];
+  let children: ChildProcess[];
   beforeEach(() => {
     dir = mkdtempSync(join(tmpdir(), "npm-start-"));
-    running = [];
+    children = [];
   });
   afterEach(async () => {
-    for (const child of running) {
+    for (const child of children) {
       child.kill("SIGTERM");
       if (child.exitCode === null && child.signalCode === null) await once(child, "exit");
     }
@@ -34,26 +34,29 @@ describe("npm start", function () {
 
   const config = Object.entries(loopbackConfig("127.25.0")).flatMap(([key, value]) => ["--config", `${key}=${value}`]);
 
-  /** `npm start` as a user has it, in a directory and on addresses of its own. */
+  /** Runs `npm start` as a user would, with its own directory and loopback addresses. */
   function npmStart(...options: string[]) {
     const args = ["start", "--silent", "--", "--dir", join(dir, "run"), ...config, ...options];
     const child = spawn("npm", args, { cwd: programDir, stdio: ["ignore", "pipe", "pipe"] });
-    running.push(child);
-    const text = { out: "", error: "" };
-    child.stdout.on("data", (data: Buffer) => (text.out += data.toString()));
-    child.stderr.on("data", (data: Buffer) => (text.error += data.toString()));
-    const ended = once(child, "close").then(([status]) => status as number | null);
-    /** Waits until it has printed something. */
-    const printed = async (pattern: RegExp) => {
-      while (!pattern.test(text.out)) {
-        if (child.exitCode !== null) throw new Error(`it ended with ${child.exitCode}: ${text.out}${text.error}`);
+    children.push(child);
+
+    const output = { stdout: "", stderr: "" };
+    child.stdout.on("data", (data: Buffer) => (output.stdout += data.toString()));
+    child.stderr.on("data", (data: Buffer) => (output.stderr += data.toString()));
+    const exited = once(child, "close").then(([status]) => status as number | null);
+
+    const waitForOutput = async (pattern: RegExp) => {
+      while (!pattern.test(output.stdout)) {
+        if (child.exitCode !== null) {
+          throw new Error(`npm start exited with code ${child.exitCode}: ${output.stdout}${output.stderr}`);
+        }
         await new Promise((resolve) => setTimeout(resolve, 50));
       }
     };
-    return { child, text, ended, printed };
+    return { child, output, exited, waitForOutput };
   }
 
-  const alive = (pid: number) => {
+  const isAlive = (pid: number) => {
     try {
       process.kill(pid, 0);
       return true;
@@ -62,44 +65,46 @@ describe("npm start", function () {
     }
   };
 
-  it("--check tells a program what it found, and leaves nothing behind", async () => {
-    const { text, ended } = npmStart("--check", "--json");
-    equal(await ended, 0, text.error);
-    const report = JSON.parse(text.out) as Overview & { ok: boolean; seconds: number; checks: { ok: boolean }[] };
+  it("--check --json reports the results, and leaves no process or file behind", async () => {
+    const { output, exited } = npmStart("--check", "--json");
+    equal(await exited, 0, output.stderr);
+
+    const report = JSON.parse(output.stdout) as Overview & { ok: boolean; seconds: number; checks: { ok: boolean }[] };
     ok(report.ok && report.seconds > 0);
     deepEqual(
       report.checks.map((check) => check.ok),
       [true, true, true, true, true],
     );
     equal(report.members.length, 6);
-    for (const { pid } of report.members) ok(!alive(pid));
+    for (const { pid } of report.members) ok(!isAlive(pid));
     ok(!existsSync(join(dir, "run")));
-    match(text.error, /^\+ Start the servers: leader server-\d$/m);
+    match(output.stderr, /^\+ Start the servers: leader server-\d$/m);
   });
 
   it("--check syncs a contents folder, and keeps the user's files in --dir", async () => {
     writeFiles(dir, { "run/notes/keys": "mine" });
-    const { text, ended } = npmStart("--check", "--config", "consul:contents=examples/contents");
-    equal(await ended, 0, text.error);
-    match(text.error, /Sync examples\/contents: 5 added/);
+    const { output, exited } = npmStart("--check", "--config", "consul:contents=examples/contents");
+    equal(await exited, 0, output.stderr);
+    match(output.stderr, /Sync examples\/contents: 5 added/);
     deepEqual(readdirSync(join(dir, "run")), [".gitignore", "notes"]);
   });
 
-  it("shows members, where the UI and the token are, and commands that work; Ctrl-C ends every node", async () => {
-    const { child, text, ended, printed } = npmStart();
-    await printed(/Ctrl-C stops every node/);
+  it("prints the members, UI address, token file and working commands, and stops all nodes on Ctrl-C", async () => {
+    const { child, output, exited, waitForOutput } = npmStart();
+    await waitForOutput(/Press Ctrl-C to stop/);
+
     const token = readFileSync(join(dir, "run", "management-token"), "utf8");
     match(token, /^[0-9a-f-]{36}$/);
-    ok(!(text.out + text.error).includes(token), "the token is on the screen");
+    ok(!(output.stdout + output.stderr).includes(token), "the token was printed");
     const pids = [
-      ...text.out.matchAll(/^(?:server|agent)-\d +(?:leader|server|agent) +127\.25\.0\.\d+ +alive +(\d+)$/gm),
+      ...output.stdout.matchAll(/^(?:server|agent)-\d +(?:leader|server|agent) +127\.25\.0\.\d+ +alive +(\d+)$/gm),
     ];
-    equal(pids.length, 6, text.out);
-    equal(text.out.match(/ leader /g)?.length, 1);
+    equal(pids.length, 6, output.stdout);
+    equal(output.stdout.match(/ leader /g)?.length, 1);
 
-    const ui = /^UI +(\S+)$/m.exec(text.out)?.[1] ?? "";
+    const ui = /^UI +(\S+)$/m.exec(output.stdout)?.[1] ?? "";
     match(await (await fetch(`${ui}/`)).text(), /<title>Consul/);
-    const commands = text.out.split("\n").filter((line) => line.includes("CONSUL_HTTP_TOKEN_FILE="));
+    const commands = output.stdout.split("\n").filter((line) => line.includes("CONSUL_HTTP_TOKEN_FILE="));
     equal(commands.length, 2);
     // The agent that these commands query may have missed a gossip message.
     await eventually("the commands do not list every node", async () => {
@@ -109,62 +114,66 @@ describe("npm start", function () {
     });
 
     child.kill("SIGINT");
-    equal(await ended, 0);
-    for (const [, pid] of pids) ok(!alive(Number(pid)));
+    equal(await exited, 0);
+    for (const [, pid] of pids) ok(!isAlive(Number(pid)));
   });
 
-  it("ends what a supervisor that was killed has left behind, and keeps the keys", async () => {
+  it("kills the orphaned nodes of a killed supervisor, and keeps the keys", async () => {
     const first = npmStart("--json");
-    await first.printed(/\n}\n$/);
-    const before = JSON.parse(first.text.out) as Overview;
+    await first.waitForOutput(/\n}\n$/);
+    const before = JSON.parse(first.output.stdout) as Overview;
     const token = readFileSync(before.tokenFile, "utf8");
     const { supervisor } = JSON.parse(readFileSync(join(dir, "run", "run.json"), "utf8")) as {
       supervisor: { pid: number };
     };
     process.kill(supervisor.pid, "SIGKILL");
-    await first.ended;
-    for (const { pid } of before.members) ok(alive(pid));
+    await first.exited;
+    for (const { pid } of before.members) ok(isAlive(pid));
 
     const second = npmStart("--json");
-    await second.printed(/\n}\n$/);
-    match(second.text.error, /ended 6 nodes that an earlier start had left behind/);
-    for (const { pid } of before.members) ok(!alive(pid));
+    await second.waitForOutput(/\n}\n$/);
+    match(second.output.stderr, /killed 6 orphaned nodes from an earlier run/);
+    for (const { pid } of before.members) ok(!isAlive(pid));
     equal(readFileSync(before.tokenFile, "utf8"), token);
 
-    // One that goes without being told, such as a closed window's: npm passes no such signal on.
-    const members = (JSON.parse(second.text.out) as Overview).members;
+    // The nodes also stop if npm dies without forwarding a signal, as when its terminal window is closed.
+    const members = (JSON.parse(second.output.stdout) as Overview).members;
     second.child.kill("SIGKILL");
-    await second.ended;
-    for (const { pid } of members) ok(!alive(pid));
+    await second.exited;
+    for (const { pid } of members) ok(!isAlive(pid));
 
     const third = npmStart("--reset", "--json");
-    await third.printed(/\n}\n$/);
+    await third.waitForOutput(/\n}\n$/);
     notEqual(readFileSync(before.tokenFile, "utf8"), token);
   });
 
-  it("says in one line what is wrong, with a status that is not 0", async () => {
-    const cases: [string[], NodeJS.ProcessEnv, RegExp][] = [
-      [["--nope"], {}, /^start: there is no option --nope \(npm start -- --help\)$/m],
-      [["--config", "version"], {}, /^start: --config version: KEY=VALUE is wanted$/m],
+  it("reports errors without a stack trace, and exits with a non-zero code", async () => {
+    const cases: [options: string[], env: NodeJS.ProcessEnv, exitCode: number, message: RegExp][] = [
+      [["--nope"], {}, 2, /^start: unknown option '--nope'\nRun `.*start.* --help` for usage\.$/m],
+      [
+        ["--config", "version"],
+        {},
+        2,
+        /^start: option '-c, --config <key=value>' argument 'version' is invalid\. Expected KEY=VALUE\.$/m,
+      ],
       [
         ["--config", "version=1.19"],
         {},
-        /^start: 1 wrong setting; nothing was created:\n {2}consul:version: "1.19" - /m,
+        1,
+        /^start: 1 invalid setting; nothing was created:\n {2}consul:version: "1.19" - /m,
       ],
-      [["--stack", "prod"], {}, /^start: there is no local provider for the function alicloud:/m],
-      [
-        config,
-        { CONSUL_BIN: "/bin/nothing" },
-        /^start: CONSUL_BIN=\/bin\/nothing cannot be run \(there is no such file\)/m,
-      ],
+      [["--stack", "prod"], {}, 1, /^start: there is no local provider for the function alicloud:/m],
+      [config, { CONSUL_BIN: "/bin/nothing" }, 1, /^start: CONSUL_BIN=\/bin\/nothing cannot be run \(no such file\)/m],
     ];
-    for (const [options, env, message] of cases) {
-      const args = ["local/task.js", "local/start", "--dir", join(dir, "run"), ...options];
+
+    for (const [options, env, exitCode, message] of cases) {
+      const args = ["cli/bin.js", "start", "--dir", join(dir, "run"), ...options];
       const child = spawn("node", args, { cwd: programDir, env: { ...process.env, ...env } });
       let error = "";
       child.stderr.on("data", (data: Buffer) => (error += data.toString()));
       const [status] = (await once(child, "close")) as [number];
-      equal(status, /no option|KEY=VALUE/.test(error) ? 2 : 1);
+
+      equal(status, exitCode);
       match(error, message);
       ok(!error.includes("    at "), error);
     }

@@ -14,7 +14,7 @@ import { runCommand } from "../support/run-command";
 
 const config = loopbackConfig("127.56.0");
 
-describe("npm run status, on a cluster of this machine", function () {
+describe("npm run status, on a local cluster", function () {
   this.timeout(600_000);
   const directory = mkdtempSync(join(tmpdir(), "status-"));
   const dir = join(directory, "run");
@@ -22,7 +22,7 @@ describe("npm run status, on a cluster of this machine", function () {
   let cluster: Cluster;
 
   before(async function () {
-    this.timeout(1_800_000); // the first build of Consul
+    this.timeout(1_800_000); // Consul may have to be built first
     cluster = await startCluster({ dir, config }, logToStderr);
     await waitUntilHealthy(cluster);
   });
@@ -42,22 +42,23 @@ describe("npm run status, on a cluster of this machine", function () {
     );
     return { code, out, error };
   }
-  const status = async () => {
+  const fetchStatus = async () => {
     const { code, out, error } = await run("--json");
     equal(error, "");
     return { code, ...(JSON.parse(out) as Status) };
   };
 
-  it("ends with 0 where all is well", async () => {
+  it("exits with 0 if the cluster is healthy", async () => {
     const { status: code, stdout } = spawnSync("npm", ["run", "--silent", "status", "--", "local", ...options], {
       cwd: programDir,
       encoding: "utf8",
     });
     equal(code, 0, stdout);
-    match(stdout, /^local \(datacenter local\): all is well\n/);
-    ok(!stdout.includes("\u001b"), "colours without a terminal");
+    match(stdout, /^local \(datacenter local\): healthy\n/);
+    ok(!stdout.includes("\u001b"), "the output has colours although it is not a terminal");
     ok(!stdout.includes(cluster.managementToken));
-    const { leader, voters, servers, agents, keys, problems } = await status();
+
+    const { leader, voters, servers, agents, keys, problems } = await fetchStatus();
     deepEqual([problems, voters, leader], [[], 3, await cluster.waitForLeader()]);
     deepEqual(agents, { members: 3, failed: [], otherVersion: [], earlierTrust: [], withoutToken: [], abandoned: [] });
     for (const { version, certificate, mayGoDown } of servers) {
@@ -69,13 +70,13 @@ describe("npm run status, on a cluster of this machine", function () {
     );
   });
 
-  it("names instances that no token may deregister, and no others", async () => {
+  it("lists only the service instances that no token can deregister", async () => {
     const api = cluster.api("agent-1");
     const acl = cluster.api("server-1");
     const Rules = 'service "billing" {\n  policy = "write"\n}\nservice_prefix "web-" { policy = "write" }';
-    const operator = 'acl = "write"\nservice_prefix "" { policy = "write" }';
+    const operatorRules = 'acl = "write"\nservice_prefix "" { policy = "write" }';
     await acl.put("acl/policy", { Name: "apps", Rules });
-    await acl.put("acl/policy", { Name: "operator", Rules: operator });
+    await acl.put("acl/policy", { Name: "operator", Rules: operatorRules });
     await acl.put("acl/role", { Name: "apps", Policies: [{ Name: "apps" }] });
     await acl.put("acl/role", { Name: "shop", ServiceIdentities: [{ ServiceName: "shop" }] });
     const grants = [
@@ -85,47 +86,51 @@ describe("npm run status, on a cluster of this machine", function () {
       { Policies: [{ Name: "operator" }] },
     ];
     for (const grant of grants) await acl.put("acl/token", grant);
-    const lost = ["acl", "billing2", "orders", "web", 'ü/%20 "a" <b>?#&c'];
-    const names = [...lost, "billing", "shop", "stock", "web-1"];
+
+    const orphaned = ["acl", "billing2", "orders", "web", 'ü/%20 "a" <b>?#&c'];
+    const names = [...orphaned, "billing", "shop", "stock", "web-1"];
     for (const Name of names) await api.put("agent/service/register", { ID: `${Name}-1`, Name });
     await acl.put("catalog/register", {
       ...{ Node: "database", Address: "127.0.0.1", NodeMeta: { "external-node": "true" } },
       Service: { Service: "database" },
     });
-    await cluster.waitFor("the instances are not named", async () => {
-      const { agents, code } = await status();
+
+    await cluster.waitFor("the orphaned instances are not listed", async () => {
+      const { agents, code } = await fetchStatus();
       if (!("abandoned" in agents)) throw new Error(agents.problem);
-      deepEqual([...agents.withoutToken].sort(), lost);
+      deepEqual([...agents.withoutToken].sort(), orphaned);
       deepEqual(
         [agents.abandoned.map(({ node, id }) => `${node} ${id}`).sort(), code],
-        [lost.map((name) => `agent-1 ${name}-1`), 0],
+        [orphaned.map((name) => `agent-1 ${name}-1`), 0],
       );
     });
+
     for (const name of names) await api.put(`agent/service/deregister/${encodeURIComponent(`${name}-1`)}`);
   });
 
-  it("names an agent that is gone", async () => {
+  it("reports an unreachable agent", async () => {
     await cluster.kill("agent-2");
-    await cluster.waitFor("nobody has noticed", async () => {
-      const { problems, code } = await status();
-      deepEqual([problems, code], [["agents that do not answer: agent-2"], 1]);
+    await cluster.waitFor("the failed agent is not reported", async () => {
+      const { problems, code } = await fetchStatus();
+      deepEqual([problems, code], [["agents are unreachable: agent-2"], 1]);
     });
+
     cluster.start("agent-2");
     await cluster.waitUntilReady();
-    await cluster.waitFor("nobody has noticed", async () => equal((await status()).code, 0));
+    await cluster.waitFor("the agent is still reported as failed", async () => equal((await fetchStatus()).code, 0));
   });
 
-  it("names agents of another token than that of the settings", async () => {
+  it("reports agents whose token is older than the configured generation", async () => {
     await cluster.update({ "consul:tokens": JSON.stringify({ agentGeneration: 2 }) });
     const { out, code } = await run("--config", 'consul:tokens={"agentGeneration":2}');
     equal(code, 1);
-    match(out, /^- agents with an earlier gossip key, token or authority: agent-1, agent-2, agent-3; run `pulumi up`/m);
+    match(out, /^- agents use an outdated gossip key, token or CA: agent-1, agent-2, agent-3; run `pulumi up`/m);
     await cluster.update({ "consul:tokens": undefined });
   });
 
-  it("names a server that has ended, and lets none of the others go", async () => {
+  it("reports a server that has exited, and marks no server as safe to stop", async () => {
     await cluster.kill("server-2");
-    const { problems, servers, code } = await status();
+    const { problems, servers, code } = await fetchStatus();
     deepEqual([problems, code], [["server-2 (process of server-2) is Ended"], 1]);
     deepEqual(
       servers.map(({ state, mayGoDown }) => [state, mayGoDown.ok]),
@@ -137,27 +142,27 @@ describe("npm run status, on a cluster of this machine", function () {
     );
   });
 
-  it("names a server that does not answer although it runs", async () => {
+  it("reports a server that is running but not responding", async () => {
     cluster.start("server-2");
     await waitUntilHealthy(cluster);
     cluster.pause("server-2");
-    const { problems, code } = await status();
+    const { problems, code } = await fetchStatus();
     cluster.resume("server-2");
     equal(code, 1);
-    match(problems.join(), /^server-2 runs, but its Consul does not answer/);
+    match(problems.join(), /^server-2 is running, but Consul is not responding/);
   });
 
-  it("says who is left where there is no leader", async () => {
+  it("reports the failed servers if there is no leader", async () => {
     for (const name of ["server-2", "server-3"]) await cluster.kill(name);
-    const { problems, code, leader } = await status();
+    const { problems, code, leader } = await fetchStatus();
     deepEqual([code, leader], [1, undefined]);
     for (const name of ["server-2", "server-3"]) ok(problems.some((problem) => problem.startsWith(name)));
   });
 
-  it("ends with 2 where no cluster runs", async () => {
+  it("exits with 2 if no cluster is running", async () => {
     await cluster.stop();
     const { code, out, error } = await run();
     deepEqual([code, out], [2, ""]);
-    match(error, /^status: no cluster runs in .*: npm start -- --stack local\n$/);
+    match(error, /^status: no local cluster is running in .*: start it with npm start -- --stack local\n$/);
   });
 });

@@ -12,17 +12,18 @@ describe("npm run tour", function () {
   before(() => (directory = mkdtempSync(join(tmpdir(), "consul-tour-"))));
   after(() => rmSync(directory, { recursive: true, force: true }));
 
-  function tour(...args: string[]): { child: ChildProcess; text: () => string } {
-    let text = "";
-    const child = spawn(process.execPath, ["local/task.js", "lab/tour", ...args], {
+  function startTour(...args: string[]): { child: ChildProcess; getOutput: () => string } {
+    let output = "";
+    const child = spawn(process.execPath, ["hack/run.js", "tour", ...args], {
       cwd: programDir,
       stdio: ["ignore", "pipe", "pipe"],
     });
-    for (const stream of [child.stdout, child.stderr]) stream.on("data", (data) => (text += String(data)));
-    return { child, text: () => text };
+    for (const stream of [child.stdout, child.stderr]) stream.on("data", (data) => (output += String(data)));
+    return { child, getOutput: () => output };
   }
-  /** Processes that were started in or for the directory. */
-  const left = () =>
+
+  /** Finds the processes that the tour started and that are still running. */
+  const findOrphans = () =>
     readdirSync("/proc").filter((pid) => {
       if (!/^\d+$/.test(pid)) return false;
       try {
@@ -31,25 +32,26 @@ describe("npm run tour", function () {
             .split("\0")
             .map((entry) => entry.split(/=(.*)/s).slice(0, 2) as [string, string]),
         ) as Record<string, string>;
-        const arguments_ = readFileSync(`/proc/${pid}/cmdline`, "utf8");
-        return arguments_.includes("-bind=127.41.0.") || CONSUL_HTTP_ADDR.includes("127.41.0.") || cwd === directory;
+        const commandLine = readFileSync(`/proc/${pid}/cmdline`, "utf8");
+        return commandLine.includes("-bind=127.41.0.") || CONSUL_HTTP_ADDR.includes("127.41.0.") || cwd === directory;
       } catch {
-        return false; // gone meanwhile, or not ours to see
+        return false; // the process has exited, or belongs to another user
       }
     });
 
-  it("goes through every stop, shows each command with its answer, and leaves nothing behind", async () => {
-    const { child, text } = tour("--yes", "--prefix", "127.41.0", "--dir", directory);
-    // Not "exit": what the tour printed may still be on its way then.
+  it("runs every step, shows each command with its output, and leaves no process behind", async () => {
+    const { child, getOutput } = startTour("--yes", "--prefix", "127.41.0", "--dir", directory);
+    // Not "exit": at that point, some output may not have been read yet.
     const [code] = (await once(child, "close")) as [number];
-    equal(code, 0, text());
-    const titles = text().match(/^\d\. .*$/gm) ?? [];
+    equal(code, 0, getOutput());
+    const titles = getOutput().match(/^\d\. .*$/gm) ?? [];
     equal(titles.length, 8);
-    // What the Docker walk-through shows, in its order.
-    const shown = [
+
+    // The same steps as in the Docker walk-through, in the same order.
+    const expectedOutput = [
       /^\$ consul members\n(.|\n)*server-1 +127\.41\.0\.11:8301 +alive +server/m,
       /^\$ curl -s http:\/\/127\.41\.0\.21:8500\/v1\/status\/leader\n {2}"127\.41\.0\.1\d:8300"/m,
-      /^\$ kill -9 \d+ {3}# (server-\d)\n {2}\1 is gone; server-\d leads, and a write went through [\d.]+ s later/m,
+      /^\$ kill -9 \d+ {3}# (server-\d)\n {2}\1 is down; server-\d is the new leader, and a write succeeded after [\d.]+ s/m,
       /^\$ curl -s -X PUT -H @\S+header -d '\{"ID":"userServiceId"/m,
       /^\$ curl -s \S+catalog\/service\/userService \| jq (.|\n)*"ServicePort": 8000/m,
       /^\$ dig @127\.41\.0\.21 -p 8600 userService\.service\.consul A \+short\n {2}127\.0\.0\.1$/m,
@@ -57,34 +59,36 @@ describe("npm run tour", function () {
       /^\$ consul kv get -detailed user\/config\/connections\n(.|\n)* {2}Value +5$/m,
       /^ {2}greeter-127-41-0-101-8080 is registered and passes its check$/m,
     ];
-    let at = 0;
-    for (const pattern of shown) {
-      const found = pattern.exec(text().slice(at));
-      ok(found, `${String(pattern)} is not in the right place of:\n${text()}`);
-      at += found.index;
+    let offset = 0;
+    for (const pattern of expectedOutput) {
+      const found = pattern.exec(getOutput().slice(offset));
+      ok(found, `${String(pattern)} is missing or out of order in:\n${getOutput()}`);
+      offset += found.index;
     }
+
     const token = readFileSync(join(directory, "management-token"), "utf8");
-    ok(!text().includes(token));
+    ok(!getOutput().includes(token));
     equal(statSync(join(directory, "header")).mode & 0o777, 0o600);
-    equal(left().length, 0);
+    equal(findOrphans().length, 0);
   });
 
-  it("stops everything on Ctrl-C, and says so by its exit status", async () => {
-    const { child, text } = tour("--yes", "--prefix", "127.41.0", "--dir", directory);
-    while (!text().includes("3. The leader fails")) await once(child.stdout as NodeJS.ReadableStream, "data");
+  it("stops all processes on Ctrl-C, and exits with 130", async () => {
+    const { child, getOutput } = startTour("--yes", "--prefix", "127.41.0", "--dir", directory);
+    while (!getOutput().includes("3. The leader fails")) await once(child.stdout as NodeJS.ReadableStream, "data");
     child.kill("SIGINT");
     const [code] = (await once(child, "exit")) as [number];
-    equal(code, 130, text());
-    equal(left().length, 0);
+    equal(code, 130, getOutput());
+    equal(findOrphans().length, 0);
   });
 
-  it("explains itself, and refuses what it does not know", async () => {
-    const help = tour("--help");
+  it("prints help, and rejects an unknown option", async () => {
+    const help = startTour("--help");
     await once(help.child, "exit");
-    match(help.text(), /^npm run tour \[-- OPTION…\]/);
-    const wrong = tour("--fast");
-    const [code] = (await once(wrong.child, "exit")) as [number];
+    match(help.getOutput(), /^Usage: npm run tour \[options\]/);
+
+    const invalid = startTour("--fast");
+    const [code] = (await once(invalid.child, "exit")) as [number];
     equal(code, 2);
-    match(wrong.text(), /^tour: there is no option --fast/m);
+    match(invalid.getOutput(), /^tour: unknown option '--fast'/m);
   });
 });

@@ -18,14 +18,14 @@ import { runCommand } from "../support/run-command";
 const config = loopbackConfig("127.67.0");
 const server = "127.67.0.11";
 
-/** The part of the library `ws` that the played cloud uses. */
+/** The part of the `ws` API that the fake Cloud Assistant uses. */
 interface SocketServer {
-  on(event: "connection", listener: (socket: PlayedSocket) => void): void;
+  on(event: "connection", listener: (socket: SessionSocket) => void): void;
   on(event: "listening", listener: () => void): void;
   address(): AddressInfo;
   close(): void;
 }
-interface PlayedSocket {
+interface SessionSocket {
   on(event: "message", listener: (data: Buffer) => void): void;
   on(event: "close", listener: () => void): void;
   send(data: Buffer): void;
@@ -33,52 +33,61 @@ interface PlayedSocket {
 }
 const { WebSocketServer } = require("ws") as { WebSocketServer: new (options: object) => SocketServer };
 
-/** Cloud Assistant's relay and a machine's agent: what comes before the agent has reached the port is dropped. */
-async function playSessions(address: string, port: number) {
+/** Fakes the Cloud Assistant relay and instance agent. Data sent before the agent connects to the port is dropped. */
+async function startFakeCloudAssistant(address: string, port: number) {
   const sockets = new WebSocketServer({ host: "127.0.0.1", port: 0 });
-  const ended: number[] = [];
+  const closedSessions: number[] = [];
   sockets.on("connection", (socket) => {
     let sequence = 0;
     let target: ReturnType<typeof connect> | undefined;
     setTimeout(() => {
-      const reached = connect({ host: address, port }, () => (target = reached));
-      reached.on("data", (data) => {
-        for (let at = 0; at < data.length; at += 2048) {
-          socket.send(encodeFrame(1, sequence++, data.subarray(at, at + 2048)));
+      const connection = connect({ host: address, port }, () => (target = connection));
+      connection.on("data", (data) => {
+        for (let offset = 0; offset < data.length; offset += 2048) {
+          socket.send(encodeFrame(1, sequence++, data.subarray(offset, offset + 2048)));
         }
       });
-      reached.on("error", () => socket.close());
-      socket.on("close", () => reached.destroy());
+      connection.on("error", () => socket.close());
+      socket.on("close", () => connection.destroy());
     }, 100);
     socket.on("message", (data) => {
       const { kind = -1, payload = Buffer.alloc(0) } = decodeFrame(data) ?? {};
-      ok(payload.length <= 2048, "a message that the cloud refuses");
+      ok(payload.length <= 2048, "Cloud Assistant would reject a message of this size");
       if (kind === 0) target?.write(payload);
-      if (kind === 3) ended.push(sequence);
+      if (kind === 3) closedSessions.push(sequence);
     });
   });
   await new Promise<void>((resolve) => sockets.on("listening", resolve));
-  return { url: `ws://127.0.0.1:${sockets.address().port}/`, ended, stop: () => sockets.close() };
+  return { url: `ws://127.0.0.1:${sockets.address().port}/`, closedSessions, stop: () => sockets.close() };
 }
 
-/** kubectl, as far as a port is forwarded: to the plain HTTP of one server. */
-const kubectl = `#!${process.execPath}
+/** Implements only `kubectl port-forward`, to the HTTP port of one server. */
+const fakeKubectl = `#!${process.execPath}
 const { connect, createServer } = require("net");
 const args = process.argv.slice(2);
-if (args.at(-1) !== ":8500" || !args.includes("--context=played")) { console.error("error: " + args.join(" ")); process.exit(1); }
-if (args.includes("pod/consul-server-0")) { console.error("error: pod consul-server-0 is not running"); process.exit(1); }
-const forward = createServer((socket) => socket.pipe(connect(8500, "${server}").on("error", () => socket.destroy())).pipe(socket));
+if (args.at(-1) !== ":8500" || !args.includes("--context=fake")) {
+  console.error("error: " + args.join(" "));
+  process.exit(1);
+}
+if (args.includes("pod/consul-server-0")) {
+  console.error("error: pod consul-server-0 is not running");
+  process.exit(1);
+}
+const forward = createServer((socket) => {
+  const upstream = connect(8500, "${server}").on("error", () => socket.destroy());
+  socket.pipe(upstream).pipe(socket);
+});
 forward.listen(0, "127.0.0.1", () => console.log("Forwarding from 127.0.0.1:" + forward.address().port + " -> 8500"));
 `;
 
-function ask(url: string, headers: Record<string, string> = {}): Promise<{ status: number; text: string }> {
+function httpGet(url: string, headers: Record<string, string> = {}): Promise<{ status: number; text: string }> {
   return new Promise((resolve, reject) => {
-    const asked = request(url, { headers }, (answer) => {
+    const outgoing = request(url, { headers }, (response) => {
       let text = "";
-      answer.on("data", (data: Buffer) => (text += data.toString()));
-      answer.on("end", () => resolve({ status: answer.statusCode ?? 0, text }));
+      response.on("data", (data: Buffer) => (text += data.toString()));
+      response.on("end", () => resolve({ status: response.statusCode ?? 0, text }));
     });
-    asked.on("error", reject).end();
+    outgoing.on("error", reject).end();
   });
 }
 
@@ -87,109 +96,119 @@ describe("npm run ui", function () {
   const directory = mkdtempSync(join(tmpdir(), "ui-"));
   const dir = join(directory, "run");
   const options = ["--dir", dir, ...Object.entries(config).flatMap(([key, value]) => ["--config", `${key}=${value}`])];
-  const path = process.env.PATH;
+  const originalPath = process.env.PATH;
   let cluster: Cluster;
   let stack: Stack;
 
   before(async function () {
-    this.timeout(1_800_000); // the first build of Consul
+    this.timeout(1_800_000); // Consul may have to be built first
     cluster = await startCluster({ dir, config }, logToStderr);
     stack = await readStack("local", { dir, config });
-    writeFileSync(join(directory, "kubectl"), kubectl);
+    writeFileSync(join(directory, "kubectl"), fakeKubectl);
     chmodSync(join(directory, "kubectl"), 0o755);
   });
   after(async () => {
-    process.env.PATH = path;
+    process.env.PATH = originalPath;
     await (cluster as Cluster | undefined)?.stop();
     rmSync(directory, { recursive: true, force: true });
   });
 
-  /** Asks for the page and for what only a token may see, by the ways to a stack. */
-  async function opens(settings: object, more: UiRouteOptions = {}, own = stack): Promise<string> {
-    const other = { ...own, settings: { ...own.settings, ...settings } } as Stack;
-    const [first, ...others] = await findUiRoutes(other, more, () => undefined);
+  /**
+   * Starts the proxy for a stack with these settings, and checks the UI page and an endpoint that requires a token.
+   * @returns the description of the route that the proxy used
+   */
+  async function verifyProxy(settings: object, routeOptions: UiRouteOptions = {}, base = stack): Promise<string> {
+    const modified = { ...base, settings: { ...base.settings, ...settings } } as Stack;
+    const [first, ...others] = await findUiRoutes(modified, routeOptions, () => undefined);
     ok(first);
+
     const proxy = await startProxy([first, ...others], 0);
     try {
-      const page = await ask(proxy.url);
+      const page = await httpGet(proxy.url);
       equal(page.status, 200, page.text);
       match(page.text, /<title>Consul/);
       const acl = new URL("/v1/acl/tokens", proxy.url).href;
-      equal((await ask(acl)).status, 403);
-      equal((await ask(acl, { "x-consul-token": cluster.managementToken })).status, 200);
+      equal((await httpGet(acl)).status, 403);
+      equal((await httpGet(acl, { "x-consul-token": cluster.managementToken })).status, 200);
       return proxy.getCurrentRoute().description;
     } finally {
       proxy.close();
     }
   }
 
-  it("shows the page of a cluster of this machine until Ctrl-C, and prints no token", async () => {
-    const child = spawn(process.execPath, ["local/task.js", "operate/ui", "local", ...options, "--json"], {
+  it("serves the UI of a local cluster until Ctrl-C, and prints no token", async () => {
+    const child = spawn(process.execPath, ["cli/bin.js", "ui", "local", ...options, "--json"], {
       cwd: programDir,
     });
-    let said = "";
-    child.stderr.on("data", (data: Buffer) => (said += data.toString()));
+    let stderr = "";
+    child.stderr.on("data", (data: Buffer) => (stderr += data.toString()));
     const line = await new Promise<string>((resolve, reject) => {
       child.stdout.on("data", (data: Buffer) => resolve(data.toString()));
-      child.once("close", () => reject(new Error(said)));
+      child.once("close", () => reject(new Error(stderr)));
     });
+
     const { url, token } = JSON.parse(line) as Record<string, string>;
-    ok(!`${line}${said}`.includes(cluster.managementToken));
+    ok(!`${line}${stderr}`.includes(cluster.managementToken));
     match(token ?? "", /^cat '.*management-token'$/);
+
     const page = url ?? "";
-    match((await ask(page)).text, /<title>Consul/);
-    equal((await ask(page, { host: "evil.example.com" })).status, 403);
-    equal((await ask(page, { origin: "http://evil.example.com" })).status, 403);
-    const ended = new Promise((resolve) => child.once("close", resolve));
+    match((await httpGet(page)).text, /<title>Consul/);
+    equal((await httpGet(page, { host: "evil.example.com" })).status, 403);
+    equal((await httpGet(page, { origin: "http://evil.example.com" })).status, 403);
+
+    const exited = new Promise((resolve) => child.once("close", resolve));
     child.kill("SIGINT");
-    equal(await ended, 0);
-    await rejects(ask(page), /ECONNREFUSED/);
+    equal(await exited, 0);
+    await rejects(httpGet(page), /ECONNREFUSED/);
   });
 
-  it("goes through Cloud Assistant where no machine is reached, with TLS to the server itself", async () => {
-    const played = await playSessions(server, 8501);
+  it("connects through Cloud Assistant if no instance is reachable, with end-to-end TLS", async () => {
+    const cloudAssistant = await startFakeCloudAssistant(server, 8501);
     const nodes = ["consul-1", "consul-2"].map((name, i) => ({ name, address: i === 0 ? "127.67.0.98" : server }));
-    const machines = nodes.map(({ name }, i) => ({ id: `i-${i}`, name, status: i === 0 ? "Stopped" : "Running" }));
-    const asked: unknown[] = [];
-    // The address of the machine that runs is this machine's own: it counts as one that is not reached.
+    const instances = nodes.map(({ name }, i) => ({ id: `i-${i}`, name, status: i === 0 ? "Stopped" : "Running" }));
+    const sessionRequests: unknown[] = [];
+
+    // The running instance has a loopback address, so forceCloudAssistant has to simulate that it is unreachable.
     const settings = { servers: { platform: "ecs", nodes, vpcId: "vpc-1" } };
-    const about = await opens(settings, {
-      cloud: { machines: () => Promise.resolve(machines), run: () => Promise.reject(new Error("nothing is run")) },
-      startSession: (...args) => (asked.push(args), Promise.resolve(played.url)),
+    const route = await verifyProxy(settings, {
+      cloud: { machines: () => Promise.resolve(instances), run: () => Promise.reject(new Error("unexpected command")) },
+      startSession: (...args) => (sessionRequests.push(args), Promise.resolve(cloudAssistant.url)),
       forceCloudAssistant: true,
     });
-    equal(about, "consul-2, through Cloud Assistant");
-    equal(JSON.stringify(asked[0]), JSON.stringify(["i-1", server, 8501]));
-    played.stop();
+
+    equal(route, "consul-2, through Cloud Assistant");
+    equal(JSON.stringify(sessionRequests[0]), JSON.stringify(["i-1", server, 8501]));
+    cloudAssistant.stop();
   });
 
-  it("goes through kubectl to servers in a cluster, to the next pod where one does not run", async () => {
-    process.env.PATH = [directory, path].join(delimiter);
-    const cluster = { namespace: "consul", context: "played" };
-    const about = await opens({ servers: { platform: "kubernetes", count: 3 }, cluster });
-    equal(about, "consul-server-1, through kubectl");
+  it("connects to Kubernetes servers through kubectl, and skips a pod that is not running", async () => {
+    process.env.PATH = [directory, originalPath].join(delimiter);
+    const cluster = { namespace: "consul", context: "fake" };
+    const route = await verifyProxy({ servers: { platform: "kubernetes", count: 3 }, cluster });
+    equal(route, "consul-server-1, through kubectl");
   });
 
-  it("goes straight to existing servers, with TLS to the name that their certificates have", async () => {
+  it("connects directly to existing servers, and verifies the server name in their certificates", async () => {
     const settings = { servers: { platform: "existing", addresses: ["127.67.0.98", server] } };
-    equal(await opens(settings), `${server}:8501`);
+    equal(await verifyProxy(settings), `${server}:8501`);
     const plain = { ...stack, outputs: { ...stack.outputs, caCertificate: "" } };
-    equal(await opens(settings, {}, plain), `${server}:8500`);
+    equal(await verifyProxy(settings, {}, plain), `${server}:8500`);
   });
 
-  it("says what is wrong in one line", async () => {
+  it("reports usage errors, and exits with 2", async () => {
     const run = async (...args: string[]) => {
-      let said = "";
+      let stderr = "";
       const status = await runCommand(
         createUiCommand({}, () => Promise.resolve()),
         args,
         () => undefined,
-        (text) => (said += text),
+        (text) => (stderr += text),
       );
-      return `${status} ${said}`;
+      return `${status} ${stderr}`;
     };
-    match(await run(), /^2 ui: one stack is needed, such as: npm run ui -- prod\n$/);
-    match(await run("local", ...options, "--port", "web"), /^2 ui: --port web: a port is wanted/);
-    match(await run("local", ...options, "--port", "99999"), /^2 ui: --port 99999: a port is wanted/);
+
+    match(await run(), /^2 ui: no stack selected\. Pass --stack NAME, or run `pulumi stack select NAME`\n$/);
+    match(await run("local", ...options, "--port", "web"), /^2 ui: .*--port.* 'web' is invalid\. Expected a port/);
+    match(await run("local", ...options, "--port", "99999"), /^2 ui: .*--port.* '99999' is invalid\. Expected a port/);
   });
 });

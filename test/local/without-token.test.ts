@@ -7,8 +7,8 @@ import { getStatus } from "../../cli/commands/status/status";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { anonymousAccessor } from "../../lib/consul/acl";
 
-// An application that has no token, registered at the agent of its node, before and after the end of a migration. The
-// way there from a hand-made cluster is in migration.test.ts.
+// An application without a token registers with its node's agent, during and after a migration. migration.test.ts
+// covers the migration from a legacy cluster itself.
 
 describe("a request without a token", function () {
   this.timeout(300_000);
@@ -26,30 +26,33 @@ describe("a request without a token", function () {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  const withoutToken = () => cluster.api("agent-1", null);
-  const register = () => withoutToken().put("agent/service/register", { Name: "billing", Port: 8081 });
-  const instances = async () => (await cluster.api("server-1").get<unknown[]>("catalog/service/billing")).length;
+  const anonymousApi = () => cluster.api("agent-1", null);
+  const register = () => anonymousApi().put("agent/service/register", { Name: "billing", Port: 8081 });
+  const countInstances = async () => (await cluster.api("server-1").get<unknown[]>("catalog/service/billing")).length;
 
-  it("may do during a migration what the old cluster allows, its own instances taken away", async () => {
+  it("keeps the legacy cluster's permissions during a migration, including deregistration", async () => {
     const api = cluster.api("server-1");
     await api.put("acl/policy", { Name: "open", Rules: 'service_prefix "" { policy = "write" }' });
     await api.put(`acl/token/${anonymousAccessor}`, { Policies: [{ Name: "open" }] });
-    await cluster.waitFor("nothing can be registered", register);
-    await cluster.waitFor("billing is not found", async () => deepEqual(await instances(), 1));
+    await cluster.waitFor("the registration is denied", register);
+    await cluster.waitFor("billing is not in the catalog", async () => deepEqual(await countInstances(), 1));
+
     await cluster.applyAcl();
     const { ok, toDo, agents } = await getStatus("local", { dir, config });
-    match(toDo.join(), /^without a token of their own: billing\. Give each one by consul:apps/);
+    match(toDo.join(), /^services without an ACL token: billing\. Add each to consul:apps/);
     deepEqual([ok, "abandoned" in agents && agents.abandoned], [true, []]);
-    // Agents go by what they were told of a token for 30 s.
+
+    // Agents cache a token's permissions for 30 s.
     await sleep(31_000);
-    await withoutToken().put("agent/service/deregister/billing");
-    await cluster.waitFor("billing is still found", async () => deepEqual(await instances(), 0));
+    await anonymousApi().put("agent/service/deregister/billing");
+    await cluster.waitFor("billing is still in the catalog", async () => deepEqual(await countInstances(), 0));
   });
 
-  it("finds services after the migration, and registers none", async () => {
+  it("can discover services after the migration, but cannot register any", async () => {
     await cluster.update({ "consul:migration": undefined });
     await cluster.applyAcl();
-    await cluster.waitFor("a registration is still taken", () => rejects(register(), /403/));
-    await withoutToken().get("health/service/consul");
+
+    await cluster.waitFor("registrations are still accepted", () => rejects(register(), /403/));
+    await anonymousApi().get("health/service/consul");
   });
 });

@@ -5,12 +5,12 @@ import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { buildTool } from "../../hack/tools/build";
 
-/** The workflows on GitHub before actionlint, which knows their syntax, contexts, and what each action takes. */
-describe("the workflows on GitHub, by actionlint", function () {
+/** actionlint checks the workflow syntax, expression contexts, and the inputs of each action. */
+describe("actionlint on the GitHub Actions workflows", function () {
   this.timeout("10m");
   const directory = join(programDir, ".github/workflows");
   let actionlint: string;
-  /** Without shellcheck and pyflakes, so that the result is the same wherever these are missing. */
+  /** Disables shellcheck and pyflakes, so that the result does not depend on whether they are installed. */
   const lint = (file: string, text: string) =>
     spawnSync(actionlint, ["-no-color", "-shellcheck=", "-pyflakes=", "-stdin-filename", join(directory, file), "-"], {
       cwd: programDir,
@@ -23,18 +23,18 @@ describe("the workflows on GitHub, by actionlint", function () {
   });
 
   for (const file of readdirSync(directory)) {
-    it(`have nothing wrong in ${file}`, () => {
+    it(`finds no problem in ${file}`, () => {
       const { status, stdout, stderr } = lint(file, readFileSync(join(directory, file), "utf8"));
       equal(stdout + stderr, "");
       equal(status, 0);
     });
   }
 
-  const broken: [what: string, file: string, from: string, to: string, said: RegExp][] = [
-    ["a job that waits for nobody", "deploy.yml", "needs: dev", "needs: devel", /job "staging" needs job "devel"/],
-    ["an input that is missing", "deploy.yml", "stack: prod\n", "stak: prod\n", /input "stack" is required/],
+  const mutations: [defect: string, file: string, from: string, to: string, expectedError: RegExp][] = [
+    ["a dependency on an unknown job", "deploy.yml", "needs: dev", "needs: devel", /job "staging" needs job "devel"/],
+    ["a missing input", "deploy.yml", "stack: prod\n", "stak: prod\n", /input "stack" is required/],
     [
-      "a context that is not there",
+      "an undefined context property",
       "preview.yml",
       "matrix.stack }}",
       "matrix.stak }}",
@@ -48,12 +48,12 @@ describe("the workflows on GitHub, by actionlint", function () {
       /unexpected key "timeout-minute"/,
     ],
   ];
-  for (const [what, file, from, to, said] of broken) {
-    it(`would be refused with ${what}`, () => {
+  for (const [defect, file, from, to, expectedError] of mutations) {
+    it(`detects ${defect}`, () => {
       const text = readFileSync(join(directory, file), "utf8");
-      const spoilt = text.replace(from, to);
-      notEqual(spoilt, text);
-      match(lint(file, spoilt).stdout, said);
+      const mutated = text.replace(from, to);
+      notEqual(mutated, text);
+      match(lint(file, mutated).stdout, expectedError);
     });
   }
 });

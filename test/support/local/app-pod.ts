@@ -4,16 +4,16 @@ import { request } from "http";
 import { EnvVar } from "../../../components/kubernetes/app-access";
 import { buildAppAccess } from "../../../components/kubernetes/app-environment";
 
-// Applications as pods have them, as processes: on a node, with an address of their own, and started again when they end.
+// Simulates application pods with local processes. Each has a node and its own address, and is restarted if it exits.
 
-/** An application as consul:apps makes it. @returns its environment, as a pod spec has it */
-export const environmentOf = (name: string) =>
+/** Returns the `env` of a pod spec, as consul:apps generates it for an application. */
+export const buildAppEnv = (name: string) =>
   buildAppAccess({ namespace: "shop", secretName: `${name}-consul-token`, key: "token", accessorId: "" }).environment;
 
-/** What the kubelet makes of a container's environment, with this token in the Secret that it names. */
-export function podEnvironment(
+/** Resolves a container's `env` as the kubelet does. Every Secret reference resolves to `token`. */
+export function resolvePodEnv(
   { node, pod, token }: { node: string; pod: string; token: string },
-  variables: readonly EnvVar[] = environmentOf("app"),
+  variables: readonly EnvVar[] = buildAppEnv("app"),
 ): Record<string, string> {
   const fields: Record<string, string> = { "status.hostIP": node, "status.podIP": pod };
   const expanded: Record<string, string> = {};
@@ -29,24 +29,28 @@ export function podEnvironment(
   return expanded;
 }
 
-/** One answer over a connection of its own, as a caller gets it who has just looked the address up. @throws where there is none */
-export async function get(address: string, path: string, port = 8080): Promise<{ status: number; body: string }> {
-  const call = request({ host: address, port, path, agent: false, timeout: 10_000 });
-  call.on("timeout", () => call.destroy(new Error(`${address}${path}: no answer within 10 s`))).end();
-  const [answer] = (await once(call, "response")) as [import("http").IncomingMessage];
+/**
+ * Sends a GET request over a new connection, like a client that has just resolved the address.
+ * @throws if there is no response
+ */
+export async function httpGet(address: string, path: string, port = 8080): Promise<{ status: number; body: string }> {
+  const outgoing = request({ host: address, port, path, agent: false, timeout: 10_000 });
+  outgoing.on("timeout", () => outgoing.destroy(new Error(`${address}${path}: no response within 10 s`))).end();
+
+  const [response] = (await once(outgoing, "response")) as [import("http").IncomingMessage];
   let body = "";
-  for await (const chunk of answer) body += String(chunk);
-  return { status: answer.statusCode ?? 0, body };
+  for await (const chunk of response) body += String(chunk);
+  return { status: response.statusCode ?? 0, body };
 }
 
-/** A container that is started again whenever it ends by itself: at once, then after 10 s, 20 s, as a kubelet does. */
+/** A container that is restarted when it exits, with the kubelet's backoff: immediately, then after 10 s, 20 s, ... */
 export class Pod {
   logs = "";
-  /** How often it was started. */
+  /** How many times the container has started. */
   starts = 0;
   private child: ChildProcess | undefined;
   private stopping = false;
-  private again: NodeJS.Timeout | undefined;
+  private restartTimer: NodeJS.Timeout | undefined;
 
   constructor(
     private readonly command: readonly string[],
@@ -63,18 +67,20 @@ export class Pod {
     });
     this.child = child;
     this.starts++;
+
     for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (this.logs += String(text)));
     child.once("error", (error) => (this.logs += error.message));
     child.once("exit", () => {
       if (this.stopping) return;
-      this.again = setTimeout(() => this.start(), this.starts === 1 ? 0 : 10_000 * 2 ** (this.starts - 2));
+      this.restartTimer = setTimeout(() => this.start(), this.starts === 1 ? 0 : 10_000 * 2 ** (this.starts - 2));
     });
   }
 
-  /** Ends it for good. @returns its exit status, or the signal that ended it */
+  /** Stops the container without restarting it. @returns its exit code, or the signal that killed it */
   async end(signal: NodeJS.Signals): Promise<number | string | null> {
     this.stopping = true;
-    clearTimeout(this.again);
+    clearTimeout(this.restartTimer);
+
     const { child } = this;
     if (!child) return null;
     if (child.exitCode === null && child.signalCode === null) {
@@ -89,3 +95,7 @@ export class Pod {
     return this.child?.exitCode === null && this.child.signalCode === null;
   }
 }
+
+export { buildAppEnv as environmentOf }; // ALIAS
+export { resolvePodEnv as podEnvironment }; // ALIAS
+export { httpGet as get }; // ALIAS

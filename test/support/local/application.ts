@@ -4,24 +4,24 @@ import { formatErrorWithCause } from "../../../hack/harness/load";
 import { ports } from "../../../lib/consul/config";
 import { ask } from "./dns-client";
 
-/** Seconds after which an instance that says nothing more is to be gone from discovery. */
-const ttl = 10;
+/** An instance that stops updating its check drops out of discovery after this long. */
+const ttlSeconds = 10;
 
 /**
- * An application as its agent sees one, all the time: it registers, renews its check, reads and writes keys, and finds
- * its own service over HTTP and DNS.
+ * A simulated application that continuously registers, updates its TTL check, reads and writes keys, and looks up its
+ * own service over HTTP and DNS.
  */
 export class Application {
-  /** What was refused for want of a right; each with the time. */
+  /** Requests that ACLs denied, with timestamps. */
   readonly refused: string[] = [];
-  /** Lookups over DNS that found nothing. */
+  /** DNS lookups that returned no instance. */
   readonly missed: string[] = [];
-  /** Requests that failed otherwise, as while there is no leader. */
+  /** Requests that failed for other reasons, such as a missing leader. */
   readonly failed: string[] = [];
-  /** Writes that Consul has acknowledged: key to value. */
+  /** The value of each write that Consul acknowledged, by key. */
   readonly written = new Map<string, string>();
   requests = 0;
-  /** Its agent is being replaced: what fails meanwhile is expected. */
+  /** Set while its agent is being replaced. Failures during that time are expected and not recorded. */
   resting = false;
   private stopped = false;
   private readonly loops: Promise<void>[];
@@ -29,80 +29,91 @@ export class Application {
 
   constructor(
     readonly name: string,
-    /** Address of the agent, or of the server, that it talks to. */
+    /** The address of the agent or server that it connects to. */
     readonly address: string,
     token?: string,
   ) {
     this.api = new Api(`http://${address}:${ports.http}`, token);
     const id = `${name}-${address}`;
-    const check = { TTL: `${ttl}s`, Status: "passing" };
+    const check = { TTL: `${ttlSeconds}s`, Status: "passing" };
     const register = () => this.api.put("agent/service/register", { ID: id, Name: name, Port: 8080, Check: check });
-    let turn = 0;
+
+    let sequence = 0;
     this.loops = [
-      this.every(5000, "register", register),
-      this.every(1000, "renew", () => this.api.put(`agent/check/pass/service:${id}`)),
-      this.every(200, "read", () => this.api.get("kv/user/config/connections?raw")),
-      this.every(200, "write", async () => {
-        const key = `${name}/${address}/${++turn}`;
-        await this.api.put(`kv/${key}`, String(turn));
-        this.written.set(key, String(turn));
+      this.repeat(5000, "register", register),
+      this.repeat(1000, "renew", () => this.api.put(`agent/check/pass/service:${id}`)),
+      this.repeat(200, "read", () => this.api.get("kv/user/config/connections?raw")),
+      this.repeat(200, "write", async () => {
+        const key = `${name}/${address}/${++sequence}`;
+        await this.api.put(`kv/${key}`, String(sequence));
+        this.written.set(key, String(sequence));
       }),
-      this.every(200, "find", () => this.api.get(`health/service/${name}?passing`)),
-      this.every(200, "find, stale", () => this.api.get(`catalog/service/${name}?stale`)),
-      this.every(100, "DNS", async () => {
+      this.repeat(200, "find", () => this.api.get(`health/service/${name}?passing`)),
+      this.repeat(200, "find, stale", () => this.api.get(`catalog/service/${name}?stale`)),
+      this.repeat(100, "DNS", async () => {
         const { answers } = await ask({ address, port: ports.dns }, `${name}.service.consul`);
         if (answers.length === 0) throw new Error("no instance");
       }),
     ];
   }
 
-  private async every(milliseconds: number, what: string, attempt: () => Promise<unknown>): Promise<void> {
-    const began = Date.now();
+  private async repeat(intervalMs: number, operation: string, attempt: () => Promise<unknown>): Promise<void> {
+    const startedAt = Date.now();
     let succeeded = false;
-    /** Since when every attempt is refused. A server that has just restarted knows no token for a moment. */
-    let since = Infinity;
+    // Only a lasting denial counts, because a server that has just restarted briefly cannot resolve any token.
+    let deniedSince = Infinity;
+
     while (!this.stopped) {
-      const rested = this.resting;
+      const agentWasRestarting = this.resting;
       const error = await attempt().then(
         () => undefined,
         (problem: unknown) => problem,
       );
       const now = Date.now();
-      // Right after the first registration nobody knows of it.
-      const early = now < began + (succeeded ? 5000 : 60_000);
+
+      // The first registration takes a moment to propagate.
+      const isWarmingUp = now < startedAt + (succeeded ? 5000 : 60_000);
       succeeded ||= error === undefined;
-      if (error === undefined || rested || this.resting || early) since = Infinity;
-      else {
+      const failureExpected = agentWasRestarting || this.resting || isWarmingUp;
+
+      if (error === undefined || failureExpected) {
+        deniedSince = Infinity;
+      } else {
         const denied = error instanceof ApiError && /ACL|Permission denied/.test(error.body);
-        since = denied ? Math.min(since, now) : Infinity;
-        const line = `${new Date().toISOString().slice(11, 23)} ${this.name} at ${this.address}: ${what}: ${formatErrorWithCause(error)}`;
-        (now - since > 2000 ? this.refused : what === "DNS" ? this.missed : this.failed).push(line);
+        deniedSince = denied ? Math.min(deniedSince, now) : Infinity;
+
+        const time = new Date().toISOString().slice(11, 23);
+        const line = `${time} ${this.name} at ${this.address}: ${operation}: ${formatErrorWithCause(error)}`;
+        if (now - deniedSince > 2000) this.refused.push(line);
+        else if (operation === "DNS") this.missed.push(line);
+        else this.failed.push(line);
       }
+
       this.requests += 1;
-      await sleep(milliseconds);
+      await sleep(intervalMs);
     }
   }
 
-  /** Ends as a process that is killed: nothing is deregistered. */
+  /** Stops without deregistering, like a killed process. */
   async kill(): Promise<void> {
     this.stopped = true;
     await Promise.all(this.loops);
   }
 
-  /** Ends as a process that is told to: its instance is deregistered. */
+  /** Shuts down gracefully and deregisters its instance. */
   async end(): Promise<void> {
     await this.kill();
     await this.api.put(`agent/service/deregister/${this.name}-${this.address}`);
   }
 
-  /** Writes that were acknowledged and are not there. */
+  /** Returns the keys of acknowledged writes that are missing or have a different value. */
   async lost(api: Api): Promise<string[]> {
     // The writer is still running. A write that is acknowledged during the read may be missing from its result.
     const acknowledged = [...this.written];
 
     const prefix = `${this.name}/${this.address}/`;
     const entries = await api.get<{ Key: string; Value: string }[]>(`kv/${prefix}?recurse&consistent`);
-    const there = new Map(entries.map(({ Key, Value }) => [Key, Buffer.from(Value, "base64").toString()]));
-    return acknowledged.flatMap(([key, value]) => (there.get(key) === value ? [] : [key]));
+    const stored = new Map(entries.map(({ Key, Value }) => [Key, Buffer.from(Value, "base64").toString()]));
+    return acknowledged.flatMap(([key, value]) => (stored.get(key) === value ? [] : [key]));
   }
 }

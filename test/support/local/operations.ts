@@ -11,112 +11,121 @@ import { eventually } from "../../../hack/harness/health";
 import { LoadGenerator, lookUpWithRetry } from "../../../hack/harness/load";
 import { SimulatedRollout } from "../../../hack/harness/simulated-rollout";
 
-/** Clients that write, each one key after another. */
-const writers = 4;
-/** Seconds in which a write is acknowledged where its client tries again. An election takes a few. */
-const patience = 60;
+/** Concurrent writers. Each writes one key at a time. */
+const writerCount = 4;
+/** How long a writer retries until its write is acknowledged. A leader election takes a few seconds. */
+const writeTimeoutSeconds = 60;
 
-/** Clients that write and look up through the agents all the time, each at an agent that is not being restarted. */
-class Load {
+/** Continuous writes and service lookups through the agents. Skips the agent that is being restarted. */
+class Workload {
   private readonly resolver = new Resolver();
   private readonly acknowledged = new Map<string, string>();
-  private readonly times: number[] = [];
-  /** Requests over HTTP that were under way at a server when it stopped, and were sent again: more on a busy machine. */
-  private readonly again = { writes: 0, lookups: 0 };
-  private readonly began = Date.now();
-  private ending = false;
-  private readonly writes: Promise<PromiseSettledResult<void>[]>;
-  private readonly streams: Record<"lookups" | "dns", LoadGenerator>;
+  private readonly acknowledgedAt: number[] = [];
+  /** HTTP requests that were in flight when a server stopped, and were retried. A busy host has more of them. */
+  private readonly retried = { writes: 0, lookups: 0 };
+  private readonly startedAt = Date.now();
+  private stopping = false;
+  private readonly writers: Promise<PromiseSettledResult<void>[]>;
+  private readonly httpLookups: LoadGenerator;
+  private readonly dnsLookups: LoadGenerator;
 
   constructor(
     private readonly cluster: Cluster,
     private readonly rollout: SimulatedRollout,
   ) {
-    this.writes = Promise.allSettled(Array.from({ length: writers }, (_, writer) => this.write(writer)));
-    this.streams = {
-      lookups: new LoadGenerator(50, (turn) => this.find(turn)),
-      dns: new LoadGenerator(50, async (turn) => {
-        const address = cluster.node(this.agent(turn)).address;
-        notEqual((await this.resolver.addresses(address, "web.service.consul")).length, 0, "the name is not there");
-      }),
-    };
+    this.writers = Promise.allSettled(Array.from({ length: writerCount }, (_, writer) => this.runWriter(writer)));
+    this.httpLookups = new LoadGenerator(50, (sequence) => this.lookUpOverHttp(sequence));
+    this.dnsLookups = new LoadGenerator(50, (sequence) => this.lookUpOverDns(sequence));
   }
 
-  private agent(turn: number): string {
-    const running = this.cluster.runningNodes.filter(
-      ({ role, name }) => role === "agent" && name !== this.rollout.restartingAgent,
+  /**
+   * Stops the workload.
+   * @returns a one-line summary of what the clients observed
+   * @throws if a lookup failed, a write timed out, or an acknowledged write is lost
+   */
+  async stop(): Promise<string> {
+    this.stopping = true;
+    const writerResults = await this.writers;
+    const http = await this.httpLookups.stop();
+    const dns = await this.dnsLookups.stop();
+    this.resolver.close();
+
+    deepEqual([http.failed, http.error, dns.failed, dns.error], [0, "", 0, ""], "some lookups failed");
+    for (const result of writerResults) {
+      if (result.status === "rejected") throw result.reason;
+    }
+    await this.assertNoWriteLost();
+
+    const gapMs = Math.max(...this.acknowledgedAt.map((time, i) => time - (this.acknowledgedAt[i - 1] ?? time)));
+    return (
+      `${this.acknowledged.size} writes, ${this.retried.writes} retried, longest gap ${(gapMs / 1000).toFixed(2)} s; ` +
+      `${http.total} HTTP and ${dns.total} DNS lookups, none failed, ${this.retried.lookups} retried`
     );
-    const agents = running.map(({ name }) => name);
-    return agents[turn % agents.length] ?? "";
   }
 
-  private async write(writer: number): Promise<void> {
-    for (let turn = writer; !this.ending; turn += writers) {
-      const key = `operations/${this.began}/${turn}`;
-      let tries = 0;
-      const put = () => this.cluster.api(this.agent(turn + tries++)).put(`kv/${key}`, String(turn));
-      equal(await eventually(`${key} is not acknowledged`, put, patience), true);
-      this.acknowledged.set(key, String(turn));
-      this.times.push(Date.now());
-      if (tries > 1) this.again.writes += 1;
+  private pickAgent(sequence: number): string {
+    const agents = this.cluster.runningNodes
+      .filter(({ role, name }) => role === "agent" && name !== this.rollout.restartingAgent)
+      .map(({ name }) => name);
+    return agents[sequence % agents.length] ?? "";
+  }
+
+  private async runWriter(writer: number): Promise<void> {
+    for (let sequence = writer; !this.stopping; sequence += writerCount) {
+      const key = `operations/${this.startedAt}/${sequence}`;
+      let attempts = 0;
+      const put = () => this.cluster.api(this.pickAgent(sequence + attempts++)).put(`kv/${key}`, String(sequence));
+      equal(await eventually(`the write of ${key} was not acknowledged`, put, writeTimeoutSeconds), true);
+
+      this.acknowledged.set(key, String(sequence));
+      this.acknowledgedAt.push(Date.now());
+      if (attempts > 1) this.retried.writes += 1;
       await sleep(100);
     }
   }
 
-  private async find(turn: number): Promise<void> {
-    const ask = () => this.cluster.api(this.agent(turn), null).get<object[]>("health/service/web?passing");
-    if ((await lookUpWithRetry(ask)) > 1) this.again.lookups += 1;
+  private async lookUpOverHttp(sequence: number): Promise<void> {
+    const query = () => this.cluster.api(this.pickAgent(sequence), null).get<object[]>("health/service/web?passing");
+    if ((await lookUpWithRetry(query)) > 1) this.retried.lookups += 1;
   }
 
-  /**
-   * Ends it.
-   * @returns one line of what clients saw
-   * @throws where a lookup failed, or a write was not acknowledged in time, or was and is not there
-   */
-  async end(): Promise<string> {
-    this.ending = true;
-    const { lookups, dns } = this.streams;
-    const [written, found, resolved] = [await this.writes, await lookups.stop(), await dns.stop()];
-    this.resolver.close();
-    deepEqual([found.failed, found.error, resolved.failed, resolved.error], [0, "", 0, ""], "lookups that failed");
-    for (const one of written) if (one.status === "rejected") throw one.reason;
-    type Entry = { Key: string; Value: string };
-    const kept = await this.cluster
-      .api(await this.cluster.waitForLeader())
-      .get<Entry[]>(`kv/operations/${this.began}?recurse`);
-    const values = new Map(kept.map(({ Key, Value }) => [Key, Buffer.from(Value, "base64").toString()]));
-    for (const [key, value] of this.acknowledged) equal(values.get(key), value, `${key} was acknowledged and is lost`);
-    const gap = Math.max(...this.times.map((time, i) => time - (this.times[i - 1] ?? time)));
-    return [
-      `${this.acknowledged.size} writes kept, ${this.again.writes} tried again, longest gap ${(gap / 1000).toFixed(2)} s`,
-      `${found.total} lookups over HTTP and ${resolved.total} over DNS, none failed, ${this.again.lookups} asked again`,
-    ].join("; ");
+  private async lookUpOverDns(sequence: number): Promise<void> {
+    const { address } = this.cluster.node(this.pickAgent(sequence));
+    notEqual((await this.resolver.addresses(address, "web.service.consul")).length, 0, "the name has no records");
+  }
+
+  private async assertNoWriteLost(): Promise<void> {
+    const leader = this.cluster.api(await this.cluster.waitForLeader());
+    const entries = await leader.get<{ Key: string; Value: string }[]>(`kv/operations/${this.startedAt}?recurse`);
+    const stored = new Map(entries.map(({ Key, Value }) => [Key, Buffer.from(Value, "base64").toString()]));
+
+    for (const [key, value] of this.acknowledged) equal(stored.get(key), value, `${key} was acknowledged but is lost`);
   }
 }
 
-/** A cluster of three servers and three agents that is changed under load: one for each file of tests. */
-export class Operations {
+/** A cluster of three servers and three agents that is updated under load. Each test file starts its own. */
+export class OperationsFixture {
   readonly rollout: SimulatedRollout;
 
   private constructor(
     readonly cluster: Cluster,
-    /** Nodes that ended by themselves, with the reason. */
+    /** One message for each node that exited without being stopped. */
     readonly crashes: string[],
-    /** What people see: progress and warnings. */
-    readonly said: string[],
-    private readonly undo: readonly (() => unknown)[],
+    /** The progress messages and warnings that `pulumi up` would show. */
+    readonly messages: string[],
+    private readonly cleanups: readonly (() => unknown)[],
   ) {
     this.rollout = new SimulatedRollout(cluster);
   }
 
   /**
-   * Starts a cluster that has a service at two of its agents.
-   * @param prefix three numbers of its addresses
+   * Starts a cluster and registers the service `web` with two of its agents.
+   * @param prefix the first three octets of its loopback addresses
    */
   static async start(
     prefix: string,
     { config = {}, ...options }: Pick<ClusterOptions, "config" | "binary" | "now"> = {},
-  ): Promise<Operations> {
+  ): Promise<OperationsFixture> {
     const dir = mkdtempSync(join(tmpdir(), "operations-"));
     const crashes: string[] = [];
     const onCrash = (reason: string) => void crashes.push(reason);
@@ -124,40 +133,44 @@ export class Operations {
       { dir: join(dir, "run"), config: { ...loopbackConfig(prefix), ...config }, onCrash, ...options },
       logToStderr,
     );
+
     for (const [i, name] of ["agent-1", "agent-2"].entries()) {
       await cluster.api(name).put("agent/service/register", { ID: `web-${i}`, Name: "web", Port: 80 });
     }
-    await cluster.waitFor("the service is not there", async () => {
+    await cluster.waitFor("the service is not in the catalog", async () => {
       equal((await cluster.api("agent-3").get<object[]>("health/service/web?passing")).length, 2);
     });
+
     const { info, warn } = pulumi.log;
-    const said: string[] = [];
-    const say = (line: string) => Promise.resolve(void said.push(line));
-    Object.assign(pulumi.log, { info: say, warn: say });
-    return new Operations(cluster, crashes, said, [
+    const messages: string[] = [];
+    const record = (message: string) => Promise.resolve(void messages.push(message));
+    Object.assign(pulumi.log, { info: record, warn: record });
+
+    return new OperationsFixture(cluster, crashes, messages, [
       () => Object.assign(pulumi.log, { info, warn }),
       () => cluster.stop(),
       () => rmSync(dir, { recursive: true }),
     ]);
   }
 
-  /** @throws where a node ended by itself */
-  async end(): Promise<void> {
-    for (const step of this.undo) await step();
-    deepEqual(this.crashes, [], "nodes that ended by themselves");
+  /** @throws if a node crashed */
+  async stop(): Promise<void> {
+    for (const cleanup of this.cleanups) await cleanup();
+    deepEqual(this.crashes, [], "some nodes crashed");
   }
 
-  /** Applies changed settings under load, and says what it was like. */
-  async under(change: Record<string, string>, beforeEach?: (node: string) => Promise<void>): Promise<void> {
-    const load = new Load(this.cluster, this.rollout);
-    const began = Date.now();
+  /** Rolls out changed settings under load, and prints what the clients observed. */
+  async upUnderLoad(change: Record<string, string>, beforeEachNode?: (node: string) => Promise<void>): Promise<void> {
+    const workload = new Workload(this.cluster, this.rollout);
+    const startedAt = Date.now();
     try {
-      await this.rollout.up(change, beforeEach);
+      await this.rollout.up(change, beforeEachNode);
     } catch (error) {
-      await load.end();
+      await workload.stop();
       throw error;
     }
-    const seen = await load.end();
-    console.log(`      ${((Date.now() - began) / 1000).toFixed(0)} s; ${seen}`);
+
+    const summary = await workload.stop();
+    console.log(`      ${((Date.now() - startedAt) / 1000).toFixed(0)} s; ${summary}`);
   }
 }

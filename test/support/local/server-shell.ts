@@ -25,8 +25,8 @@ export async function runInServerShell(
   const args = ["--norc", "-e", "-o", "pipefail", "-c", `${defineConsul}\n${localScript}`];
   const shell = promisify(execFile)("bash", args, { env, cwd, timeout: 120_000 });
 
-  const typed = script.includes("read -rs") ? `${cluster.managementToken}\n` : undefined;
-  shell.child.stdin?.end(typed);
+  const promptInput = script.includes("read -rs") ? `${cluster.managementToken}\n` : undefined;
+  shell.child.stdin?.end(promptInput);
 
   return (await shell).stdout.trim();
 }

@@ -6,7 +6,11 @@ import { Cluster } from "../../../cli/local-cluster/supervisor";
 import { ports } from "../../../lib/consul/config";
 import { readScript } from "../../../lib/consul/scripts";
 
-/** Runs snapshot.sh as the timer of one server does. @returns what it said @throws with what it said, where it fails */
+/**
+ * Runs snapshot.sh as the systemd timer of a server does.
+ * @returns its standard output
+ * @throws if it fails, with its standard error in the message
+ */
 export async function takeSnapshot(
   cluster: Cluster,
   server: string,
@@ -19,11 +23,13 @@ export async function takeSnapshot(
   try {
     symlinkSync(cluster.consul, join(bin, "consul"));
   } catch {
-    // It is there already.
+    // An earlier call created the link.
   }
-  // Side by side, as on a machine.
+
+  // The scripts must be in the same directory, as on an instance.
   writeFileSync(join(bin, "snapshot.sh"), readScript("snapshots/snapshot.sh"));
   writeFileSync(join(bin, "oss-put.sh"), readScript("snapshots/oss-put.sh"));
+
   const { address } = cluster.node(server);
   const { stdout } = await promisify(execFile)(
     "sh",
