@@ -5,7 +5,7 @@ import { programDir } from "../../cli/project/paths";
 import { slugifyHeading } from "../../hack/site/links";
 import { commandsOf } from "./documents";
 
-/** A command of the manual, with the credentials that a reader has when reaching it. */
+/** A command from the docs, with the credentials that a reader has set up by that point. */
 export interface RunbookCommand {
   readonly document: string;
   readonly heading: string;
@@ -21,7 +21,7 @@ const setsToken = (command: string): boolean => command.includes("export CONSUL_
 /** Matches a fenced block, inline code, or a link to a heading of the same page. */
 const element = /^ *```[\s\S]*?^ *```|`(?<code>[^`]+)`|\]\(#(?<anchor>[^)]+)\)/gm;
 
-/** The commands of a page in reading order. Readers follow links to sections, so each section starts without a token. */
+/** Lists a page's commands in order. Readers follow links to sections, so each section starts without a token. */
 export function readRunbook(document: string): RunbookCommand[] {
   const sections = readFileSync(join(programDir, document), "utf8").split(/^##+ /m);
   const setupByAnchor = new Map<string, string>();
@@ -53,14 +53,14 @@ export function readRunbook(document: string): RunbookCommand[] {
   return commands;
 }
 
-/** The first command in a section that contains `text`. */
+/** Finds the first command in a section that contains `text`. */
 export function findCommand(document: string, heading: string, text: string): RunbookCommand {
   const found = readRunbook(document).find((each) => each.heading === heading && each.command.includes(text));
   ok(found, `${document}, "${heading}" has no command with "${text}"`);
   return found;
 }
 
-/** What the reader pastes into a new shell. */
+/** Returns the script that a reader would paste into a new shell. */
 export function toScript({ tokenSetup, command }: Pick<RunbookCommand, "tokenSetup" | "command">): string {
   return `${tokenSetup}\n${command}`;
 }

@@ -1,7 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, match, notEqual, ok, rejects } from "assert/strict";
 import { readFileSync } from "fs";
-import { stackConfig } from "../../cli/project/stack-file";
 import { Tags } from "../../components/ecs/instance-diff";
 import { applyUserData, renderInstanceCommand } from "../../lib/consul/commands";
 import { decompressUserData } from "../../lib/consul/instance/boothook";
@@ -11,45 +10,46 @@ import { edit } from "../support/program/edit";
 import { createNetwork, Machine, Network } from "../support/system/machine";
 import { MachineCloud } from "../support/system/machine-cloud";
 import { mirrorAddress } from "../support/system/machine-services";
-import { machinesOrSkip } from "../support/system/machines-available";
+import { requireMachines } from "../support/system/machines-available";
 import {
-  acceptingProviders,
-  DescribedServer,
-  describeProd,
-  gateOf,
-  idOf,
-  resigned,
-  testedProd,
-  updateAll,
+  createMockProviders,
+  createRollout,
+  deriveDiskId,
+  getProdConfig,
+  getProdVswitches,
+  recomputeDigest,
+  RenderedServer,
+  renderProd,
+  updateServers,
+  withManagementToken,
 } from "../support/system/prod-servers";
-import { newerThan, relabelled } from "../support/system/versions";
+import { patchVersion, pickNewerVersion } from "../support/system/versions";
 
-// Changes of the servers of Pulumi.prod.yaml while their machines run: the gate of `pulumi up` asks and changes machines
-// that were booted by cloud-init, as it does through Cloud Assistant.
+// In-place updates of the servers of Pulumi.prod.yaml. The rollout of `pulumi up` probes and updates machines that were
+// booted by cloud-init, as it does through Cloud Assistant.
 
-const asManager = "CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token";
-
-/** Writes a key all the time, and asks a server for the leader; prints the longest time without an answer of each. */
-const observer = `
+/** Continuously writes keys and polls each server. Prints the longest write gap and each server's longest outage. */
+const observerScript = `
 import json, ssl, sys, threading, time, urllib.request
 import os
 servers = sys.argv[1].split(",")
 token = open("/etc/consul.management-token").read().strip()
 gap, writes = 0.0, 0
-def going():
+def is_running():
     return not os.path.exists("/run/observer.stop")
 down = dict((s, 0.0) for s in servers)
 def context():
     return ssl.create_default_context(cafile="/etc/consul.d/ca.pem")
-def ask(server, path, data=None):
-    request = urllib.request.Request("https://%s:8501/v1/%s" % (server, path), data=data, method="PUT" if data else "GET")
+def send(server, path, data=None):
+    url = "https://%s:8501/v1/%s" % (server, path)
+    request = urllib.request.Request(url, data=data, method="PUT" if data else "GET")
     request.add_header("X-Consul-Token", token)
     return urllib.request.urlopen(request, timeout=5, context=context()).read().decode()
 def watch(server):
     last = time.time()
-    while going():
+    while is_running():
         try:
-            ask(server, "agent/self")
+            send(server, "agent/self")
             last = time.time()
         except Exception:
             pass
@@ -58,10 +58,10 @@ def watch(server):
 for server in servers:
     threading.Thread(target=watch, args=(server,), daemon=True).start()
 last = time.time()
-while going():
+while is_running():
     for server in servers:
         try:
-            ask(server, "kv/load/%d" % writes, b"x")
+            send(server, "kv/load/%d" % writes, b"x")
             gap, last, writes = max(gap, time.time() - last), time.time(), writes + 1
             break
         except Exception:
@@ -70,308 +70,337 @@ while going():
 print(json.dumps({"gap": round(gap, 2), "writes": writes, "down": dict((s, round(d, 2)) for s, d in down.items())}))
 `;
 
-describe("changes of servers whose machines run", function () {
+describe("in-place updates of running servers", function () {
   this.timeout("6m");
   const version = testedVersion;
-  const newer = newerThan(version);
+  const newer = pickNewerVersion(version);
   const settings = { "consul:downloadMirror": `http://${mirrorAddress}/consul` };
-  const providers = acceptingProviders();
-  let net: Network;
+  const providers = createMockProviders();
+  let network: Network;
   let machines: Machine[];
-  let one: Machine;
-  let two: Machine;
+  let server1: Machine;
+  let server2: Machine;
   let cloud: MachineCloud;
-  /** Tags that were committed. */
-  let committed: Record<string, Tags> = {};
-  const said: string[] = [];
+  /** The tags in Pulumi's state, by server. */
+  let committedTags: Record<string, Tags> = {};
   const { info, warn } = pulumi.log;
-  const say = (line: string) => Promise.resolve(void said.push(line));
+  const ignore = () => Promise.resolve();
 
-  let trust: Readonly<Record<string, string>> = {};
-  /** The zips' checksums by version: without one the settings refuse a mirror over http. */
-  const sums: Record<string, string> = {};
+  let outputs: Readonly<Record<string, string>> = {};
+  /** The checksum of each version's zip. The settings reject an http mirror without one. */
+  const checksums: Record<string, string> = {};
 
-  async function describeAll(changed: Readonly<Record<string, string>>) {
-    const sum = { "consul:downloadSha256": sums[changed["consul:version"] ?? version] ?? "" };
-    const described = await describeProd({ ...testedProd(), ...settings, ...sum, ...changed }, providers);
-    trust = described.outputs;
-    return described;
-  }
-  const describeServers = async (changed: Readonly<Record<string, string>>): Promise<DescribedServer[]> =>
-    (await describeAll(changed)).servers;
-
-  /** `pulumi up`: the hook of each server and then its tags, one after another; the check at the end. */
-  async function up(changed: Readonly<Record<string, string>>, gateChange: object = {}): Promise<number> {
-    const began = Date.now();
-    const described = await describeAll(changed);
-    const gate = gateOf(cloud, described, { waitMinutes: 2, skip: [], ...gateChange }, 500);
-    await updateAll(gate, described.servers, committed);
-    return (Date.now() - began) / 1000;
+  async function render(overrides: Readonly<Record<string, string>>) {
+    const checksum = { "consul:downloadSha256": checksums[overrides["consul:version"] ?? version] ?? "" };
+    const stack = await renderProd({ ...getProdConfig(), ...settings, ...checksum, ...overrides }, providers);
+    outputs = stack.outputs;
+    return stack;
   }
 
-  /** Prints what clients on the second machine see meanwhile. How long a write waits is a figure of this machine. */
-  async function observed(act: () => Promise<number>): Promise<void> {
+  async function renderServers(overrides: Readonly<Record<string, string>>): Promise<readonly RenderedServer[]> {
+    return (await render(overrides)).servers;
+  }
+
+  /** Simulates `pulumi up`. @returns the duration in seconds */
+  async function up(overrides: Readonly<Record<string, string>>): Promise<number> {
+    const startedAt = Date.now();
+    const stack = await render(overrides);
+    const rollout = createRollout(cloud, stack, { waitMinutes: 2, skip: [] }, 500);
+    await updateServers(rollout, stack.servers, committedTags);
+    return (Date.now() - startedAt) / 1000;
+  }
+
+  /** Prints the availability that a client on the second machine sees during `action`. Depends on the host's speed. */
+  async function measureAvailability(action: () => Promise<number>): Promise<void> {
     const servers = machines.map(({ address }) => address).join(",");
-    await two.run("cat >/run/observer.py; rm -f /run/observer.stop", { input: observer });
-    const running = two.run(`python3 /run/observer.py ${servers}`, { timeout: 300 });
+    await server2.run("cat >/run/observer.py; rm -f /run/observer.stop", { input: observerScript });
+    const running = server2.run(`python3 /run/observer.py ${servers}`, { timeout: 300 });
     running.catch(() => undefined);
     await new Promise((resolve) => setTimeout(resolve, 1500));
-    const seconds = await act().finally(() => two.run("sleep 1; touch /run/observer.stop"));
-    console.log(`      ${seconds.toFixed(0)} s; ${(await running).trim()}; ${cloud.log.join(", ")}`);
+
+    const seconds = await action().finally(() => server2.run("sleep 1; touch /run/observer.stop"));
+    console.log(`      ${seconds.toFixed(0)} s; ${(await running).trim()}; ${cloud.calls.join(", ")}`);
   }
 
-  const boots = () =>
+  const readBootIds = () =>
     Promise.all(
       machines.map((machine) =>
         machine.run("cat /proc/sys/kernel/random/boot_id /proc/1/stat | awk '{ print $1, $22 }'"),
       ),
     );
-  const pids = () => Promise.all(machines.map((machine) => machine.run("systemctl show -P MainPID consul.service")));
-  /** What Consul says that it runs with. */
-  const runs = async (machine: Machine) => {
-    const self = await machine.run(`${asManager} curl -sSf -K - http://127.0.0.1:8500/v1/agent/self`, {
-      input: `header = "X-Consul-Token: ${trust.managementToken ?? ""}"\n`,
+  const readPids = () =>
+    Promise.all(machines.map((machine) => machine.run("systemctl show -P MainPID consul.service")));
+  /** Returns the configuration that the running Consul reports. */
+  const readRuntimeConfig = async (machine: Machine) => {
+    const self = await machine.run(`${withManagementToken} curl -sSf -K - http://127.0.0.1:8500/v1/agent/self`, {
+      input: `header = "X-Consul-Token: ${outputs.managementToken ?? ""}"\n`,
     });
-    interface Runs {
+    interface RuntimeConfig {
       readonly Logging: { readonly LogLevel: string };
       readonly DNSServiceTTL: Readonly<Record<string, string>>;
       readonly GossipLANGossipNodes: number;
     }
-    return (JSON.parse(self) as { DebugConfig: Runs }).DebugConfig;
+    return (JSON.parse(self) as { DebugConfig: RuntimeConfig }).DebugConfig;
   };
-  const look = "quorum.sh i-consul-1 i-consul-2 i-consul-3";
-  /** What an `up` asks where nothing is to be done. */
-  const asked = [look.replace("quorum.sh", "certificate.sh"), look];
-  /** What the gate asks besides where a look finds something. A renewal of certificates asks one machine at a time. */
-  const dates = "certificate.sh i-consul-1 i-consul-2 i-consul-3";
-  const level = async (machine: Machine) => (await runs(machine)).Logging.LogLevel;
+  const readLogLevel = async (machine: Machine) => (await readRuntimeConfig(machine)).Logging.LogLevel;
+
+  const quorumProbe = "quorum.sh i-consul-1 i-consul-2 i-consul-3";
+  /** Reads the certificate dates. A certificate renewal looks different: it targets one machine at a time. */
+  const certificateProbe = "certificate.sh i-consul-1 i-consul-2 i-consul-3";
+  /** The only calls of an `up` that has nothing to change, sorted. */
+  const noOpCalls = [certificateProbe, quorumProbe];
 
   before(async function () {
     this.timeout("30m");
-    await machinesOrSkip(this);
-    Object.assign(pulumi.log, { info: say, warn: say });
+    await requireMachines(this);
+    Object.assign(pulumi.log, { info: ignore, warn: ignore });
+
     const consul = readFileSync(await testedConsul());
-    const given = JSON.parse(stackConfig("prod")["consul:servers"] ?? "{}") as { nodes: { vswitchCidr: string }[] };
-    net = await createNetwork({ vswitches: given.nodes.map(({ vswitchCidr }) => vswitchCidr) });
-    sums[version] = net.mirror.offer(version, consul);
-    sums[newer] = net.mirror.offer(newer, relabelled(consul, version, newer));
-    const described = await describeServers({});
+    network = await createNetwork({ vswitches: getProdVswitches() });
+    checksums[version] = network.mirror.publish(version, consul);
+    checksums[newer] = network.mirror.publish(newer, patchVersion(consul, version, newer));
+
+    const servers = await renderServers({});
     machines = [];
-    for (const { name, address, text } of described) {
-      const machine = await net.machine({ name, address, userData: text });
+    for (const { name, address, userData } of servers) {
+      const machine = await network.createMachine({ name, address, userData });
       machines.push(machine);
-      await machine.attach(await net.disk({ serial: idOf(`consul-${name}-data`), size: 512 }));
+      await machine.attach(await network.createDisk({ serial: deriveDiskId(`consul-${name}-data`), size: 512 }));
     }
-    [one, two] = machines as [Machine, Machine];
+    [server1, server2] = machines as [Machine, Machine];
     await Promise.all(machines.map((machine) => machine.boot()));
+
     cloud = new MachineCloud(machines);
-    committed = Object.fromEntries(described.map(({ name, tags }) => [name, tags]));
+    committedTags = Object.fromEntries(servers.map(({ name, tags }) => [name, tags]));
     await up({});
   });
   beforeEach(() => {
-    cloud.log.length = 0;
-    said.length = 0;
+    cloud.calls.length = 0;
   });
   after(async () => {
     Object.assign(pulumi.log, { info, warn });
-    await (net as Network | undefined)?.destroy();
+    await (network as Network | undefined)?.destroy();
   });
 
-  it("have nothing to do where nothing changed", async () => {
+  it("only probes the servers if nothing changed", async () => {
     await up({});
-    deepEqual([...new Set(cloud.log)].sort(), asked);
+    deepEqual([...new Set(cloud.calls)].sort(), noOpCalls);
   });
 
-  it("reload a log level: no process ends, nobody is asked", async () => {
-    const before = [await boots(), await pids()];
-    await observed(() => up({ "consul:logLevel": "debug" }));
-    deepEqual([await boots(), await pids()], before);
-    for (const machine of machines) equal(await level(machine), "debug");
-    ok(!cloud.log.some((call) => /install|hand-over|stop|reboot/.test(call)), cloud.log.join());
+  it("applies a log level by a reload, without a restart or a leadership transfer", async () => {
+    const before = [await readBootIds(), await readPids()];
+
+    await measureAvailability(() => up({ "consul:logLevel": "debug" }));
+
+    deepEqual([await readBootIds(), await readPids()], before);
+    for (const machine of machines) equal(await readLogLevel(machine), "debug");
+    ok(!cloud.calls.some((call) => /install|transfer-leadership|stop|reboot/.test(call)), cloud.calls.join());
   });
 
-  it("restart Consul for what takes a restart, one after another, and the machines run on", async () => {
-    const [before, processes] = [await boots(), await pids()];
-    await observed(() => up({ "consul:logLevel": "debug", "consul:raftMultiplier": "2" }));
-    deepEqual(await boots(), before);
-    for (const [i, pid] of (await pids()).entries()) notEqual(pid, processes[i]);
-    ok(!cloud.log.some((call) => /stop|reboot/.test(call)), cloud.log.join());
+  it("restarts Consul one server at a time if a setting requires it, without rebooting", async () => {
+    const [before, pids] = [await readBootIds(), await readPids()];
+
+    await measureAvailability(() => up({ "consul:logLevel": "debug", "consul:raftMultiplier": "2" }));
+
+    deepEqual(await readBootIds(), before);
+    for (const [i, pid] of (await readPids()).entries()) notEqual(pid, pids[i]);
+    ok(!cloud.calls.some((call) => /stop|reboot/.test(call)), cloud.calls.join());
     equal(
-      cloud.log.some((call) => call.startsWith("transfer-leadership.sh")),
+      cloud.calls.some((call) => call.startsWith("transfer-leadership.sh")),
       supportsLeadershipTransfer(version),
     );
   });
 
-  it("take more of Consul's configuration: by a reload, by restarts, and nothing that Consul refuses", async () => {
-    const more = (extraConfig: object) => {
-      const config = testedProd();
+  it("applies extraConfig by a reload or a restart, and rejects invalid values", async () => {
+    const withExtraConfig = (extraConfig: object) => {
+      const config = getProdConfig();
       edit(config, "servers", (servers) => Object.assign(servers, { extraConfig }));
       return { "consul:servers": config["consul:servers"] ?? "" };
     };
     await up({});
-    const [before, processes] = [await boots(), await pids()];
+    const [before, pids] = [await readBootIds(), await readPids()];
+
     const ttl = { dns_config: { service_ttl: { orders: "30s" } } };
-    cloud.log.length = 0;
-    await up(more(ttl));
-    deepEqual(await pids(), processes);
-    for (const machine of machines) deepEqual((await runs(machine)).DNSServiceTTL, { "*": "5s", orders: "30s" });
-    ok(!cloud.log.some((call) => call.startsWith("transfer-leadership.sh")), cloud.log.join());
+    cloud.calls.length = 0;
+    await up(withExtraConfig(ttl));
+    deepEqual(await readPids(), pids);
+    for (const machine of machines)
+      deepEqual((await readRuntimeConfig(machine)).DNSServiceTTL, { "*": "5s", orders: "30s" });
+    ok(!cloud.calls.some((call) => call.startsWith("transfer-leadership.sh")), cloud.calls.join());
 
-    await up(more({ ...ttl, gossip_lan: { gossip_nodes: 4 } }));
-    for (const [i, pid] of (await pids()).entries()) notEqual(pid, processes[i]);
-    for (const machine of machines) equal((await runs(machine)).GossipLANGossipNodes, 4);
+    await up(withExtraConfig({ ...ttl, gossip_lan: { gossip_nodes: 4 } }));
+    for (const [i, pid] of (await readPids()).entries()) notEqual(pid, pids[i]);
+    for (const machine of machines) equal((await readRuntimeConfig(machine)).GossipLANGossipNodes, 4);
 
-    const restarted = await pids();
-    const refused = up(more({ ...ttl, limits: { rpc_rate: "many" } }));
-    await rejects(refused, /consul-1 .*Consul refuses the new configuration, and the one before stays: .*rpc_rate/s);
-    deepEqual([await boots(), await pids()], [before, restarted]);
+    const restartedPids = await readPids();
+    const invalidUpdate = up(withExtraConfig({ ...ttl, limits: { rpc_rate: "many" } }));
+    await rejects(invalidUpdate, /consul-1 .*the new Consul configuration is invalid and was not applied: .*rpc_rate/s);
+    deepEqual([await readBootIds(), await readPids()], [before, restartedPids]);
     await up({});
   });
 
-  it("take a new version beside the one that runs, and go on where a mirror was not reached", async () => {
-    await net.mirror.setFault("unreachable");
-    const wanted = { "consul:version": newer };
-    const processes = await pids();
-    const shown = machines.map((machine) => machine.run("consul version | head -n 1"));
-    await rejects(up(wanted), /consul-1 \(i-consul-1\) is not updated: .*cannot fetch http.*consul:downloadMirror/);
-    deepEqual(await pids(), processes);
+  it("installs a new version next to the running one, and resumes after a mirror outage", async () => {
+    await network.mirror.setFault("unreachable");
+    const desired = { "consul:version": newer };
+    const pids = await readPids();
+    const versionsBefore = machines.map((machine) => machine.run("consul version | head -n 1"));
+
+    await rejects(up(desired), /failed to update consul-1 \(i-consul-1\): .*cannot fetch http.*consul:downloadMirror/);
+    deepEqual(await readPids(), pids);
     deepEqual(
       await Promise.all(machines.map((machine) => machine.run("consul version | head -n 1"))),
-      await Promise.all(shown),
+      await Promise.all(versionsBefore),
     );
-    ok(!cloud.log.some((call) => call.startsWith("store")), "something points to a version that cannot be had");
-    await net.mirror.setFault("none");
-    cloud.log.length = 0;
-    const before = await boots();
-    await observed(() => up(wanted));
-    deepEqual(await boots(), before);
-    const builds = await one.run(`${asManager} consul members | awk 'NR > 1 { print $5 }' | sort -u`);
+    ok(!cloud.calls.some((call) => call.startsWith("store")), "stored user data for a version that is not installed");
+
+    await network.mirror.setFault("none");
+    cloud.calls.length = 0;
+    const before = await readBootIds();
+    await measureAvailability(() => up(desired));
+
+    deepEqual(await readBootIds(), before);
+    const builds = await server1.run(`${withManagementToken} consul members | awk 'NR > 1 { print $5 }' | sort -u`);
     equal(builds, `${newer}\n`);
   });
 
-  const now = { "consul:version": newer };
+  const upgraded = { "consul:version": newer };
 
-  it("have a configuration that Consul refuses refused, and keep the one before, also through a boot", async () => {
-    const processes = await pids();
-    // No setting leads here; a release of this program that gets one wrong would.
-    const described = await describeServers({ ...now, "consul:logLevel": "warn" });
-    const first = described[0] ?? { text: "", name: "", address: "", tags: {} };
-    const broken = decompressUserData(first.text).replace(
+  it("rejects an invalid configuration and keeps the previous one, even after a reboot", async () => {
+    const pids = await readPids();
+    // No setting can produce this, but a bug in a release of this program could.
+    const servers = await renderServers({ ...upgraded, "consul:logLevel": "warn" });
+    const broken = decompressUserData(servers[0]?.userData ?? "").replace(
       '"log_level": "warn"',
       '"log_level": "warn", "no_such_key": 1',
     );
-    const { digest, text } = resigned(broken);
-    one.setUserData(text);
-    const { code, stderr } = await one.exec("sh", {
+    const { digest, text } = recomputeDigest(broken);
+
+    server1.setUserData(text);
+    const { code, stderr } = await server1.exec("sh", {
       input: renderInstanceCommand(applyUserData(digest, "restart")),
       timeout: 120,
     });
+
     equal(code, 1);
-    match(stderr, /Consul refuses the new configuration, and the one before stays: .*no_such_key/);
-    deepEqual(await pids(), processes);
-    await one.shutdown();
-    await one.boot();
-    await one.until("systemctl is-active consul.service");
-    equal(await one.run("grep -c no_such_key /etc/consul.d/consul.json || true"), "0\n");
-    await up(now);
+    match(stderr, /the new Consul configuration is invalid and was not applied: .*no_such_key/);
+    deepEqual(await readPids(), pids);
+
+    await server1.shutdown();
+    await server1.boot();
+    await server1.waitUntil("systemctl is-active consul.service");
+    equal(await server1.run("grep -c no_such_key /etc/consul.d/consul.json || true"), "0\n");
+    await up(upgraded);
   });
 
-  it("start and end snapshots, and leave nothing of them behind", async () => {
-    const processes = await pids();
-    await up({ ...now, "consul:backups": '{"everyHours":6}' });
+  it("enables and disables snapshots without a restart, and removes their files", async () => {
+    const pids = await readPids();
+
+    await up({ ...upgraded, "consul:backups": '{"everyHours":6}' });
     for (const machine of machines) await machine.run("systemctl is-active consul-snapshot.timer");
-    await one.run("systemctl start consul-snapshot.service");
-    await up(now);
+    await server1.run("systemctl start consul-snapshot.service");
+
+    await up(upgraded);
     for (const machine of machines) {
       equal((await machine.exec("systemctl is-active consul-snapshot.timer")).stdout, "inactive\n");
       equal(await machine.run("find /etc/systemd /usr/local/lib/consul -name '*snapshot*'"), "");
     }
-    deepEqual(await pids(), processes);
+    deepEqual(await readPids(), pids);
   });
 
-  it("have what was applied after a reboot, and nothing to do then", async () => {
-    await up({ ...now, "consul:logLevel": "warn" });
-    await one.shutdown();
-    await one.boot();
-    await one.until("systemctl is-active consul.service");
-    cloud.log.length = 0;
-    await up({ ...now, "consul:logLevel": "warn" });
-    deepEqual([...new Set(cloud.log)].sort(), asked);
-    equal(await level(one), "warn");
+  it("keeps an applied change after a reboot, so the next `up` changes nothing", async () => {
+    await up({ ...upgraded, "consul:logLevel": "warn" });
+    await server1.shutdown();
+    await server1.boot();
+    await server1.waitUntil("systemctl is-active consul.service");
+    cloud.calls.length = 0;
+
+    await up({ ...upgraded, "consul:logLevel": "warn" });
+
+    deepEqual([...new Set(cloud.calls)].sort(), noOpCalls);
+    equal(await readLogLevel(server1), "warn");
   });
 
-  const stop = new Error("pulumi was killed");
+  const killed = new Error("pulumi was killed");
   const moments = ["before store", "after store", "after apply.sh"] as const;
   for (const moment of moments) {
     for (const rebooted of [false, true]) {
-      it(`finish what was begun, killed ${moment}${rebooted ? ", the machine rebooted since" : ""}`, async () => {
+      it(`resumes an \`up\` that was killed ${moment}${rebooted ? ", after a reboot" : ""}`, async () => {
         const [when, call] = moment.split(" ") as ["before" | "after", string];
-        const wanted = { ...now, "consul:logLevel": rebooted ? "warn" : "debug" };
-        await up({ ...now, "consul:logLevel": "info" });
-        cloud.interruption = (made, at) => {
-          if (at === when && made === `${call} i-consul-2`) throw stop;
+        const desired = { ...upgraded, "consul:logLevel": rebooted ? "warn" : "debug" };
+        await up({ ...upgraded, "consul:logLevel": "info" });
+
+        cloud.onCall = (currentCall, currentWhen) => {
+          if (currentWhen === when && currentCall === `${call} i-consul-2`) throw killed;
         };
-        await rejects(up(wanted), stop);
-        cloud.interruption = () => undefined;
+        await rejects(up(desired), killed);
+        cloud.onCall = () => undefined;
         if (rebooted) {
-          await two.shutdown();
-          await two.boot();
+          await server2.shutdown();
+          await server2.boot();
         }
-        await up(wanted);
+
+        await up(desired);
         for (const machine of machines) {
-          equal(await level(machine), wanted["consul:logLevel"]);
+          equal(await readLogLevel(machine), desired["consul:logLevel"]);
         }
-        cloud.log.length = 0;
-        await up(wanted);
-        // Right after a restart it may take more than one look until all is well.
+
+        cloud.calls.length = 0;
+        await up(desired);
+        // Right after a restart, it may take several probes until the cluster is healthy.
         deepEqual(
-          [...new Set(cloud.log)].filter((call) => call !== dates),
-          [look],
+          [...new Set(cloud.calls)].filter((call) => call !== certificateProbe),
+          [quorumProbe],
         );
       });
     }
   }
 
-  it("wait for a metadata service that is late by a minute", async () => {
-    cloud.metadataLate = { id: "i-consul-2", milliseconds: 60_000 };
-    const described = await describeServers(now);
-    ok(described.length === 3);
-    const seconds = await up({ ...now, "consul:logLevel": "error" });
-    cloud.metadataLate = undefined;
+  it("waits for a metadata service that lags by a minute", async () => {
+    cloud.metadataDelay = { id: "i-consul-2", milliseconds: 60_000 };
+    const servers = await renderServers(upgraded);
+    ok(servers.length === 3);
+
+    const seconds = await up({ ...upgraded, "consul:logLevel": "error" });
+    cloud.metadataDelay = undefined;
+
     ok(seconds > 60, String(seconds));
-    for (const machine of machines) equal(await level(machine), "error");
+    for (const machine of machines) equal(await readLogLevel(machine), "error");
   });
 
-  it("are brought to what they are to run by the next `up`, whatever somebody did to them", async () => {
-    // The tags say that all is well.
-    await two.run('sed -i \'s/"error"/"trace"/\' /etc/consul.d/consul.json && rm /run/consul.runs');
-    await up({ ...now, "consul:logLevel": "error" });
-    equal(await level(two), "error");
-    match(await two.run("cat /etc/consul.d/consul.json"), /"log_level": "error"/);
+  it("corrects drift on a server at the next `up`", async () => {
+    // The instance tags do not show this drift.
+    await server2.run('sed -i \'s/"error"/"trace"/\' /etc/consul.d/consul.json && rm /run/consul.runs');
+
+    await up({ ...upgraded, "consul:logLevel": "error" });
+
+    equal(await readLogLevel(server2), "error");
+    match(await server2.run("cat /etc/consul.d/consul.json"), /"log_level": "error"/);
   });
 
-  it("come over from release 0.1.0 by one `up`, gated, and no machine stops", async () => {
-    const described = await describeServers(now);
+  it("upgrades from release 0.1.0 in one gated `up`, without stopping a machine", async () => {
+    const servers = await renderServers(upgraded);
     for (const [i, machine] of machines.entries()) {
-      machine.setUserData(earlierUserData(decompressUserData(described[i]?.text ?? ""), newer));
+      machine.setUserData(toLegacyUserData(decompressUserData(servers[i]?.userData ?? ""), newer));
       await machine.run(
         "rm -rf /usr/local/lib/consul /usr/local/bin/consul /run/consul.runs /etc/systemd/system/consul*",
       );
       await machine.shutdown();
       await machine.boot();
-      await machine.until(`${asManager} consul operator raft list-peers | grep -c true | grep -q 3`, 120);
+      await machine.waitUntil(`${withManagementToken} consul operator raft list-peers | grep -c true | grep -q 3`, 120);
     }
-    committed = Object.fromEntries(
-      described.map(({ name, tags }) => [
+    committedTags = Object.fromEntries(
+      servers.map(({ name, tags }) => [
         name,
         Object.fromEntries(Object.entries(tags).filter(([tag]) => !/^consul-(config|start|files)$/.test(tag))),
       ]),
     );
-    const before = await boots();
-    cloud.log.length = 0;
-    await observed(() => up(now));
-    deepEqual(await boots(), before);
-    ok(!cloud.log.some((call) => /stop|reboot/.test(call)), cloud.log.join());
+    const before = await readBootIds();
+    cloud.calls.length = 0;
+
+    await measureAvailability(() => up(upgraded));
+
+    deepEqual(await readBootIds(), before);
+    ok(!cloud.calls.some((call) => /stop|reboot/.test(call)), cloud.calls.join());
     for (const machine of machines) {
       equal(await machine.run("readlink /usr/local/bin/consul"), `/usr/local/lib/consul/versions/${newer}/consul\n`);
       equal(await machine.run("systemctl show -P RestartPreventExitStatus consul.service"), "0\n");
@@ -379,13 +408,13 @@ describe("changes of servers whose machines run", function () {
   });
 });
 
-/** The user data that release 0.1.0 had for a server: other scripts, another unit, no mark of what runs. */
-function earlierUserData(text: string, version: string): string {
+/** Converts user data to that of release 0.1.0: other scripts, another unit, and no record of the running config. */
+function toLegacyUserData(text: string, version: string): string {
   const addedLater = ["/usr/local/lib/consul/mirror", "/etc/systemd/system/consul.service.d/leave.conf"];
   const files = [...text.matchAll(/^put (\S+) (\S+) (\S+) <<'END_OF_FILE'\n([^]*?)^END_OF_FILE$/gm)]
     .filter(([, path = ""]) => !addedLater.includes(path))
     .map(([whole, path = "", mode = "", group = "", content = ""]) => {
-      if (path.endsWith("install.sh")) return whole.replace(content, earlierInstall);
+      if (path.endsWith("install.sh")) return whole.replace(content, legacyInstallScript);
       if (!path.endsWith("consul.service")) return whole;
       const unit = content
         .replace(
@@ -420,8 +449,8 @@ systemctl start --no-block ${units}
 `;
 }
 
-/** As install.sh of release 0.1.0, without its checks: one binary, in one place. */
-const earlierInstall = `#!/bin/sh
+/** install.sh of release 0.1.0, without its checks. It installs a single binary at a fixed path. */
+const legacyInstallScript = `#!/bin/sh
 set -eu
 version=$1 mirror=$2 bin=/usr/local/bin/consul
 case $("$bin" version 2>/dev/null | head -n 1) in "Consul v$version") exit 0 ;; esac

@@ -12,39 +12,41 @@ import { releaseFiles, sha256 } from "../../cli/tools/release";
 import { testedConsul, testedVersion } from "../support/consul-binary";
 import { createNetwork, Machine, Network } from "../support/system/machine";
 import { mirrorAddress } from "../support/system/machine-services";
-import { machinesOrSkip } from "../support/system/machines-available";
-import { acceptingProviders, describeProd, testedProd } from "../support/system/prod-servers";
+import { requireMachines } from "../support/system/machines-available";
+import { createMockProviders, getProdConfig, getProdVswitches, renderProd } from "../support/system/prod-servers";
 
-// What `npm run mirror` leaves in a directory is what a machine installs, and nothing else is.
+// A machine installs the release that `npm run mirror` wrote to a directory, and rejects anything else.
 
-describe("a machine and a mirror of one's own", function () {
+describe("installing from a private mirror", function () {
   this.timeout("5m");
   const version = testedVersion;
   const arch = process.arch === "arm64" ? "arm64" : "amd64";
   const zipName = releaseFiles.zip(version, `linux_${arch}`);
-  let net: Network;
+  let network: Network;
   let machine: Machine;
   let directory: string;
-  let server: Server;
+  let upstream: Server;
   let key: SigningKey;
   let files: Record<string, Uint8Array>;
-  let sum: string;
+  let checksum: string;
 
-  const run = () => {
-    const from = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const runMirror = () => {
+    const from = `http://127.0.0.1:${(upstream.address() as AddressInfo).port}`;
     return mirror({ to: directory, from, arch, version }, () => undefined, key);
   };
-  const installed = `/usr/local/lib/consul/versions/${version}/consul`;
+  const binaryPath = `/usr/local/lib/consul/versions/${version}/consul`;
 
   before(async function () {
     this.timeout("30m");
-    await machinesOrSkip(this);
+    await requireMachines(this);
+
+    // A fake upstream with a signed release.
     directory = mkdtempSync(join(tmpdir(), "mirror-"));
     const consul = readFileSync(await testedConsul());
     const zip = zipSync({ consul }, { level: 0 });
     const sums = Buffer.from(`${sha256(zip)}  ${zipName}\n`);
     const { publicKey, privateKey } = await generateKey({
-      userIDs: [{ name: "A maker of releases" }],
+      userIDs: [{ name: "Release signer" }],
       format: "armored",
     });
     key = { armored: publicKey, fingerprint: (await readKey({ armoredKey: publicKey })).getFingerprint() };
@@ -59,52 +61,57 @@ describe("a machine and a mirror of one's own", function () {
       [releaseFiles.sums(version)]: sums,
       [releaseFiles.signature(version)]: signature,
     };
-    server = createServer(({ url = "" }, response) => response.end(files[url.replace(/^.*\//, "")]));
-    await new Promise<void>((done) => server.listen(0, "127.0.0.1", done));
+    upstream = createServer(({ url = "" }, response) => response.end(files[url.replace(/^.*\//, "")]));
+    await new Promise<void>((done) => upstream.listen(0, "127.0.0.1", done));
 
-    await run();
-    sum = sha256(zip);
-    const { nodes } = JSON.parse(testedProd()["consul:servers"] ?? "{}") as { nodes: { vswitchCidr: string }[] };
-    net = await createNetwork({ vswitches: nodes.map(({ vswitchCidr }) => vswitchCidr) });
-    net.mirror.offerDirectory(directory, version);
-    const settings = { "consul:downloadMirror": `http://${mirrorAddress}/consul`, "consul:downloadSha256": sum };
-    const { servers } = await describeProd({ ...testedProd(), ...settings }, acceptingProviders());
+    await runMirror();
+    checksum = sha256(zip);
+
+    network = await createNetwork({ vswitches: getProdVswitches() });
+    network.mirror.publishDirectory(directory, version);
+    const settings = { "consul:downloadMirror": `http://${mirrorAddress}/consul`, "consul:downloadSha256": checksum };
+    const { servers } = await renderProd({ ...getProdConfig(), ...settings }, createMockProviders());
     const [first] = servers;
     ok(first);
-    machine = await net.machine({ ...first, userData: first.text, disk: await net.disk({ ...first, size: 512 }) });
+    machine = await network.createMachine({ ...first, disk: await network.createDisk({ ...first, size: 512 }) });
   });
 
   after(async () => {
-    await (net as Network | undefined)?.destroy();
-    (server as Server | undefined)?.close().closeAllConnections();
+    await (network as Network | undefined)?.destroy();
+    (upstream as Server | undefined)?.close().closeAllConnections();
     if (directory) rmSync(directory, { recursive: true, force: true });
   });
 
-  it("is not given what has a wrong signature: the directory stays as it was", async () => {
-    const good = files[releaseFiles.sums(version)] ?? Buffer.of();
-    files[releaseFiles.sums(version)] = Buffer.concat([good, Buffer.from("\n")]);
-    await rejects(run(), /refused: .*no signature of HashiCorp's key .*; nothing was written/);
-    files[releaseFiles.sums(version)] = good;
-    ok(readFileSync(join(directory, version, releaseFiles.sums(version))).equals(good));
+  it("rejects a release with an invalid signature and leaves the mirror unchanged", async () => {
+    const signedSums = files[releaseFiles.sums(version)] ?? Buffer.of();
+    files[releaseFiles.sums(version)] = Buffer.concat([signedSums, Buffer.from("\n")]);
+
+    await rejects(runMirror(), /is not signed by HashiCorp's key .*\. Nothing was written/);
+
+    files[releaseFiles.sums(version)] = signedSums;
+    ok(readFileSync(join(directory, version, releaseFiles.sums(version))).equals(signedSums));
   });
 
-  it("refuses a zip that was replaced in the mirror, although the mirror's own checksums say otherwise", async () => {
-    const evil = zipSync({ consul: Buffer.from("#!/bin/sh\necho evil\n") }, { level: 0 });
-    const place = join(directory, version);
-    writeFileSync(join(place, zipName), evil);
-    writeFileSync(join(place, releaseFiles.sums(version)), `${sha256(evil)}  ${zipName}\n`);
-    net.mirror.offerDirectory(directory, version);
+  it("rejects a zip that was replaced in the mirror, even if the mirror's SHA256SUMS matches it", async () => {
+    const tamperedZip = zipSync({ consul: Buffer.from("#!/bin/sh\necho evil\n") }, { level: 0 });
+    const releaseDir = join(directory, version);
+    writeFileSync(join(releaseDir, zipName), tamperedZip);
+    writeFileSync(join(releaseDir, releaseFiles.sums(version)), `${sha256(tamperedZip)}  ${zipName}\n`);
+    network.mirror.publishDirectory(directory, version);
+
     await machine.boot({ wait: false });
-    await machine.until(
-      `journalctl -u consul.service --no-pager | grep "wrong checksum of .*${sha256(evil)}, wanted ${sum}"`,
+
+    await machine.waitUntil(
+      `journalctl -u consul.service --no-pager | grep "checksum mismatch for .*${sha256(tamperedZip)}, expected ${checksum}"`,
     );
-    equal((await machine.exec(`test -e ${installed}`)).code, 1);
+    equal((await machine.exec(`test -e ${binaryPath}`)).code, 1);
   });
 
-  it("installs what the command put there", async () => {
-    await run();
-    net.mirror.offerDirectory(directory, version);
-    await machine.until(`test -x ${installed}`, 120);
+  it("installs the release that the mirror command copied", async () => {
+    await runMirror();
+    network.mirror.publishDirectory(directory, version);
+
+    await machine.waitUntil(`test -x ${binaryPath}`, 120);
     match(await machine.run("consul version"), new RegExp(`^Consul v${version}\n`));
   });
 });

@@ -7,27 +7,27 @@ import { testedConsul, testedVersion } from "../support/consul-binary";
 import { findCommand, readRunbook, RunbookCommand, toScript } from "../support/runbook";
 import { createNetwork, Machine, Network } from "../support/system/machine";
 import { MachineCloud } from "../support/system/machine-cloud";
-import { machinesOrSkip } from "../support/system/machines-available";
+import { requireMachines } from "../support/system/machines-available";
 import {
-  acceptingProviders,
-  DescribedServer,
-  describeProd,
-  gateOf,
-  testedProd,
-  updateAll,
-  userDataOf,
+  createMockProviders,
+  createRollout,
+  getProdConfig,
+  RenderedServer,
+  renderProd,
+  toUserData,
+  updateServers,
 } from "../support/system/prod-servers";
 
 const page = "docs/migration.md";
-const oldAddresses = ["10.16.190.11", "10.16.190.12", "10.16.190.13"];
-const oldToken = "01d00000-0000-4000-8000-000000000001";
+const legacyAddresses = ["10.16.190.11", "10.16.190.12", "10.16.190.13"];
+const legacyToken = "01d00000-0000-4000-8000-000000000001";
 const gossipKey = Buffer.alloc(32, "k").toString("base64");
 const waitSeconds = 300;
 
-/** For setup and assertions only. Commands from the manual get their token as the manual describes. */
-const adminConsul = `CONSUL_HTTP_TOKEN=${oldToken} consul`;
+/** For setup and assertions only. Commands from the docs get their token as the docs describe. */
+const adminConsul = `CONSUL_HTTP_TOKEN=${legacyToken} consul`;
 
-const oldUnit = `[Service]
+const legacyUnit = `[Service]
 ExecStart=/usr/local/bin/consul agent -config-file=/etc/consul.json
 Restart=always
 
@@ -35,7 +35,7 @@ Restart=always
 WantedBy=multi-user.target
 `;
 
-async function startOldServer(network: Network, name: string, address: string): Promise<Machine> {
+async function startLegacyServer(network: Network, name: string, address: string): Promise<Machine> {
   const config = {
     server: true,
     bootstrap_expect: 3,
@@ -43,75 +43,81 @@ async function startOldServer(network: Network, name: string, address: string): 
     bind_addr: address,
     datacenter: "aly-consul",
     data_dir: "/var/lib/consul",
-    retry_join: oldAddresses,
+    retry_join: legacyAddresses,
     retry_interval: "1s",
     encrypt: gossipKey,
     disable_update_check: true,
-    acl: { enabled: true, default_policy: "deny", tokens: { initial_management: oldToken, agent: oldToken } },
+    acl: { enabled: true, default_policy: "deny", tokens: { initial_management: legacyToken, agent: legacyToken } },
   };
   const arch = process.arch === "arm64" ? "arm64" : "amd64";
   const release = `${network.mirror.url}/${testedVersion}/consul_${testedVersion}_linux_${arch}.zip`;
 
-  const machine = await network.machine({ name, address });
+  const machine = await network.createMachine({ name, address });
   await machine.boot();
-  await machine.until(`curl -fsS -o /tmp/consul.zip ${release}`, waitSeconds);
+  await machine.waitUntil(`curl -fsS -o /tmp/consul.zip ${release}`, waitSeconds);
   await machine.run("python3 -m zipfile -e /tmp/consul.zip /usr/local/bin && rm /tmp/consul.zip");
   await machine.run("cat >/etc/consul.json", { input: JSON.stringify(config) });
-  await machine.run("cat >/etc/systemd/system/consul.service", { input: oldUnit });
+  await machine.run("cat >/etc/systemd/system/consul.service", { input: legacyUnit });
   await machine.run("chmod +x /usr/local/bin/consul && systemctl enable --now consul");
 
   return machine;
 }
 
-/** Pastes a command into a new root shell, and enters the old token if prompted. */
+/** Pastes a command into a new root shell, and enters the legacy token if prompted. */
 function paste(machine: Machine, command: RunbookCommand): Promise<string> {
-  return machine.run(toScript(command), { input: `${oldToken}\n`, timeout: waitSeconds });
+  return machine.run(toScript(command), { input: `${legacyToken}\n`, timeout: waitSeconds });
 }
 
-async function unitProperty(machine: Machine, name: string): Promise<string> {
+async function getUnitProperty(machine: Machine, name: string): Promise<string> {
   return (await machine.run(`systemctl show --value --property=${name} consul`)).trim();
 }
 
 /** A unit that waits for an automatic restart is "activating", so this needs no fixed delay. */
 async function assertStaysStopped(machine: Machine): Promise<void> {
-  await machine.until("systemctl show --value --property=SubState consul | grep -E 'dead|auto-restart'", waitSeconds);
-  equal(await unitProperty(machine, "ActiveState"), "inactive", `${machine.name} is about to rejoin`);
+  await machine.waitUntil(
+    "systemctl show --value --property=SubState consul | grep -E 'dead|auto-restart'",
+    waitSeconds,
+  );
+  equal(await getUnitProperty(machine, "ActiveState"), "inactive", `${machine.name} is about to rejoin`);
 }
 
 describe("migration rollback under systemd", function () {
   this.timeout("15m");
 
-  const providers = acceptingProviders();
+  const providers = createMockProviders();
   const { info, warn } = pulumi.log;
   let network: Network | undefined;
   let config: Record<string, string>;
-  let servers: readonly DescribedServer[];
-  let oldServers: Machine[];
+  let servers: readonly RenderedServer[];
+  let legacyServers: Machine[];
   const newServers: Machine[] = [];
   let observer: Machine;
-  /** The new server that leaves while an old server is the leader. */
+  /** The new server that leaves while a legacy server is the leader. */
   let follower: Machine;
 
-  function machineNamed(name: string): Machine {
-    const machine = [...oldServers, ...newServers].find((each) => each.name === name);
+  function getMachine(name: string): Machine {
+    const machine = [...legacyServers, ...newServers].find((each) => each.name === name);
     ok(machine, `unknown server: ${name}`);
     return machine;
   }
 
   async function waitForVoters(count: number): Promise<void> {
     const check = `import json,sys; s=json.load(sys.stdin); sys.exit(not (s["Healthy"] and len(s["Voters"]) == ${count}))`;
-    await observer.until(`${adminConsul} operator autopilot state -format=json | python3 -c '${check}'`, waitSeconds);
+    await observer.waitUntil(
+      `${adminConsul} operator autopilot state -format=json | python3 -c '${check}'`,
+      waitSeconds,
+    );
   }
 
   async function findPeer(word: string): Promise<{ name: string; id: string }> {
-    const row = await observer.until(`${adminConsul} operator raft list-peers | grep -w ${word}`, waitSeconds);
+    const row = await observer.waitUntil(`${adminConsul} operator raft list-peers | grep -w ${word}`, waitSeconds);
     const [name = "", id = ""] = row.split(/\s+/);
     return { name, id };
   }
 
   async function electNewServer(): Promise<Machine> {
     for (;;) {
-      const leader = machineNamed((await findPeer("leader")).name);
+      const leader = getMachine((await findPeer("leader")).name);
       if (newServers.includes(leader)) return leader;
 
       if (supportsLeadershipTransfer(testedVersion)) {
@@ -131,33 +137,40 @@ describe("migration rollback under systemd", function () {
 
   before(async function () {
     this.timeout("40m"); // includes the first build of Consul
-    await machinesOrSkip(this);
+    await requireMachines(this);
     const ignore = (): Promise<void> => Promise.resolve();
     Object.assign(pulumi.log, { info: ignore, warn: ignore });
 
     const vpc = await createNetwork();
     network = vpc;
     config = {
-      ...testedProd(),
+      ...getProdConfig(),
       "consul:downloadMirror": vpc.mirror.url,
-      "consul:downloadSha256": vpc.mirror.offer(testedVersion, readFileSync(await testedConsul())),
+      "consul:downloadSha256": vpc.mirror.publish(testedVersion, readFileSync(await testedConsul())),
       "consul:gossip": JSON.stringify({ existingKey: gossipKey }),
-      "consul:migration": JSON.stringify({ servers: oldAddresses }),
-      // The same as the old servers, so that a busy host causes no elections.
+      "consul:migration": JSON.stringify({ servers: legacyAddresses }),
+      // The same as the legacy servers, so that a busy host causes no elections.
       "consul:raftMultiplier": "5",
     };
 
-    oldServers = await Promise.all(oldAddresses.map((address, i) => startOldServer(vpc, `old-${i + 1}`, address)));
-    observer = machineNamed("old-1");
-    await observer.until(`${adminConsul} kv put before-migration kept`, waitSeconds);
+    legacyServers = await Promise.all(
+      legacyAddresses.map((address, i) => startLegacyServer(vpc, `old-${i + 1}`, address)),
+    );
+    observer = getMachine("old-1");
+    await observer.waitUntil(`${adminConsul} kv put before-migration kept`, waitSeconds);
 
-    ({ servers } = await describeProd(config, providers));
-    for (const { name, address, text, serial } of servers) {
-      const machine = await vpc.machine({ name, address, userData: text, disk: await vpc.disk({ serial, size: 512 }) });
+    ({ servers } = await renderProd(config, providers));
+    for (const { name, address, userData, serial } of servers) {
+      const machine = await vpc.createMachine({
+        name,
+        address,
+        userData,
+        disk: await vpc.createDisk({ serial, size: 512 }),
+      });
       await machine.boot({ wait: false });
       newServers.push(machine);
     }
-    follower = machineNamed("consul-1");
+    follower = getMachine("consul-1");
     await waitForVoters(6);
   });
 
@@ -166,30 +179,30 @@ describe("migration rollback under systemd", function () {
     await network?.destroy();
   });
 
-  it("does not leave on a server from an earlier release, which would rejoin", async () => {
+  it("aborts the documented leave on a server from an earlier release, which would rejoin", async () => {
     for (const machine of newServers) {
       await machine.run("rm -rf /etc/systemd/system/consul.service.d && systemctl daemon-reload");
     }
 
     const script = toScript(findCommand(page, "Rollback", "consul leave"));
-    const { code, stderr } = await follower.exec(script, { input: `${oldToken}\n` });
+    const { code, stderr } = await follower.exec(script, { input: `${legacyToken}\n` });
 
     notEqual(code, 0);
     match(stderr, /leave\.conf.*No such file/);
   });
 
   it("upgrades these servers without a restart while the cluster rejects their token", async () => {
-    const readPids = (): Promise<string[]> => Promise.all(newServers.map((each) => unitProperty(each, "MainPID")));
+    const readPids = (): Promise<string[]> => Promise.all(newServers.map((each) => getUnitProperty(each, "MainPID")));
     const pids = await readPids();
     const committedTags = Object.fromEntries(servers.map(({ name, tags }) => [name, tags]));
 
-    const upgraded = await describeProd({ ...config, "consul:logLevel": "debug" }, providers);
+    const upgraded = await renderProd({ ...config, "consul:logLevel": "debug" }, providers);
     servers = upgraded.servers;
-    const gate = gateOf(new MachineCloud(newServers), upgraded, { waitMinutes: 3, skip: [] }, 1000);
-    await updateAll(gate, servers, committedTags);
+    const rollout = createRollout(new MachineCloud(newServers), upgraded, { waitMinutes: 3, skip: [] }, 1000);
+    await updateServers(rollout, servers, committedTags);
 
     deepEqual(await readPids(), pids);
-    await follower.until("journalctl -u consul | grep -F '[DEBUG]'", waitSeconds);
+    await follower.waitUntil("journalctl -u consul | grep -F '[DEBUG]'", waitSeconds);
   });
 
   it("keeps a server stopped after it leaves", async () => {
@@ -203,7 +216,7 @@ describe("migration rollback under systemd", function () {
 
     for (const mode of ["reload", "restart"] as const) {
       const result = await follower.exec("sh", {
-        input: renderInstanceCommand(applyUserData(userDataOf(server).config, mode)),
+        input: renderInstanceCommand(applyUserData(toUserData(server).config, mode)),
       });
       notEqual(result.code, 0);
       match(result.stderr, /has left the cluster/);
@@ -218,24 +231,24 @@ describe("migration rollback under systemd", function () {
   it("keeps it stopped after a reboot", async () => {
     await follower.powerOff();
     await follower.boot({ wait: false });
-    await follower.until("systemctl show --value --property=ConditionTimestamp consul | grep '[0-9]'", waitSeconds);
+    await follower.waitUntil("systemctl show --value --property=ConditionTimestamp consul | grep '[0-9]'", waitSeconds);
 
-    equal(await unitProperty(follower, "ActiveState"), "inactive");
+    equal(await getUnitProperty(follower, "ActiveState"), "inactive");
   });
 
-  it("lets it rejoin on request", async () => {
+  it("rejoins it with the documented command", async () => {
     await paste(follower, findCommand("docs/servers.md", "Rejoin after leaving", "systemctl start"));
     await waitForVoters(6);
   });
 
   for (const signal of ["KILL", "TERM"]) {
     it(`still restarts a server after SIG${signal}`, async () => {
-      const pid = await unitProperty(follower, "MainPID");
+      const pid = await getUnitProperty(follower, "MainPID");
       notEqual(pid, "0");
       await follower.run(`kill -${signal} ${pid}`);
 
-      await follower.until(`systemctl show --value --property=MainPID consul | grep -vxE '0|${pid}'`, waitSeconds);
-      await follower.until(`${adminConsul} kv get before-migration`, waitSeconds);
+      await follower.waitUntil(`systemctl show --value --property=MainPID consul | grep -vxE '0|${pid}'`, waitSeconds);
+      await follower.waitUntil(`${adminConsul} kv get before-migration`, waitSeconds);
       await waitForVoters(6);
     });
   }
@@ -249,7 +262,7 @@ describe("migration rollback under systemd", function () {
     await leave(second, 4);
 
     await dead.powerOff();
-    await observer.until(`${adminConsul} members | grep -E '^${dead.name} .* (failed|left) '`, waitSeconds);
+    await observer.waitUntil(`${adminConsul} members | grep -E '^${dead.name} .* (failed|left) '`, waitSeconds);
     await findPeer("leader");
     const forceLeave = findCommand(page, "Remove a server that cannot leave", "force-leave");
     await paste(observer, { ...forceLeave, command: forceLeave.command.replace("<name>", dead.name) });
@@ -260,12 +273,12 @@ describe("migration rollback under systemd", function () {
 
     const peers = await paste(observer, findCommand(page, "Rollback", "list-peers"));
     deepEqual(peers.match(/^\w+-\d/gm)?.sort(), ["old-1", "old-2", "old-3"]);
-    await observer.until(`${adminConsul} kv put after-rollback written`, waitSeconds);
+    await observer.waitUntil(`${adminConsul} kv put after-rollback written`, waitSeconds);
     equal(await observer.run(`${adminConsul} kv get before-migration`), "kept\n");
   });
 
-  it("keeps an old server with Restart=always stopped after it leaves", async () => {
-    const machine = machineNamed("old-3");
+  it("keeps a legacy server with Restart=always stopped after it leaves", async () => {
+    const machine = getMachine("old-3");
     const steps = readRunbook(page).filter(({ heading, inBlock }) => heading === "Steps" && inBlock);
     const last = steps.findIndex(({ command }) => command.endsWith("consul leave"));
     notEqual(last, -1);
@@ -273,6 +286,6 @@ describe("migration rollback under systemd", function () {
     for (const step of steps.slice(0, last + 1)) await paste(machine, step);
 
     await assertStaysStopped(machine);
-    equal(await unitProperty(machine, "UnitFileState"), "disabled");
+    equal(await getUnitProperty(machine, "UnitFileState"), "disabled");
   });
 });

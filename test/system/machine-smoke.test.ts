@@ -2,13 +2,13 @@ import assert from "assert";
 import { spawn } from "child_process";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { createNetwork, Disk, leftovers, Machine, Network } from "../support/system/machine";
-import { machinesOrSkip } from "../support/system/machines-available";
+import { createNetwork, Disk, findOrphanedResources, Machine, Network } from "../support/system/machine";
+import { requireMachines } from "../support/system/machines-available";
 
 const serial = "bp1smoketest00000001";
 
-/** The program's user data in small: a file, and a unit that waits for the data disk. */
-const userData = (word: string): string => `#cloud-boothook
+/** A minimal version of the program's user data: it writes a file, and a unit that waits for the data disk. */
+const renderUserData = (word: string): string => `#cloud-boothook
 #!/bin/sh
 set -eu
 echo "${word}" >>/root/hook
@@ -32,158 +32,178 @@ systemctl daemon-reload
 systemctl start --no-block data.service
 `;
 
-describe("machines", function () {
-  let net: Network;
-  let one: Machine;
-  let two: Machine;
+describe("test machine harness", function () {
+  let network: Network;
+  let primary: Machine;
+  let peer: Machine;
   let disk: Disk;
 
   before(async function () {
     this.timeout("15m");
-    await machinesOrSkip(this);
-    net = await createNetwork({ vswitches: ["10.16.190.0/27", "10.16.190.32/27"] });
-    one = await net.machine({ name: "smoke-1", address: "10.16.190.28", userData: userData("first") });
-    two = await net.machine({ name: "smoke-2", address: "10.16.190.40" });
-    disk = await net.disk({ serial, size: 64 });
-    await Promise.all([one.boot(), two.boot()]);
+    await requireMachines(this);
+    network = await createNetwork({ vswitches: ["10.16.190.0/27", "10.16.190.32/27"] });
+    primary = await network.createMachine({
+      name: "smoke-1",
+      address: "10.16.190.28",
+      userData: renderUserData("first"),
+    });
+    peer = await network.createMachine({ name: "smoke-2", address: "10.16.190.40" });
+    disk = await network.createDisk({ serial, size: 64 });
+    await Promise.all([primary.boot(), peer.boot()]);
   });
 
   after(async function () {
     this.timeout("1m");
-    await (net as Network | undefined)?.destroy();
+    await (network as Network | undefined)?.destroy();
   });
 
-  it("boot with cloud-init's AliYun data source, from the metadata service", async () => {
-    assert.match(await one.run("cat /run/cloud-init/result.json"), /"DataSourceAliYunLocal"/);
-    assert.equal(await one.run("grep -E 'WARNING|ERROR|Traceback' /var/log/cloud-init.log || true"), "");
-    assert.equal(await one.run("systemctl --failed --plain --no-legend"), "");
+  it("boots with cloud-init's AliYun data source and the fake metadata service", async () => {
+    assert.match(await primary.run("cat /run/cloud-init/result.json"), /"DataSourceAliYunLocal"/);
+    assert.equal(await primary.run("grep -E 'WARNING|ERROR|Traceback' /var/log/cloud-init.log || true"), "");
+    assert.equal(await primary.run("systemctl --failed --plain --no-legend"), "");
   });
 
-  it("have the names and addresses that they were given", async () => {
-    assert.equal(await one.run("hostname"), "smoke-1\n");
-    assert.equal(await two.run("hostname"), "smoke-2\n");
-    assert.match(await one.run("ip -4 -br address show eth0"), / 10\.16\.190\.28\/27 /);
-    assert.match(await two.run("ip -4 -br address show eth0"), / 10\.16\.190\.40\/27 /);
+  it("assigns the configured host names and addresses", async () => {
+    assert.equal(await primary.run("hostname"), "smoke-1\n");
+    assert.equal(await peer.run("hostname"), "smoke-2\n");
+    assert.match(await primary.run("ip -4 -br address show eth0"), / 10\.16\.190\.28\/27 /);
+    assert.match(await peer.run("ip -4 -br address show eth0"), / 10\.16\.190\.40\/27 /);
   });
 
-  it("reach each other, through the router between their vSwitches", async () => {
-    await one.run("ping -c 1 -W 5 10.16.190.40");
-    await two.run("ping -c 1 -W 5 10.16.190.28");
+  it("routes between vSwitches", async () => {
+    await primary.run("ping -c 1 -W 5 10.16.190.40");
+    await peer.run("ping -c 1 -W 5 10.16.190.28");
   });
 
-  it("need a token for their metadata, which cloud-init fetches", async () => {
-    const requests = one.metadataRequests();
+  it("requires a metadata token, which cloud-init obtains", async () => {
+    const requests = primary.metadataRequests();
     assert(requests.some(({ method, path }) => method === "PUT" && path === "/latest/api/token"));
     const data = requests.filter(({ path }) => path.endsWith("/user-data"));
     assert(data.length > 0 && data.every(({ token, status }) => token && status === 200));
+
     const curl = "curl -s -o /dev/null -w '%{http_code}' http://100.100.100.200/latest";
-    assert.equal(await one.run(`${curl}/user-data`), "403");
-    assert.equal(await two.run(`${curl}/meta-data/instance-id`), "403");
+    assert.equal(await primary.run(`${curl}/user-data`), "403");
+    assert.equal(await peer.run(`${curl}/meta-data/instance-id`), "403");
   });
 
-  it("see a disk that is attached while they run, by its serial", async () => {
-    assert.equal(await one.run("systemctl show -P ActiveState data.service"), "activating\n");
-    assert.notEqual((await one.exec(`test -e /dev/disk/by-id/virtio-${serial}`)).code, 0);
-    await one.attach(disk);
-    await one.until("systemctl is-active data.service");
-    assert.equal((await one.run("lsblk -dno SERIAL /dev/disk/by-id/virtio-*")).trim(), serial);
-    assert.equal((await one.run("findmnt -no FSTYPE /data")).trim(), "ext4");
-    await one.run("echo kept >/data/file");
+  it("exposes a hot-attached disk by its serial", async () => {
+    assert.equal(await primary.run("systemctl show -P ActiveState data.service"), "activating\n");
+    assert.notEqual((await primary.exec(`test -e /dev/disk/by-id/virtio-${serial}`)).code, 0);
+
+    await primary.attach(disk);
+
+    await primary.waitUntil("systemctl is-active data.service");
+    assert.equal((await primary.run("lsblk -dno SERIAL /dev/disk/by-id/virtio-*")).trim(), serial);
+    assert.equal((await primary.run("findmnt -no FSTYPE /data")).trim(), "ext4");
+    await primary.run("echo kept >/data/file");
   });
 
-  it("run the boothook again at the next boot, from the new user data, as the same instance", async function () {
+  it("runs the boothook from new user data at the next boot, as the same instance", async function () {
     this.timeout("5m");
-    const machineId = await one.run("cat /etc/machine-id");
-    const uuid = await one.run("findmnt -no UUID /data");
-    one.setUserData(userData("second"));
-    await one.shutdown();
-    await one.boot();
-    assert.equal(await one.run("cat /root/hook"), "first\nsecond\n");
-    assert.equal(await one.run("cat /etc/machine-id"), machineId);
-    assert.equal(await one.run("ls /var/lib/cloud/instances"), "i-bp1smoke-1\n");
-    await one.until("systemctl is-active data.service");
-    assert.equal(await one.run("findmnt -no UUID /data"), uuid);
-    assert.equal(await one.run("cat /data/file"), "kept\n");
+    const machineId = await primary.run("cat /etc/machine-id");
+    const uuid = await primary.run("findmnt -no UUID /data");
+
+    primary.setUserData(renderUserData("second"));
+    await primary.shutdown();
+    await primary.boot();
+
+    assert.equal(await primary.run("cat /root/hook"), "first\nsecond\n");
+    assert.equal(await primary.run("cat /etc/machine-id"), machineId);
+    assert.equal(await primary.run("ls /var/lib/cloud/instances"), "i-bp1smoke-1\n");
+    await primary.waitUntil("systemctl is-active data.service");
+    assert.equal(await primary.run("findmnt -no UUID /data"), uuid);
+    assert.equal(await primary.run("cat /data/file"), "kept\n");
   });
 
-  it("keep the disk when the power goes, and when they get a new system disk", async function () {
+  it("keeps the data disk through a power failure and a system disk replacement", async function () {
     this.timeout("5m");
-    const uuid = await one.run("findmnt -no UUID /data");
-    await one.powerOff();
-    await one.replaceSystemDisk();
-    await one.boot();
-    assert.equal(await one.run("cat /root/hook"), "second\n");
-    await one.until("systemctl is-active data.service");
-    assert.equal(await one.run("findmnt -no UUID /data"), uuid);
-    assert.equal(await one.run("cat /data/file"), "kept\n");
+    const uuid = await primary.run("findmnt -no UUID /data");
+
+    await primary.powerOff();
+    await primary.replaceSystemDisk();
+    await primary.boot();
+
+    assert.equal(await primary.run("cat /root/hook"), "second\n");
+    await primary.waitUntil("systemctl is-active data.service");
+    assert.equal(await primary.run("findmnt -no UUID /data"), uuid);
+    assert.equal(await primary.run("cat /data/file"), "kept\n");
   });
 
-  it("can do without the disk, which stays as it is meanwhile", async function () {
+  it("boots without a detached disk, and leaves that disk unchanged", async function () {
     this.timeout("5m");
-    await one.shutdown();
+    await primary.shutdown();
     const before = await disk.checksum();
-    await one.detach(disk);
-    await one.boot();
-    assert.equal(await one.run("systemctl show -P ActiveState data.service"), "activating\n");
-    await one.shutdown();
+
+    await primary.detach(disk);
+    await primary.boot();
+
+    assert.equal(await primary.run("systemctl show -P ActiveState data.service"), "activating\n");
+    await primary.shutdown();
     assert.equal(await disk.checksum(), before);
   });
 
-  it("download from the mirror, as long as it is well", async () => {
-    const sha256 = net.mirror.offer("1.2.3", Buffer.from("not really"));
-    const zip = `${net.mirror.url}/1.2.3/consul_1.2.3_linux_${process.arch === "arm64" ? "arm64" : "amd64"}.zip`;
-    const sums = await two.run(`curl -sSf ${net.mirror.url}/1.2.3/consul_1.2.3_SHA256SUMS`);
+  it("serves downloads from the mirror, and injects mirror faults", async () => {
+    const sha256 = network.mirror.publish("1.2.3", Buffer.from("not really"));
+    const zip = `${network.mirror.url}/1.2.3/consul_1.2.3_linux_${process.arch === "arm64" ? "arm64" : "amd64"}.zip`;
+
+    const sums = await peer.run(`curl -sSf ${network.mirror.url}/1.2.3/consul_1.2.3_SHA256SUMS`);
     assert(sums.startsWith(`${sha256}  consul_1.2.3_linux_`));
-    const fetched = `curl -sSf ${zip} | tee /tmp/zip | sha256sum`;
-    assert.equal((await two.run(fetched)).split(" ")[0], sha256);
-    assert.equal(await two.run("python3 -m zipfile -e /tmp/zip /tmp && cat /tmp/consul"), "not really");
-    await net.mirror.setFault("checksum");
-    assert.notEqual((await two.run(fetched)).split(" ")[0], sha256);
-    await net.mirror.setFault("unreachable");
-    assert.equal((await two.exec(`curl -sS ${zip}`)).code, 7);
-    await net.mirror.setFault("none");
-    assert.equal((await two.run(fetched)).split(" ")[0], sha256);
+    const downloadAndHash = `curl -sSf ${zip} | tee /tmp/zip | sha256sum`;
+    assert.equal((await peer.run(downloadAndHash)).split(" ")[0], sha256);
+    assert.equal(await peer.run("python3 -m zipfile -e /tmp/zip /tmp && cat /tmp/consul"), "not really");
+
+    await network.mirror.setFault("checksum");
+    assert.notEqual((await peer.run(downloadAndHash)).split(" ")[0], sha256);
+
+    await network.mirror.setFault("unreachable");
+    assert.equal((await peer.exec(`curl -sS ${zip}`)).code, 7);
+
+    await network.mirror.setFault("none");
+    assert.equal((await peer.run(downloadAndHash)).split(" ")[0], sha256);
   });
 
-  it("boot with cloud-init 22.4.2 too, where tokens are optional", async function () {
+  it("boots cloud-init 22.4.2 if metadata tokens are optional", async function () {
     this.timeout("15m");
-    const old = await net.machine({
+    const bookworm = await network.createMachine({
       name: "smoke-3",
       address: "10.16.190.41",
-      suite: "bookworm",
+      release: "bookworm",
       httpTokens: "optional",
-      userData: userData("old"),
+      userData: renderUserData("old"),
     });
-    await old.boot();
-    assert.equal(await old.run("hostname; cat /root/hook"), "smoke-3\nold\n");
-    await old.shutdown();
+
+    await bookworm.boot();
+
+    assert.equal(await bookworm.run("hostname; cat /root/hook"), "smoke-3\nold\n");
+    await bookworm.shutdown();
   });
 
-  it("leave nothing behind", async () => {
-    assert.notDeepEqual(leftovers(net.id), []);
-    await net.destroy();
-    assert.deepEqual(leftovers(net.id), []);
+  it("leaves no orphaned resources after destroy", async () => {
+    assert.notDeepEqual(findOrphanedResources(network.id), []);
+    await network.destroy();
+    assert.deepEqual(findOrphanedResources(network.id), []);
   });
 
-  it("leave nothing behind when the tests are killed", async function () {
+  it("leaves no orphaned resources if the test process is killed", async function () {
     this.timeout("5m");
     const script = `
       const { createNetwork } = require(${JSON.stringify(join(__dirname, "../support/system/machine"))});
-      createNetwork().then(async (net) => {
-        const machine = await net.machine({ name: "killed", address: "10.16.190.5" });
-        await machine.attach(await net.disk({ serial: "killed", size: 16 }));
+      createNetwork().then(async (network) => {
+        const machine = await network.createMachine({ name: "killed", address: "10.16.190.5" });
+        await machine.attach(await network.createDisk({ serial: "killed", size: 16 }));
         await machine.boot();
-        process.send(net.id);
+        process.send(network.id);
       });`;
     const argv = ["-r", "sucrase/register/ts", "-e", script];
     const child = spawn(process.execPath, argv, { stdio: ["ignore", "inherit", "inherit", "ipc"] });
     const id = await new Promise<string>((resolve, reject) => {
       child.once("message", (message) => resolve(message as string));
-      child.once("close", (code) => reject(new Error(`the child ended by itself (${String(code)})`)));
+      child.once("close", (code) => reject(new Error(`the child exited early (${String(code)})`)));
     });
-    assert.notDeepEqual(leftovers(id), []);
+    assert.notDeepEqual(findOrphanedResources(id), []);
+
     child.kill("SIGKILL");
-    for (let second = 0; second < 60 && leftovers(id).length > 0; second++) await sleep(1000);
-    assert.deepEqual(leftovers(id), []);
+    for (let second = 0; second < 60 && findOrphanedResources(id).length > 0; second++) await sleep(1000);
+    assert.deepEqual(findOrphanedResources(id), []);
   });
 });

@@ -1,88 +1,96 @@
-import { Cloud, MustBeStoppedError } from "../../../lib/alicloud/cloud";
+import { assistantOfflineMessage, Cloud, MustBeStoppedError, PowerAction } from "../../../lib/alicloud/cloud";
 import { Command, renderInstanceCommand } from "../../../lib/consul/commands";
-import { Host as CloudMachine, CommandResult } from "../../../lib/transport/transport";
+import { CommandResult, Host } from "../../../lib/transport/transport";
 import { Machine } from "./machine";
 
-/** What may go wrong with the cloud, for one call: thrown before or after what it does. */
-export type Interruption = (call: string, when: "before" | "after") => Promise<void> | void;
+/** Runs before and after each cloud call. Throw from it to inject a failure. */
+export type CallHook = (call: string, when: "before" | "after") => Promise<void> | void;
 
 /**
- * Machines of the system level behind the cloud's interface: commands run as root in the machine, word for word as
- * Cloud Assistant would run them, and stored user data is what the metadata service hands out from then on.
+ * A fake ECS API backed by test machines. Commands run as root, exactly as Cloud Assistant would run them, and the
+ * metadata service serves the stored user data.
  */
 export class MachineCloud implements Cloud {
   /** Every call in order, such as "store i-consul-1". */
-  readonly log: string[] = [];
-  interruption: Interruption = () => undefined;
-  /** Machines that are on. */
-  readonly on: Set<string>;
-  /** For so long the metadata service goes on handing out one machine's user data from before. */
-  metadataLate: { readonly id: string; readonly milliseconds: number } | undefined;
+  readonly calls: string[] = [];
+  /** The names of the running machines. */
+  readonly running: Set<string>;
+  onCall: CallHook = () => undefined;
+  /** How long the metadata service keeps serving one machine's previous user data. */
+  metadataDelay: { readonly id: string; readonly milliseconds: number } | undefined;
 
   constructor(private readonly all: readonly Machine[]) {
-    this.on = new Set(all.map(({ name }) => name));
+    this.running = new Set(all.map(({ name }) => name));
   }
 
-  machines(): Promise<CloudMachine[]> {
+  machines(): Promise<Host[]> {
     return Promise.resolve(
-      this.all.map(({ name }) => ({ id: `i-${name}`, name, status: this.on.has(name) ? "Running" : "Stopped" })),
+      this.all.map(({ name }) => ({ id: `i-${name}`, name, status: this.running.has(name) ? "Running" : "Stopped" })),
     );
   }
 
   async run(ids: readonly string[], command: Command, seconds = 120): Promise<ReadonlyMap<string, CommandResult>> {
-    const what = command.map(({ script }) => script.replace(/.*\//, "")).join(" ");
-    return this.interrupted(`${what} ${ids.join(" ")}`, async () => {
-      const outcomes = ids.map(async (id) => [id, await this.outcome(this.machine(id), command, seconds)] as const);
-      return new Map(await Promise.all(outcomes));
+    const scripts = command.map(({ script }) => script.replace(/.*\//, "")).join(" ");
+
+    return this.recordCall(`${scripts} ${ids.join(" ")}`, async () => {
+      const results = ids.map(async (id) => [id, await this.runOn(this.getMachine(id), command, seconds)] as const);
+      return new Map(await Promise.all(results));
     });
   }
 
   async storeUserData(id: string, userData: string): Promise<void> {
-    if (!this.on.has(this.machine(id).name)) throw new MustBeStoppedError("a test stores for machines that run");
-    await this.interrupted(`store ${id}`, () => {
-      const text = Buffer.from(userData, "base64").toString();
-      const store = () => this.machine(id).setUserData(text);
-      if (this.metadataLate?.id === id) setTimeout(store, this.metadataLate.milliseconds);
+    const machine = this.getMachine(id);
+    if (!this.running.has(machine.name)) {
+      throw new MustBeStoppedError("this fake stores user data only for running machines");
+    }
+
+    await this.recordCall(`store ${id}`, () => {
+      const store = () => machine.setUserData(Buffer.from(userData, "base64").toString());
+      if (this.metadataDelay?.id === id) setTimeout(store, this.metadataDelay.milliseconds);
       else store();
       return Promise.resolve();
     });
   }
 
-  async power(id: string, action: "reboot" | "stop" | "start"): Promise<void> {
-    await this.interrupted(`${action} ${id}`, async () => {
-      const machine = this.machine(id);
+  async power(id: string, action: PowerAction): Promise<void> {
+    await this.recordCall(`${action} ${id}`, async () => {
+      const machine = this.getMachine(id);
       if (action !== "start") {
         await machine.shutdown();
-        this.on.delete(machine.name);
+        this.running.delete(machine.name);
       }
       if (action !== "stop") {
         await machine.boot();
-        this.on.add(machine.name);
+        this.running.add(machine.name);
       }
     });
   }
 
-  private machine(id: string): Machine {
+  private getMachine(id: string): Machine {
     const machine = this.all.find(({ name }) => `i-${name}` === id);
-    if (!machine) throw new Error(`there is no machine ${id}`);
+    if (!machine) throw new Error(`unknown instance: ${id}`);
     return machine;
   }
 
-  private async outcome(machine: Machine, command: Command, seconds: number): Promise<CommandResult> {
-    if (!this.on.has(machine.name)) return { problem: "its Cloud Assistant is not there" };
+  private async runOn(machine: Machine, command: Command, seconds: number): Promise<CommandResult> {
+    if (!this.running.has(machine.name)) return { problem: assistantOfflineMessage };
+
     const { code, stdout, stderr } = await machine.exec("sh", {
       input: renderInstanceCommand(command),
       timeout: seconds,
     });
     if (code === 0) return { output: stdout };
-    return { problem: `the command ended as Failed (${code}): ${stderr.trim().split("\n").at(-1) ?? ""}`, ran: true };
+
+    // The same format as lib/alicloud/ecs-api.ts.
+    const lastLine = stderr.trim().split("\n").at(-1) ?? "";
+    return { problem: `the command ended with status Failed (exit code ${code}): ${lastLine}`, ran: true };
   }
 
-  private async interrupted<T>(call: string, act: () => Promise<T>): Promise<T> {
-    await this.interruption(call, "before");
-    this.log.push(call);
-    const result = await act();
-    await this.interruption(call, "after");
+  private async recordCall<T>(call: string, action: () => Promise<T>): Promise<T> {
+    await this.onCall(call, "before");
+    this.calls.push(call);
+    const result = await action();
+    await this.onCall(call, "after");
     return result;
   }
 }

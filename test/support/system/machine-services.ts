@@ -1,4 +1,4 @@
-/** The services of Alibaba Cloud's network for machines: the metadata service, and a mirror with Consul. */
+/** Fakes of the services that an ECS instance reaches: the metadata service and a Consul download mirror. */
 import { spawn } from "child_process";
 import { createHash, randomUUID } from "crypto";
 import { zipSync } from "fflate";
@@ -7,7 +7,7 @@ import { createServer, IncomingMessage, Server, ServerResponse } from "http";
 import { Server as NetServer } from "net";
 import { join } from "path";
 
-/** Addresses of the cloud: the metadata service, and the mirror. */
+/** The addresses that Alibaba Cloud uses. The fakes bind them only inside the machines' network namespace. */
 export const metadataAddress = "100.100.100.200";
 export const mirrorAddress = "100.100.2.148";
 
@@ -16,18 +16,18 @@ export interface Metadata {
   instanceId: string;
   hostname: string;
   address: string;
-  /** MAC address of the machine's one network interface, in lower case. */
+  /** MAC address of the machine's only network interface, in lower case. */
   mac: string;
   /** CIDR of the vSwitch. */
   cidr: string;
   netmask: string;
-  /** The user data; undefined gives 404, as on a machine without user data. */
+  /** If undefined, requests get a 404, as on an instance without user data. */
   userData: string | undefined;
-  /** "required" refuses requests without a token with 403, as ECS does. */
+  /** "required" rejects requests without a token with 403, as ECS does. */
   httpTokens: "required" | "optional";
 }
 
-/** One request that a machine made to the metadata service or the mirror. */
+/** A request from a machine to the metadata service or the mirror. */
 export interface ServedRequest {
   address: string;
   method: string;
@@ -38,8 +38,8 @@ export interface ServedRequest {
 }
 
 /**
- * Listens inside a network namespace and hands the socket to this process: a child enters the namespace, binds, and
- * passes the handle over. So the services are plain functions in the test's own process.
+ * Opens a listening socket inside a network namespace: a child process enters the namespace, binds, and passes the
+ * handle back. This lets the services run as plain functions in the test process.
  */
 async function listenIn(netns: string, host: string, port: number): Promise<NetServer> {
   const script = `require("net").createServer().listen(${port}, "${host}", function () { process.send("", this); })
@@ -60,16 +60,21 @@ async function listenIn(netns: string, host: string, port: number): Promise<NetS
   }
 }
 
-type Answer = { status: number; body?: string | Buffer };
+interface Reply {
+  status: number;
+  body?: string | Buffer;
+  /** Whether the request carried a valid token. */
+  token?: boolean;
+}
 
 async function serve(
   netns: string,
   address: string,
-  answer: (request: IncomingMessage) => Answer & { token?: boolean },
+  respond: (request: IncomingMessage) => Reply,
   requests: ServedRequest[],
 ): Promise<Server> {
   const server = createServer((request: IncomingMessage, response: ServerResponse) => {
-    const { status, body = "", token = false } = answer(request);
+    const { status, body = "", token = false } = respond(request);
     const from = request.socket.remoteAddress ?? "";
     requests.push({ address: from, method: request.method ?? "", path: request.url ?? "", status, token });
     response.writeHead(status, { "Content-Length": Buffer.byteLength(body) }).end(body);
@@ -85,8 +90,8 @@ const stop = (server: Server): Promise<void> =>
     server.closeAllConnections();
   });
 
-/** The tree below /latest/meta-data/, as far as cloud-init's AliYun data source reads it. */
-function metadataTree(machine: Metadata): Record<string, unknown> {
+/** Builds the part of /latest/meta-data/ that cloud-init's AliYun data source reads. */
+function buildMetadataTree(machine: Metadata): Record<string, unknown> {
   return {
     "dns-conf": { nameservers: "100.100.2.136\n100.100.2.138" },
     hostname: machine.hostname,
@@ -104,19 +109,20 @@ function metadataTree(machine: Metadata): Record<string, unknown> {
 }
 
 /**
- * The metadata service on 100.100.100.200: tokens by PUT /latest/api/token, then /<version>/meta-data/…,
- * /<version>/user-data. The service knows a machine by its address, as on ECS.
+ * Starts the fake metadata service. It issues tokens at PUT /latest/api/token, and serves /<version>/meta-data/ and
+ * /<version>/user-data. Like ECS, it identifies a machine by its source address.
  */
-export async function metadataService(
+export async function startMetadataService(
   netns: string,
   machines: () => readonly Metadata[],
 ): Promise<{ requests: ServedRequest[]; close(): Promise<void> }> {
   const tokens = new Map<string, string>();
   const requests: ServedRequest[] = [];
-  const answer = (request: IncomingMessage): Answer & { token?: boolean } => {
+  const respond = (request: IncomingMessage): Reply => {
     const from = request.socket.remoteAddress;
     const machine = machines().find(({ address }) => address === from);
     if (!machine) return { status: 404 };
+
     const path = (request.url ?? "").replace(/\?.*/, "");
     if (path === "/latest/api/token") {
       if (request.method !== "PUT") return { status: 405 };
@@ -126,9 +132,11 @@ export async function metadataService(
       tokens.set(token, machine.instanceId);
       return { status: 200, body: token };
     }
+
     if (request.method !== "GET") return { status: 405 };
     const token = tokens.get(String(request.headers["x-aliyun-ecs-metadata-token"])) === machine.instanceId;
     if (!token && machine.httpTokens === "required") return { status: 403 };
+
     const [, version, root, ...rest] = path.split("/");
     if (!/^(latest|\d{4}-\d{2}-\d{2})$/.test(version ?? "")) return { status: 404, token };
     if (root === "user-data") {
@@ -136,7 +144,8 @@ export async function metadataService(
     }
     if (root === "vendor-data") return { status: 200, token };
     if (root !== "meta-data") return { status: 404, token };
-    const tree = metadataTree(machine);
+
+    const tree = buildMetadataTree(machine);
     const keys = rest.filter(Boolean);
     if (keys.join("/") === "all") return { status: 200, body: JSON.stringify(tree), token };
     const found = keys.reduce<unknown>((node, key) => (isTree(node) ? node[key] : undefined), tree);
@@ -145,7 +154,7 @@ export async function metadataService(
     const list = Object.entries(found).map(([key, value]) => (isTree(value) ? `${key}/` : key));
     return { status: 200, body: list.join("\n"), token };
   };
-  const server = await serve(netns, metadataAddress, answer, requests);
+  const server = await serve(netns, metadataAddress, respond, requests);
   return { requests, close: () => stop(server) };
 }
 
@@ -153,34 +162,34 @@ function isTree(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && value !== null;
 }
 
-/** A fault of the mirror: a zip that was changed on its way, or no listener at all. */
+/** "checksum" corrupts every zip in transit; "unreachable" closes the listener. */
 export type MirrorFault = "none" | "checksum" | "unreachable";
 
-/** Takes the place of releases.hashicorp.com: consul/<version>/consul_<version>_linux_amd64.zip and its SHA256SUMS. */
+/** A fake releases.hashicorp.com. Serves consul/<version>/consul_<version>_linux_amd64.zip and its SHA256SUMS. */
 export interface Mirror {
-  /** For the setting downloadMirror. */
+  /** The value for consul:downloadMirror. */
   readonly url: string;
   readonly requests: readonly ServedRequest[];
-  /** Offers this program as a version; returns the SHA-256 of the zip. */
-  offer(version: string, program: Uint8Array): string;
-  /** Offers what is in a directory's subdirectory of that name, as it is there. */
-  offerDirectory(directory: string, version: string): void;
+  /** Publishes a binary as the given version. @returns the SHA-256 of the zip */
+  publish(version: string, binary: Uint8Array): string;
+  /** Publishes the files in `directory/version` unchanged. */
+  publishDirectory(directory: string, version: string): void;
   setFault(fault: MirrorFault): Promise<void>;
   close(): Promise<void>;
 }
 
-export async function mirrorService(netns: string): Promise<Mirror> {
+export async function startMirror(netns: string): Promise<Mirror> {
   const files = new Map<string, Buffer>();
   const requests: ServedRequest[] = [];
   let fault: MirrorFault = "none";
-  const answer = (request: IncomingMessage): Answer => {
+  const respond = (request: IncomingMessage): Reply => {
     const path = request.url ?? "";
     const body = files.get(path);
     if (!body) return { status: 404 };
-    const broken = fault === "checksum" && path.endsWith(".zip");
-    return { status: 200, body: broken ? Buffer.concat([body, Buffer.of(0)]) : body };
+    const isCorrupted = fault === "checksum" && path.endsWith(".zip");
+    return { status: 200, body: isCorrupted ? Buffer.concat([body, Buffer.of(0)]) : body };
   };
-  let server: Server | undefined = await serve(netns, mirrorAddress, answer, requests);
+  let server: Server | undefined = await serve(netns, mirrorAddress, respond, requests);
   const close = async (): Promise<void> => {
     if (server) await stop(server);
     server = undefined;
@@ -188,17 +197,17 @@ export async function mirrorService(netns: string): Promise<Mirror> {
   return {
     url: `http://${mirrorAddress}/consul`,
     requests,
-    offer(version, program) {
+    publish(version, binary) {
       const arch = process.arch === "arm64" ? "arm64" : "amd64";
       const name = `consul_${version}_linux_${arch}.zip`;
-      // Stored, not deflated: this takes a third of a second for 180 MB, and every unzip can read it.
-      const zip = Buffer.from(zipSync({ consul: program }, { level: 0 }));
+      // No compression: this takes a third of a second for 180 MB, and every unzip can read it.
+      const zip = Buffer.from(zipSync({ consul: binary }, { level: 0 }));
       const sha256 = createHash("sha256").update(zip).digest("hex");
       files.set(`/consul/${version}/${name}`, zip);
       files.set(`/consul/${version}/consul_${version}_SHA256SUMS`, Buffer.from(`${sha256}  ${name}\n`));
       return sha256;
     },
-    offerDirectory(directory, version) {
+    publishDirectory(directory, version) {
       for (const name of readdirSync(join(directory, version))) {
         files.set(`/consul/${version}/${name}`, readFileSync(join(directory, version, name)));
       }
@@ -206,7 +215,7 @@ export async function mirrorService(netns: string): Promise<Mirror> {
     async setFault(next) {
       fault = next;
       if (next === "unreachable") await close();
-      else server ??= await serve(netns, mirrorAddress, answer, requests);
+      else server ??= await serve(netns, mirrorAddress, respond, requests);
     },
     close,
   };

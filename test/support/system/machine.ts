@@ -1,28 +1,29 @@
 /**
- * Machines as ECS boots them, on this one: systemd in a systemd-nspawn container, cloud-init with its own AliYun data
- * source, a network with the metadata service on it, data disks that come and go. Needs root.
+ * Simulated ECS instances ("machines"): systemd in a systemd-nspawn container, cloud-init with its AliYun data source,
+ * a network with a fake metadata service, and attachable data disks. Requires root.
  *
- * Everything lives in one "world": the first process of its own pid, mount and network namespaces. The world ends when
- * its standard input ends. So whatever ends this process, even SIGKILL, ends the machines; their mounts, bridges and
- * disks go with the namespaces. The world's parent waits outside and removes what no namespace holds: a control group,
- * loop devices, one empty directory.
+ * Everything runs in a sandbox: a process that is PID 1 of its own PID, mount and network namespaces, and that exits
+ * when its stdin is closed. So the machines stop whenever the test process exits, even on SIGKILL, and their mounts,
+ * bridges and disks disappear with the namespaces. The sandbox's parent waits outside and removes what is not
+ * namespaced: a cgroup, loop devices and an empty directory.
  *
- * How the guest looks like an ECS machine. Each point was found by trying:
- * - DMI: ds-identify and cloud-init read /sys/class/dmi/id/product_name. sysfs takes no new directory, and
- *   Linux 6.18 refuses an overlay over sysfs. So a tmpfs lies over /sys/class. The tmpfs has a `dmi` of its own and binds
- *   every other class: devices that come later are there too, and links into /sys/devices work.
- * - Both ignore DMI where they see a container. PID 1 must know that it is in one (/run/host/container-manager tells it),
- *   the others must not: `container` is taken out of PID 1's environment, a systemd-detect-virt earlier in PATH says
- *   "kvm", and the generator of cloud-init is called with the SYSTEMD_VIRTUALIZATION of a virtual machine.
- * - BPF: nspawn refuses BPF to containers, and systemd then silently leaves out IPAddressDeny and the device rules of
- *   PrivateDevices. The units must be tried with both, so the harness allows BPF.
- * - Control groups: nspawn sees a unified hierarchy, whatever this machine has; systemd 257 needs it.
+ * What it takes for a guest to look like an ECS instance (each found by experiment):
+ * - DMI: ds-identify and cloud-init read /sys/class/dmi/id/product_name. sysfs does not allow new directories, and
+ *   Linux 6.18 rejects an overlay on sysfs. So a tmpfs covers /sys/class, with its own `dmi` and a bind mount of every
+ *   other class. Devices added later still appear, and links into /sys/devices work.
+ * - Container detection: both ignore DMI in a container. PID 1 must know that it runs in one (it reads
+ *   /run/host/container-manager), but other processes must not. So `container` is removed from PID 1's environment, a
+ *   fake systemd-detect-virt earlier on PATH prints "kvm", and cloud-init's generator gets a VM's
+ *   SYSTEMD_VIRTUALIZATION.
+ * - BPF: nspawn denies BPF by default, and systemd then silently ignores IPAddressDeny and the device rules of
+ *   PrivateDevices. The units must be tested with both, so the harness allows BPF.
+ * - cgroups: nspawn always sees the unified hierarchy, which systemd 257 requires, whatever the host uses.
  *
- * Data disks: a kernel without modules offers no disk with a serial number (virtio, SCSI, NVMe, nbd, null_blk), so a
- * disk is a loop device on a file. A loop device has no serial, and no udev runs in a container. The harness makes what
- * udev makes: the device node, /dev/disk/by-id/virtio-<serial>, and the serial in udev's database for lsblk. Everything
- * above (blkid, mkfs, mount by label, resize) is real. Not covered: udev's by-label links. `mount -L` then reads the
- * labels itself, as it does where udev is late.
+ * Data disks are loop devices, because a kernel without modules has no disk type with a serial number (virtio, SCSI,
+ * NVMe, nbd, null_blk). Loop devices have no serial and udev does not run in a container, so the harness creates what
+ * udev would: the device node, /dev/disk/by-id/virtio-<serial>, and the udev database entry that lsblk reads. The
+ * layers above (blkid, mkfs, mount by label, resize) are real. udev's by-label links are not simulated; `mount -L` then
+ * scans the labels itself, as it does if udev is slow.
  */
 import { ChildProcess, execFile, spawn } from "child_process";
 import { randomBytes } from "crypto";
@@ -36,13 +37,13 @@ import { cidrContains, getAddressRange } from "../../../settings/ip";
 import {
   Metadata,
   metadataAddress,
-  metadataService,
   Mirror,
   mirrorAddress,
-  mirrorService,
   ServedRequest,
+  startMetadataService,
+  startMirror,
 } from "./machine-services";
-import { Progress, rootfs, Suite } from "./rootfs";
+import { DebianRelease, getRootfs, Progress } from "./rootfs";
 
 export interface ExecResult {
   readonly code: number;
@@ -55,90 +56,90 @@ export interface ExecOptions {
   readonly input?: string;
 }
 
-/** A data disk. It outlives reboots and new system disks, and ends with its network. */
+/** A data disk. It survives reboots and system disk replacements, and is destroyed with its network. */
 export interface Disk {
-  /** The serial number as on ECS: the disk's id without "d-". */
+  /** The serial number. On ECS this is the disk ID without "d-". */
   readonly serial: string;
-  /** Kernel name of the device, in the machine too: loop3. */
+  /** The kernel's device name, such as loop3. It is the same inside the machine. */
   readonly device: string;
-  /** SHA-256 of the whole disk. Only while the machine is off: a mounted file system may have changes in memory. */
+  /** SHA-256 of the whole disk. Stop the machine first: a mounted file system may have unwritten changes. */
   checksum(): Promise<string>;
-  /** As ResizeDisk with `type: online`: the device is larger at once, in a machine that runs too. `size` in MiB. */
+  /** Like ResizeDisk with `type: online`: takes effect immediately, even in a running machine. `size` is in MiB. */
   grow(size: number): Promise<void>;
 }
 
 export interface MachineOptions {
-  /** Host name, and name in messages. */
+  /** The host name. Also used in error messages. */
   readonly name: string;
   /** Private address, in one of the network's vSwitches. */
   readonly address: string;
-  /** Default: an id made from the name. */
+  /** Defaults to an ID derived from the name. */
   readonly instanceId?: string;
   readonly userData?: string;
-  /** Attached from the first boot on; on ECS a disk comes later, by `attach`. */
+  /** Attached before the first boot. ECS attaches disks later; use `attach` to simulate that. */
   readonly disk?: Disk;
-  /** Default "required", which cloud-init 22.4.2 (bookworm) cannot do. */
+  /** Defaults to "required", which cloud-init 22.4.2 (bookworm) does not support. */
   readonly httpTokens?: "required" | "optional";
-  /** Default trixie. */
-  readonly suite?: Suite;
+  /** Defaults to trixie. */
+  readonly release?: DebianRelease;
 }
 
 export interface Machine {
   readonly name: string;
   readonly address: string;
-  /** The machine's requests to the metadata service, over all boots. */
+  /** The machine's requests to the metadata service, across all boots. */
   metadataRequests(): readonly ServedRequest[];
-  /** Takes effect at the next boot, as ModifyInstanceAttribute does. */
+  /** Like ModifyInstanceAttribute: takes effect at the next boot. */
   setUserData(text: string): void;
-  /** Takes effect at once, as ModifyInstanceMetadataOptions does. */
+  /** Like ModifyInstanceMetadataOptions: takes effect immediately. */
   setMetadataTokens(tokens: "required" | "optional"): void;
   /**
-   * Switches the machine on and waits until cloud-init has ended, with any result. `wait: false` waits only for PID 1.
-   * @throws Error with the end of the console where this takes over three minutes.
+   * Starts the machine and waits until cloud-init has finished, with any result. `wait: false` waits only for PID 1.
+   * @throws with the last console output, if cloud-init takes more than three minutes
    */
   boot(options?: { wait?: boolean }): Promise<void>;
-  /** Waits until cloud-init has finished with this boot. */
-  booted(): Promise<void>;
-  /** Shuts down as ACPI does: systemd stops every unit. @throws Error where this takes over two minutes. */
+  /** Waits until cloud-init has finished for the current boot. */
+  waitForCloudInit(): Promise<void>;
+  /** An ACPI shutdown: systemd stops every unit. @throws if this takes more than two minutes */
   shutdown(): Promise<void>;
   /**
-   * Pulls the plug: every process is killed at once. Data that was written and not synced stays all the same, since the
-   * data is in this machine's memory, not in the guest's.
+   * Simulates a power failure by killing every process. Unsynced writes are not lost, because the page cache belongs to
+   * the host.
    */
   powerOff(): Promise<void>;
-  /** As ReplaceSystemDisk, machine off: a new system disk with the same instance id, address and data disks. */
-  replaceSystemDisk(suite?: Suite): Promise<void>;
-  /** AttachDisk and DetachDisk, for a machine that is on or off. */
+  /** Like ReplaceSystemDisk: keeps the instance ID, address and data disks. The machine must be stopped. */
+  replaceSystemDisk(release?: DebianRelease): Promise<void>;
+  /** Like AttachDisk and DetachDisk. The machine may be running or stopped. */
   attach(disk: Disk): Promise<void>;
   detach(disk: Disk): Promise<void>;
   /**
-   * Runs a command with bash as root, `input` as its standard input (default: nothing). It is killed after `timeout`
-   * seconds (default 60), which is code 124.
+   * Runs a bash command as root, with `input` on stdin (default: empty). After `timeout` seconds (default 60) the
+   * command is killed and the exit code is 124.
    */
   exec(command: string, options?: ExecOptions): Promise<ExecResult>;
-  /** Standard output of a command. @throws Error with both outputs where it fails. */
+  /** Like `exec`, but returns stdout. @throws with stdout and stderr, if the command fails */
   run(command: string, options?: ExecOptions): Promise<string>;
-  /** Repeats a command for up to `timeout` seconds (default 60). @returns its output. @throws the last failure. */
-  until(command: string, timeout?: number): Promise<string>;
-  /** The messages of a unit in this boot. */
+  /** Retries a command until it succeeds, and returns its stdout. @throws after `timeout` seconds (default 60) */
+  waitUntil(command: string, timeout?: number): Promise<string>;
+  /** A unit's log messages from the current boot. */
   journal(unit: string): Promise<string>;
-  /** The output of PID 1 on the console, over all boots. */
+  /** The console output of PID 1, across all boots. */
   console(): string;
 }
 
 export interface Network {
-  /** Name of the network on this machine. */
+  /** Identifies the network's resources on the host. */
   readonly id: string;
   readonly mirror: Mirror;
-  machine(options: MachineOptions): Promise<Machine>;
-  /** Makes an empty disk; `size` in MiB. Two disks may have one serial, but not in one machine. */
-  disk(options: { serial: string; size: number }): Promise<Disk>;
-  /** Ends every machine and removes every trace. May be called twice. */
+  createMachine(options: MachineOptions): Promise<Machine>;
+  /** Creates an empty disk; `size` is in MiB. Two disks may share a serial, but not within one machine. */
+  createDisk(options: { serial: string; size: number }): Promise<Disk>;
+  /** Stops every machine and removes all resources. Idempotent. */
   destroy(): Promise<void>;
 }
 
-/** Runs outside the world: makes mounts, waits for the world, removes what no namespace holds. $1 id, $2 directory. */
-const worldScript = `
+/** The sandbox's parent: sets up mounts, waits for the sandbox, then cleans up. $1 is the ID, $2 the directory. */
+const sandboxScript = `
 set -eu
 trap '' INT TERM HUP
 mount -t tmpfs -o mode=0755 tmpfs "$2"
@@ -162,10 +163,10 @@ umount -l "$2"
 rmdir "$2"
 `;
 
-/** The guest's kernel command line, instead of this machine's own. */
+/** The guest's kernel command line, which hides the host's. */
 const kernelCommandLine = "BOOT_IMAGE=/boot/vmlinuz root=LABEL=root ro console=tty0 console=ttyS0,115200n8\n";
 
-/** Runs before systemd and does what the hypervisor and its firmware do. */
+/** Runs before systemd, in place of the hypervisor and its firmware. */
 const initScript = `#!/bin/sh
 set -e
 # Private: a shared mount would get the tmpfs too.
@@ -184,7 +185,7 @@ mount -o remount,bind,ro /sys/class
 umount /run/class
 rmdir /run/class
 mount --bind /run/ecs/cmdline /proc/cmdline
-# As in any network namespace of its own; dhcpcd sets some of these.
+# Writable, as usual in a separate network namespace. dhcpcd sets some of these.
 mount --bind /proc/sys/net /proc/sys/net
 mount -o remount,bind,rw /proc/sys/net
 /run/ecs/disks.sh
@@ -192,7 +193,7 @@ unset container
 exec /lib/systemd/systemd
 `;
 
-/** Makes in /dev what /run/ecs/disks says (a line per disk: name, major, minor, serial), as udev does. */
+/** Replaces udev: populates /dev from /run/ecs/disks, which has a line per disk (name, major, minor, serial). */
 const disksScript = `#!/bin/sh
 set -e
 mkdir -p /dev/disk/by-id /run/udev/data
@@ -218,30 +219,30 @@ function execute(command: string, argv: readonly string[], input = ""): Promise<
   return new Promise((resolve, reject) => {
     const child = execFile(command, argv, { maxBuffer: 1 << 28 }, (error, stdout, stderr) => {
       if (error && typeof error.code !== "number") {
-        reject(new Error(`${command} ended without a result: ${error.message}`));
+        reject(new Error(`${command} did not return an exit code: ${error.message}`));
       } else resolve({ code: error ? Number(error.code) : 0, stdout, stderr });
     });
-    // A process may end without reading its input.
+    // A process may exit without reading its input.
     child.stdin?.on("error", () => undefined).end(input);
   });
 }
 
-/** First child of a process, or undefined. */
-function childOf(pid: number): number | undefined {
+/** Returns the first child of a process, if it has any. */
+function findChild(pid: number): number | undefined {
   for (const entry of readdirSync("/proc")) {
     if (!/^\d+$/.test(entry)) continue;
     try {
-      // "pid (name) state ppid": the name may hold anything.
+      // "pid (name) state ppid": the name may contain any character.
       const parent = /^.*\) \S (\d+) /s.exec(readFileSync(`/proc/${entry}/stat`, "utf8"))?.[1];
       if (Number(parent) === pid) return Number(entry);
     } catch {
-      // The process has ended meanwhile.
+      // The process has exited in the meantime.
     }
   }
   return undefined;
 }
 
-function namespaceIds(pid: number): string[] {
+function readNamespacePids(pid: number): string[] {
   const line = /^NSpid:\t(.*)$/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1] ?? "";
   return line.split("\t");
 }
@@ -255,17 +256,17 @@ async function poll<T>(seconds: number, probe: () => T | undefined | Promise<T |
   }
 }
 
-const exited = (child: ChildProcess): boolean => child.exitCode !== null || child.signalCode !== null;
+const hasExited = (child: ChildProcess): boolean => child.exitCode !== null || child.signalCode !== null;
 
-const dotted = (n: number): string => [24, 16, 8, 0].map((shift) => Math.floor(n / 2 ** shift) % 256).join(".");
+const formatAddress = (n: number): string => [24, 16, 8, 0].map((shift) => Math.floor(n / 2 ** shift) % 256).join(".");
 
 /** The gateway of a vSwitch is the third address from its end. */
-const gatewayOf = (cidr: string): string => dotted(getAddressRange(cidr)[1] - 2);
+const getGateway = (cidr: string): string => formatAddress(getAddressRange(cidr)[1] - 2);
 
 /**
- * Makes a network: one bridge per vSwitch, routed, with DHCP, the metadata service and a download mirror.
- * @param options vswitches: CIDRs, default 10.16.190.0/24. progress: default standard error.
- * @throws Error where this machine cannot make one (see machinesUnavailable in machines-available.ts).
+ * Creates a routed network with a bridge per vSwitch, DHCP, a fake metadata service and a download mirror.
+ * @param options `vswitches` are CIDRs (default 10.16.190.0/24); `progress` defaults to stderr
+ * @throws if the host does not support this (see machines-available.ts)
  */
 export async function createNetwork(
   options: { vswitches?: readonly string[]; progress?: Progress } = {},
@@ -273,34 +274,35 @@ export async function createNetwork(
   const { vswitches = ["10.16.190.0/24"], progress = logToStderr } = options;
   const directory = mkdtempSync(join(tmpdir(), "consul-machines-"));
   const id = basename(directory);
-  // A session of its own: Ctrl-C in a terminal must reach the tests, which then end the world in order.
-  const world = spawn(
+  // Detached, so that Ctrl-C reaches only the tests, which then shut the sandbox down cleanly.
+  const sandbox = spawn(
     "unshare",
-    ["--mount", "--propagation", "private", "sh", "-c", worldScript, "sh", id, directory],
+    ["--mount", "--propagation", "private", "sh", "-c", sandboxScript, "sh", id, directory],
     {
       stdio: ["pipe", "pipe", "pipe"],
       detached: true,
     },
   );
-  let worldErrors = "";
-  world.stderr.on("data", (data: Buffer) => (worldErrors += data.toString()));
+  let sandboxErrors = "";
+  sandbox.stderr.on("data", (data: Buffer) => (sandboxErrors += data.toString()));
   await new Promise<void>((resolve, reject) => {
-    world.stdout.once("data", () => resolve());
-    world.once("error", reject);
-    world.once("close", () => reject(new Error(`cannot make a network for machines: ${worldErrors.trim()}`)));
+    sandbox.stdout.once("data", () => resolve());
+    sandbox.once("error", reject);
+    sandbox.once("close", () => reject(new Error(`cannot create a network for machines: ${sandboxErrors.trim()}`)));
   }).catch((error: unknown) => {
     rmSync(directory, { recursive: true, force: true });
     throw error;
   });
-  // The first unshare has become sh, which runs unshare, which runs the world.
-  const inner = childOf(world.pid ?? 0);
-  const pid = inner && childOf(inner);
-  if (!pid) throw new Error(`the machines' network ended at once: ${worldErrors.trim()}`);
+
+  // The first unshare has exec'd sh, which runs another unshare, which runs the sandbox.
+  const inner = findChild(sandbox.pid ?? 0);
+  const pid = inner && findChild(inner);
+  if (!pid) throw new Error(`the machines' sandbox exited immediately: ${sandboxErrors.trim()}`);
 
   const root = `/proc/${pid}/root`;
-  const inWorld = async (script: string, ...argv: string[]): Promise<string> => {
-    const enter = ["-t", String(pid), "-m", "-n", "-p", "--", "sh", "-euc", script, "sh", ...argv];
-    const result = await execute("nsenter", enter);
+  const runInSandbox = async (script: string, ...argv: string[]): Promise<string> => {
+    const nsenterArgs = ["-t", String(pid), "-m", "-n", "-p", "--", "sh", "-euc", script, "sh", ...argv];
+    const result = await execute("nsenter", nsenterArgs);
     if (result.code !== 0) throw new Error(`cannot prepare machines (${script.trim()}): ${result.stderr.trim()}`);
     return result.stdout.trim();
   };
@@ -313,28 +315,30 @@ export async function createNetwork(
 
   const destroy = (): Promise<void> =>
     (destroyed ??= (async () => {
-      world.stdin.end();
+      sandbox.stdin.end();
       for (const close of closers) await close();
-      if (!exited(world)) await new Promise((resolve) => world.once("close", resolve));
-      for (const child of running) if (!exited(child)) await new Promise((resolve) => child.once("close", resolve));
+      if (!hasExited(sandbox)) await new Promise((resolve) => sandbox.once("close", resolve));
+      for (const child of running) if (!hasExited(child)) await new Promise((resolve) => child.once("close", resolve));
     })());
 
   try {
-    await inWorld(`ip address add ${metadataAddress}/32 dev lo; ip address add ${mirrorAddress}/32 dev lo`);
+    await runInSandbox(`ip address add ${metadataAddress}/32 dev lo; ip address add ${mirrorAddress}/32 dev lo`);
     for (const [index, cidr] of vswitches.entries()) {
       const bridge = `vsw${index}`;
-      const address = `${gatewayOf(cidr)}/${cidr.split("/")[1] ?? ""}`;
-      await inWorld(`ip link add ${bridge} type bridge forward_delay 0; ip address add ${address} dev ${bridge}
+      const address = `${getGateway(cidr)}/${cidr.split("/")[1] ?? ""}`;
+      await runInSandbox(`ip link add ${bridge} type bridge forward_delay 0; ip address add ${address} dev ${bridge}
         ip link set ${bridge} up`);
     }
-    await inWorld('mkdir "$1/dhcp" "$1/disks" "$1/machines"', directory);
+    await runInSandbox('mkdir "$1/dhcp" "$1/disks" "$1/machines"', directory);
     const dnsmasq = spawn(
       "nsenter",
       ["-t", String(pid), "-m", "-n", "-p", "--", "dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null"].concat(
         ["--port=0", "--user=root", "--group=root", "--pid-file=", "--dhcp-authoritative", "--no-ping"],
         [`--dhcp-leasefile=${directory}/leases`, `--dhcp-hostsdir=${directory}/dhcp`, "--log-facility=-"],
-        vswitches.map((cidr) => `--dhcp-range=${dotted(getAddressRange(cidr)[0])},static,${netmaskOf(cidr)},infinite`),
-        // No name servers: no name server answers here.
+        vswitches.map(
+          (cidr) => `--dhcp-range=${formatAddress(getAddressRange(cidr)[0])},static,${getNetmask(cidr)},infinite`,
+        ),
+        // Advertise no DNS servers: this network has none.
         ["--dhcp-option=6"],
       ),
       { stdio: ["ignore", "ignore", "pipe"], detached: true },
@@ -342,20 +346,24 @@ export async function createNetwork(
     let dhcpLog = "";
     dnsmasq.stderr.on("data", (data: Buffer) => (dhcpLog += data.toString()));
     running.add(dnsmasq);
-    if (!(await poll(10, () => (exited(dnsmasq) || dhcpLog.includes("DHCP") ? true : undefined))) || exited(dnsmasq)) {
+    if (
+      !(await poll(10, () => (hasExited(dnsmasq) || dhcpLog.includes("DHCP") ? true : undefined))) ||
+      hasExited(dnsmasq)
+    ) {
       throw new Error(`dnsmasq did not start: ${dhcpLog.trim()}`);
     }
-    const metadata = await metadataService(netns, () => machines);
+
+    const metadata = await startMetadataService(netns, () => machines);
     closers.push(() => metadata.close());
-    const mirror = await mirrorService(netns);
+    const mirror = await startMirror(netns);
     closers.push(() => mirror.close());
 
-    const network: World = {
+    const context: SandboxContext = {
       id,
       directory,
       root,
-      inWorld,
-      enter: ["-t", String(pid), "-m", "-n", "-p"],
+      runInSandbox,
+      nsenterArgs: ["-t", String(pid), "-m", "-n", "-p"],
       running,
       progress,
     };
@@ -363,25 +371,28 @@ export async function createNetwork(
       id,
       mirror,
       destroy,
-      disk: (disk) => makeDisk(network, disk),
-      machine: (wanted) => {
-        const index = vswitches.findIndex((cidr) => cidrContains(cidr, wanted.address));
+      createDisk: (disk) => createDisk(context, disk),
+      createMachine: (machineOptions) => {
+        const index = vswitches.findIndex((cidr) => cidrContains(cidr, machineOptions.address));
         const cidr = vswitches[index];
-        if (!cidr) throw new Error(`${wanted.name}: ${wanted.address} is in no vSwitch (${vswitches.join(", ")})`);
-        const described: Metadata = {
-          instanceId: wanted.instanceId ?? `i-bp1${wanted.name}`,
-          hostname: wanted.name,
-          address: wanted.address,
+        if (!cidr)
+          throw new Error(
+            `${machineOptions.name}: ${machineOptions.address} is in no vSwitch (${vswitches.join(", ")})`,
+          );
+        const machineMetadata: Metadata = {
+          instanceId: machineOptions.instanceId ?? `i-bp1${machineOptions.name}`,
+          hostname: machineOptions.name,
+          address: machineOptions.address,
           mac: `00:16:3e:${randomBytes(3)
             .toString("hex")
             .replace(/..(?=.)/g, "$&:")}`,
           cidr,
-          netmask: netmaskOf(cidr),
-          userData: wanted.userData,
-          httpTokens: wanted.httpTokens ?? "required",
+          netmask: getNetmask(cidr),
+          userData: machineOptions.userData,
+          httpTokens: machineOptions.httpTokens ?? "required",
         };
-        machines.push(described);
-        return makeMachine(network, `vsw${index}`, described, wanted, metadata.requests);
+        machines.push(machineMetadata);
+        return createMachine(context, `vsw${index}`, machineMetadata, machineOptions, metadata.requests);
       },
     };
   } catch (error) {
@@ -390,27 +401,27 @@ export async function createNetwork(
   }
 }
 
-const netmaskOf = (cidr: string): string => {
+const getNetmask = (cidr: string): string => {
   const [first, last] = getAddressRange(cidr);
-  return dotted(2 ** 32 - (last - first + 1));
+  return formatAddress(2 ** 32 - (last - first + 1));
 };
 
-/** Values that the parts of a network share. */
-interface World {
+/** Shared by the machines and disks of a network. */
+interface SandboxContext {
   readonly id: string;
-  /** Scratch directory: a tmpfs that only the world sees. */
+  /** Scratch directory: a tmpfs that only the sandbox sees. */
   readonly directory: string;
-  /** The world's root directory as a path of this machine. */
+  /** The sandbox's root directory as a path on the host. */
   readonly root: string;
-  inWorld(script: string, ...argv: string[]): Promise<string>;
-  /** Arguments of nsenter for a process inside the world. */
-  readonly enter: readonly string[];
+  runInSandbox(script: string, ...argv: string[]): Promise<string>;
+  /** The nsenter arguments that run a process inside the sandbox. */
+  readonly nsenterArgs: readonly string[];
   readonly running: Set<ChildProcess>;
   readonly progress: Progress;
 }
 
-/** Everything of a network that is left on this machine: processes, mounts, devices, control groups, files. */
-export function leftovers(id: string): string[] {
+/** Lists a network's resources that still exist on the host: processes, mounts, devices, cgroups and files. */
+export function findOrphanedResources(id: string): string[] {
   const found: string[] = [];
   const directory = join(tmpdir(), id);
   for (const entry of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
@@ -418,7 +429,7 @@ export function leftovers(id: string): string[] {
       const text = readFileSync(`/proc/${entry}/cgroup`, "utf8") + readFileSync(`/proc/${entry}/cmdline`, "utf8");
       if (text.includes(id)) found.push(`process ${entry}: ${text.replace(/\0/g, " ")}`);
     } catch {
-      // The process has ended meanwhile.
+      // The process has exited in the meantime.
     }
   }
   for (const line of readFileSync("/proc/self/mountinfo", "utf8").split("\n")) {
@@ -429,43 +440,44 @@ export function leftovers(id: string): string[] {
     if (existsSync(file) && readFileSync(file, "utf8").includes(id)) found.push(`device ${device}`);
   }
   for (const group of ["/sys/fs/cgroup", "/sys/fs/cgroup/unified"].map((mount) => join(mount, id))) {
-    if (existsSync(group)) found.push(`control group ${group}`);
+    if (existsSync(group)) found.push(`cgroup ${group}`);
   }
   if (existsSync(directory)) found.push(`directory ${directory}`);
   return found;
 }
 
-async function makeDisk(world: World, { serial, size }: { serial: string; size: number }): Promise<Disk> {
-  // The name has the id: seen from outside, a path begins where the world's tmpfs begins.
-  const file = `${world.directory}/disks/${world.id}-${randomBytes(4).toString("hex")}`;
-  const path = await world.inWorld(`truncate -s ${size}M "$1"; losetup --find --show "$1"`, file);
+async function createDisk(sandbox: SandboxContext, { serial, size }: { serial: string; size: number }): Promise<Disk> {
+  // The file name includes the ID, because the host sees only the path relative to the sandbox's tmpfs.
+  const file = `${sandbox.directory}/disks/${sandbox.id}-${randomBytes(4).toString("hex")}`;
+  const path = await sandbox.runInSandbox(`truncate -s ${size}M "$1"; losetup --find --show "$1"`, file);
   return {
     serial,
     device: basename(path),
-    checksum: async () => (await world.inWorld('sync "$1"; sha256sum "$1"', file)).split(" ")[0] ?? "",
-    grow: async (more) => void (await world.inWorld(`truncate -s ${more}M "$1"; losetup -c "$2"`, file, path)),
+    checksum: async () => (await sandbox.runInSandbox('sync "$1"; sha256sum "$1"', file)).split(" ")[0] ?? "",
+    grow: async (newSize) =>
+      void (await sandbox.runInSandbox(`truncate -s ${newSize}M "$1"; losetup -c "$2"`, file, path)),
   };
 }
 
-async function makeMachine(
-  world: World,
+async function createMachine(
+  sandbox: SandboxContext,
   bridge: string,
   metadata: Metadata,
   options: MachineOptions,
   requests: readonly ServedRequest[],
 ): Promise<Machine> {
   const { name, address } = options;
-  const home = `${world.directory}/machines/${name}`;
+  const home = `${sandbox.directory}/machines/${name}`;
   const disks = new Map<string, Disk>();
   let nspawn: ChildProcess | undefined;
   let output = "";
 
   const write = (path: string, text: string, mode = 0o644): Promise<void> =>
-    writeFile(`${world.root}${home}/${path}`, text, { mode });
+    writeFile(`${sandbox.root}${home}/${path}`, text, { mode });
 
-  const newSystemDisk = async (suite: Suite): Promise<void> => {
-    const base = await rootfs(suite, world.progress);
-    await world.inWorld(
+  const createSystemDisk = async (release: DebianRelease): Promise<void> => {
+    const base = await getRootfs(release, sandbox.progress);
+    await sandbox.runInSandbox(
       `cd "$1"; ! mountpoint -q root || umount root; rm -rf upper work; mkdir -p root upper work
        mount -t overlay -o "lowerdir=$2,upperdir=upper,workdir=work" overlay root`,
       home,
@@ -479,25 +491,25 @@ async function makeMachine(
       return `${device} ${numbers} ${serial}\n`;
     });
     await write("ecs/disks", lines.join(""));
-    if (leader() !== undefined) await machine.run("/run/ecs/disks.sh");
+    if (findInitPid() !== undefined) await machine.run("/run/ecs/disks.sh");
   };
 
-  /** PID 1 of the guest as a process of this machine; undefined while the guest is off. A reboot gives another one. */
-  const leader = (): number | undefined => {
-    if (!nspawn?.pid || exited(nspawn)) return undefined;
-    // nsenter forked, its child became systemd-nspawn, whose child is PID 1 of a third pid namespace.
-    const supervisor = childOf(nspawn.pid);
-    const init = supervisor && childOf(supervisor);
+  /** Returns the host PID of the guest's PID 1, or undefined if the guest is stopped. It changes with every boot. */
+  const findInitPid = (): number | undefined => {
+    if (!nspawn?.pid || hasExited(nspawn)) return undefined;
+    // The child of nsenter is systemd-nspawn, whose child is PID 1 of a third PID namespace.
+    const supervisor = findChild(nspawn.pid);
+    const init = supervisor && findChild(supervisor);
     try {
-      return init && namespaceIds(init).length === 3 && namespaceIds(init)[2] === "1" ? init : undefined;
+      return init && readNamespacePids(init).length === 3 && readNamespacePids(init)[2] === "1" ? init : undefined;
     } catch {
       return undefined;
     }
   };
 
-  const ended = async (seconds: number): Promise<boolean> => {
+  const waitForExit = async (seconds: number): Promise<boolean> => {
     const child = nspawn;
-    return !child || (await poll(seconds, () => (exited(child) ? true : undefined))) === true;
+    return !child || (await poll(seconds, () => (hasExited(child) ? true : undefined))) === true;
   };
 
   const machine: Machine = {
@@ -511,61 +523,66 @@ async function makeMachine(
       metadata.httpTokens = tokens;
     },
     async boot({ wait = true } = {}) {
-      if (nspawn && !exited(nspawn)) throw new Error(`${name} is on already`);
+      if (nspawn && !hasExited(nspawn)) throw new Error(`${name} is already running`);
+
       const script = `echo 0 >"/sys/fs/cgroup/$1/cgroup.procs"; shift; exec nsenter "--net=/run/netns/$1" systemd-nspawn \\
         --quiet --register=no --keep-unit --settings=no --directory="$2/root" --machine="$1" --hostname=localhost \\
         --console=pipe --link-journal=no --resolv-conf=off --timezone=off --capability=${capabilities} --system-call-filter=bpf \\
         --bind-ro="$2/ecs:/run/ecs" --bind-ro="$2/ecs/detect-virt:/usr/local/bin/systemd-detect-virt" \\
         --bind-ro="$2/ecs/generator:/etc/systemd/system-generators/cloud-init-generator" \\
         /run/ecs/init`;
-      await world.inWorld('mkdir -p "/sys/fs/cgroup/$1"', `${world.id}/${name}`);
-      const argv = [...world.enter, "--", "sh", "-euc", script, "sh", `${world.id}/${name}`, name, home];
+      await sandbox.runInSandbox('mkdir -p "/sys/fs/cgroup/$1"', `${sandbox.id}/${name}`);
+      const argv = [...sandbox.nsenterArgs, "--", "sh", "-euc", script, "sh", `${sandbox.id}/${name}`, name, home];
       const child = spawn("nsenter", argv, { stdio: ["ignore", "pipe", "pipe"], detached: true });
       for (const stream of [child.stdout, child.stderr]) {
         stream.on("data", (data: Buffer) => (output = (output + data.toString()).slice(-100_000)));
       }
-      world.running.add(child);
-      child.once("close", () => world.running.delete(child));
+      sandbox.running.add(child);
+      child.once("close", () => sandbox.running.delete(child));
       nspawn = child;
+
       const systemd = await poll(30, () => {
-        const init = leader();
-        if (exited(child)) return false;
+        const init = findInitPid();
+        if (hasExited(child)) return false;
         return init && readFileSync(`/proc/${init}/comm`, "utf8") === "systemd\n" ? true : undefined;
       });
-      if (!systemd) throw new Error(`${name} did not boot; its console: ${output.slice(-2000)}`);
-      if (wait) await machine.booted();
+      if (!systemd) throw new Error(`${name} did not boot; console output: ${output.slice(-2000)}`);
+      if (wait) await machine.waitForCloudInit();
     },
-    async booted() {
-      // The file is in /run and therefore of this boot.
+    async waitForCloudInit() {
+      // The file is in /run, so it cannot be from an earlier boot.
       const done = await poll(180, () => {
-        if (!nspawn || exited(nspawn)) return false;
-        return existsSync(`/proc/${leader() ?? 0}/root/run/cloud-init/result.json`) ? true : undefined;
+        if (!nspawn || hasExited(nspawn)) return false;
+        return existsSync(`/proc/${findInitPid() ?? 0}/root/run/cloud-init/result.json`) ? true : undefined;
       });
       if (done) return;
-      const asked = [
+
+      const diagnostics = [
         "cloud-init status --long",
         "systemctl list-jobs --no-pager",
         "journalctl --boot --unit=consul-acl --unit=consul --lines=60 --no-pager --output=cat",
       ];
-      const state = leader() ? await machine.exec(asked.join("; ")).catch(String) : "it is off";
+      const state = findInitPid() ? await machine.exec(diagnostics.join("; ")).catch(String) : "the machine is stopped";
       throw new Error(
-        `cloud-init on ${name} did not finish: ${JSON.stringify(state)}; its console: ${output.slice(-2000)}`,
+        `cloud-init on ${name} did not finish: ${JSON.stringify(state)}; console output: ${output.slice(-2000)}`,
       );
     },
     async shutdown() {
-      const init = leader();
+      const init = findInitPid();
       // SIGRTMIN+4 is poweroff.target; Node has no name for it.
       if (init) process.kill(init, 38);
-      if (!(await ended(120))) throw new Error(`${name} did not shut down; its console: ${output.slice(-2000)}`);
+      if (!(await waitForExit(120)))
+        throw new Error(`${name} did not shut down; console output: ${output.slice(-2000)}`);
     },
     async powerOff() {
-      const init = leader();
+      const init = findInitPid();
       if (init) process.kill(init, "SIGKILL");
-      if (!(await ended(30))) throw new Error(`${name} outlived its plug`);
+      if (!(await waitForExit(30))) throw new Error(`${name} is still running after SIGKILL`);
     },
-    async replaceSystemDisk(suite = options.suite ?? "trixie") {
-      if (nspawn && !exited(nspawn)) throw new Error(`${name} is on: shut it down before its system disk is replaced`);
-      await newSystemDisk(suite);
+    async replaceSystemDisk(release = options.release ?? "trixie") {
+      if (nspawn && !hasExited(nspawn))
+        throw new Error(`${name} is running: shut it down before replacing its system disk`);
+      await createSystemDisk(release);
     },
     async attach(disk) {
       disks.set(disk.serial, disk);
@@ -576,8 +593,8 @@ async function makeMachine(
       await writeDisks();
     },
     async exec(command, { timeout = 60, input } = {}) {
-      const init = leader();
-      if (!init) throw new Error(`${name} is off: cannot run "${command}"`);
+      const init = findInitPid();
+      if (!init) throw new Error(`${name} is stopped: cannot run "${command}"`);
       const environment = [
         "HOME=/root",
         "LANG=C.UTF-8",
@@ -595,7 +612,7 @@ async function makeMachine(
       if (code !== 0) throw new Error(`"${command}" on ${name} failed (${code}): ${stderr.trim()} ${stdout.trim()}`);
       return stdout;
     },
-    async until(command, timeout = 60) {
+    async waitUntil(command, timeout = 60) {
       let last: ExecResult | undefined;
       const done = await poll(timeout, async () => {
         last = await machine.exec(command, { timeout });
@@ -610,7 +627,7 @@ async function makeMachine(
     console: () => output,
   };
 
-  await mkdir(`${world.root}${home}/ecs/dmi/id`, { recursive: true });
+  await mkdir(`${sandbox.root}${home}/ecs/dmi/id`, { recursive: true });
   await write("ecs/dmi/id/product_name", "Alibaba Cloud ECS\n");
   await write("ecs/dmi/id/sys_vendor", "Alibaba Cloud\n");
   await write("ecs/cmdline", kernelCommandLine);
@@ -618,8 +635,8 @@ async function makeMachine(
   await write("ecs/disks.sh", disksScript, 0o755);
   await write("ecs/detect-virt", detectVirtScript, 0o755);
   await write("ecs/generator", generatorScript, 0o755);
-  await newSystemDisk(options.suite ?? "trixie");
-  await world.inWorld(
+  await createSystemDisk(options.release ?? "trixie");
+  await sandbox.runInSandbox(
     `ip netns add "$1"
      ip link add "$2" master "$3" type veth peer name eth0 address "$4" netns "$1"
      ip link set "$2" up`,
@@ -628,7 +645,7 @@ async function makeMachine(
     bridge,
     metadata.mac,
   );
-  await writeFile(`${world.root}${world.directory}/dhcp/${name}`, `${metadata.mac},${address},infinite\n`);
+  await writeFile(`${sandbox.root}${sandbox.directory}/dhcp/${name}`, `${metadata.mac},${address},infinite\n`);
   if (options.disk) disks.set(options.disk.serial, options.disk);
   await writeDisks();
   return machine;

@@ -1,9 +1,9 @@
-/** Whether machines can boot here: one is booted, once in each run of tests. */
+/** Checks whether this host can run test machines, by booting one. The check runs once per test run. */
 import { logToStderr } from "../../../cli/tools/progress";
 import { createNetwork, Network } from "./machine";
-import { Progress, rootfs, toolsUnavailable } from "./rootfs";
+import { getRootfs, installMissingTools, Progress } from "./rootfs";
 
-/** The tools for the machines, each with its Debian package. */
+/** The required tools, with the Debian package of each. */
 const tools: Readonly<Record<string, string>> = {
   dnsmasq: "dnsmasq-base",
   flock: "util-linux",
@@ -15,10 +15,10 @@ const tools: Readonly<Record<string, string>> = {
   unshare: "util-linux",
 };
 
-/** Starts a unit that systemd is to keep from a disk, and that fails where it can read the disk all the same. */
-const barred = (device: string): string => `set -e
+/** Renders a script that starts a unit without device access, and fails if the unit can read the disk anyway. */
+const renderDevicePolicyCheck = (device: string): string => `set -e
   head -c 1 /dev/${device} >/dev/null
-  cat >/run/systemd/system/barred.service <<'END'
+  cat >/run/systemd/system/no-devices.service <<'END'
 [Unit]
 DefaultDependencies=no
 [Service]
@@ -26,21 +26,25 @@ Type=oneshot
 DevicePolicy=closed
 ExecStart=sh -c '! head -c 1 /dev/${device}'
 END
-  systemctl start barred.service`;
+  systemctl start no-devices.service`;
 
-/** Asks of the kernel what tests of machines ask, by the code that they run. @throws Error where the kernel refuses */
-async function bootOne(network: Network): Promise<void> {
-  const disk = await network.disk({ serial: "probe", size: 1 });
-  const machine = await network.machine({ name: "probe", address: "10.16.190.5", disk });
+/** Exercises the kernel features that the tests need, through the same code. @throws if a feature is unavailable */
+async function bootProbeMachine(network: Network): Promise<void> {
+  const disk = await network.createDisk({ serial: "probe", size: 1 });
+  const machine = await network.createMachine({ name: "probe", address: "10.16.190.5", disk });
   await machine.boot({ wait: false });
-  await machine.until("systemctl show --property=Version");
-  // systemd keeps units from devices, and from addresses, by BPF; without BPF it starts them all the same.
-  const { code, stderr } = await machine.exec(barred(disk.device));
-  if (code !== 0) throw new Error(`systemd cannot use BPF for control groups: ${stderr}`);
+  await machine.waitUntil("systemctl show --property=Version");
+
+  // systemd enforces device and address restrictions with BPF. Without BPF it starts the units unrestricted.
+  const { code, stderr } = await machine.exec(renderDevicePolicyCheck(disk.device));
+  if (code !== 0) throw new Error(`systemd cannot use BPF for cgroups: ${stderr}`);
 }
 
-/** Why `attempt` fails on a network of machines, in one line; undefined where it does not. */
-async function refusal(progress: Progress, attempt?: (network: Network) => Promise<void>): Promise<string | undefined> {
+/** Creates a temporary network and runs `attempt` on it. @returns the failure as one line, or undefined on success */
+async function tryOnNetwork(
+  progress: Progress,
+  attempt?: (network: Network) => Promise<void>,
+): Promise<string | undefined> {
   let network: Network | undefined;
   try {
     network = await createNetwork({ progress });
@@ -54,32 +58,38 @@ async function refusal(progress: Progress, attempt?: (network: Network) => Promi
 }
 
 /**
- * Why machines cannot be booted here, in one line, or undefined where they can. Debian packages that are missing are
- * installed and the root file system is made, so the first call on a machine may take minutes, others some seconds.
- * @throws Error where there is no root file system: that is not the kernel's fault.
+ * Installs missing Debian packages, builds the root file system and boots a machine. The first call on a host may take
+ * minutes, later calls a few seconds.
+ * @returns why machines cannot run on this host, as one line, or undefined if they can
+ * @throws if the root file system cannot be built, which is not a limitation of the host
  */
-export async function machinesUnavailable(progress: Progress = logToStderr): Promise<string | undefined> {
+export async function checkMachineSupport(progress: Progress = logToStderr): Promise<string | undefined> {
   if (process.platform !== "linux") return `machines need Linux, this is ${process.platform}`;
   if (process.getuid?.() !== 0) return "machines need root (namespaces, mounts, loop devices): run the tests as root";
-  const without = await toolsUnavailable(tools, progress);
-  if (without !== undefined) return `machines need ${without}`;
-  const refused = await refusal(progress);
-  if (refused !== undefined) return refused;
-  await rootfs("trixie", progress);
-  return refusal(progress, bootOne);
+
+  const missingTools = await installMissingTools(tools, progress);
+  if (missingTools !== undefined) return `machines need ${missingTools}`;
+
+  const networkError = await tryOnNetwork(progress);
+  if (networkError !== undefined) return networkError;
+
+  await getRootfs("trixie", progress);
+  return tryOnNetwork(progress, bootProbeMachine);
 }
 
-let unavailable: Promise<string | undefined> | undefined;
+let supportCheck: Promise<string | undefined> | undefined;
 
 /**
- * What a suite of tests on machines begins with. Says why where it skips them.
- * @param test the context of its hook
- * @throws the reason where the variable MACHINES is `required`, as in the weekly pipelines: they would be green without a test
+ * Skips the suite, and prints why, if this host cannot run machines. Call it first in the `before` hook.
+ * @param test the hook's Mocha context
+ * @throws instead of skipping if MACHINES=required. The weekly pipelines set it, so that they cannot pass by skipping.
  */
-export async function machinesOrSkip(test: Pick<Mocha.Context, "skip">): Promise<void> {
-  const reason = await (unavailable ??= machinesUnavailable());
+export async function requireMachines(test: Pick<Mocha.Context, "skip">): Promise<void> {
+  const reason = await (supportCheck ??= checkMachineSupport());
   if (reason === undefined) return;
-  if (process.env.MACHINES === "required") throw new Error(`${reason}; MACHINES=required lets no test skip them`);
+  if (process.env.MACHINES === "required") throw new Error(`${reason}; MACHINES=required does not allow skipping`);
   console.error(`skipped: ${reason}`);
   test.skip();
 }
+
+export { checkMachineSupport as machinesUnavailable }; // ALIAS

@@ -1,3 +1,4 @@
+/** Renders the servers of Pulumi.prod.yaml and rolls them out to test machines, as the Pulumi engine would. */
 import * as pulumi from "@pulumi/pulumi";
 import { createHash } from "crypto";
 import { tmpdir } from "os";
@@ -5,6 +6,7 @@ import { join } from "path";
 import { LocalProviders } from "../../../cli/local-cluster/providers";
 import { fakeServiceAccountData } from "../../../cli/mocks/fixtures";
 import { MockProviders, runProgram } from "../../../cli/mocks/run-program";
+import { stackConfig } from "../../../cli/project/stack-file";
 import { Tags } from "../../../components/ecs/instance-diff";
 import { EcsRollout } from "../../../components/ecs/rollout";
 import { ServerTrust } from "../../../components/trust";
@@ -15,148 +17,209 @@ import { loadSettings, Settings } from "../../../settings";
 import { testedVersion } from "../consul-binary";
 import { plainProd } from "../program/edit";
 
-// The servers of Pulumi.prod.yaml as the engine would hand them to the cloud and to the gate, for tests on machines.
+/** A server instance as the program declares it. */
+export interface RenderedServer {
+  readonly name: string;
+  readonly address: string;
+  readonly tags: Tags;
+  readonly httpTokens: "required" | "optional";
+  /** The user data as the machine receives it. Contains secrets. */
+  readonly userData: string;
+  /** The data disk's serial. Valid only with the default disk IDs of `createMockProviders`. */
+  readonly serial: string;
+}
 
-/** The settings of prod without what needs a cluster, for the Consul that tests run. */
-export const testedProd = (): Record<string, string> => ({ ...plainProd(), "consul:version": testedVersion });
+export interface RenderedStack {
+  /** In rollout order. */
+  readonly servers: readonly RenderedServer[];
+  /** The stack outputs, converted to strings. */
+  readonly outputs: Readonly<Record<string, string>>;
+  readonly rawOutputs: Record<string, unknown>;
+}
 
-/** Twenty digits that stand for a name: ids and serials of made-up disks. */
-export const idOf = (name: string) => createHash("sha256").update(name).digest("hex").slice(0, 20);
+/** Prefix for a `consul` command on a server. */
+export const withManagementToken = "CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token";
+
+/** A command for a server that succeeds if autopilot reports a healthy cluster with three voters. */
+export const checkThreeHealthyVoters = `${withManagementToken} consul operator autopilot state -format=json |
+  python3 -c 'import json,sys; s=json.load(sys.stdin); sys.exit(not (s["Healthy"] and len(s["Voters"]) == 3))'`;
+
+/** Returns the prod config for the Consul version under test, without the features that need a running cluster. */
+export function getProdConfig(): Record<string, string> {
+  return { ...plainProd(), "consul:version": testedVersion };
+}
+
+/** Returns the CIDRs of the servers' vSwitches. */
+export function getProdVswitches(): string[] {
+  const { nodes } = JSON.parse(stackConfig("prod")["consul:servers"] ?? "{}") as { nodes: { vswitchCidr: string }[] };
+  return nodes.map(({ vswitchCidr }) => vswitchCidr);
+}
+
+/** Derives a stable 20-digit ID or serial for a fake disk. */
+export function deriveDiskId(name: string): string {
+  return createHash("sha256").update(name).digest("hex").slice(0, 20);
+}
 
 /**
- * Real random and tls providers, and a cloud that accepts everything. Used for every run of a test, so that secrets stay.
- * @param diskId id of a disk without "d-", by the disk's resource name
- * @param now the clock that certificates are made by; this machine's unless given
+ * Creates working random and tls providers, and mocks that accept every other resource. Reuse the result for every run
+ * of the program, so that the secrets stay the same.
+ * @param getDiskId maps a disk's resource name to its ID without "d-"
+ * @param now the clock for issuing certificates; defaults to the host's
  */
-export function acceptingProviders(diskId: (name: string) => string = idOf, now?: () => Date): MockProviders {
-  // Nothing is ever saved there.
+export function createMockProviders(
+  getDiskId: (name: string) => string = deriveDiskId,
+  now?: () => Date,
+): MockProviders {
+  // This state file is never written.
   const local = new LocalProviders(join(tmpdir(), "consul-machines-no-such-file"), now);
+
   return {
     resource: (args) => {
       if (/^(random|tls):/.test(args.type)) return local.resource(args);
+
       const inputs = args.inputs as Record<string, unknown>;
       if (inputs.type === "kubernetes.io/service-account-token") {
         return { id: args.name, state: { ...inputs, data: fakeServiceAccountData("token") } };
       }
-      const id = args.type.endsWith(":EcsDisk") ? `d-${diskId(args.name)}` : `${args.name}-id`;
-      return { id, state: args.inputs as Record<string, unknown> };
+
+      const id = args.type.endsWith(":EcsDisk") ? `d-${getDiskId(args.name)}` : `${args.name}-id`;
+      return { id, state: inputs };
     },
     call: () => ({ kubeConfig: "none" }),
   };
 }
 
-/** One server as the program describes it. */
-export interface DescribedServer {
-  readonly name: string;
-  readonly address: string;
-  readonly tags: Tags;
-  readonly httpTokens: "required" | "optional";
-  /** User data as the machine gets it. Secret. */
-  readonly text: string;
-  /** Serial of the data disk, where `acceptingProviders` made the disk's id of its name. */
-  readonly serial: string;
-}
-
-/** Runs the program for prod. @returns its servers in order, and the stack's outputs, as text and as they are */
-export async function describeProd(config: Readonly<Record<string, string>>, providers: MockProviders) {
+/** Runs the program for the prod stack under mocks. */
+export async function renderProd(
+  config: Readonly<Record<string, string>>,
+  providers: MockProviders,
+): Promise<RenderedStack> {
   const { resources, outputs } = await runProgram("prod", config, providers);
+
   const servers = resources
     .filter(({ type }) => type === "alicloud:ecs/instance:Instance")
-    .map(({ name, inputs }): DescribedServer => ({
+    .map(({ name, inputs }): RenderedServer => ({
       name: String(inputs.hostName),
       address: String(inputs.privateIp),
       tags: inputs.tags as Tags,
       httpTokens: inputs.httpTokens === "optional" ? "optional" : "required",
-      text: Buffer.from(String(inputs.userData), "base64").toString(),
-      serial: idOf(`${name}-data`),
+      userData: Buffer.from(String(inputs.userData), "base64").toString(),
+      serial: deriveDiskId(`${name}-data`),
     }));
-  const texts = Object.fromEntries(Object.entries(outputs).map(([name, { value }]) => [name, String(value)]));
-  const values = Object.fromEntries(Object.entries(outputs).map(([name, { value }]) => [name, value]));
-  return { servers, outputs: texts as Readonly<Record<string, string>>, values };
+
+  const entries = Object.entries(outputs);
+  return {
+    servers,
+    outputs: Object.fromEntries(entries.map(([name, { value }]) => [name, String(value)])),
+    rawOutputs: Object.fromEntries(entries.map(([name, { value }]) => [name, value])),
+  };
 }
 
-/** What the gate takes of a server. */
-export function userDataOf({ text, tags }: DescribedServer): UserData {
-  const tag = (name: string) => tags[name] ?? "";
-  return { text, config: tag("consul-config"), start: tag("consul-start"), files: tag("consul-files"), paths: [] };
+/** Returns a server's user data with its digests, as the rollout expects it. */
+export function toUserData({ userData, tags }: RenderedServer): UserData {
+  const getTag = (name: string) => tags[name] ?? "";
+  return {
+    text: userData,
+    config: getTag("consul-config"),
+    start: getTag("consul-start"),
+    files: getTag("consul-files"),
+    paths: [],
+  };
 }
 
-/** A file of a server's configuration, as its user data has it. */
-function fileIn(text: string, path: string): string {
-  return new RegExp(`^put ${path} .*\\n([^]*?)^END_OF_FILE$`, "m").exec(text)?.[1] ?? "";
-}
-const certificateIn = (text: string) => fileIn(text, "/etc/consul.d/server.pem");
-
-/** The certificate and key that a server's user data has. */
-function trustOf({ name, text }: DescribedServer): ServerTrust {
-  const key = pulumi.secret(fileIn(text, "/etc/consul.d/server-key.pem"));
-  const [cert, none] = [pulumi.output(certificateIn(text)), pulumi.output("")];
-  return { name, cert, key, agentToken: pulumi.secret("none"), certValidFrom: none, certExpires: none };
+/** Returns the content of a file that the user data writes. */
+function extractFile(userData: string, path: string): string {
+  return new RegExp(`^put ${path} .*\\n([^]*?)^END_OF_FILE$`, "m").exec(userData)?.[1] ?? "";
 }
 
-/** `pulumi up` for the servers: the hook of each and then its tags, one after another; the check at the end. */
-export async function updateAll(
-  gate: EcsRollout,
-  servers: readonly DescribedServer[],
-  committed: Record<string, Tags>,
-): Promise<void> {
-  for (const server of servers) {
-    const { name, tags } = server;
-    await gate.createUpdateHook(name, pulumi.secret(userDataOf(server))).callback({
-      urn: "",
-      id: `i-${name}`,
-      name,
-      type: "",
-      oldInputs: { tags: committed[name] },
-      newInputs: { tags },
-    });
-    committed[name] = tags;
-  }
-  await allReady(gate, servers);
+function extractCertificate({ userData }: RenderedServer): string {
+  return extractFile(userData, "/etc/consul.d/server.pem");
 }
 
-/** The gate of the last run of the program. @param gate how long it waits, and whom it skips */
-export function gateOf(
+function extractTrust(server: RenderedServer): ServerTrust {
+  return {
+    name: server.name,
+    cert: pulumi.output(extractCertificate(server)),
+    key: pulumi.secret(extractFile(server.userData, "/etc/consul.d/server-key.pem")),
+    agentToken: pulumi.secret("none"),
+    certValidFrom: pulumi.output(""),
+    certExpires: pulumi.output(""),
+  };
+}
+
+/**
+ * Creates the rollout for a rendered stack. It must be the most recently rendered one, whose settings are still loaded.
+ * @param gate replaces consul:gate
+ */
+export function createRollout(
   cloud: Cloud,
-  { servers, outputs }: Awaited<ReturnType<typeof describeProd>>,
+  { servers, outputs }: RenderedStack,
   gate: Settings["gate"],
-  pause: number,
+  pollIntervalMs: number,
 ): EcsRollout {
-  const output = (name: string) => outputs[name] ?? "";
+  const getOutput = (name: string) => outputs[name] ?? "";
+
   return new EcsRollout({
     name: "consul",
     cloud,
-    pollIntervalMs: pause,
+    pollIntervalMs,
     servers: servers.map(({ name }) => name),
     vpcId: "vpc",
     tag: { key: "consul-datacenter", value: "aly-consul" },
     settings: { ...loadSettings(), gate },
     trust: {
-      servers: servers.map(trustOf),
-      certificatesValidFrom: pulumi.output(findLatestValidFrom(servers.map(({ text }) => certificateIn(text)))),
-      caCertificate: pulumi.output(output("caCertificate")),
-      gossipKeys: pulumi.secret([output("gossipKey")]),
-      agentToken: pulumi.secret(output("agentToken")),
-      managementToken: pulumi.secret(output("managementToken")),
+      servers: servers.map(extractTrust),
+      certificatesValidFrom: pulumi.output(findLatestValidFrom(servers.map(extractCertificate))),
+      caCertificate: pulumi.output(getOutput("caCertificate")),
+      gossipKeys: pulumi.secret([getOutput("gossipKey")]),
+      agentToken: pulumi.secret(getOutput("agentToken")),
+      managementToken: pulumi.secret(getOutput("managementToken")),
     },
   });
 }
 
-/** Waits until the gate finds every server well, as the end of `pulumi up` does. */
-export function allReady(gate: EcsRollout, servers: readonly DescribedServer[]): Promise<void> {
-  const ready = gate.waitUntilReady(
+/**
+ * Simulates `pulumi up`: runs each server's update hook and commits its tags, one server at a time, then waits until
+ * all are ready.
+ * @param committedTags the tags in Pulumi's state, by server; updated in place
+ */
+export async function updateServers(
+  rollout: EcsRollout,
+  servers: readonly RenderedServer[],
+  committedTags: Record<string, Tags>,
+): Promise<void> {
+  for (const server of servers) {
+    const { name, tags } = server;
+    await rollout.createUpdateHook(name, pulumi.secret(toUserData(server))).callback({
+      urn: "",
+      id: `i-${name}`,
+      name,
+      type: "",
+      oldInputs: { tags: committedTags[name] },
+      newInputs: { tags },
+    });
+    committedTags[name] = tags;
+  }
+
+  await waitUntilReady(rollout, servers);
+}
+
+/** Waits until every server is healthy, like the last step of `pulumi up`. */
+export function waitUntilReady(rollout: EcsRollout, servers: readonly RenderedServer[]): Promise<void> {
+  const ready = rollout.waitUntilReady(
     [],
-    servers.map((server) => pulumi.secret(userDataOf(server))),
+    servers.map((server) => pulumi.secret(toUserData(server))),
   );
   return (ready as unknown as { promise(): Promise<void> }).promise();
 }
 
-/** User data that a test has edited, under the digest by which it is applied. */
-export function resigned(edited: string): { readonly digest: string; readonly text: string } {
-  const signed = edited
+/** Recomputes the digest of user data that a test has edited, so that apply.sh accepts it. */
+export function recomputeDigest(userData: string): { readonly digest: string; readonly text: string } {
+  const withoutDigest = userData
     .split("\n")
     .filter((line) => !line.startsWith("config="))
     .join("\n");
-  const digest = createHash("sha256").update(signed).digest("hex").slice(0, 16);
-  return { digest, text: edited.replace(/^config=.*$/m, `config=${digest}`) };
+  const digest = createHash("sha256").update(withoutDigest).digest("hex").slice(0, 16);
+
+  return { digest, text: userData.replace(/^config=.*$/m, `config=${digest}`) };
 }

@@ -1,4 +1,4 @@
-/** Root file systems of the test machines, and tools from Debian's packages. */
+/** Builds the root file systems of the test machines, and installs the Debian packages that tests need. */
 import { execFile, spawn } from "child_process";
 import { createHash } from "crypto";
 import { accessSync, constants, existsSync, mkdirSync } from "fs";
@@ -13,12 +13,12 @@ const run = promisify(execFile);
 export type Progress = (line: string) => void;
 
 /**
- * trixie has cloud-init 25.1.4, which reads ECS metadata with tokens and in its local stage; bookworm has 22.4.2, which
- * knows no tokens and reads in its network stage. Tests boot trixie unless they say otherwise.
+ * trixie (the default) has cloud-init 25.1.4, which reads ECS metadata with tokens, in its local stage. bookworm has
+ * 22.4.2, which does not support tokens and reads metadata in its network stage.
  */
-export type Suite = "trixie" | "bookworm";
+export type DebianRelease = "trixie" | "bookworm";
 
-/** As few packages as a public cloud image has. No unzip, so that user data does not come to depend on it. */
+/** As minimal as a public cloud image. unzip is left out, so that user data cannot depend on it. */
 const packages = [
   "ca-certificates",
   "cloud-init",
@@ -37,10 +37,11 @@ const packages = [
   "udev",
 ];
 
-/** The image's configuration of cloud-init: no ssh, no locales, and a root file system that does not grow. */
+/** The image's cloud-init configuration: no SSH keys, no locales, and no root file system resize. */
 const cloudConfig = "ssh_deletekeys: false\nssh_genkeytypes: []\nlocale: false\nresize_rootfs: false\n";
 
-const mmdebstrap = [
+/** Part of the cache key: any change rebuilds the root file systems. */
+const mmdebstrapArgs = [
   "--mode=root",
   "--variant=minbase",
   `--include=${packages.join(",")}`,
@@ -48,18 +49,18 @@ const mmdebstrap = [
   "--dpkgopt=path-exclude=/usr/share/man/*",
   "--dpkgopt=path-exclude=/usr/share/doc/*",
   "--dpkgopt=path-exclude=/usr/share/locale/*",
-  // cloud-init leaves the network to networkd. Cloud images have networkd enabled.
+  // cloud-init relies on networkd, which cloud images enable.
   '--customize-hook=chroot "$1" systemctl enable systemd-networkd.service',
   `--customize-hook=printf '${cloudConfig.replaceAll("\n", "\\n")}' >"$1/etc/cloud/cloud.cfg.d/90_image.cfg"`,
-  // No server on the tests' network answers these.
+  // The test network has no package repository.
   '--customize-hook=chroot "$1" systemctl mask apt-daily.timer apt-daily-upgrade.timer',
-  // mmdebstrap copies this machine's file.
+  // mmdebstrap copies both files from the host.
   '--customize-hook=rm -f "$1/etc/hostname" && ln -sf ../run/systemd/resolve/stub-resolv.conf "$1/etc/resolv.conf"',
-  // Each machine gets an id of its own at its first boot.
+  // Each machine gets its own ID at its first boot.
   '--customize-hook=: >"$1/etc/machine-id"',
 ];
 
-function onPath(tool: string): boolean {
+function isOnPath(tool: string): boolean {
   return [...(process.env.PATH ?? "").split(delimiter), "/usr/sbin", "/sbin"].some((dir) => {
     try {
       accessSync(join(dir, tool), constants.X_OK);
@@ -71,55 +72,63 @@ function onPath(tool: string): boolean {
 }
 
 /**
- * Which of these tools (each with its Debian package) are missing and why, or undefined where all are there. Missing
- * Debian packages are installed.
+ * Installs the Debian packages of any tools that are not on PATH.
+ * @param packagesByTool the Debian package that provides each tool
+ * @returns the tools that are still missing and why, or undefined if all are available
  */
-export async function toolsUnavailable(
-  wanted: Readonly<Record<string, string>>,
+export async function installMissingTools(
+  packagesByTool: Readonly<Record<string, string>>,
   progress: Progress = logToStderr,
 ): Promise<string | undefined> {
-  const missing = Object.keys(wanted).filter((tool) => !onPath(tool));
+  const missing = Object.keys(packagesByTool).filter((tool) => !isOnPath(tool));
   if (missing.length === 0) return undefined;
-  const debian = [...new Set(missing.map((tool) => wanted[tool] ?? tool))];
-  const command = `apt-get install ${debian.join(" ")}`;
-  if (!onPath("apt-get")) return `${missing.join(", ")} (in Debian: ${command})`;
-  progress(`installing ${debian.join(", ")} with apt-get`);
+
+  const missingPackages = [...new Set(missing.map((tool) => packagesByTool[tool] ?? tool))];
+  const command = `apt-get install ${missingPackages.join(" ")}`;
+  if (!isOnPath("apt-get")) return `${missing.join(", ")} (in Debian: ${command})`;
+
+  progress(`installing ${missingPackages.join(", ")} with apt-get`);
   const env = { ...process.env, DEBIAN_FRONTEND: "noninteractive" };
   try {
     await run("apt-get", ["update", "-qq"], { env });
-    await run("apt-get", ["install", "-y", "-qq", "--no-install-recommends", ...debian], { env, maxBuffer: 1 << 26 });
+    await run("apt-get", ["install", "-y", "-qq", "--no-install-recommends", ...missingPackages], {
+      env,
+      maxBuffer: 1 << 26,
+    });
   } catch (error) {
-    return `${missing.join(", ")}, and "${command}" failed: ${lastLine(error)}`;
+    return `${missing.join(", ")}, and "${command}" failed: ${getLastErrorLine(error)}`;
   }
   return undefined;
 }
 
-function lastLine(error: unknown): string {
+function getLastErrorLine(error: unknown): string {
   const text =
     error instanceof Error && "stderr" in error && typeof error.stderr === "string" ? error.stderr : String(error);
   return text.trim().split("\n").at(-1) ?? text;
 }
 
 /**
- * Directory of a root file system. Nothing writes to it: machines put an overlay over it. mmdebstrap makes it once
- * (40 s); it stays in the cache directory, under a name that is a hash of its ingredients.
- * @throws Error with the last lines of mmdebstrap where it fails.
+ * Returns the directory of a root file system. It is never written to: machines mount an overlay on it. mmdebstrap
+ * builds it once (40 s), and it is cached under a hash of the build inputs.
+ * @throws with the last lines of mmdebstrap's output, if the build fails
  */
-export async function rootfs(suite: Suite = "trixie", progress: Progress = logToStderr): Promise<string> {
+export async function getRootfs(release: DebianRelease = "trixie", progress: Progress = logToStderr): Promise<string> {
   const cache = join(process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache"), "consul-alicloud", "rootfs");
   const key = createHash("sha256")
-    .update(JSON.stringify([suite, process.arch, mmdebstrap]))
+    .update(JSON.stringify([release, process.arch, mmdebstrapArgs]))
     .digest("hex")
     .slice(0, 12);
-  const dir = join(cache, `${suite}-${key}`);
+  const dir = join(cache, `${release}-${key}`);
   if (existsSync(dir)) return dir;
+
   mkdirSync(cache, { recursive: true });
-  progress(`making a root file system: Debian ${suite} with systemd and cloud-init (once, about a minute)`);
-  // One process at a time makes it; the others find it made. An interrupted run leaves only the .new for the next run
-  // to remove.
+  progress(`building a root file system: Debian ${release} with systemd and cloud-init (once, about a minute)`);
+
+  // The lock lets one process build while the others wait for the result. An interrupted build leaves only the .new
+  // directory, which the next build removes.
   const script = 'test -d "$0" || { rm -rf "$0.new" && mmdebstrap "$@" "$0.new" && mv "$0.new" "$0"; }';
-  // The suite is mmdebstrap's first operand, the directory its second.
-  const argv = ["-o", join(cache, "lock"), "sh", "-c", script, dir, ...mmdebstrap, suite];
+  // mmdebstrap's operands are the release, then the directory.
+  const argv = ["-o", join(cache, "lock"), "sh", "-c", script, dir, ...mmdebstrapArgs, release];
   const child = spawn("flock", argv, { stdio: ["ignore", "ignore", "pipe"] });
   const lines: string[] = [];
   createInterface(child.stderr).on("line", (line) => {
@@ -127,6 +136,8 @@ export async function rootfs(suite: Suite = "trixie", progress: Progress = logTo
     if (/^I: (downloading|extracting|installing|success)/.test(line)) progress(`  ${line.slice(3)}`);
   });
   const code = await new Promise<number | null>((resolve, reject) => child.on("close", resolve).on("error", reject));
-  if (code !== 0) throw new Error(`mmdebstrap ${suite} failed (${String(code)}): ${lines.slice(-5).join(" | ")}`);
+  if (code !== 0) throw new Error(`mmdebstrap ${release} failed (${String(code)}): ${lines.slice(-5).join(" | ")}`);
   return dir;
 }
+
+export { installMissingTools as toolsUnavailable }; // ALIAS

@@ -2,25 +2,28 @@ import assert from "assert";
 import { isNewer, validateRelease } from "../../../lib/consul/releases";
 
 /**
- * A later version that nobody released, as long as the one that is given. It is of the same line, and so has the same
- * keys in its configuration; where the settings refuse that, as after the last release of a line, it is a 2.0.
+ * Returns an unreleased, newer version with the same string length. It stays in the same release line, so that the
+ * configuration keys are the same. If the settings reject that, as after a line's final release, it is a 2.0 version.
  */
-export function newerThan(version: string): string {
-  const nines = (line: string) => line + "9".repeat(version.length - line.length);
-  const [sameLine, next] = [nines(version.replace(/\d+$/, "")), nines("2.0.")];
-  const newer = validateRelease(sameLine) === undefined ? sameLine : next;
-  assert(isNewer(newer, version), `${newer} is not later than ${version}`);
+export function pickNewerVersion(version: string): string {
+  const padWithNines = (prefix: string) => prefix.padEnd(version.length, "9");
+  const sameLine = padWithNines(version.replace(/\d+$/, ""));
+  const newer = validateRelease(sameLine) === undefined ? sameLine : padWithNines("2.0.");
+
+  assert(isNewer(newer, version), `${newer} is not newer than ${version}`);
   return newer;
 }
 
 /**
- * The same program under another version number: its VERSION file, which Go put into it, ends in a newline. No second
- * Consul has to be built to see one replace the other.
+ * Returns a copy of a Consul binary that reports another version, so that testing an upgrade needs no second build. Go
+ * embeds the VERSION file, which can be found by its trailing newline.
  */
-export function relabelled(program: Buffer, version: string, other: string): Buffer {
-  const copy = Buffer.from(program);
-  const at = copy.indexOf(`${version}\n`);
-  assert(at > 0 && copy.indexOf(`${version}\n`, at + 1) < 0 && other.length === version.length);
-  copy.write(other, at);
+export function patchVersion(binary: Buffer, version: string, newVersion: string): Buffer {
+  const copy = Buffer.from(binary);
+  const offset = copy.indexOf(`${version}\n`);
+  const isUnique = offset > 0 && copy.indexOf(`${version}\n`, offset + 1) < 0;
+  assert(isUnique && newVersion.length === version.length);
+
+  copy.write(newVersion, offset);
   return copy;
 }
