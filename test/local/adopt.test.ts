@@ -13,56 +13,71 @@ import { testedConsul, testedVersion } from "../support/consul-binary";
 import { eventually } from "../support/local/kube-cluster";
 import { runCommand } from "../support/run-command";
 
-// `npm run adopt` at servers as people have set them up by hand (docs/origins.md): one cluster with a gossip key and ACLs,
-// one with nothing closed; and at servers that answer late, never or something else.
+// Runs `adopt` against manually configured servers (docs/origins.md): one cluster with gossip encryption and ACLs, and
+// one without any security. Also covers servers that respond late, never respond, or are not Consul.
 
-const management = "5eed0000-0000-4000-8000-000000000001";
-const closed = [1, 2, 3].map((n) => `127.51.1.${n}`);
-const open = [1, 2, 3].map((n) => `127.51.2.${n}`);
+const managementToken = "5eed0000-0000-4000-8000-000000000001";
+const secured = [1, 2, 3].map((n) => `127.51.1.${n}`);
+const insecure = [1, 2, 3].map((n) => `127.51.2.${n}`);
 
 describe("npm run adopt", function () {
   this.timeout(300_000);
   let directory: string;
-  const undo: (() => unknown)[] = [];
+  const cleanups: (() => unknown)[] = [];
 
-  /** Runs the task as its command line does. */
+  /** Runs the command in this process and captures its output. */
   async function adopt(args: readonly string[], environment: Record<string, string> = {}) {
-    const said = { text: "", problem: "" };
+    const output = { stdout: "", stderr: "" };
     const status = await runCommand(
       createAdoptCommand(directory, environment),
       [...args],
-      (text) => void (said.text += text),
-      (text) => void (said.problem += text),
+      (chunk) => void (output.stdout += chunk),
+      (chunk) => void (output.stderr += chunk),
     );
-    return { status, ...said };
+    return { status, ...output };
   }
-  const lookAt = async (address: string, environment?: Record<string, string>) => {
-    const { text } = await adopt([address, "--json", "--stack", "json"], environment);
-    return (JSON.parse(text) as { cluster: Cluster }).cluster;
+  const inspect = async (address: string, environment?: Record<string, string>) => {
+    const { stdout } = await adopt([address, "--json", "--stack", "json"], environment);
+    return (JSON.parse(stdout) as { cluster: Cluster }).cluster;
   };
 
   before(async () => {
     directory = mkdtempSync(join(tmpdir(), "consul-adopt-"));
-    undo.push(() => rmSync(directory, { recursive: true, force: true }));
+    cleanups.push(() => rmSync(directory, { recursive: true, force: true }));
     const consul = await testedConsul();
-    const start = (address: string, all: readonly string[], more: object) => {
+
+    const startServer = (address: string, peers: readonly string[], overrides: object) => {
       const name = `consul_server${address.replaceAll(".", "_")}`;
-      const own = join(directory, "nodes", name);
-      mkdirSync(own, { recursive: true });
-      const shared = { server: true, bootstrap_expect: 3, rejoin_after_leave: true, retry_join: all };
-      const config = { ...shared, node_name: name, bind_addr: address, client_addr: address, data_dir: own, ...more };
-      const file = join(own, "consul.json");
+      const dataDirectory = join(directory, "nodes", name);
+      mkdirSync(dataDirectory, { recursive: true });
+      const shared = { server: true, bootstrap_expect: 3, rejoin_after_leave: true, retry_join: peers };
+      const config = {
+        ...shared,
+        node_name: name,
+        bind_addr: address,
+        client_addr: address,
+        data_dir: dataDirectory,
+        ...overrides,
+      };
+      const file = join(dataDirectory, "consul.json");
       writeFileSync(file, stableJson(config), { mode: 0o600 });
-      const node = new NodeProcess(consul, ["agent", `-config-file=${file}`], own, join(own, "log"));
-      undo.push(() => node.terminate("SIGKILL"));
+      const node = new NodeProcess(
+        consul,
+        ["agent", `-config-file=${file}`],
+        dataDirectory,
+        join(dataDirectory, "log"),
+      );
+      cleanups.push(() => node.terminate("SIGKILL"));
     };
-    const acl = { enabled: true, default_policy: "deny", tokens: { initial_management: management } };
+
+    const acl = { enabled: true, default_policy: "deny", tokens: { initial_management: managementToken } };
     const encrypt = "Qy3w6MjoXVOMvOMSkuj43+buObaHLS8p4JONwvH0RUg=";
-    for (const address of closed) start(address, closed, { datacenter: "aly-consul", encrypt, acl });
-    for (const address of open) start(address, open, { datacenter: "dc1" });
+    for (const address of secured) startServer(address, secured, { datacenter: "aly-consul", encrypt, acl });
+    for (const address of insecure) startServer(address, insecure, { datacenter: "dc1" });
+
     for (const [address, token] of [
-      [closed[0], management],
-      [open[0], undefined],
+      [secured[0], managementToken],
+      [insecure[0], undefined],
     ] as const) {
       const api = new Api(`http://${address ?? ""}:8500`, token);
       await eventually("services are registered", async () => {
@@ -72,100 +87,104 @@ describe("npm run adopt", function () {
         equal((await api.get<unknown[]>("agent/members")).length, 3);
       });
     }
-    const api = new Api(`http://${closed[0] ?? ""}:8500`, management);
+    const api = new Api(`http://${secured[0] ?? ""}:8500`, managementToken);
     await api.put("acl/policy", { Name: "open", Rules: 'service "orders" { policy = "write" }' });
     await api.put("acl/token/00000000-0000-0000-0000-000000000002", { Policies: [{ Name: "open" }] });
   });
   after(async () => {
-    for (const step of undo.reverse()) await step();
+    for (const step of cleanups.reverse()) await step();
   });
 
-  it("sees what is open in a cluster with nothing closed, and writes both stack files once", async () => {
-    const { status, text } = await adopt([`http://${open[0] ?? ""}:8500`]);
+  it("reports an insecure cluster, and writes stack files without overwriting them", async () => {
+    const { status, stdout } = await adopt([`http://${insecure[0] ?? ""}:8500`]);
     equal(status, 0);
-    match(text, new RegExp(`^Versions +${testedVersion.replaceAll(".", "\\.")} on 3 servers$`, "m"));
-    match(text, /^Gossip key +none/m);
-    match(text, /^TLS +none, on no node$/m);
-    match(text, /^ACLs +off/m);
-    match(text, /^Without a token +2 of 2 may register without one: bill\\u001b\[31ming, orders$/m);
-    equal(text.includes("Not seen"), false, text);
+    match(stdout, new RegExp(`^Versions +${testedVersion.replaceAll(".", "\\.")} on 3 servers$`, "m"));
+    match(stdout, /^Gossip encryption +disabled/m);
+    match(stdout, /^TLS +disabled on all nodes$/m);
+    match(stdout, /^ACLs +disabled/m);
+    match(stdout, /^Anonymous writes +2 of 2 services can register without a token: bill\\u001b\[31ming, orders$/m);
+    equal(stdout.includes("Could not be inspected"), false, stdout);
+
     const file = join(directory, "Pulumi.dc1.yaml");
-    match(readFileSync(file, "utf8"), new RegExp(`servers: \\["${open.join('", "')}"\\]`));
+    match(readFileSync(file, "utf8"), new RegExp(`servers: \\["${insecure.join('", "')}"\\]`));
     writeFileSync(file, "mine\n");
-    match((await adopt([open[0] ?? ""])).text, /Pulumi\.dc1\.yaml: is there already and stays as it is/);
+    match((await adopt([insecure[0] ?? ""])).stdout, /Pulumi\.dc1\.yaml: already exists and was not overwritten/);
     equal(readFileSync(file, "utf8"), "mine\n");
   });
 
-  it("says of a cluster with ACLs what it could not see without a token", async () => {
-    const { status, text } = await adopt([closed[1] ?? "", "--stack", "blind"]);
+  it("lists what it cannot inspect without a token if ACLs are enabled", async () => {
+    const { status, stdout } = await adopt([secured[1] ?? "", "--stack", "blind"]);
     equal(status, 0);
-    match(text, /^Servers +3: 127\.51\.1\.1, 127\.51\.1\.2, 127\.51\.1\.3$/m);
-    match(text, /^ACLs +on$/m);
-    match(text, /^- how the servers are configured: 403/m);
-    match(text, /^- nodes and their versions: .*--token-file/m);
-    match(text, /^- services: .*--token-file/m);
+    match(stdout, /^Servers +3: 127\.51\.1\.1, 127\.51\.1\.2, 127\.51\.1\.3$/m);
+    match(stdout, /^ACLs +enabled$/m);
+    match(stdout, /^Could not be inspected$/m);
+    match(stdout, /^- server configuration: 403/m);
+    match(stdout, /^- members and their versions: .*--token-file/m);
+    match(stdout, /^- services: .*--token-file/m);
     match(readFileSync(join(directory, "Pulumi.blind.yaml"), "utf8"), /version: "<version of the oldest server>"/);
   });
 
-  it("sees all of it with a token, which of its services need none, and shows no token", async () => {
-    const environment = { CONSUL_HTTP_TOKEN: management };
-    const cluster = await lookAt(closed[2] ?? "", environment);
+  it("inspects everything with a token, finds anonymously writable services, and never prints the token", async () => {
+    const environment = { CONSUL_HTTP_TOKEN: managementToken };
+    const cluster = await inspect(secured[2] ?? "", environment);
     deepEqual(cluster.unseen, []);
     deepEqual([cluster.acls, cluster.config?.encrypted, cluster.config?.defaultPolicy], [true, true, "deny"]);
     deepEqual(cluster.open, ["orders"]);
     deepEqual(cluster.raftProtocols, ["3"]);
-    const { text, problem } = await adopt([closed[0] ?? "", "--stack", "seen"], environment);
+
+    const { stdout, stderr } = await adopt([secured[0] ?? "", "--stack", "seen"], environment);
     for (const file of readdirSync(directory).filter((name) => name.endsWith(".yaml"))) {
-      equal(readFileSync(join(directory, file), "utf8").includes(management), false, file);
+      equal(readFileSync(join(directory, file), "utf8").includes(managementToken), false, file);
     }
-    equal(`${text}${problem}`.includes(management), false);
+    equal(`${stdout}${stderr}`.includes(managementToken), false);
   });
 
-  it("has changed nothing in the cluster", async () => {
-    const api = new Api(`http://${closed[0] ?? ""}:8500`, management);
+  it("does not modify the cluster", async () => {
+    const api = new Api(`http://${secured[0] ?? ""}:8500`, managementToken);
     const before = await api.get<{ ModifyIndex: number }[]>("acl/tokens");
     const services = await api.get("agent/services");
-    await lookAt(closed[0] ?? "", { CONSUL_HTTP_TOKEN: management });
+    await inspect(secured[0] ?? "", { CONSUL_HTTP_TOKEN: managementToken });
     deepEqual(await api.get("acl/tokens"), before);
     deepEqual(await api.get("agent/services"), services);
     deepEqual(await api.get("kv/?keys").catch(() => []), []);
   });
 
-  /** A server of another kind. @returns its address */
-  async function serve(answer: RequestListener): Promise<string> {
-    const server = createServer(answer).listen(0, "127.0.0.1");
-    undo.push(() => (server.closeAllConnections(), server.close()));
+  /** Starts an HTTP server that is not Consul. @returns its address */
+  async function serve(listener: RequestListener): Promise<string> {
+    const server = createServer(listener).listen(0, "127.0.0.1");
+    cleanups.push(() => (server.closeAllConnections(), server.close()));
     await new Promise((listening) => server.once("listening", listening));
     return `127.0.0.1:${(server.address() as AddressInfo).port}`;
   }
 
-  it("ends with one line where nobody answers, or somebody else does", async () => {
+  it("exits with a one-line error if the address is unreachable or is not Consul", async () => {
     const silent = await serve(() => undefined);
     const page = await serve((_, response) => response.end("<html>hello</html>"));
     const cases: readonly (readonly [string, RegExp])[] = [
-      [silent, /^adopt: http:\/\/127\.0\.0\.1:\d+: no answer within 0\.5 s\n$/m],
-      [page, /no answer of Consul's \(200\): is this the address of its HTTP API\?\n$/],
-      ["127.51.9.9", /nobody listens there\n$/],
+      [silent, /^adopt: http:\/\/127\.0\.0\.1:\d+: request timed out after 0\.5 s\n$/m],
+      [page, /unexpected response \(HTTP 200\): check that this is Consul's HTTP API address\n$/],
+      ["127.51.9.9", /connection refused\n$/],
     ];
-    for (const [address, said] of cases) {
-      const { status, problem, text } = await adopt([address, "--timeout", "0.5"]);
+
+    for (const [address, expected] of cases) {
+      const { status, stderr, stdout } = await adopt([address, "--timeout", "0.5"]);
       equal(status, 2);
-      match(problem, said);
-      equal(text, "");
+      match(stderr, expected);
+      equal(stdout, "");
     }
   });
 
-  it("goes on where a server answers some questions late, and says which", async () => {
+  it("continues if some requests fail or time out, and lists them", async () => {
     const address = await serve(({ url = "" }, response) => {
       if (url.endsWith("status/leader")) response.end('"10.0.0.1:8300"');
       else if (url.endsWith("status/peers")) response.end('["10.0.0.1:8300"]');
       else if (url.endsWith("agent/self")) response.writeHead(500).end("rpc error\u001b[2J");
       else if (url.endsWith("agent/members")) response.end('{"not": "a list"}');
     });
-    const { status, text } = await adopt([address, "--timeout", "0.5", "--stack", "late"]);
+    const { status, stdout } = await adopt([address, "--timeout", "0.5", "--stack", "late"]);
     equal(status, 0);
-    match(text, /^- how the servers are configured: 500 rpc error\\u001b\[2J$/m);
-    match(text, /^- nodes and their versions: the answer has another form than Consul's$/m);
-    match(text, /^- services: no answer within 0\.5 s$/m);
+    match(stdout, /^- server configuration: 500 rpc error\\u001b\[2J$/m);
+    match(stdout, /^- members and their versions: unexpected response format$/m);
+    match(stdout, /^- services: request timed out after 0\.5 s$/m);
   });
 });

@@ -22,29 +22,18 @@ describe(".ci/maintain", function () {
     directory = mkdtempSync(join(tmpdir(), "consul-maintain-"));
     const program = join(directory, "program");
     mkdirSync(join(program, ".ci"), { recursive: true });
-    // The clock is moved, and Consul is played: everything else is as it is committed.
+    // Only the current time is overridden. The rest of the script runs as committed, against fake pulumi and npm.
     const script = readFileSync(join(programDir, ".ci/maintain"), "utf8");
-    const moved = script
-      .replaceAll('operate/due "$stack"', 'operate/due "$stack" --at "$AT"')
-      .replace("node local/task.js operate/contents", "contents-task");
-    ok(moved.includes(" --at ") && moved.includes("contents-task diff "));
-    writeFileSync(join(program, ".ci/maintain"), moved, { mode: 0o755 });
+    const patched = script.replaceAll('cli/bin.js due "$stack"', 'cli/bin.js due "$stack" --at "$AT"');
+    ok(patched.includes(" --at ") && patched.includes("npm run --silent contents -- diff "));
+    writeFileSync(join(program, ".ci/maintain"), patched, { mode: 0o755 });
     for (const name of ["package.json", "Pulumi.yaml", "Pulumi.prod.yaml"]) {
       cpSync(join(programDir, name), join(program, name));
     }
-    for (const name of [
-      "operate",
-      "policy",
-      "settings",
-      "local",
-      "stacks",
-      "components",
-      "consul",
-      "contents",
-      "node_modules",
-    ]) {
+    for (const name of ["cli", "lib", "policy", "settings", "stacks", "components", "node_modules"]) {
       symlinkSync(join(programDir, name), join(program, name));
     }
+
     writeFileSync(join(program, ".gitignore"), "node_modules\n");
     git("init", "--quiet");
     git("add", ".");
@@ -54,20 +43,21 @@ describe(".ci/maintain", function () {
   });
   after(() => rmSync(directory, { recursive: true }));
 
-  interface Case {
+  interface Scenario {
     readonly at?: string;
     readonly expiry?: Partial<Expiry>;
     readonly version?: string;
     readonly head?: string;
-    /** What a preview would do to the disk. */
+    /** The operation that the preview reports for the data disk. */
     readonly op?: string;
     readonly drift?: boolean;
-    /** What a look at the contents of Consul says, where the stack has a folder of them. */
+    /** The output of `contents diff`. Undefined if the stack has no contents directory. */
     readonly contents?: string;
-    /** The setting that names that folder. */
-    readonly contentsIn?: string;
+    /** The setting that refers to the contents directory. */
+    readonly contentsSetting?: string;
   }
-  function maintain({
+
+  function runMaintain({
     at: AT = "2026-11-30T18:30:00Z",
     expiry,
     version,
@@ -75,29 +65,31 @@ describe(".ci/maintain", function () {
     op = "update",
     drift,
     contents,
-    contentsIn = contents === undefined ? "" : "consul:contents",
-  }: Case) {
+    contentsSetting = contents === undefined ? "" : "consul:contents",
+  }: Scenario) {
     const bin = join(directory, "bin");
     rmSync(bin, { recursive: true, force: true });
     mkdirSync(bin);
     const calls = join(directory, "calls");
     writeFileSync(calls, "");
-    const far = "2099-01-01T00:00:00Z";
+
+    const farFuture = "2099-01-01T00:00:00Z";
     const outputs = {
       outputsVersion: 1,
       consulVersion: version ?? stackConfig("prod")["consul:version"],
-      expiry: { ca: far, serverCertificate: far, gossipKey: far, ...expiry },
+      expiry: { ca: farFuture, serverCertificate: farFuture, gossipKey: farFuture, ...expiry },
     };
     const history = [{ kind: "update", result: "succeeded", environment: { "git.head": head } }];
     const urn = "urn:pulumi:prod::consul::alicloud:ecs/ecsDisk:EcsDisk::data";
     const preview = { steps: [{ op, urn, oldState: {}, newState: {}, detailedDiff: null }], changeSummary: {} };
     writeFileSync(join(directory, "history.json"), JSON.stringify(history));
     writeFileSync(join(directory, "preview.json"), JSON.stringify(preview));
+
     const script = `
 case "$1 $2" in
   "stack history") cat '${directory}/history.json'; exit ;;
   "config get")
-    [ "$3" != "${contentsIn}" ] || exec echo '[{"name":"orders","contents":"contents/orders"}]'
+    [ "$3" != "${contentsSetting}" ] || exec echo '[{"name":"orders","contents":"contents/orders"}]'
     [ "$3" = consul:apps ] && echo '[{"name":"orders"}]'
     exit 255 ;;
 esac
@@ -109,53 +101,63 @@ case "$*" in
   preview*) cat '${directory}/preview.json' ;;
 esac`;
     fakePulumi(bin, stackConfig("prod"), outputs, script);
-    writeFileSync(join(bin, "npm"), "#!/bin/sh\nexit 0\n", { mode: 0o755 });
-    const look = `#!/bin/sh\necho "$* says: ${contents ?? ""}"\nexit ${contents ? 1 : 0}\n`;
-    writeFileSync(join(bin, "contents-task"), look, { mode: 0o755 });
+
+    const fakeNpm = `#!/bin/sh
+[ "$1" != ci ] || exit 0
+[ "$1 $2 $3 $4" = "run --silent contents --" ] || { echo "unexpected command: npm $*" >&2; exit 2; }
+shift 4
+echo "$* reports: ${contents ?? ""}"
+exit ${contents ? 1 : 0}
+`;
+    writeFileSync(join(bin, "npm"), fakeNpm, { mode: 0o755 });
+
     const { status, stdout, stderr } = spawnSync(join(directory, "program/.ci/maintain"), ["prod"], {
       encoding: "utf8",
       env: { ...process.env, PATH: `${bin}${delimiter}${process.env.PATH ?? ""}`, AT },
     });
-    equal(git("worktree", "list").split("\n").length, 1, "a worktree is left");
-    const made = readFileSync(calls, "utf8").trim().split("\n").filter(Boolean);
-    return { status, said: stdout + stderr, calls: made };
+    equal(git("worktree", "list").split("\n").length, 1, "a worktree was left behind");
+    const recordedCalls = readFileSync(calls, "utf8").trim().split("\n").filter(Boolean);
+    return { status, output: stdout + stderr, calls: recordedCalls };
   }
-  const soon = { serverCertificate: "2026-12-20T00:00:00Z" };
 
-  it("does nothing outside of the window, whatever is due", () => {
-    const { status, calls, said } = maintain({ at: "2026-12-01T12:00:00Z", expiry: soon });
+  const expiringSoon = { serverCertificate: "2026-12-20T00:00:00Z" };
+
+  it("does nothing outside the maintenance window, even if something is due", () => {
+    const { status, calls, output } = runMaintain({ at: "2026-12-01T12:00:00Z", expiry: expiringSoon });
     deepEqual([status, calls], [0, []]);
-    match(said, /the window of prod is closed: nothing is done/);
+    match(output, /the window of prod is closed: nothing is done/);
   });
 
-  it("looks for drift where nothing is due, from the commit that was deployed, and fails where there is some", () => {
-    const { status, calls, said } = maintain({});
-    equal(status, 0, said);
+  it("checks the deployed commit for drift if nothing is due, and fails on drift", () => {
+    const { status, calls, output } = runMaintain({});
+    equal(status, 0, output);
     equal(calls.length, 1);
     match(
       calls[0] ?? "",
       new RegExp(`/program ${commit} pulumi preview --stack prod .*--refresh .*--expect-no-changes`),
     );
     ok(!calls[0]?.startsWith(join(directory, "program")), "the merged commit was used");
-    ok(!existsSync((calls[0] ?? "").split(" ")[0] ?? ""), "the deployed program is left");
-    const drifted = maintain({ drift: true });
+    ok(!existsSync((calls[0] ?? "").split(" ")[0] ?? ""), "the checkout of the deployed commit was left behind");
+
+    const drifted = runMaintain({ drift: true });
     equal(drifted.status, 1);
-    match(drifted.said, /prod has drifted/);
+    match(drifted.output, /prod has drifted/);
   });
 
-  it("names what Consul has otherwise than the folder of contents says, where the stack has one", () => {
-    const drifted = maintain({ contents: "kv/config/orders/limit" });
+  it("reports drift from the contents directory by name, if the stack has one", () => {
+    const drifted = runMaintain({ contents: "kv/config/orders/limit" });
     equal(drifted.status, 1);
-    match(drifted.said, /^diff prod --names says: kv\/config\/orders\/limit$/m);
-    match(drifted.said, /prod: Consul does not have what the folder of contents says, see above/);
-    equal(maintain({ contents: "" }).status, 0);
-    match(maintain({ contents: "", contentsIn: "consul:apps" }).said, /^diff prod --names says/m);
-    ok(!maintain({}).said.includes("--names"));
+    match(drifted.output, /^diff prod --names reports: kv\/config\/orders\/limit$/m);
+    match(drifted.output, /prod: Consul does not have what the folder of contents says, see above/);
+
+    equal(runMaintain({ contents: "" }).status, 0);
+    match(runMaintain({ contents: "", contentsSetting: "consul:apps" }).output, /^diff prod --names reports/m);
+    ok(!runMaintain({}).output.includes("--names"));
   });
 
-  it("runs `up` where a certificate is due, from the commit that was deployed", () => {
-    const { status, calls, said } = maintain({ expiry: soon });
-    equal(status, 0, said);
+  it("runs `up` from the deployed commit if a certificate is due for renewal", () => {
+    const { status, calls, output } = runMaintain({ expiry: expiringSoon });
+    equal(status, 0, output);
     const version = stackConfig("prod")["consul:version"] ?? "";
     equal(calls.length, 2);
     match(calls[0] ?? "", new RegExp(`${commit} pulumi preview --stack prod .*--policy-pack policy`));
@@ -165,40 +167,39 @@ esac`;
     );
   });
 
-  it("installs a later patch that was merged, and keeps the deployed version for all else", () => {
+  it("installs a merged patch release, and otherwise keeps the deployed version", () => {
     const version = stackConfig("prod")["consul:version"] ?? "";
     const [minor, patch] = [version.replace(/\.\d+$/, ""), version.split(".")[2]];
     const earlier = `${minor}.${Number(patch) - 1}`;
-    // The checksum and the digest belong to the version, and come with it.
+    // The checksum and image digest depend on the version, so they are overridden with it.
     const merged = `--config consul:version=${version} --config consul:downloadSha256=[0-9a-f]{64} --config consul:imageDigest=$`;
-    match(maintain({ version: earlier }).calls[1] ?? "", new RegExp(`pulumi up .*${merged}`));
-    const other = maintain({ version: "1.20.1", expiry: soon });
+    match(runMaintain({ version: earlier }).calls[1] ?? "", new RegExp(`pulumi up .*${merged}`));
+
+    const other = runMaintain({ version: "1.20.1", expiry: expiringSoon });
     match(other.calls[1] ?? "", /pulumi up .*--config consul:version=1\.20\.1$/);
     equal(other.status, 1);
-    match(other.said, /something is due that takes a person/);
+    match(other.output, /something is due that takes a person/);
   });
 
-  it("stops before anything precious is lost", () => {
-    const { status, calls, said } = maintain({ expiry: soon, op: "replace" });
+  it("stops before a stateful resource is destroyed", () => {
+    const { status, calls, output } = runMaintain({ expiry: expiringSoon, op: "replace" });
     equal(status, 1);
-    match(said, /a disk is lost/);
+    match(output, /replace: destroys a disk/);
     ok(!calls.some((call) => call.includes("pulumi up")));
   });
 
-  it("fails where a person has something to do, and says what", () => {
-    const { status, said } = maintain({ expiry: { gossipKey: "2026-11-01T00:00:00Z" } });
+  it("fails and prints the next step if manual action is required", () => {
+    const { status, output } = runMaintain({ expiry: { gossipKey: "2026-11-01T00:00:00Z" } });
     equal(status, 1);
-    match(
-      said,
-      /the gossip key was due on 2026-11-01[^]*the next step is gossip: \{ generation: 1, alsoAccepted: \[2\] \}/,
-    );
+    match(output, /the gossip key was due for rotation on 2026-11-01/);
+    match(output, /2026-11-01[^]*the next step is to set gossip: \{ generation: 1, alsoAccepted: \[2\] \}/);
   });
 
-  it("does nothing where Pulumi does not know what was deployed, or that is of another branch", () => {
+  it("does nothing if the deployed commit is unknown or not on this branch", () => {
     for (const head of ["", "f".repeat(40)]) {
-      const { status, calls, said } = maintain({ head, expiry: soon });
+      const { status, calls, output } = runMaintain({ head, expiry: expiringSoon });
       deepEqual([status, calls], [1, []]);
-      match(said, /Pulumi's history names no commit of this branch as deployed/);
+      match(output, /Pulumi's history names no commit of this branch as deployed/);
     }
   });
 });

@@ -31,20 +31,22 @@ describe("npm run compose", function () {
   after(() => rmSync(directory, { recursive: true, force: true }));
 
   const dir = () => join(directory, "project");
-  async function write(...args: string[]): Promise<string> {
-    let said = "";
-    const say = (text: string) => void (said += text);
-    const status = await runCommand(composeCommand, ["--dir", dir(), ...args], say, say);
-    if (status !== 0) throw new Error(said);
-    return said;
+  async function runCompose(...args: string[]): Promise<string> {
+    let output = "";
+    const append = (text: string) => void (output += text);
+    const status = await runCommand(composeCommand, ["--dir", dir(), ...args], append, append);
+    if (status !== 0) throw new Error(output);
+    return output;
   }
+
   const read = (file = "compose.yaml") => readFileSync(join(dir(), file), "utf8");
   const services = () => (parse(read()) as { services: Record<string, Service> }).services;
   const secrets = () => readdirSync(join(dir(), "secrets")).map((file) => read(`secrets/${file}`));
 
-  it("writes three servers and a client with static addresses on a network of their own", async () => {
-    const said = await write();
-    match(said, /docker compose up --wait/);
+  it("writes three servers and a client agent with static addresses on a dedicated network", async () => {
+    const output = await runCompose();
+    match(output, /docker compose up --wait/);
+
     const { acl, ...nodes } = services();
     deepEqual(
       Object.entries(nodes).map(([name, { networks }]) => `${name} ${networks.consul?.ipv4_address ?? ""}`),
@@ -58,7 +60,7 @@ describe("npm run compose", function () {
         entrypoint.slice(0, 3).join(" "),
         /^\/bin\/sh -c install .*\/serf\/local\.keyring && exec "\$\$0" "\$\$@"$/,
       );
-      // An agent's shell takes dead instances out of the catalog.
+      // An agent runs under sweep.sh, which deregisters dead service instances.
       const shell = name === "agent-1" ? ["/bin/sh", "/consul/config/sweep.sh"] : [];
       deepEqual(entrypoint.slice(3, 7 + shell.length), [
         ...shell,
@@ -71,56 +73,60 @@ describe("npm run compose", function () {
     }
   });
 
-  it("is what the Compose Specification says a project is, by its own checker", async function () {
+  it("passes the Compose Specification's own validator", async function () {
     this.timeout(600_000);
-    const checker = await buildTool("compose", logToStderr);
-    const check = (file: string) => promisify(execFile)(checker, ["--format", "json", file], { cwd: dir() });
-    const { stdout } = await check("compose.yaml");
+    const validator = await buildTool("compose", logToStderr);
+    const validate = (file: string) => promisify(execFile)(validator, ["--format", "json", file], { cwd: dir() });
+    const { stdout } = await validate("compose.yaml");
     const project = JSON.parse(stdout) as { services: object; secrets: Record<string, { file: string }> };
     deepEqual(Object.keys(project.services).sort(), ["acl", "agent-1", "server-1", "server-2", "server-3"]);
     for (const { file } of Object.values(project.secrets)) ok(statSync(file).isFile());
-    // And the checker does check.
+
+    // Verify that the validator rejects an invalid file.
     writeFileSync(join(dir(), "broken.yaml"), read().replace("healthcheck:", "healthchecks:"));
-    await rejects(check("broken.yaml"), /services\.server-1\.healthchecks/);
+    await rejects(validate("broken.yaml"), /services\.server-1\.healthchecks/);
   });
 
-  it("refers to nothing that it does not have: services, files, networks, volumes", () => {
+  it("defines every service, file, network and volume that it refers to", () => {
     const project = parse(read()) as Record<
       "services" | "configs" | "secrets" | "networks" | "volumes",
       Record<string, unknown>
     >;
     let references = 0;
-    const has = (where: keyof typeof project, name: string) => {
-      ok(name in project[where], `${name} is not in ${where}`);
+    const assertDefined = (section: keyof typeof project, name: string) => {
+      ok(name in project[section], `${name} is not in ${section}`);
       references += 1;
     };
+
     for (const { depends_on = {}, configs, secrets, networks, volumes = [] } of Object.values(services())) {
-      for (const name of Object.keys(depends_on)) has("services", name);
-      for (const { source } of configs) has("configs", source);
-      for (const { source } of secrets) has("secrets", source);
+      for (const name of Object.keys(depends_on)) assertDefined("services", name);
+      for (const { source } of configs) assertDefined("configs", source);
+      for (const { source } of secrets) assertDefined("secrets", source);
       for (const name of Array.isArray(networks) ? (networks as string[]) : Object.keys(networks)) {
-        has("networks", name);
+        assertDefined("networks", name);
       }
-      for (const volume of volumes) has("volumes", volume.split(":")[0] ?? "");
+      for (const volume of volumes) assertDefined("volumes", volume.split(":")[0] ?? "");
     }
+
     ok(references > 30);
   });
 
-  it("publishes the UI on this machine alone, and nothing else", () => {
+  it("publishes only the UI, and only on loopback", () => {
     const published = Object.values(services()).flatMap(({ ports }) => ports ?? []);
     deepEqual(published, ["127.0.0.1:8500:8500"]);
     match(read("configs/server-1-consul.json"), /"ui_config": \{\n\s+"enabled": true/);
   });
 
-  it("has every secret in a file of its own that only this user reaches, and none anywhere else", () => {
+  it("stores secrets only in dedicated files that other users cannot read", () => {
     equal(statSync(dir()).mode & 0o777, 0o700);
     const values = secrets().flatMap(
       (text) => text.match(/-----BEGIN EC PRIVATE KEY|"(?:encrypt|agent|initial_management|SecretID)": "[^"]+"/g) ?? [],
     );
     ok(values.length > 10);
+
     const token = read("secrets/acl-management-token").trim();
-    const open = [read(), ...readdirSync(join(dir(), "configs")).map((file) => read(`configs/${file}`))];
-    for (const text of open) {
+    const publicFiles = [read(), ...readdirSync(join(dir(), "configs")).map((file) => read(`configs/${file}`))];
+    for (const text of publicFiles) {
       ok(!text.includes(token) && !text.includes("PRIVATE KEY"));
       for (const value of values) ok(!text.includes(value.split('"').at(-2) ?? value));
     }
@@ -129,7 +135,7 @@ describe("npm run compose", function () {
     }
   });
 
-  it("waits for what it needs: tokens after healthy servers, the client after its token", () => {
+  it("creates tokens after the servers are healthy, and starts the agent after that", () => {
     const { acl, "agent-1": agent, ...servers } = services();
     deepEqual(
       Object.entries(acl?.depends_on ?? {}),
@@ -141,20 +147,24 @@ describe("npm run compose", function () {
     }
   });
 
-  it("keeps its keys, until it is told to forget them", async () => {
+  it("keeps its keys unless --reset is given", async () => {
     const before = secrets();
-    await write();
+    await runCompose();
     deepEqual(secrets(), before);
-    await write("--reset");
+    await runCompose("--reset");
     notDeepEqual(secrets(), before);
   });
 
-  it("takes another network, and says what is wrong with one that is none", async () => {
-    await write("--subnet", "10.99.7");
+  it("accepts a custom private subnet and rejects a public one", async () => {
+    await runCompose("--subnet", "10.99.7");
     equal(services()["server-1"]?.networks.consul?.ipv4_address, "10.99.7.11");
     match(read("configs/agent-1-consul.json"), /"10\.99\.7\.11"/);
     match(read(), /subnet: 10\.99\.7\.0\/24/);
-    await rejects(write("--subnet", "8.8.8"), /--subnet 8\.8\.8: three numbers of a private network are wanted/);
-    match(await write("--help"), /^npm run compose/);
+
+    await rejects(
+      runCompose("--subnet", "8.8.8"),
+      /--subnet .*'8\.8\.8' is invalid\. Expected the first three octets of a private network/,
+    );
+    match(await runCompose("--help"), /^Usage: consul-alicloud compose/);
   });
 });

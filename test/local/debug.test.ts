@@ -13,7 +13,7 @@ import { runCommand } from "../support/run-command";
 
 const config = loopbackConfig("127.57.0");
 
-describe("npm run debug, on a cluster of this machine", function () {
+describe("npm run debug against a local cluster", function () {
   this.timeout(600_000);
   const directory = mkdtempSync(join(tmpdir(), "debug-"));
   const dir = join(directory, "run");
@@ -21,7 +21,7 @@ describe("npm run debug, on a cluster of this machine", function () {
   let cluster: Cluster;
 
   before(async function () {
-    this.timeout(1_800_000); // the first build of Consul
+    this.timeout(1_800_000); // may build Consul
     cluster = await startCluster({ dir, config }, logToStderr);
   });
   after(async () => {
@@ -30,27 +30,31 @@ describe("npm run debug, on a cluster of this machine", function () {
   });
 
   async function run(...args: string[]) {
-    let [out, said] = ["", ""];
-    const write = (text: string) => void (out += text);
+    let [stdout, stderr] = ["", ""];
+    const write = (text: string) => void (stdout += text);
     const code = await runCommand(
       createDebugCommand(),
       ["local", ...options, ...args],
       write,
-      (text) => void (said += text),
+      (text) => void (stderr += text),
     );
-    return { code, out, said };
+    return { code, stdout, stderr };
   }
-  const temporary = () => readdirSync(tmpdir()).filter((name) => name.startsWith("consul-debug-"));
 
-  it("has logs and state of every server in one archive, and no secret", async () => {
+  const listStagingDirectories = () => readdirSync(tmpdir()).filter((name) => name.startsWith("consul-debug-"));
+
+  it("archives the logs and state of every server, with secrets redacted", async () => {
     type State = { resources: Record<string, { outputs: { privateKeyPem?: string; result?: string } }> };
     const { resources } = JSON.parse(readFileSync(join(dir, "state.json"), "utf8")) as State;
-    const made = Object.values(resources).flatMap(({ outputs }) => [outputs.privateKeyPem ?? [], outputs.result ?? []]);
+    const generated = Object.values(resources).flatMap(({ outputs }) => [
+      outputs.privateKeyPem ?? [],
+      outputs.result ?? [],
+    ]);
     const secrets = [
       cluster.managementToken,
       cluster.agentToken,
-      ...made.flat().flatMap((text) => text.split("\n")),
-      // Tokens that the program knows nothing of.
+      ...generated.flat().flatMap((text) => text.split("\n")),
+      // A token that the stack does not manage must be redacted too.
       randomUUID(),
       ...Array.from({ length: 3 }, (_, i) =>
         readFileSync(join(dir, `server-${i + 1}`, "secrets", "secrets.json"), "utf8"),
@@ -61,6 +65,7 @@ describe("npm run debug, on a cluster of this machine", function () {
     ].filter((text) => text.length > 20 && !text.startsWith("-----"));
     ok(secrets.length > 10);
     for (const secret of secrets) appendFileSync(cluster.logFile("server-1"), `planted "${secret}"\n`);
+
     const ids = await Promise.all(
       ["server-1", "server-2"].map(async (name) => {
         const self = await cluster.api(name).get<{ Config: { NodeID: string } }>("agent/self");
@@ -69,11 +74,12 @@ describe("npm run debug, on a cluster of this machine", function () {
     );
 
     const file = join(directory, "a.tar.gz");
-    const { code, out, said } = await run("--output", file);
-    equal(code, 0, said);
+    const { code, stdout, stderr } = await run("--output", file);
+    equal(code, 0, stderr);
     equal(statSync(file).mode & 0o777, 0o600);
-    match(out, /^Consul, stack local/);
-    ok(out.endsWith(`\n${file}\n`));
+    match(stdout, /^Consul, stack local/);
+    ok(stdout.endsWith(`\n${file}\n`));
+
     const names = execFileSync("tar", ["-tzf", file], { encoding: "utf8" }).trim().split("\n");
     for (const name of ["contents.txt", "status.txt", "status.json", "machines.json"]) ok(names.includes(`a/${name}`));
     for (const server of ["server-1", "server-2", "server-3"]) {
@@ -81,47 +87,51 @@ describe("npm run debug, on a cluster of this machine", function () {
         ok(names.includes(`a/servers/${server}/${part}`), `${server}/${part} of ${names.join(", ")}`);
       }
     }
+
     const text = execFileSync("tar", ["-xzOf", file], { encoding: "utf8", maxBuffer: 1 << 28 });
     for (const secret of secrets) ok(!text.includes(secret), secret);
     ok((text.match(/planted "\[secret\]"/g) ?? []).length >= secrets.length);
-    for (const id of ids) ok(text.includes(id), "a node's id was taken for a secret");
+    for (const id of ids) ok(text.includes(id), "a node ID was redacted as a secret");
     match(text, /== operator\/raft\/configuration\n\{.*"Servers":/);
-    deepEqual(temporary(), []);
+    deepEqual(listStagingDirectories(), []);
   });
 
-  it("has the others where a server is gone, and says who is missing", async () => {
+  it("collects from the remaining servers if one is down, and lists it as missing", async () => {
     await cluster.kill("server-3");
     const file = join(directory, "b.tar.gz");
-    const { code, out } = await run("--output", file);
+    const { code, stdout } = await run("--output", file);
     equal(code, 0);
-    match(out, /^- server-3: it is Ended$/m);
-    match(out, /^servers\/server-2\/consul\.txt$/m);
-    match(out, /^servers\/server-3\/consul\.log$/m);
-    const again = await run("--output", file);
-    equal(again.code, 2);
-    match(again.said, /^debug: .*b\.tar\.gz is there already: name another --output\n$/);
+    match(stdout, /^- server-3: not running \(Ended\)$/m);
+    match(stdout, /^servers\/server-2\/consul\.txt$/m);
+    match(stdout, /^servers\/server-3\/consul\.log$/m);
+
+    const secondRun = await run("--output", file);
+    equal(secondRun.code, 2);
+    match(secondRun.stderr, /^debug: .*b\.tar\.gz already exists\. Choose another file with --output\n$/);
   });
 
-  it("leaves nothing after Ctrl-C", async () => {
+  it("leaves no files behind after Ctrl-C", async () => {
     const file = join(directory, "c.tar.gz");
-    // A server that says nothing: the task is in its midst when the signal comes.
+    // Pause a server so that the command is still collecting when the signal arrives.
     cluster.pause("server-2");
     const args = ["run", "--silent", "debug", "--", "local", ...options, "--output", file];
     const child = spawn("npm", args, { cwd: programDir, stdio: ["ignore", "pipe", "pipe"], detached: true });
+
     for await (const data of child.stderr) if (String(data).includes("servers: ")) break;
     process.kill(-(child.pid ?? 0), "SIGINT");
     const [status] = (await once(child, "exit")) as [number];
     cluster.resume("server-2");
+
     equal(status, 130);
     ok(!existsSync(file) && !existsSync(`${file}.partial`));
-    deepEqual(temporary(), []);
+    deepEqual(listStagingDirectories(), []);
   });
 
-  it("ends with 2 where no cluster runs", async () => {
+  it("exits with 2 if no cluster is running", async () => {
     await cluster.stop();
-    const { code, said } = await run("--output", join(directory, "d.tar.gz"));
+    const { code, stderr } = await run("--output", join(directory, "d.tar.gz"));
     equal(code, 2);
-    match(said, /debug: no cluster runs in /);
+    match(stderr, /debug: no local cluster is running in /);
     ok(!existsSync(join(directory, "d.tar.gz")));
   });
 });
