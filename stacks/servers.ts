@@ -12,7 +12,7 @@ import { createAgentTransport } from "../lib/transport/pod-transport";
 import { ExistingServersSettings, ServersSettings } from "../settings";
 import { useExistingServers } from "./existing-servers";
 import { consulOutputs } from "./outputs";
-import { ServerOutputs, Servers } from "./server-types";
+import { Servers } from "./server-types";
 import { Stack } from "./stack";
 
 type Deployment = Omit<Servers, "outputs" | "addresses">;
