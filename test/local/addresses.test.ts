@@ -3,23 +3,24 @@ import { readdirSync, readFileSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 
-describe("files of tests, which run side by side,", () => {
-  it("have no loopback network in common, with each other or with npm start", () => {
-    const users = new Map<string, string[]>();
-    const tests = ["unit", "program", "local"].flatMap((level) =>
-      readdirSync(join(programDir, "test", level), { recursive: true, encoding: "utf8" })
+describe("test files that run in parallel", () => {
+  it("share no loopback network with each other or with npm start", () => {
+    const filesByNetwork = new Map<string, string[]>();
+    const tests = ["unit", "program", "local"].flatMap((suite) =>
+      readdirSync(join(programDir, "test", suite), { recursive: true, encoding: "utf8" })
         .filter((name) => /\.[jt]s$/.test(name))
-        .map((name) => join("test", level, name)),
+        .map((name) => join("test", suite, name)),
     );
     for (const file of [...tests, "Pulumi.local.yaml"]) {
       const text = readFileSync(join(programDir, file), "utf8");
       for (const network of new Set(text.match(/\b127\.\d+\.\d+\b/g))) {
-        if (network !== "127.0.0") users.set(network, [...(users.get(network) ?? []), file]);
+        if (network !== "127.0.0") filesByNetwork.set(network, [...(filesByNetwork.get(network) ?? []), file]);
       }
     }
-    ok(users.size > 15);
+
+    ok(filesByNetwork.size > 15);
     deepEqual(
-      [...users].filter(([, files]) => files.length > 1),
+      [...filesByNetwork].filter(([, files]) => files.length > 1),
       [],
     );
   });

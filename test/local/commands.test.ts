@@ -15,22 +15,22 @@ import { documents } from "../support/documents";
 import { runInServerShell } from "../support/local/server-shell";
 import { findCommand, readRunbook, toScript } from "../support/runbook";
 
-/** What has to be there before a command, what stands for its placeholders, and what it has to say. */
+/** A documented command's setup, placeholder values and expected output. */
 interface Case {
-  /** The server where it is run, server-1 unless given: after that one has left. */
-  readonly at?: string;
+  /** The server to run on. Defaults to server-1; set it for commands that run after server-1 has left. */
+  readonly server?: string;
   readonly before?: () => Promise<unknown>;
   readonly placeholders?: () => Promise<Record<string, string>>;
-  readonly says: RegExp;
+  readonly expected: RegExp;
 }
 
-describe("commands of the documents, on a cluster of this machine", function () {
+describe("documented commands on a local cluster", function () {
   this.timeout(600_000);
   const directory = mkdtempSync(join(tmpdir(), "commands-"));
   let cluster: Cluster;
 
   before(async function () {
-    this.timeout(1_800_000); // the first build of Consul
+    this.timeout(1_800_000); // may build Consul
     cluster = await startCluster({ dir: join(directory, "run"), config: loopbackConfig("127.49.0") }, logToStderr);
     copyFileSync(join(programDir, "examples/catalog-sync/external.json"), join(directory, "external.json"));
   });
@@ -40,15 +40,17 @@ describe("commands of the documents, on a cluster of this machine", function () 
   });
 
   const api = (name = "server-1") => cluster.api(name);
-  const peers = async (at: string) => {
+  const listPeers = async (server: string) => {
     type Peers = { Servers: { ID: string; Leader: boolean }[] };
-    return (await api(at).get<Peers>("operator/raft/configuration")).Servers;
+    return (await api(server).get<Peers>("operator/raft/configuration")).Servers;
   };
-  const follower = async (at = "server-1") => (await peers(at)).find(({ Leader }) => !Leader)?.ID ?? "";
-  const token = async () => (await api().put<{ AccessorID: string }>("acl/token", { Description: "old" })).AccessorID;
+  const findFollowerId = async (server = "server-1") =>
+    (await listPeers(server)).find(({ Leader }) => !Leader)?.ID ?? "";
+  const createToken = async () =>
+    (await api().put<{ AccessorID: string }>("acl/token", { Description: "old" })).AccessorID;
 
-  /** The address of agent-1 where `npm start` runs. */
-  const agent =
+  /** The address of agent-1 under `npm start`. */
+  const localAgentAddress =
     (JSON.parse(stackConfig("local")["consul:agents"] ?? "") as { nodes: { name: string; address: string }[] }).nodes[0]
       ?.address ?? "";
 
@@ -57,103 +59,106 @@ describe("commands of the documents, on a cluster of this machine", function () 
     return writeFile(file, JSON.stringify(keys));
   };
 
-  // In this order; the last takes a server away.
+  // The cases run in this order, because the last ones remove servers.
   const cases: Readonly<Record<string, Case>> = {
-    [`curl "http://${agent}:8500/v1/health/service/consul?stale"`]: {
-      placeholders: () => Promise.resolve({ [agent]: cluster.node("agent-1").address }),
-      says: /"Node":"server-3"/,
+    [`curl "http://${localAgentAddress}:8500/v1/health/service/consul?stale"`]: {
+      placeholders: () => Promise.resolve({ [localAgentAddress]: cluster.node("agent-1").address }),
+      expected: /"Node":"server-3"/,
     },
     [findCommand("examples/catalog-sync/README.md", "What is outside of Kubernetes and of the VPC's machines", "curl")
-      .command]: { says: /^true$/ },
-    "consul members": { says: /^agent-3 +127\.49\.0\.23:8301 +alive +client +1\./m },
-    "consul catalog services": { says: /^consul-members$/m },
+      .command]: { expected: /^true$/ },
+    "consul members": { expected: /^agent-3 +127\.49\.0\.23:8301 +alive +client +1\./m },
+    "consul catalog services": { expected: /^consul-members$/m },
     "consul kv get -recurse -keys | wc -l": {
       before: () => api().put("kv/a/b", "c"),
-      says: /^\s*[1-9]\d*\s*$/,
+      expected: /^\s*[1-9]\d*\s*$/,
     },
     "consul kv get consul-snapshot/metrics": {
       before: () => api().put("kv/consul-snapshot/metrics", "consul_snapshot 1"),
-      says: /^consul_snapshot 1$/m,
+      expected: /^consul_snapshot 1$/m,
     },
     "consul kv import @keys.json": {
       before: () => writeKeys(join(directory, "keys.json")),
-      says: /^Imported: from\/pods$/m,
+      expected: /^Imported: from\/pods$/m,
     },
-    "consul operator autopilot state": { says: /^Healthy: +true$/m },
-    "consul operator autopilot set-config -min-quorum=3": { says: /^Configuration updated/ },
-    "consul operator raft list-peers": { says: /^server-3 .* true +3 /m },
+    "consul operator autopilot state": { expected: /^Healthy: +true$/m },
+    "consul operator autopilot set-config -min-quorum=3": { expected: /^Configuration updated/ },
+    "consul operator raft list-peers": { expected: /^server-3 .* true +3 /m },
     "consul operator raft transfer-leader -id=ID-OF-A-NEW-SERVER": {
-      placeholders: async () => ({ "ID-OF-A-NEW-SERVER": await follower() }),
-      says: /Success/,
+      placeholders: async () => ({ "ID-OF-A-NEW-SERVER": await findFollowerId() }),
+      expected: /Success/,
     },
-    "consul snapshot save before.snap": { says: /Saved and verified snapshot/ },
-    "consul snapshot inspect FILE": { placeholders: () => Promise.resolve({ FILE: "before.snap" }), says: /KVS/ },
+    "consul snapshot save before.snap": { expected: /Saved and verified snapshot/ },
+    "consul snapshot inspect FILE": { placeholders: () => Promise.resolve({ FILE: "before.snap" }), expected: /KVS/ },
     "consul snapshot restore FILE": {
       placeholders: () => Promise.resolve({ FILE: "before.snap" }),
-      says: /Restored snapshot/,
+      expected: /Restored snapshot/,
     },
     [findCommand("docs/restore.md", "A snapshot", "catalog/deregister").command]: {
       placeholders: () => Promise.resolve({ $server: "server-3" }),
-      says: /^true$/,
+      expected: /^true$/,
     },
-    "consul acl policy list": { says: /^discovery:$/m },
+    "consul acl policy list": { expected: /^discovery:$/m },
     "consul acl policy update -id=ID -name=NEW": {
       placeholders: async () => ({ "=ID": `=${(await api().put<{ ID: string }>("acl/policy", { Name: "old" })).ID}` }),
-      says: /^Name: +NEW$/m,
+      expected: /^Name: +NEW$/m,
     },
     "consul acl token update -accessor-id=anonymous -append-policy-name=POLICY": {
       placeholders: () => Promise.resolve({ POLICY: "NEW" }),
-      says: /^ +[0-9a-f-]+ - NEW$/m,
+      expected: /^ +[0-9a-f-]+ - NEW$/m,
     },
-    "consul acl token create -description billing -service-identity billing": { says: /^SecretID: +[0-9a-f-]{36}$/m },
-    "consul acl token list": { says: /^Description: +Agents \[consul-alicloud:agents\]$/m },
+    "consul acl token create -description billing -service-identity billing": {
+      expected: /^SecretID: +[0-9a-f-]{36}$/m,
+    },
+    "consul acl token list": { expected: /^Description: +Agents \[consul-alicloud:agents\]$/m },
     "consul acl token list | grep -E '^(AccessorID|Description):'": {
-      says: /^Description: +Agents \[consul-alicloud:agents\]$/m,
+      expected: /^Description: +Agents \[consul-alicloud:agents\]$/m,
     },
     "consul acl token read -accessor-id <id>": {
-      placeholders: async () => ({ "<id>": await token() }),
-      says: /^Description: +old$/m,
+      placeholders: async () => ({ "<id>": await createToken() }),
+      expected: /^Description: +old$/m,
     },
     "consul acl token delete -accessor-id=<AccessorID>": {
-      placeholders: async () => ({ "<AccessorID>": await token() }),
-      says: /deleted successfully/,
+      placeholders: async () => ({ "<AccessorID>": await createToken() }),
+      expected: /deleted successfully/,
     },
     "consul acl token delete -accessor-id=ID": {
-      placeholders: async () => ({ "=ID": `=${await token()}` }),
-      says: /deleted successfully/,
+      placeholders: async () => ({ "=ID": `=${await createToken()}` }),
+      expected: /deleted successfully/,
     },
     "consul force-leave -prune <name>": {
       before: () => cluster.kill("agent-3"),
       placeholders: () => Promise.resolve({ "<name>": "agent-3" }),
-      says: /^$/,
+      expected: /^$/,
     },
-    "ls /etc/systemd/system/consul.service.d/leave.conf && consul leave": { says: /Graceful leave complete/ },
+    "ls /etc/systemd/system/consul.service.d/leave.conf && consul leave": { expected: /Graceful leave complete/ },
     "consul operator raft remove-peer -id=…": {
-      at: "server-2",
+      server: "server-2",
       before: () =>
-        cluster.waitFor("server-1 is still in raft", async () => ok((await peers("server-2")).length === 2)),
-      placeholders: async () => ({ "…": await follower("server-2") }),
-      says: /Removed peer/,
+        cluster.waitFor("server-1 is still a Raft peer", async () => ok((await listPeers("server-2")).length === 2)),
+      placeholders: async () => ({ "…": await findFollowerId("server-2") }),
+      expected: /Removed peer/,
     },
   };
 
-  /** Names of commands in a sentence, which nobody is asked to paste. */
+  /** Command names that are mentioned in prose and are not meant to be pasted. */
   const mention =
     /^consul (exec|join|lock|login|kv export|services register|snapshot save|tls cert create|acl token delete)$/;
 
   /** Commands that the table above does not cover. */
-  const elsewhere = [
+  const coveredElsewhere = [
     // Peering needs gRPC and a second cluster.
     /^consul (peering|config write) /,
     // test/system/machine-rollback.test.ts
     /^systemctl /,
   ];
 
-  /** Consul before 1.15 calls these otherwise. */
-  const inOldWords = (command: string) =>
+  /** Translates flags to their names before Consul 1.15. */
+  const toLegacyFlags = (command: string) =>
     command.replace("-accessor-id", "-id").replace("-append-policy-name", "-merge-policies -policy-name");
 
-  const shell = (script: string, at = "server-1"): Promise<string> => runInServerShell(cluster, at, script, directory);
+  const shell = (script: string, server = "server-1"): Promise<string> =>
+    runInServerShell(cluster, server, script, directory);
 
   /** Commands for an operator's shell, in all languages. Background pages give no instructions. */
   const operatorCommands = [...documents, "README.ja.md"]
@@ -162,10 +167,10 @@ describe("commands of the documents, on a cluster of this machine", function () 
     .filter(({ command }) => /(^|\| |&& )([A-Z_]+=\S+ )?(consul|curl) /.test(command))
     .filter(({ command }) => !mention.test(command) && !command.includes("/agent/service/maintenance/"));
 
-  const wanted = new Set(
+  const documentedCommands = new Set(
     operatorCommands
       .map(({ command }) => command)
-      .filter((command) => !elsewhere.some((pattern) => pattern.test(command))),
+      .filter((command) => !coveredElsewhere.some((pattern) => pattern.test(command))),
   );
 
   it("get the management token from their own section, unless they are anonymous lookups", async () => {
@@ -219,14 +224,14 @@ describe("commands of the documents, on a cluster of this machine", function () 
     match(await shell(`ln -s "$CONSUL_BIN" consul\n${kubectl}\n${script}\ncat keys.json`), /"key": "exported"/);
   });
 
-  const tokenSetupIn = (hint: string): string => /`(export [^`]+)`/.exec(hint)?.[1] ?? "";
+  const extractTokenSetup = (hint: string): string => /`(export [^`]+)`/.exec(hint)?.[1] ?? "";
 
-  it("work as printed by status for an abandoned instance", async () => {
+  it("work as printed by status for an orphaned instance", async () => {
     await api().put("catalog/register", { Node: "gone", Address: "192.0.2.1", Service: { Service: "abandoned" } });
     const [introduction = "", item = ""] = formatOrphanedInstances([{ node: "gone", id: "abandoned" }]);
     const command = item.replace("- abandoned on gone: ", "");
 
-    equal(await shell(toScript({ tokenSetup: tokenSetupIn(introduction), command })), "true");
+    equal(await shell(toScript({ tokenSetup: extractTokenSetup(introduction), command })), "true");
     deepEqual(await api().get("catalog/service/abandoned"), []);
   });
 
@@ -236,22 +241,24 @@ describe("commands of the documents, on a cluster of this machine", function () 
     const hints = lines.filter((line) => line.includes(command));
     ok(hints.length > 0);
 
-    for (const hint of hints) match(await shell(toScript({ tokenSetup: tokenSetupIn(hint), command })), /^Healthy:/m);
+    for (const hint of hints)
+      match(await shell(toScript({ tokenSetup: extractTokenSetup(hint), command })), /^Healthy:/m);
   });
 
-  it("are all among those below, and none of those has gone from the documents", () => {
-    const [inDocuments, here] = [[...wanted].sort().join("\n"), Object.keys(cases).sort().join("\n")];
-    ok(inDocuments === here, `in the documents:\n${inDocuments}\n\nhere:\n${here}`);
+  it("match the test cases exactly", () => {
+    const [documented, tested] = [[...documentedCommands].sort().join("\n"), Object.keys(cases).sort().join("\n")];
+    ok(documented === tested, `documented:\n${documented}\n\ntested:\n${tested}`);
   });
 
-  for (const [command, { at = "server-1", before: prepare, placeholders, says }] of Object.entries(cases)) {
+  for (const [command, { server = "server-1", before: prepare, placeholders, expected }] of Object.entries(cases)) {
     it(command, async function () {
       if (command.includes("transfer-leader") && !supportsLeadershipTransfer(testedVersion)) {
-        console.error(`skipped: Consul ${testedVersion} has no command by which a leader hands over`);
+        console.error(`skipped: Consul ${testedVersion} does not support leadership transfer`);
         this.skip();
       }
-      if (at === "server-1") await waitUntilHealthy(cluster, 0);
+      if (server === "server-1") await waitUntilHealthy(cluster, 0);
       await prepare?.();
+
       const replaced = Object.entries((await placeholders?.()) ?? {}).reduce(
         (text, [from, to]) => text.replace(from, to),
         command,
@@ -263,10 +270,11 @@ describe("commands of the documents, on a cluster of this machine", function () 
         .sort();
       const script = toScript({
         tokenSetup,
-        command: supportsLeadershipTransfer(testedVersion) ? replaced : inOldWords(replaced),
+        command: supportsLeadershipTransfer(testedVersion) ? replaced : toLegacyFlags(replaced),
       });
-      const said = await shell(script, at);
-      ok(says.test(said), `${replaced} says:\n${said}`);
+
+      const output = await shell(script, server);
+      ok(expected.test(output), `${replaced} printed:\n${output}`);
     });
   }
 });

@@ -5,9 +5,9 @@ import { join } from "path";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { ports } from "../../lib/consul/config";
 import { coreDnsPort, startCoreDns } from "../support/local/coredns";
-import { ask, Reply, resolve } from "../support/local/dns-client";
+import { queryDns, Reply, resolve } from "../support/local/dns-client";
 
-/** More instances than one UDP message holds: who asks must get all of them, or hear that there are more. */
+/** The instances do not fit in one UDP message, so a client must get either all of them or the truncation flag. */
 describe("DNS for a service with 200 instances", function () {
   this.timeout(600_000);
   const prefix = "127.54.0";
@@ -17,102 +17,111 @@ describe("DNS for a service with 200 instances", function () {
   const coreDns = { address: `${prefix}.53`, port: coreDnsPort };
   let cluster: Cluster;
   let directory = "";
-  const undo: (() => unknown)[] = [];
+  const cleanups: (() => unknown)[] = [];
 
   before(async function () {
-    this.timeout(1_800_000); // a first build of CoreDNS and Consul
+    this.timeout(1_800_000); // may build CoreDNS and Consul
     directory = mkdtempSync(join(tmpdir(), "consul-dns-many-"));
-    undo.push(() => rmSync(directory, { recursive: true, force: true }));
+    cleanups.push(() => rmSync(directory, { recursive: true, force: true }));
     cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig(prefix, 3, 1) });
-    undo.push(() => cluster.stop());
+    cleanups.push(() => cluster.stop());
+
     const register = (Address: string) =>
       cluster
         .api("agent-1")
         .put("agent/service/register", { ID: `many-${Address}`, Name: "many", Port: 8080, Address });
     await Promise.all(all.map(register));
-    await cluster.waitFor("not all are found", async () =>
-      deepEqual(addresses(await ask(agent, name, "A", "tcp")), all),
+    await cluster.waitFor("not all instances resolve", async () =>
+      deepEqual(addresses(await queryDns(agent, name, "A", "tcp")), all),
     );
   });
   after(async () => {
-    for (const step of undo.reverse()) await step();
+    for (const step of cleanups.reverse()) await step();
   });
 
   const addresses = ({ answers }: Reply) =>
     answers.flatMap((answer) => (answer.type === "A" ? [answer.data] : [])).sort();
-  const instances = ({ answers }: Reply) => answers.filter(({ type }) => type === "SRV").length;
+  const countSrvRecords = ({ answers }: Reply) => answers.filter(({ type }) => type === "SRV").length;
 
-  it("follows a service that somebody asked for with ?cached before", async () => {
+  it("keeps a service up to date after it was queried with ?cached", async () => {
     const api = cluster.api("agent-1");
-    const asked = Array.from({ length: 400 }, (_, i) => `asked-${i}`);
-    const inTurn = async (work: (service: string, i: number) => Promise<unknown>) => {
-      for (let i = 0; i < asked.length; i += 20) await Promise.all(asked.slice(i, i + 20).map(work));
+    const serviceNames = Array.from({ length: 400 }, (_, i) => `asked-${i}`);
+    const forEachInBatches = async (work: (service: string, i: number) => Promise<unknown>) => {
+      for (let i = 0; i < serviceNames.length; i += 20) await Promise.all(serviceNames.slice(i, i + 20).map(work));
     };
     const register = (Name: string, Address: string) =>
       api.put("agent/service/register", { ID: `${Name}-${Address}`, Name, Port: 80, Address });
-    const known = async (service: string) => addresses(await ask(agent, `${service}.service.consul`, "A", "tcp"));
+    const resolveAddresses = async (service: string) =>
+      addresses(await queryDns(agent, `${service}.service.consul`, "A", "tcp"));
 
-    await inTurn((service) => register(service, "10.0.2.1"));
-    await cluster.waitFor("not all are in the catalog", async () => {
+    await forEachInBatches((service) => register(service, "10.0.2.1"));
+    await cluster.waitFor("not all services are in the catalog", async () => {
       const services = await api.get<object>("catalog/services?consistent");
       deepEqual(
-        asked.filter((service) => !(service in services)),
+        serviceNames.filter((service) => !(service in services)),
         [],
       );
     });
-    // Some of the clients have given up when the agent has its first answer and begins to follow the service.
+
+    // Some clients disconnect before the agent gets its first result and starts watching the service.
     const url = (service: string) => `${api.address}/v1/health/service/${service}?passing&cached`;
-    await inTurn((service, i) => fetch(url(service), { signal: AbortSignal.timeout(i) }).catch(() => undefined));
-    await inTurn(known);
-    await inTurn((service) => register(service, "10.0.2.2"));
-    let old = asked;
-    await cluster.waitFor("answers are never renewed", async () => {
+    await forEachInBatches((service, i) =>
+      fetch(url(service), { signal: AbortSignal.timeout(i) }).catch(() => undefined),
+    );
+    await forEachInBatches(resolveAddresses);
+    await forEachInBatches((service) => register(service, "10.0.2.2"));
+
+    let stale = serviceNames;
+    await cluster.waitFor("DNS answers are still stale", async () => {
       const answers = await Promise.all(
-        old.map(async (service) => ({ service, count: (await known(service)).length })),
+        stale.map(async (service) => ({ service, count: (await resolveAddresses(service)).length })),
       );
-      old = answers.filter(({ count }) => count < 2).map(({ service }) => service);
-      deepEqual(old, []);
+      stale = answers.filter(({ count }) => count < 2).map(({ service }) => service);
+      deepEqual(stale, []);
     });
   });
 
-  it("says over UDP that there are more, with EDNS and without", async () => {
+  it("sets the truncation flag over UDP, with and without EDNS", async () => {
     for (const type of ["A", "SRV"] as const) {
       for (const transport of ["udp", { edns: 1232 }] as const) {
-        const reply = await ask(agent, name, type, transport);
-        ok(reply.truncated, `${type}, ${JSON.stringify(transport)}: ${reply.answers.length} answers, and not a word`);
+        const reply = await queryDns(agent, name, type, transport);
+        ok(
+          reply.truncated,
+          `${type}, ${JSON.stringify(transport)}: ${reply.answers.length} answers without the TC flag`,
+        );
         ok(reply.size <= (transport === "udp" ? 512 : transport.edns), `${reply.size} bytes`);
       }
     }
   });
 
-  // A resolver that asks with EDNS and one that asks without: either may be the first that fills CoreDNS' cache.
-  for (const [how, edns] of [
+  // A resolver with or without EDNS can be the first to fill the CoreDNS cache.
+  for (const [variant, edns] of [
     ["without EDNS", undefined],
     ["with EDNS", 1232],
   ] as const) {
-    it(`gives all of them to a resolver ${how}, from the agent`, async () => {
+    it(`returns all instances to a resolver ${variant}, directly from the agent`, async () => {
       deepEqual(addresses(await resolve(agent, name, "A", edns)), all);
-      equal(instances(await resolve(agent, name, "SRV", edns)), all.length);
+      equal(countSrvRecords(await resolve(agent, name, "SRV", edns)), all.length);
     });
 
-    it(`gives all of them to a resolver ${how}, through CoreDNS, first asked and from its cache`, async () => {
-      // A CoreDNS of its own, which has nothing in its cache.
-      const end = await startCoreDns(directory, coreDns.address, agent.address, "127.0.0.1:9");
+    it(`returns all instances to a resolver ${variant} through CoreDNS, uncached and cached`, async () => {
+      // Start a new CoreDNS so that its cache is empty.
+      const stopCoreDns = await startCoreDns(directory, coreDns.address, agent.address, "127.0.0.1:9");
       try {
-        await cluster.waitFor("CoreDNS does not answer", () => ask(coreDns, "none.service.consul", "A", "tcp"));
+        await cluster.waitFor("CoreDNS is not responding", () => queryDns(coreDns, "none.service.consul", "A", "tcp"));
         for (let i = 0; i < 3; i++) {
           deepEqual(addresses(await resolve(coreDns, name, "A", edns)), all);
-          equal(instances(await resolve(coreDns, name, "SRV", edns)), all.length);
+          equal(countSrvRecords(await resolve(coreDns, name, "SRV", edns)), all.length);
         }
-        deepEqual(addresses(await ask(coreDns, name, "A", "tcp")), all);
+        deepEqual(addresses(await queryDns(coreDns, name, "A", "tcp")), all);
       } finally {
-        await end();
+        await stopCoreDns();
       }
     });
   }
 
-  it("sends no node's metadata along: the answer stays short", async () => {
-    const reply = await ask(agent, name, "SRV", "tcp");
+  it("omits node metadata to keep responses small", async () => {
+    const reply = await queryDns(agent, name, "SRV", "tcp");
     deepEqual([...new Set(reply.additionals.map(({ type }) => type))], ["A"]);
     console.log(`      ${all.length} SRV records: ${reply.size} bytes`);
   });

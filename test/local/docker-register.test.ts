@@ -8,17 +8,19 @@ import { programDir } from "../../cli/project/paths";
 import { logToStderr } from "../../cli/tools/progress";
 import { testedConsul } from "../support/consul-binary";
 
-// examples/docker with a real agent. Docker is played: a file has its containers, as id, service and published port.
+// Runs examples/docker against a real agent. A fake docker reads containers from a file: ID, service and published
+// port.
 
-describe("the script that registers containers of a Docker host", function () {
+describe("examples/docker/register.sh", function () {
   this.timeout(600_000);
   const directory = mkdtempSync(join(tmpdir(), "docker-register-"));
   const containers = join(directory, "containers");
   let cluster: Cluster;
 
   before(async function () {
-    this.timeout(1_800_000); // the first build of Consul
+    this.timeout(1_800_000); // may build Consul
     cluster = await startCluster({ dir: join(directory, "run"), config: loopbackConfig("127.68.0") }, logToStderr);
+
     const docker = `#!/bin/sh
 [ -e '${containers}' ] || { echo "Cannot connect to the Docker daemon" >&2; exit 1; }
 case $1 in
@@ -34,7 +36,7 @@ esac
     rmSync(directory, { recursive: true, force: true });
   });
 
-  it("registers what runs and deregisters what has gone, also after it was away, and keeps all while Docker is", async () => {
+  it("tracks running containers across its own restart, and keeps registrations while Docker is down", async () => {
     const consul = await testedConsul();
     const start = () =>
       spawn(join(programDir, "examples/docker/register.sh"), {
@@ -47,32 +49,38 @@ esac
           INTERVAL: "0.2",
         },
       });
-    const registered = async (...wanted: string[]) => {
-      await cluster.waitFor("other services are registered", async () => {
+
+    const waitForServices = async (...expected: string[]) => {
+      await cluster.waitFor("unexpected set of registered services", async () => {
         const services = await cluster.api("agent-1").get<Record<string, unknown>>("agent/services");
         deepEqual(
           Object.keys(services)
             .filter((id) => id.startsWith("docker-"))
             .sort(),
-          wanted,
+          expected,
         );
       });
     };
+
     writeFileSync(containers, "aaa web 32001\nbbb web 32002\n");
     let script = start();
     try {
-      await registered("docker-web-32001", "docker-web-32002");
+      await waitForServices("docker-web-32001", "docker-web-32002");
+
+      // Without the file, the fake reports that the Docker daemon is down.
       rmSync(containers);
       await new Promise((resolve) => setTimeout(resolve, 1000));
-      await registered("docker-web-32001", "docker-web-32002");
-      const ended = new Promise((resolve) => script.once("close", resolve));
+      await waitForServices("docker-web-32001", "docker-web-32002");
+
+      const exited = new Promise((resolve) => script.once("close", resolve));
       script.kill();
-      await ended;
+      await exited;
       writeFileSync(containers, "bbb web 32002\n");
       script = start();
-      await registered("docker-web-32002");
+      await waitForServices("docker-web-32002");
+
       writeFileSync(containers, "");
-      await registered();
+      await waitForServices();
     } finally {
       script.kill();
     }

@@ -9,7 +9,7 @@ import { runFixture } from "../../cli/mocks/fixtures";
 import { programDir } from "../../cli/project/paths";
 import { exampleOutputs } from "../support/program/example";
 
-// What application stacks in other languages, and manifests that no Pulumi program writes, make of the Consul stack.
+// How application stacks in other languages, and plain manifests, consume the Consul stack's outputs.
 
 interface Variable {
   readonly name: string;
@@ -20,7 +20,7 @@ interface Pod {
   readonly metadata: { readonly annotations: Record<string, string> };
   readonly spec: { readonly containers: readonly { readonly env: readonly Variable[] }[] };
 }
-interface Made {
+interface RegisteredResource {
   readonly type: string;
   readonly inputs: { readonly spec: { readonly template: Pod } };
 }
@@ -29,7 +29,7 @@ const examples = join(programDir, "examples");
 const orders = (exampleOutputs.apps as Record<string, { environment: Variable[]; accessorId: string }>).orders;
 const read = (path: string) => readFileSync(join(examples, path), "utf8");
 
-/** What the container has to have, whatever language its stack is written in. */
+/** Asserts the environment and annotation that the pod needs, regardless of the stack's language. */
 function assertReachesConsul({ metadata, spec }: Pod) {
   deepEqual(spec.containers[0]?.env, orders?.environment);
   equal(metadata.annotations["consul-token"], orders?.accessorId);
@@ -67,7 +67,7 @@ const config = {
   "orders:image": "registry.example.com/orders:1.0.0",
 };
 
-describe("an application's stack in Python", function () {
+describe("an application stack in Python", function () {
   this.timeout("5m");
   let python: string;
   let directory: string;
@@ -80,6 +80,7 @@ describe("an application's stack in Python", function () {
     python = join(venv, "bin/python");
     directory = mkdtempSync(join(tmpdir(), "consul-python-"));
     if (existsSync(join(venv, "complete"))) return;
+
     const requirementsFile = join(examples, "stack-python/requirements.txt");
     for (const [command = "", ...args] of [
       ["python3", "-m", "venv", "--clear", venv],
@@ -104,26 +105,26 @@ describe("an application's stack in Python", function () {
       encoding: "utf8",
     });
     const lines = stdout.split("\n").filter((line) => line.startsWith("{"));
-    return { status, stderr, made: lines.map((line) => JSON.parse(line) as Made) };
+    return { status, stderr, resources: lines.map((line) => JSON.parse(line) as RegisteredResource) };
   }
 
-  it("gives its container the environment that the Consul stack made", () => {
-    const { status, stderr, made } = run(exampleOutputs);
+  it("passes the Consul stack's environment to its container", () => {
+    const { status, stderr, resources } = run(exampleOutputs);
     equal(status, 0, stderr);
-    const [deployment] = made.filter(({ type }) => type === "kubernetes:apps/v1:Deployment");
+    const [deployment] = resources.filter(({ type }) => type === "kubernetes:apps/v1:Deployment");
     ok(deployment);
     assertReachesConsul(deployment.inputs.spec.template);
   });
 
-  it("says what to do where the Consul stack knows no such application, or is of an older release", () => {
+  it("explains the fix if the Consul stack lacks the application or is from an older release", () => {
     match(run({ ...exampleOutputs, apps: {} }).stderr, /has no token for "orders": add it to consul:apps there/);
     const old = run({ ...exampleOutputs, apps: { orders: {} } });
     match(old.stderr, /gives no environment for "orders": run `pulumi up` there with this release/);
   });
 });
 
-describe("an application's stack in Pulumi's YAML", () => {
-  it("refers to nothing that the Consul stack does not give", () => {
+describe("an application stack in Pulumi YAML", () => {
+  it("refers only to outputs that the Consul stack provides", () => {
     const text = read("stack-yaml/Pulumi.yaml");
     const { config: declared } = parse(text) as { config: Record<string, unknown> };
     const references = [...text.matchAll(/\$\{([^}]+)\}/g)].map(([, path = ""]) => path);
@@ -138,43 +139,49 @@ describe("an application's stack in Pulumi's YAML", () => {
   });
 });
 
-describe("an application that no Pulumi program describes", () => {
+describe("an application deployed with plain manifests", () => {
   type Source = { configMapRef: { name: string } };
   const { spec } = parse(read("plain/deployment.yaml")) as {
     spec: { template: { spec: { containers: { env: Variable[]; envFrom: Source[] }[] } } };
   };
   const [container] = spec.template.spec.containers;
 
-  it("takes what `up` has put into its namespace: the ConfigMap, and the Secret of its token", async () => {
+  it("uses the ConfigMap and token Secret that `up` creates in its namespace", async () => {
     const { resources } = await runFixture("prod", () => undefined);
     const objects = resources.map(
       ({ inputs }) => inputs as { kind?: string; metadata?: { name: string; namespace: string }; data?: object },
     );
-    const named = (kind: string, name: string) =>
+    const findObject = (kind: string, name: string) =>
       objects.find(
         (object) => object.kind === kind && object.metadata?.name === name && object.metadata.namespace === "shop",
       );
+
     equal(container?.envFrom.length, 1);
-    const shared = named("ConfigMap", container.envFrom[0]?.configMapRef.name ?? "")?.data as Record<string, string>;
+    const shared = findObject("ConfigMap", container.envFrom[0]?.configMapRef.name ?? "")?.data as Record<
+      string,
+      string
+    >;
     equal(shared.CONSUL_HTTP_ADDR, "http://consul-agent.consul.svc:8500");
     for (const { valueFrom } of container.env) {
       const { secretKeyRef } = valueFrom as { secretKeyRef?: { name: string; key: string } };
-      if (secretKeyRef) ok(secretKeyRef.key in (named("Secret", secretKeyRef.name)?.data ?? {}), secretKeyRef.name);
+      if (secretKeyRef)
+        ok(secretKeyRef.key in (findObject("Secret", secretKeyRef.name)?.data ?? {}), secretKeyRef.name);
     }
-    // The same variables as the output has, but for the node's address, which no ConfigMap can have.
+
+    // These are the variables of the stack output, except for the node's address, which a ConfigMap cannot provide.
     const names = [...Object.keys(shared), ...container.env.map(({ name }) => name), "HOST_IP"];
     deepEqual(names.sort(), orders?.environment.map(({ name }) => name).sort());
   });
 
-  it("is the same in the values of a chart", () => {
+  it("uses the same environment in its Helm values", () => {
     const { extraEnv, extraEnvFrom } = parse(read("plain/values.yaml")) as { extraEnv: unknown; extraEnvFrom: unknown };
     deepEqual(extraEnv, container?.env);
     deepEqual(extraEnvFrom, container?.envFrom);
   });
 });
 
-describe("the packages that examples pin", () => {
-  it("are this project's own versions", () => {
+describe("the package versions pinned by the examples", () => {
+  it("match this project's versions", () => {
     const versionOf = (name: string) => (require(`${name}/package.json`) as { version: string }).version;
     const expected = ["@pulumi/pulumi", "@pulumi/kubernetes"].map(
       (name) => `${name.replace("@pulumi/pulumi", "pulumi").replace("@pulumi/", "pulumi-")}==${versionOf(name)}`,

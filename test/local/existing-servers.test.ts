@@ -23,47 +23,47 @@ import {
 } from "../support/local/kube-cluster";
 import { Pod, PodSpec, World } from "../support/local/pods";
 
-// Servers as people have set them up by hand (docs/origins.md), and agents' pods as the program describes them for a stack
-// with `servers: { platform: existing }`: with and without TLS, a gossip key and ACLs.
+// Runs manually configured servers (docs/origins.md) with the agent pods of a stack that sets `servers: { platform:
+// existing }`, with and without TLS, gossip encryption and ACLs.
 
 const publishedKey = "Qy3w6MjoXVOMvOMSkuj43+buObaHLS8p4JONwvH0RUg=";
 const management = "5eed0000-0000-4000-8000-000000000001";
 const agentToken = "5eed0000-0000-4000-8000-000000000002";
 
-interface Case {
+interface Scenario {
   readonly tls?: boolean;
   readonly gossip?: boolean;
-  /** Who makes the agents' token: whoever set the servers up, or this program by their management token. */
-  readonly acl?: "theirs" | "ours";
+  /** Whether the servers' operator provides the agent token, or the stack creates it with the management token. */
+  readonly acl?: "provided" | "managed";
   readonly count?: number;
 }
 
-const cases: readonly Case[] = [
+const scenarios: readonly Scenario[] = [
   {},
   { gossip: true },
   { tls: true },
   { tls: true, gossip: true },
-  { acl: "ours" },
-  { gossip: true, acl: "theirs", count: 3 },
-  { tls: true, acl: "theirs" },
-  { tls: true, gossip: true, acl: "ours" },
+  { acl: "managed" },
+  { gossip: true, acl: "provided", count: 3 },
+  { tls: true, acl: "provided" },
+  { tls: true, gossip: true, acl: "managed" },
 ];
 
-const nameOf = ({ tls, gossip, acl, count = 1 }: Case) =>
+const describeScenario = ({ tls, gossip, acl, count = 1 }: Scenario) =>
   [
     `${count === 1 ? "one server" : `${count} servers`} with`,
-    [tls && "TLS", gossip && "a gossip key", acl && `ACLs and agents' token ${acl}`].filter(Boolean).join(", ") ||
-      "nothing closed",
+    [tls && "TLS", gossip && "a gossip key", acl && `ACLs and a ${acl} agent token`].filter(Boolean).join(", ") ||
+      "no security",
   ].join(" ");
 
-describe("agents at existing servers", function () {
+describe("agents of existing servers", function () {
   this.timeout(600_000);
   let world: World;
   let consul: string;
-  let nodes = 0;
+  let clusterCount = 0;
 
   before(async function () {
-    this.timeout("40m"); // a first build of Consul and CoreDNS
+    this.timeout("40m"); // may build Consul and CoreDNS
     await skipWithoutPods(this);
     consul = await testedConsul();
     world = await World.start(consul);
@@ -72,17 +72,19 @@ describe("agents at existing servers", function () {
     await (world as World | undefined)?.stop();
   });
 
-  /** Starts servers that were configured by hand. @returns their addresses, and the directory with their files */
-  async function startServers({ tls, gossip, acl, count = 1 }: Case) {
-    const directory = join(world.directory, `old-${++nodes}`);
+  /** Starts manually configured servers. @returns their addresses and the directory with their files */
+  async function startServers({ tls, gossip, acl, count = 1 }: Scenario) {
+    const directory = join(world.directory, `old-${++clusterCount}`);
     mkdirSync(directory);
     chmodSync(directory, 0o755);
     if (tls) {
-      const make = (...args: string[]) => execFileSync(consul, ["tls", ...args], { cwd: directory, stdio: "pipe" });
-      make("ca", "create");
-      make("cert", "create", "-server", "-dc=aly-consul");
+      const runTlsCommand = (...args: string[]) =>
+        execFileSync(consul, ["tls", ...args], { cwd: directory, stdio: "pipe" });
+      runTlsCommand("ca", "create");
+      runTlsCommand("cert", "create", "-server", "-dc=aly-consul");
     }
-    const names = Array.from({ length: count }, (_, i) => `aly-consul-${nodes}-${i}`);
+
+    const names = Array.from({ length: count }, (_, i) => `aly-consul-${clusterCount}-${i}`);
     const addresses: string[] = [];
     for (const name of names) addresses.push(await world.addNode(name));
     names.forEach((name, i) => {
@@ -132,60 +134,70 @@ describe("agents at existing servers", function () {
     return { addresses, directory };
   }
 
-  /** Asks a server's API from within the network. */
-  const ask = (address: string, method: string, path: string, body?: object) =>
+  /** Sends a request to a server's API from inside the test network. */
+  const request = (address: string, method: string, path: string, body?: object) =>
     world.run("curl", [
       ...["-sS", "--fail-with-body", "-X", method, "-H", `X-Consul-Token: ${management}`],
       ...(body ? ["-d", JSON.stringify(body)] : []),
       `http://${address}:8500/v1/${path}`,
     ]);
 
-  for (const one of cases) {
-    it(`join ${nameOf(one)}: DNS answers, and a service registers`, async () => {
-      const { addresses, directory } = await startServers(one);
+  for (const scenario of scenarios) {
+    it(`join ${describeScenario(scenario)}, register a service and resolve it over DNS`, async () => {
+      const { addresses, directory } = await startServers(scenario);
       const [server = ""] = addresses;
-      await eventually("a server leads", async () => match(await ask(server, "GET", "status/leader"), /:8300/));
-      if (one.acl) {
+      await eventually("a leader is elected", async () =>
+        match(await request(server, "GET", "status/leader"), /:8300/),
+      );
+      if (scenario.acl) {
         const read = 'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" }';
-        await eventually("policies are taken", () => ask(server, "PUT", "acl/policy", { Name: "find", Rules: read }));
+        await eventually("the ACL system accepts policies", () =>
+          request(server, "PUT", "acl/policy", { Name: "find", Rules: read }),
+        );
         const anonymous = "acl/token/00000000-0000-0000-0000-000000000002";
-        await ask(server, "PUT", anonymous, { Policies: [{ Name: "find" }] });
+        await request(server, "PUT", anonymous, { Policies: [{ Name: "find" }] });
       }
-      if (one.acl === "theirs") {
+      if (scenario.acl === "provided") {
         const Rules = 'node_prefix "" { policy = "write" } service_prefix "" { policy = "write" }';
-        await ask(server, "PUT", "acl/policy", { Name: "agent", Rules });
-        await ask(server, "PUT", "acl/token", { SecretID: agentToken, Policies: [{ Name: "agent" }] });
+        await request(server, "PUT", "acl/policy", { Name: "agent", Rules });
+        await request(server, "PUT", "acl/token", { SecretID: agentToken, Policies: [{ Name: "agent" }] });
       }
 
-      const wanted = await Wanted.of("existing", configOf(one, addresses, directory), clusterProviders());
-      const node = `cn-hangzhou-${nodes}`;
+      const manifests = await Wanted.of(
+        "existing",
+        buildStackConfig(scenario, addresses, directory),
+        clusterProviders(),
+      );
+      const node = `cn-hangzhou-${clusterCount}`;
       await world.addNode(node);
-      const place = { namespace, objects: wanted.objects, node };
-      const job = wanted.program.resources.find(({ name }) => name === "consul-agents-access-job");
-      equal(job !== undefined, one.acl === "ours");
+      const placement = { namespace, objects: manifests.objects, node };
+      const job = manifests.program.resources.find(({ name }) => name === "consul-agents-access-job");
+      equal(job !== undefined, scenario.acl === "managed");
       if (job) {
         const { spec } = job.inputs as { spec: { template: { spec: PodSpec } } };
-        succeeded(await (await world.startPod({ name: "access", spec: spec.template.spec, ...place })).finished());
+        succeeded(await (await world.startPod({ name: "access", spec: spec.template.spec, ...placement })).finished());
       }
-      const agent = await world.startPod({ name: `consul-agent-${nodes}`, spec: wanted.agent, ...place });
+
+      const agent = await world.startPod({ name: `consul-agent-${clusterCount}`, spec: manifests.agent, ...placement });
       await eventually("the agent is ready", async () => ok(await agent.isReady(), agent.log().slice(-1500)), 60);
-      await registerAndFind(agent, one.acl ? management : undefined);
-      await writeThrough(agent, one.acl ? management : "");
-      const members = await ask(server, "GET", `catalog/node/${node}`);
-      match(members, /"consul-members"/, "what the agent's own token registers");
+
+      await registerAndResolve(agent, scenario.acl ? management : undefined);
+      await syncContentsThrough(agent, scenario.acl ? management : "");
+      const members = await request(server, "GET", `catalog/node/${node}`);
+      match(members, /"consul-members"/, "the agent token registers consul-members");
       await agent.delete();
     });
   }
 
-  /** The settings of a stack that has these servers. */
-  function configOf({ tls, gossip, acl }: Case, addresses: readonly string[], directory: string) {
+  /** Builds the config of a stack that uses these servers. */
+  function buildStackConfig({ tls, gossip, acl }: Scenario, addresses: readonly string[], directory: string) {
     const servers = {
       platform: "existing",
       addresses,
       ...(gossip ? { gossipKey: publishedKey } : {}),
       ...(tls ? { caCertificate: readFileSync(join(directory, "consul-agent-ca.pem"), "utf8") } : {}),
-      ...(acl === "theirs" ? { agentToken } : {}),
-      ...(acl === "ours" ? { managementToken: management } : {}),
+      ...(acl === "provided" ? { agentToken } : {}),
+      ...(acl === "managed" ? { managementToken: management } : {}),
     };
     return {
       "consul:environment": "prod",
@@ -197,22 +209,23 @@ describe("agents at existing servers", function () {
     };
   }
 
-  /** Writes a key as `consul:contents` does, through the agent's pod. */
-  async function writeThrough(agent: Pod, token: string) {
-    const way: Pick<Transport, "list" | "run"> = {
+  /** Writes keys through the agent's pod, as `consul:contents` does. */
+  async function syncContentsThrough(agent: Pod, token: string) {
+    const transport: Pick<Transport, "list" | "run"> = {
       list: () => Promise.resolve([{ id: agent.name, name: agent.name, status: "Running" }]),
       run: (pods, command) =>
         runOnEachHost(pods, async () => succeeded(await agent.exec(["sh"], { input: renderPlainCommand(command) }))),
     };
-    const client = createRemoteClient({ transport: way, limits: execLimits, token });
+    const client = createRemoteClient({ transport, limits: execLimits, token });
     const desired = loadStack(programDir, "existing", { contents: "examples/contents" });
+
     equal((await sync(client, desired)).written.length, desired.items.length);
     deepEqual((await sync(client, desired)).written, []);
     equal((await getKeys(client.send, ["config/edge/timeout"]))[0]?.value, "30s");
     equal(succeeded(await agent.exec(["ls", "/dev/shm"])), "");
   }
 
-  async function registerAndFind(agent: Pod, token: string | undefined) {
+  async function registerAndResolve(agent: Pod, token: string | undefined) {
     const header = token === undefined ? "" : `-H 'X-Consul-Token: ${token}'`;
     const service = `{"name": "orders", "port": 8080, "address": "10.9.8.7"}`;
     await eventually("a service registers", async () =>
@@ -224,10 +237,11 @@ describe("agents at existing servers", function () {
         ]),
       ),
     );
+
     const lookup = `const resolver = new (require("dns").promises.Resolver)();
       resolver.setServers(["${agent.address}:8600"]);
       resolver.resolve4("orders.service.consul").then((found) => console.log(found.join()));`;
-    await eventually("DNS finds it", async () =>
+    await eventually("the service resolves", async () =>
       equal(await world.run(process.execPath, ["-e", lookup]), "10.9.8.7\n"),
     );
   }

@@ -8,12 +8,12 @@ import { join } from "path";
 import { promisify } from "util";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { ports } from "../../lib/consul/config";
-import { ask } from "../support/local/dns-client";
+import { queryDns } from "../support/local/dns-client";
 
 type Tree = Record<string, unknown>;
 
-/** Servers and agents with more configuration than this program's, on a real cluster. */
-describe("extra configuration of a real cluster", function () {
+/** Runs a real cluster whose servers and agents set `extraConfig`. */
+describe("extraConfig on a real cluster", function () {
   this.timeout(600_000);
   let directory: string;
   let cluster: Cluster;
@@ -24,7 +24,7 @@ describe("extra configuration of a real cluster", function () {
   const ttl = (seconds: number) => ({ dns_config: { service_ttl: { orders: `${seconds}s` } } });
 
   before(async function () {
-    this.timeout(1_800_000); // a first build of Consul
+    this.timeout(1_800_000); // may build Consul
     directory = mkdtempSync(join(tmpdir(), "consul-extra-"));
     cluster = await startCluster({
       dir: join(directory, "cluster"),
@@ -43,18 +43,18 @@ describe("extra configuration of a real cluster", function () {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  /** Seconds for which a node's DNS lets its answer be kept. */
-  const keptFor = (node: string, service: string) =>
-    cluster.waitFor(`${service} is not found`, async () => {
-      const { answers } = await ask(
+  /** Returns the TTL in seconds of a node's DNS answer for a service. */
+  const getDnsTtl = (node: string, service: string) =>
+    cluster.waitFor(`${service} does not resolve`, async () => {
+      const { answers } = await queryDns(
         { address: cluster.node(node).address, port: ports.dns },
         `${service}.service.consul`,
       );
       const [answer] = answers;
-      if (answer?.type !== "A") throw new Error("no answer");
+      if (answer?.type !== "A") throw new Error("no A record");
       return answer.ttl;
     });
-  const runs = async (node: string) =>
+  const getRuntimeConfig = async (node: string) =>
     (await cluster.api(node).get<{ DebugConfig: Record<string, unknown> }>("agent/self")).DebugConfig;
   const reload = async (node: string) => {
     cluster.writeNodeFiles(node);
@@ -66,24 +66,28 @@ describe("extra configuration of a real cluster", function () {
     return promisify(execFile)(cluster.consul, ["validate", file]);
   };
 
-  it("is what Consul runs with, beside all that this program sets", async () => {
-    deepEqual([await keptFor("agent-1", "orders"), await keptFor("agent-1", "billing")], [30, 5]);
-    deepEqual([await keptFor("server-1", "orders"), await keptFor("server-1", "billing")], [30, 5]);
-    const server = await runs("server-1");
+  it("is merged with the configuration that the stack generates", async () => {
+    deepEqual([await getDnsTtl("agent-1", "orders"), await getDnsTtl("agent-1", "billing")], [30, 5]);
+    deepEqual([await getDnsTtl("server-1", "orders"), await getDnsTtl("server-1", "billing")], [30, 5]);
+
+    const server = await getRuntimeConfig("server-1");
     deepEqual([server.RaftSnapshotThreshold, server.GossipLANGossipNodes, server.DNSMaxStale], [4096, 4, "24h0m0s"]);
+
     const { headers } = await fetch(`http://${cluster.node("agent-1").address}:${ports.http}/v1/status/leader`);
     equal(headers.get("X-Rack"), "a");
   });
 
-  it("takes effect by a reload, where it is a key that Consul reloads", async () => {
+  it("takes effect on reload for keys that Consul can reload", async () => {
     const limits = { http_max_conns_per_client: 1 };
     await cluster.update({ ...config("consul:servers", ttl(40)), ...config("consul:agents", { ...ttl(40), limits }) });
+
     const before = cluster.pid("server-1");
     for (const node of ["server-1", "agent-1"]) {
       await reload(node);
-      deepEqual([await keptFor(node, "orders"), await keptFor(node, "billing")], [40, 5], node);
+      deepEqual([await getDnsTtl(node, "orders"), await getDnsTtl(node, "billing")], [40, 5], node);
     }
     equal(cluster.pid("server-1"), before);
+
     const { address } = cluster.node("agent-1");
     const first = connect(ports.http, address);
     await once(first, "connect");
@@ -92,7 +96,7 @@ describe("extra configuration of a real cluster", function () {
     first.destroy();
   });
 
-  it("is checked by the same command as on a machine, which says what Consul refuses", async () => {
+  it("is checked by `consul validate`, as on an instance, which names the invalid key", async () => {
     await validate({ data_dir: directory, server: false, gossip_lan: { gossip_nodes: 4 } });
     await rejects(validate({ data_dir: directory, limits: { rpc_rate: "many" } }), /rpc_rate/);
     await rejects(validate({ data_dir: directory, dns_confg: {} }), /invalid config key dns_confg/);

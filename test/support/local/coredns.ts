@@ -7,16 +7,16 @@ import { renderStubDomain } from "../../../components/kubernetes/stub-domain";
 import { buildTool } from "../../../hack/tools/build";
 import { ports } from "../../../lib/consul/config";
 
-/** Where the CoreDNS of a test listens; in its container it has port 53 for itself. */
+/** The port that CoreDNS listens on in tests. In a cluster it uses port 53. */
 export const coreDnsPort = 15_353;
 
 /**
- * A CoreDNS as a cluster has it, with the program's stub domain.
- * @param listen address of the loopback that it keeps to, at `coreDnsPort`
- * @param agent address of the agent that it asks for names below .consul
- * @param upstream address and port that it asks for all other names
- * @param tool which CoreDNS
- * @returns what ends it
+ * Starts CoreDNS with a typical cluster configuration plus the stack's stub domain.
+ * @param listen loopback address to bind to, on `coreDnsPort`
+ * @param agent address of the Consul agent that resolves .consul names
+ * @param upstream address and port of the resolver for all other names
+ * @param tool the CoreDNS build to run
+ * @returns a function that stops CoreDNS
  */
 export async function startCoreDns(
   directory: string,
@@ -30,10 +30,11 @@ export async function startCoreDns(
   const main = `.:${coreDnsPort} {\n    errors\n    forward . ${upstream}\n    cache 30\n    reload\n}\n`;
   const file = join(directory, "Corefile");
   writeFileSync(file, (main + stub).replaceAll("    errors\n", `    errors\n    bind ${listen}\n`));
+
   const coredns = spawn(binary, ["-conf", file], { stdio: ["ignore", "pipe", "inherit"] });
-  const ended = once(coredns, "exit");
+  const exited = once(coredns, "exit");
   return async () => {
     coredns.kill();
-    await ended;
+    await exited;
   };
 }

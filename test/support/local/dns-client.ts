@@ -8,16 +8,16 @@ export interface Reply {
   readonly answers: readonly Answer[];
   readonly authorities: readonly Answer[];
   readonly additionals: readonly Answer[];
-  /** Whether the answer says that it was cut, so that one asks again over TCP. */
+  /** Whether the TC flag is set, which tells the client to retry over TCP. */
   readonly truncated: boolean;
-  /** Bytes of the message. */
+  /** Message size in bytes. */
   readonly size: number;
 }
 
-/** UDP: 512 bytes at most, or what a resolver with EDNS accepts; or TCP. */
+/** Plain UDP (at most 512 bytes), UDP with the given EDNS payload size, or TCP. */
 export type Transport = "udp" | { readonly edns: number } | "tcp";
 
-function opt(udpPayloadSize: number): OptAnswer {
+function buildEdnsRecord(udpPayloadSize: number): OptAnswer {
   return {
     type: "OPT",
     name: ".",
@@ -30,8 +30,8 @@ function opt(udpPayloadSize: number): OptAnswer {
   };
 }
 
-/** Asks a DNS server, over UDP unless told otherwise. @throws where there is no answer within 5 s */
-export function ask(
+/** Sends one DNS query, over UDP by default. @throws if no response arrives within 5 s */
+export function queryDns(
   server: { address: string; port: number },
   name: string,
   type: "A" | "SRV" | "TXT" = "A",
@@ -42,16 +42,18 @@ export function ask(
     id: 1 + Math.floor(Math.random() * 65_000),
     flags: 256,
     questions: [{ type, name }],
-    ...(typeof transport === "object" ? { additionals: [opt(transport.edns)] } : {}),
+    ...(typeof transport === "object" ? { additionals: [buildEdnsRecord(transport.edns)] } : {}),
   };
+
   return new Promise((resolve, reject) => {
-    const late = setTimeout(() => finish(new Error(`no answer of ${server.address}:${server.port} for ${name}`)), 5000);
+    const timeoutMessage = `DNS query for ${name} to ${server.address}:${server.port} timed out`;
+    const timer = setTimeout(() => finish(new Error(timeoutMessage)), 5000);
     let close = () => undefined as unknown;
     const finish = (result: Error | Packet, size = 0) => {
-      clearTimeout(late);
+      clearTimeout(timer);
       close();
       if (result instanceof Error) reject(result);
-      // Types of dns-packet leave out the response code.
+      // The type definitions of dns-packet omit the response code.
       else {
         resolve({
           rcode: (result as unknown as { rcode: string }).rcode,
@@ -63,6 +65,7 @@ export function ask(
         });
       }
     };
+
     if (transport !== "tcp") {
       const socket = createSocket("udp4");
       close = () => socket.close();
@@ -81,13 +84,15 @@ export function ask(
   });
 }
 
-/** As a resolver of a libc: UDP first, and TCP where the answer says that it was cut. */
+/** Resolves a name like libc does: over UDP first, then over TCP if the response is truncated. */
 export async function resolve(
   server: { address: string; port: number },
   name: string,
   type: "A" | "SRV",
   edns?: number,
 ): Promise<Reply> {
-  const reply = await ask(server, name, type, edns === undefined ? "udp" : { edns });
-  return reply.truncated ? ask(server, name, type, "tcp") : reply;
+  const reply = await queryDns(server, name, type, edns === undefined ? "udp" : { edns });
+  return reply.truncated ? queryDns(server, name, type, "tcp") : reply;
 }
+
+export { queryDns as ask }; // ALIAS
