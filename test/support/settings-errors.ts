@@ -1,14 +1,13 @@
 import { parseSettings, SettingsError } from "../../settings";
 
-/** What is said of settings, a line for each mistake; "" where they are right. */
-export function mistakesIn(given: Readonly<Record<string, unknown>>): string {
+/** Validates settings and returns one `key: message` line per issue. Empty if the settings are valid. */
+export function getSettingsErrors(input: Readonly<Record<string, unknown>>): string {
   try {
-    parseSettings(given);
+    parseSettings(input);
+    return "";
   } catch (error) {
-    if (error instanceof SettingsError) {
-      return error.issues.map(({ key, message: accepted }) => `${key}: ${accepted}`).join("\n");
-    }
-    throw error;
+    if (!(error instanceof SettingsError)) throw error;
+    return error.issues.map(({ key, message }) => `${key}: ${message}`).join("\n");
   }
-  return "";
 }
+export { getSettingsErrors as mistakesIn }; // ALIAS

@@ -1,8 +1,8 @@
-// Values of settings as people type them, for the reader of stack files (level unit) and Pulumi's CLI (level engine).
+// YAML test vectors. The unit suite runs them against our stack file parser, the engine suite against the Pulumi CLI.
 
-/** What stands behind `consul:key: `, and the text that the program gets. */
-export const spellings: readonly (readonly [typed: string, handed: string])[] = [
-  // Whole numbers: a zero in front makes them octal, and underscores are dropped.
+/** The YAML that follows `consul:key: `, and the config value that the program receives. */
+export const spellings: readonly (readonly [yaml: string, configValue: string])[] = [
+  // Integers: a leading zero means octal, and underscores are ignored.
   ["8", "8"],
   ["010", "8"],
   ["08", "8"],
@@ -25,7 +25,7 @@ export const spellings: readonly (readonly [typed: string, handed: string])[] = 
   ["1e400", "1e400"],
   ["1.20.3", "1.20.3"],
   ["1_000x", "1_000x"],
-  // Nothing, and what is true or false.
+  // Nulls and booleans.
   ["", ""],
   ["~", ""],
   ["null", ""],
@@ -34,7 +34,7 @@ export const spellings: readonly (readonly [typed: string, handed: string])[] = 
   ["tRue", "tRue"],
   ["yes", "yes"],
   ["off", "off"],
-  // Dates and times: what is one without quotes is a time for the engine.
+  // Dates and times: the engine converts unquoted ones to timestamps.
   ["2026-12-01", "2026-12-01 00:00:00 +0000 UTC"],
   ["2026-12-1", "2026-12-01 00:00:00 +0000 UTC"],
   ["2026-12-01T02:30:00Z", "2026-12-01 02:30:00 +0000 UTC"],
@@ -44,7 +44,7 @@ export const spellings: readonly (readonly [typed: string, handed: string])[] = 
   ["'2026-12-01'", "2026-12-01"],
   ["!!str 2026-12-01", "2026-12-01"],
   ["02:30", "02:30"],
-  // Text.
+  // Strings.
   ["'010'", "010"],
   ["!!str 010", "010"],
   ["!!binary Y29uc3Vs", "consul"],
@@ -54,7 +54,7 @@ export const spellings: readonly (readonly [typed: string, handed: string])[] = 
   ["|-\n    two\n    lines", "two\nlines"],
   [">-\n    one\n    line", "one line"],
   ["配置 😀", "配置 😀"],
-  // Lists and maps are JSON with sorted keys, each value in them as above.
+  // Lists and maps become JSON with sorted keys. Their values are converted as above.
   ["[]", "[]"],
   ["{}", "{}"],
   [
@@ -71,23 +71,24 @@ export const spellings: readonly (readonly [typed: string, handed: string])[] = 
   ["\n  - 1\n  -\n    - a", '[1,["a"]]'],
 ];
 
-/** Stack files that Pulumi refuses, and what is said of them here. */
-export const refusedFiles: readonly (readonly [file: string | Buffer, said: RegExp])[] = [
+/** Stack files that Pulumi rejects, each with the error that our parser reports. */
+export const invalidStackFiles: readonly (readonly [file: string | Buffer, error: RegExp])[] = [
   ["config:\n  a: 1\n  a: 2\n", /Map keys must be unique at line 3/],
   ["config:\n  consul:a: { b: 1, b: 2 }\n", /Map keys must be unique at line 2/],
   ["config:\n\ta: 1\n", /Tabs are not allowed as indentation at line 2/],
-  ["config:\n  a: { b:[1] }\n", /put a space after `b:` at line 2/],
-  ['config:\n  a: "https:\\/\\/x"\n', /write \/ in place of \\\/ at line 2/],
-  ["config:\n  a: .inf\n", /consul:a: Infinity is no number that a setting can have/],
+  ["config:\n  a: { b:[1] }\n", /add a space after `b:` at line 2/],
+  ['config:\n  a: "https:\\/\\/x"\n', /write \/ instead of \\\/ at line 2/],
+  ["config:\n  a: .inf\n", /consul:a: expected a finite number, got Infinity/],
   ["config:\n  a: !!int x\n", /Unresolved tag: tag:yaml.org,2002:int at line 2/],
   ["config:\n  a: *b\n", /Unresolved alias.*: b/],
-  ["config:\n  a: { ? [b] : 1 }\n", /a list or a map stands where a key is wanted/],
+  ["config:\n  a: { ? [b] : 1 }\n", /a list or map cannot be used as a key/],
   ["config:\n  a: { <<: b }\n", /Merge sources must be maps/],
-  ["config:\n  consul:servers:platform: ecs\n", /config: consul:servers:platform is no key/],
-  ["config: [a]\n", /config: settings are wanted/],
-  ["text\n", /`config:` and the settings below it are wanted/],
-  ["%YAML 1.2\n---\nconfig: {}\n", /%YAML 1.2: Pulumi reads 1.1 alone/],
-  ["config:\n  a: \u0001\n", /line 2 has the character U\+0001/],
-  [Buffer.from("# ok\nconfig:\n  a: caf\u00e9\n", "latin1"), /line 3 is not UTF-8: save the file as UTF-8/],
-  [Buffer.from([...Buffer.from("config:\n  a: "), 0xc5, 0xe4, 0xd6, 0xc3, 0x0a]), /line 2 is not UTF-8/],
+  ["config:\n  consul:servers:platform: ecs\n", /config: invalid key consul:servers:platform;/],
+  ["config: [a]\n", /config: expected a map of `key: value` settings/],
+  ["text\n", /expected a YAML map with the settings under `config:`/],
+  ["%YAML 1.2\n---\nconfig: {}\n", /%YAML 1.2: Pulumi supports only YAML 1.1/],
+  ["config:\n  a: \u0001\n", /line 2 contains the unsupported character U\+0001/],
+  [Buffer.from("# ok\nconfig:\n  a: caf\u00e9\n", "latin1"), /line 3 is not valid UTF-8: save the file as UTF-8/],
+  [Buffer.from([...Buffer.from("config:\n  a: "), 0xc5, 0xe4, 0xd6, 0xc3, 0x0a]), /line 2 is not valid UTF-8/],
 ];
+export { invalidStackFiles as refusedFiles }; // ALIAS

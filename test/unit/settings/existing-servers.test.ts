@@ -4,112 +4,149 @@ import { buildAgentRules } from "../../../lib/consul/acl";
 import { buildAgentOverrides } from "../../../lib/consul/existing-servers";
 import { pinnedVersion } from "../../../lib/consul/releases";
 import { parseSettings, SettingsError } from "../../../settings";
-import { mistakesIn } from "../../support/settings-errors";
+import { getSettingsErrors } from "../../support/settings-errors";
 
-type Tree = Readonly<Record<string, unknown>>;
+type Block = Readonly<Record<string, unknown>>;
 
-const key = `${"A".repeat(43)}=`;
-const servers = { platform: "existing", addresses: ["10.16.190.28", "10.16.190.29", "10.16.190.30"] };
+const gossipKey = `${"A".repeat(43)}=`;
 const pem = "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n";
+const machinesOnly = { agents: undefined, cluster: undefined, machines: {} };
 
-/** Settings that are right, with others among the servers' and beside them. */
-const given = (own: Tree = {}, more: Tree = {}): Tree => ({
+/** Returns valid settings, with overrides for the `servers` block and for the top level. */
+const createSettings = (serverOverrides: Block = {}, overrides: Block = {}): Block => ({
   environment: "prod",
   cluster: { context: "prod" },
-  servers: { ...servers, ...own },
+  servers: { platform: "existing", addresses: ["10.16.190.28", "10.16.190.29", "10.16.190.30"], ...serverOverrides },
   agents: {},
-  ...more,
+  ...overrides,
 });
 
-describe("existing servers in the settings", () => {
-  it("are taken with their addresses alone, and with keys, tokens and authority", () => {
-    equal(mistakesIn(given()), "");
-    const all = {
-      gossipKey: key,
-      otherGossipKey: key.replace("A", "B"),
+const invalidCases: Readonly<Record<string, readonly [serverOverrides: Block, overrides: Block, error: RegExp]>> = {
+  "an empty address list": [{ addresses: [] }, {}, /^servers\.addresses: must contain at least one server address/],
+  "a duplicate address": [
+    { addresses: ["10.0.0.1", "10.0.0.2", "10.0.0.1"] },
+    {},
+    /^servers\.addresses\[2\]: must be unique: already used by servers\.addresses\[0\]$/,
+  ],
+  "a hostname as an address": [
+    { addresses: ["consul-1"] },
+    {},
+    /^servers\.addresses\[0\]: must be an IPv4 address such as/,
+  ],
+  "a malformed gossip key": [
+    { gossipKey: "secret" },
+    {},
+    /^servers\.gossipKey: must be a base64-encoded gossip key of 16, 24 or 32 bytes/,
+  ],
+  "a second gossip key without a primary key": [
+    { otherGossipKey: gossipKey },
+    {},
+    /^servers\.otherGossipKey: requires servers\.gossipKey/,
+  ],
+  "a second gossip key that equals the primary key": [
+    { gossipKey, otherGossipKey: gossipKey },
+    {},
+    /^servers\.otherGossipKey: requires servers\.gossipKey .* must differ from it/,
+  ],
+  "a file path as the CA certificate": [
+    { caCertificate: "ca.pem" },
+    {},
+    /^servers\.caCertificate: must be one or more PEM certificates/,
+  ],
+  "a CA bundle that contains a private key": [
+    { caCertificate: `${pem}-----BEGIN PRIVATE KEY-----\nx\n-----END PRIVATE KEY-----\n${pem}` },
+    {},
+    /^servers\.caCertificate: must be one or more PEM certificates.* with no private key$/,
+  ],
+  "a token with a trailing newline": [
+    { agentToken: "x\n" },
+    {},
+    /^servers\.agentToken: must be an ACL token with no whitespace/,
+  ],
+  "a stack with neither agents nor machines": [
+    {},
+    { agents: undefined },
+    /^agents: existing servers require consul:agents or consul:machines/,
+  ],
+  "a migration": [{}, { migration: {} }, /^migration: can be set only in the stack that manages the new servers/],
+  backups: [{}, { backups: {} }, /^backups: not supported with existing servers: run `consul snapshot save`/],
+  "gate.skip": [
+    {},
+    { gate: { skip: ["consul-1"] } },
+    /^gate\.skip: not supported with existing servers: this stack never modifies them/,
+  ],
+  "gossip.existingKey": [
+    {},
+    { gossip: { existingKey: gossipKey } },
+    /^gossip\.existingKey: not supported with existing servers: set consul:servers\.gossipKey instead$/,
+  ],
+  "apps without a management token": [
+    { agentToken: "x" },
+    { apps: [] },
+    /^apps: requires consul:servers\.managementToken to create .*\. If the servers have ACLs disabled, remove this setting$/,
+  ],
+  "logins without a management token": [
+    {},
+    { logins: { apiServer: "https://10.0.0.1:6443", namespaces: [] } },
+    /^logins: requires consul:servers\.managementToken/,
+  ],
+  "scraping ACL-enabled servers without a management token": [
+    { agentToken: "x" },
+    { monitoring: {} },
+    /^monitoring\.scrape: requires consul:servers\.managementToken .* or disable scraping/,
+  ],
+  "a missing agent token if there is no Kubernetes cluster to create it in": [
+    { managementToken: "x" },
+    machinesOnly,
+    /^servers\.agentToken: required without consul:cluster: only a Kubernetes Job can create it/,
+  ],
+  "contents without agents to write through": [
+    { agentToken: "x" },
+    { ...machinesOnly, contents: "contents/prod" },
+    /^contents: requires consul:agents: `pulumi up` writes to existing servers through the agents$/m,
+  ],
+  "contents without a management token": [
+    { agentToken: "x" },
+    { contents: "contents/prod" },
+    /^contents: requires consul:servers\.managementToken/,
+  ],
+  "an empty list of local agents": [
+    {},
+    { agents: { platform: "local", nodes: [] } },
+    /^agents\.nodes: must contain at least one agent/,
+  ],
+};
+
+describe("settings for existing servers", () => {
+  it("accepts addresses alone, or with gossip keys, tokens and a CA", () => {
+    const credentials = {
+      gossipKey,
+      otherGossipKey: gossipKey.replace("A", "B"),
       caCertificate: pem,
       agentToken: "the_one_ring",
+      managementToken: "x",
     };
     const apps = [{ name: "orders", namespace: "shop" }];
-    equal(mistakesIn(given({ ...all, managementToken: "x" }, { apps, monitoring: {}, machines: {} })), "");
-    equal(mistakesIn(given({ agentToken: "x" }, { agents: undefined, cluster: undefined, machines: {} })), "");
+
+    equal(getSettingsErrors(createSettings()), "");
+    equal(getSettingsErrors(createSettings(credentials, { apps, monitoring: {}, machines: {} })), "");
+    equal(getSettingsErrors(createSettings({ agentToken: "x" }, machinesOnly)), "");
   });
 
-  const refused: Readonly<Record<string, readonly [own: Tree, more: Tree, said: RegExp]>> = {
-    "no address": [{ addresses: [] }, {}, /^servers\.addresses: at least one address/],
-    "an address twice": [
-      { addresses: ["10.0.0.1", "10.0.0.2", "10.0.0.1"] },
-      {},
-      /^servers\.addresses\[2\]: another address: servers\.addresses\[0\] has this one already$/,
-    ],
-    "a name for an address": [{ addresses: ["consul-1"] }, {}, /^servers\.addresses\[0\]: an IPv4 address such as/],
-    "a gossip key that is none": [{ gossipKey: "secret" }, {}, /^servers\.gossipKey: a gossip key: 16, 24 or 32 bytes/],
-    "a second gossip key alone": [{ otherGossipKey: key }, {}, /^servers\.otherGossipKey: another key beside/],
-    "one gossip key twice": [
-      { gossipKey: key, otherGossipKey: key },
-      {},
-      /^servers\.otherGossipKey: another key beside/,
-    ],
-    "a path for a certificate": [{ caCertificate: "ca.pem" }, {}, /^servers\.caCertificate: certificates as PEM/],
-    "a private key beside the certificate": [
-      { caCertificate: `${pem}-----BEGIN PRIVATE KEY-----\nx\n-----END PRIVATE KEY-----\n${pem}` },
-      {},
-      /^servers\.caCertificate: certificates as PEM.* and no key$/,
-    ],
-    "a token with a line end": [
-      { agentToken: "x\n" },
-      {},
-      /^servers\.agentToken: a token of the servers, without blanks/,
-    ],
-    "nothing beside them": [{}, { agents: undefined }, /^agents: a consul:agents block, or consul:machines/],
-    "a migration": [{}, { migration: {} }, /^migration: only in the stack that has the servers/],
-    snapshots: [{}, { backups: {} }, /^backups: nothing: run `consul snapshot save`/],
-    "a lost server": [{}, { gate: { skip: ["consul-1"] } }, /^gate\.skip: nothing: existing servers are never changed/],
-    "their gossip key where ours is": [
-      {},
-      { gossip: { existingKey: key } },
-      /^gossip\.existingKey: nothing: the key is consul:servers\.gossipKey$/,
-    ],
-    "applications without a token that makes theirs": [
-      { agentToken: "x" },
-      { apps: [] },
-      /^apps: consul:servers\.managementToken beside it, which makes .*; servers without ACLs need no tokens$/,
-    ],
-    "logins without it": [
-      {},
-      { logins: { apiServer: "https://10.0.0.1:6443", namespaces: [] } },
-      /^logins: consul:servers\.managementToken/,
-    ],
-    "metrics of servers with ACLs without it": [
-      { agentToken: "x" },
-      { monitoring: {} },
-      /^monitoring\.scrape: false, or consul:servers\.managementToken beside it/,
-    ],
-    "agents' token to be made, and nowhere to make it": [
-      { managementToken: "x" },
-      { agents: undefined, cluster: undefined, machines: {} },
-      /^servers\.agentToken: a token: only a Job in consul:cluster/,
-    ],
-    "contents and no agent to write them through": [
-      { agentToken: "x" },
-      { agents: undefined, cluster: undefined, machines: {}, contents: "contents/prod" },
-      /^contents: consul:agents beside it: `up` writes through them$/m,
-    ],
-    "contents and no token to write them with": [
-      { agentToken: "x" },
-      { contents: "contents/prod" },
-      /^contents: consul:servers\.managementToken beside it/,
-    ],
-    "agents of this machine": [{}, { agents: { platform: "local", nodes: [] } }, /^agents\.nodes: at least one agent/],
-  };
-  for (const [what, [own, more, said]] of Object.entries(refused)) {
-    it(`are refused with ${what}`, () => match(mistakesIn(given(own, more)), said));
+  for (const [name, [serverOverrides, overrides, error]] of Object.entries(invalidCases)) {
+    it(`rejects ${name}`, () => match(getSettingsErrors(createSettings(serverOverrides, overrides)), error));
   }
 
-  it("are never shown where they are secret", () => {
-    const secret = { gossipKey: "hidden", otherGossipKey: "hidden", agentToken: "hid den", managementToken: "hid den" };
+  it("masks secrets in validation errors", () => {
+    const secrets = {
+      gossipKey: "hidden",
+      otherGossipKey: "hidden",
+      agentToken: "hid den",
+      managementToken: "hid den",
+    };
+
     throws(
-      () => parseSettings(given({ ...secret, caCertificate: "hidden" })),
+      () => parseSettings(createSettings({ ...secrets, caCertificate: "hidden" })),
       (error: SettingsError) => {
         equal(error.issues.length, 5);
         match(error.message, /servers\.agentToken: "\[secret\]"/);
@@ -117,29 +154,38 @@ describe("existing servers in the settings", () => {
       },
     );
     throws(
-      () => parseSettings(given({}, { servers: { ...secret, platform: "other" } })),
+      () => parseSettings(createSettings({}, { servers: { ...secrets, platform: "other" } })),
       (error: SettingsError) => error.message.includes("existing") && !/hid ?den/.test(error.message),
     );
   });
 
-  it("have nothing that is due but their agents' version", () => {
-    const settings = parseSettings(given());
+  it("has no maintenance due while the agents run the configured version", () => {
+    const settings = parseSettings(createSettings());
     const deployed = { expiry: {} as never, consulVersion: settings.version };
+
     deepEqual(listDueItems(settings, deployed, new Date("2100-01-01")), []);
   });
 });
 
-describe("an agent at existing servers", () => {
-  const secrets = { caCertificate: "PEM", gossipKey: "key", agentToken: "token" };
-  const terms = { ...secrets, autoEncrypt: true, verifyServerHostname: true };
-  it("differs in nothing from one at ours where they are as ours", () => {
-    deepEqual(buildAgentOverrides({ ...terms, aclDefaultPolicy: "deny" }), {
+describe("an agent that joins existing servers", () => {
+  it("keeps the default ACL and TLS configuration if the servers are configured like managed ones", () => {
+    const overrides = buildAgentOverrides({
+      caCertificate: "PEM",
+      gossipKey: "key",
+      agentToken: "token",
+      autoEncrypt: true,
+      verifyServerHostname: true,
+      aclDefaultPolicy: "deny",
+    });
+
+    deepEqual(overrides, {
       acl: { enabled: true, default_policy: "deny" },
       auto_encrypt: { tls: true },
       tls: { defaults: { verify_outgoing: true }, internal_rpc: { verify_server_hostname: true } },
     });
   });
 
-  it("has the rules of one at ours", () =>
-    match(buildAgentRules(pinnedVersion).join("\n"), /^node_prefix "" \{ policy = "write" \}\n/));
+  it("has the same ACL rules as an agent of managed servers", () => {
+    match(buildAgentRules(pinnedVersion).join("\n"), /^node_prefix "" \{ policy = "write" \}\n/);
+  });
 });

@@ -5,17 +5,17 @@ import { basename, join } from "path";
 import { findRelatedContentsFolders } from "../../../settings/related-stacks";
 import { writeFiles } from "../../support/files";
 
-describe("foldersOfRelatedStacks", () => {
+describe("findRelatedContentsFolders", () => {
   const project = mkdtempSync(join(tmpdir(), "related-stacks-"));
   after(() => rmSync(project, { recursive: true }));
 
-  it("finds the folders of stacks on the same servers, and of no other environment", () => {
-    const agents = (folder: string): string =>
+  it("finds only the folders of other stacks that use the same servers", () => {
+    const agentsStack = (folder: string): string =>
       `config:\r\n  consul:serversStack: org/consul/prod\r\n  consul:apps: [{ contents: ${folder} }]`;
     writeFiles(project, {
       "Pulumi.prod.yaml": "config:\n  contents: main",
-      "Pulumi.a.yaml": agents("orders"),
-      "Pulumi.b.yaml": Buffer.from(`\ufeff${agents("billing")}`, "utf16le"),
+      "Pulumi.a.yaml": agentsStack("orders"),
+      "Pulumi.b.yaml": Buffer.from(`\ufeff${agentsStack("billing")}`, "utf16le"),
       "Pulumi.staging.yaml": "config:\n  consul:contents: staging\n  consul:apps: { secure: x }",
       "Pulumi.legacy.yaml": `config:\n  consul:contents: legacy\n  consul:servers: '{"addresses": ["s1", "s2"]}'`,
       "Pulumi.empty.yaml": "",

@@ -1,101 +1,114 @@
 import { deepEqual, equal, match } from "assert/strict";
 import { parseSettings } from "../../../settings";
-import { mistakesIn } from "../../support/settings-errors";
+import { getSettingsErrors } from "../../support/settings-errors";
 
-type Tree = Record<string, unknown>;
+type Block = Record<string, unknown>;
 
-const server = (n: number) => ({
+const createNode = (n: number) => ({
   name: `consul-${n}`,
   zone: "cn-hangzhou-h",
   vswitchId: "vsw-1",
   address: `10.16.190.${n + 10}`,
 });
 
-const good = (agents: unknown, servers: Tree = {}, more: Tree = {}): Tree => ({
+const createSettings = (agents: unknown, serverOverrides: Block = {}, overrides: Block = {}): Block => ({
   environment: "prod",
   cluster: { ackClusterId: "c1" },
   servers: {
     platform: "ecs",
     vpcId: "vpc-1",
     imageId: "image-1",
-    nodes: [server(1), server(2), server(3)],
+    nodes: [createNode(1), createNode(2), createNode(3)],
     allowedCidrs: { nodes: ["10.16.0.0/16"] },
-    ...servers,
+    ...serverOverrides,
   },
   agents,
-  ...more,
+  ...overrides,
 });
 
-/** What Kubernetes is given for a request of the agents; undefined where the request is refused. */
-function request(kind: "cpu" | "memory", value: unknown): string | undefined {
-  const given = good({ resources: { requests: { [kind]: value }, limits: { memory: "100Gi" } } });
-  if (mistakesIn(given) !== "") return undefined;
-  const { agents } = parseSettings(given);
-  return agents?.platform === "kubernetes" ? agents.resources.requests[kind] : undefined;
-}
+describe("Kubernetes quantities", () => {
+  /** Returns an agent resource request as it is passed to Kubernetes, or undefined if the value is rejected. */
+  function parseRequest(resource: "cpu" | "memory", value: unknown): string | undefined {
+    const input = createSettings({ resources: { requests: { [resource]: value }, limits: { memory: "100Gi" } } });
+    if (getSettingsErrors(input) !== "") return undefined;
 
-describe("quantities are those of Kubernetes", () => {
-  it("takes every form, as text and as a number", () => {
-    for (const cpu of [1, 0.5, 2, "1", "0.5", ".5", "1.", "500m", "250000u", "1e0"]) {
-      equal(request("cpu", cpu), String(cpu));
-    }
+    const { agents } = parseSettings(input);
+    return agents?.platform === "kubernetes" ? agents.resources.requests[resource] : undefined;
+  }
+
+  it("accepts every notation, as a string or a number", () => {
+    const cpus = [1, 0.5, 2, "1", "0.5", ".5", "1.", "500m", "250000u", "1e0"];
+    for (const cpu of cpus) equal(parseRequest("cpu", cpu), String(cpu));
+
     const sizes = ["128Mi", "0.5Gi", "512M", "1G", "524288k", "524288Ki", "536870912", 536870912, "128e6", "128E6"];
-    for (const memory of sizes) equal(request("memory", memory), String(memory));
+    for (const size of sizes) equal(parseRequest("memory", size), String(size));
   });
 
-  it("refuses what Kubernetes refuses, and what is a slip", () => {
-    for (const cpu of ["", "1 ", "one", "-1", -1, 0, "512M", "1Gi", "1c", true]) equal(request("cpu", cpu), undefined);
-    const slips = [40, "40", "40m", "512MB", "512mb", "512mi", "512K", "1 Gi", "1,5Gi", "Gi", "0"];
-    for (const memory of slips) equal(request("memory", memory), undefined, String(memory));
+  it("rejects invalid quantities and likely typos", () => {
+    const cpus = ["", "1 ", "one", "-1", -1, 0, "512M", "1Gi", "1c", true];
+    for (const cpu of cpus) equal(parseRequest("cpu", cpu), undefined, String(cpu));
+
+    const sizes = [40, "40", "40m", "512MB", "512mb", "512mi", "512K", "1 Gi", "1,5Gi", "Gi", "0"];
+    for (const size of sizes) equal(parseRequest("memory", size), undefined, String(size));
   });
 
-  it("holds the request against the limit, in whatever units", () => {
-    const limited = (memory: string, limit: string) =>
-      mistakesIn(good({ resources: { requests: { memory }, limits: { memory: limit } } }));
-    equal(limited("1000Mi", "1049M"), "");
-    match(limited("1000Mi", "1048M"), /^agents\.resources\.limits\.memory: at least requests\.memory/);
+  it("compares a request with its limit across units", () => {
+    const validate = (request: string, limit: string) =>
+      getSettingsErrors(createSettings({ resources: { requests: { memory: request }, limits: { memory: limit } } }));
+
+    equal(validate("1000Mi", "1049M"), "");
+    match(validate("1000Mi", "1048M"), /^agents\.resources\.limits\.memory: must be at least requests\.memory/);
   });
 });
 
-describe("tolerations are those of Kubernetes", () => {
-  const toleration = (given: Tree) => mistakesIn(good({ tolerations: [given] }));
+describe("Kubernetes tolerations", () => {
+  const validate = (toleration: Block) => getSettingsErrors(createSettings({ tolerations: [toleration] }));
 
-  it("may end after a time", () => {
-    equal(
-      toleration({
-        key: "node.kubernetes.io/unreachable",
-        operator: "Exists",
-        effect: "NoExecute",
-        tolerationSeconds: 300,
-      }),
-      "",
-    );
+  it("accepts tolerationSeconds with the NoExecute effect", () => {
+    const toleration = {
+      key: "node.kubernetes.io/unreachable",
+      operator: "Exists",
+      effect: "NoExecute",
+      tolerationSeconds: 300,
+    };
+    equal(validate(toleration), "");
   });
 
-  it("says what does not go together", () => {
+  it("reports the field that conflicts with the others", () => {
+    const errors = [
+      validate({ operator: "Exists", tolerationSeconds: 300 }),
+      validate({ key: "a", operator: "Exists", value: "b" }),
+      validate({ effect: "NoSchedule" }),
+    ];
+
     deepEqual(
-      [
-        toleration({ operator: "Exists", tolerationSeconds: 300 }),
-        toleration({ key: "a", operator: "Exists", value: "b" }),
-        toleration({ effect: "NoSchedule" }),
-      ].map((line) => line.split(":")[0]),
+      errors.map((line) => line.split(":")[0]),
       ["tolerationSeconds", "value", "operator"].map((key) => `agents.tolerations[0].${key}`),
     );
   });
 });
 
-describe("a value of another type is answered with how it is written", () => {
-  const cases: readonly (readonly [Tree, string])[] = [
-    [good({ recursors: "10.0.0.2" }), "agents.recursors: a list of IPv4 addresses, with a dash in front of each entry"],
+describe("YAML hints for a value of the wrong type", () => {
+  const cases: readonly (readonly [input: Block, error: string])[] = [
     [
-      good({ tolerations: { operator: "Exists" } }),
-      "agents.tolerations: a list of tolerations, with a dash in front of each entry",
+      createSettings({ recursors: "10.0.0.2" }),
+      "agents.recursors: must be a list of IPv4 addresses (start each list item with a dash)",
     ],
-    [good({}, { tags: { cost: 12 } }), "servers.tags.cost: text, written in quotes"],
-    [good({ podAnnotations: { on: true } }), "agents.podAnnotations.on: text, written in quotes"],
-    [good(null), "agents: a platform: kubernetes or local, where an empty one is {}"],
-    [good({}, {}, { backups: null }), "backups: a block of settings, where an empty one is {}"],
-    [good({}, {}, { apps: null }), "apps: a list of applications, where an empty one is []"],
+    [
+      createSettings({ tolerations: { operator: "Exists" } }),
+      "agents.tolerations: must be a list of tolerations (start each list item with a dash)",
+    ],
+    [createSettings({}, { tags: { cost: 12 } }), "servers.tags.cost: must be a string (put the value in quotes)"],
+    [
+      createSettings({ podAnnotations: { on: true } }),
+      "agents.podAnnotations.on: must be a string (put the value in quotes)",
+    ],
+    [createSettings(null), "agents: must specify a platform: kubernetes or local (use {} for an empty block)"],
+    [createSettings({}, {}, { backups: null }), "backups: must be a block of settings (use {} for an empty block)"],
+    [createSettings({}, {}, { apps: null }), "apps: must be a list of applications (use [] for an empty list)"],
   ];
-  for (const [given, message] of cases) it(message, () => equal(mistakesIn(given), message));
+
+  for (const [input, error] of cases) {
+    it(`reports "${error}"`, () => equal(getSettingsErrors(input), error));
+  }
 });

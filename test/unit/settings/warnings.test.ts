@@ -3,25 +3,27 @@ import { officialSources, pinnedVersion } from "../../../lib/consul/releases";
 import { Settings } from "../../../settings";
 import { collectWarnings } from "../../../settings/warnings";
 
-describe("the warning of an image that is hardly reached from the mainland", () => {
-  /** Servers on machines that fetch Consul from a mirror, with an application. */
-  const warnings = (more: Partial<Settings>) => {
-    const mirror = { downloadMirror: "https://mirror.example.com", downloadSha256: "0".repeat(64) };
+describe("the Docker Hub warning for mainland China", () => {
+  /** Returns the warnings for a stack with `apps` and with ECS servers that download Consul from a mirror. */
+  function getWarnings(overrides: Partial<Settings>): string[] {
     const settings = {
       version: pinnedVersion,
       imageRegistry: officialSources.imageRegistry,
-      ...mirror,
+      downloadMirror: "https://mirror.example.com",
+      downloadSha256: "0".repeat(64),
       apps: [],
-      ...more,
+      ...overrides,
+      servers: { platform: "ecs" },
     };
-    return collectWarnings({ ...settings, servers: { platform: "ecs" } } as unknown as Settings, "cn-hangzhou");
-  };
+    return collectWarnings(settings as unknown as Settings, "cn-hangzhou");
+  }
 
-  it("is for a stack with a cluster, where a Job makes the tokens", () => {
-    match(warnings({ cluster: {} as Settings["cluster"] }).join(), /^consul:imageRegistry hashicorp is on Docker Hub/);
+  it("is shown if the stack has a Kubernetes cluster, because a Job creates the tokens", () => {
+    const warnings = getWarnings({ cluster: {} as Settings["cluster"] });
+    match(warnings.join(), /^consul:imageRegistry hashicorp is on Docker Hub/);
   });
 
-  it("is not for a stack without one, which pulls no image", () => {
-    deepEqual(warnings({}), []);
+  it("is not shown without a Kubernetes cluster, because no image is pulled", () => {
+    deepEqual(getWarnings({}), []);
   });
 });
