@@ -1,69 +1,87 @@
-import { deepEqual, equal, match, ok, throws } from "assert/strict";
+import { deepEqual, equal, match, ok, rejects, throws } from "assert/strict";
+import { spawnSync } from "child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
-import { createServer, IncomingMessage } from "http";
+import { createServer } from "http";
 import { AddressInfo } from "net";
 import { tmpdir } from "os";
 import { join } from "path";
+import { text as readText } from "stream/consumers";
+import { programDir } from "../../../cli/project/paths";
 import { formatMarker, formatReport, main, parseChanges } from "../../../policy/check-preview";
 import { detectCommentApi, upsertComment } from "../../../policy/comment";
 
-const urn = (type: string, name: string) => `urn:pulumi:prod::consul::consul:index:EcsServers$${type}::${name}`;
-const instance = urn("alicloud:ecs/instance:Instance", "consul-consul-1");
-const disk = urn("alicloud:ecs/ecsDisk:EcsDisk", "consul-consul-1-data");
-const caKey = urn("tls:index/privateKey:PrivateKey", "consul-trust-ca-key-1");
-const rule = urn("alicloud:ecs/securityGroupRule:SecurityGroupRule", "consul-rpc-10.16.0.0-16");
+const createUrn = (type: string, name: string) => `urn:pulumi:prod::consul::consul:index:EcsServers$${type}::${name}`;
 
-/** A step as the engine writes it. The states in it are not looked at. */
-const step = (op: string, of: string, replaceReasons?: string[], diffReasons?: string[]) => ({
+const instance = createUrn("alicloud:ecs/instance:Instance", "consul-consul-1");
+const disk = createUrn("alicloud:ecs/ecsDisk:EcsDisk", "consul-consul-1-data");
+const caKey = createUrn("tls:index/privateKey:PrivateKey", "consul-trust-ca-key-1");
+const securityRule = createUrn("alicloud:ecs/securityGroupRule:SecurityGroupRule", "consul-rpc-10.16.0.0-16");
+
+/** Returns a step in the engine's format. The check ignores the old and new state. */
+const createStep = (op: string, urn: string, replaceReasons?: string[], diffReasons?: string[]) => ({
   op,
-  urn: of,
+  urn,
   provider: "urn:pulumi:prod::consul::pulumi:providers:alicloud::default_3_108_0::04da6b54-80e4-46f7-96ec-b56ff0331ba9",
-  oldState: { urn: of, custom: true, type: "t", inputs: { userData: "[secret]" }, protect: true },
-  newState: { urn: of, custom: true, type: "t", inputs: { userData: "[secret]" }, protect: true },
+  oldState: { urn, custom: true, type: "t", inputs: { userData: "[secret]" }, protect: true },
+  newState: { urn, custom: true, type: "t", inputs: { userData: "[secret]" }, protect: true },
   ...(replaceReasons ? { replaceReasons } : {}),
   ...(diffReasons ? { diffReasons } : {}),
   detailedDiff: null,
 });
-const digest = (...steps: object[]) => ({
+
+/** Returns the output of `pulumi preview --json`. */
+const createDigest = (...steps: object[]) => ({
   config: { "consul:environment": "prod" },
   steps,
   duration: 1e9,
   changeSummary: {},
 });
-const lost = (...steps: object[]) => parseChanges(digest(...steps)).map(({ op, destroys: loses }) => [op, loses]);
 
-describe("what a preview would lose", () => {
-  it("is nothing where servers are created or updated in place", () => {
-    deepEqual(lost(step("create", instance), step("update", disk, undefined, ["size"]), step("same", caKey)), [
+describe("parseChanges", () => {
+  /** Returns the operation of each change and the kind of stateful resource that it destroys. */
+  const classify = (...steps: object[]) =>
+    parseChanges(createDigest(...steps)).map(({ op, destroys }) => [op, destroys]);
+
+  it("does not flag creations or in-place updates", () => {
+    const steps = [
+      createStep("create", instance),
+      createStep("update", disk, undefined, ["size"]),
+      createStep("same", caKey),
+    ];
+
+    deepEqual(classify(...steps), [
       ["create", undefined],
       ["update", undefined],
     ]);
   });
 
-  for (const [what, of] of [
+  for (const [kind, urn] of [
     ["server", instance],
     ["disk", disk],
     ["key", caKey],
-    ["key", urn("random:index/randomPassword:RandomPassword", "consul-trust-gossip-key-1")],
-    ["key", urn("tls:index/selfSignedCert:SelfSignedCert", "consul-trust-ca-1")],
-    ["server", urn("kubernetes:apps/v1:StatefulSet", "consul-server")],
-    ["server", urn("kubernetes:core/v1:Namespace", "consul-namespace")],
-    ["disk", urn("kubernetes:core/v1:PersistentVolumeClaim", "data")],
-    ["backup", urn("alicloud:oss/bucket:Bucket", "backups")],
+    ["key", createUrn("random:index/randomPassword:RandomPassword", "consul-trust-gossip-key-1")],
+    ["key", createUrn("tls:index/selfSignedCert:SelfSignedCert", "consul-trust-ca-1")],
+    ["server", createUrn("kubernetes:apps/v1:StatefulSet", "consul-server")],
+    ["server", createUrn("kubernetes:core/v1:Namespace", "consul-namespace")],
+    ["disk", createUrn("kubernetes:core/v1:PersistentVolumeClaim", "data")],
+    ["backup", createUrn("alicloud:oss/bucket:Bucket", "backups")],
   ] as const) {
-    it(`is a ${what} where ${of.split("::")[2]?.split("$")[1] ?? ""} is deleted or replaced`, () => {
-      deepEqual(lost(step("delete", of)), [["delete", what]]);
+    const type = urn.split("::")[2]?.split("$")[1] ?? "";
+
+    it(`flags deleting or replacing ${type} as destroying a ${kind}`, () => {
+      deepEqual(classify(createStep("delete", urn)), [["delete", kind]]);
       for (const op of ["replace", "create-replacement", "delete-replaced", "import-replacement"]) {
-        deepEqual(lost(step(op, of)), [["replace", what]], op);
+        deepEqual(classify(createStep(op, urn)), [["replace", kind]], op);
       }
     });
   }
 
-  it("is counted once for the three steps of a replacement, with the properties behind it", () => {
+  it("merges the three steps of a replacement into one change with its changed properties", () => {
     const steps = ["create-replacement", "replace", "delete-replaced"].map((op) =>
-      step(op, instance, ["availabilityZone"], ["availabilityZone", "vswitchId"]),
+      createStep(op, instance, ["availabilityZone"], ["availabilityZone", "vswitchId"]),
     );
-    deepEqual(parseChanges(digest(...steps)), [
+
+    deepEqual(parseChanges(createDigest(...steps)), [
       {
         urn: instance,
         type: "alicloud:ecs/instance:Instance",
@@ -75,14 +93,16 @@ describe("what a preview would lose", () => {
     ]);
   });
 
-  it("is nothing where a security rule or a ConfigMap is replaced: they are made again as they were", () => {
-    deepEqual(lost(step("replace", rule), step("delete", urn("kubernetes:core/v1:ConfigMap", "old"))), [
+  it("does not flag stateless resources such as security group rules and ConfigMaps", () => {
+    const configMap = createUrn("kubernetes:core/v1:ConfigMap", "old");
+
+    deepEqual(classify(createStep("replace", securityRule), createStep("delete", configMap)), [
       ["replace", undefined],
       ["delete", undefined],
     ]);
   });
 
-  it("is nothing where only the state is looked at", () => {
+  it("ignores steps that affect only the Pulumi state", () => {
     const ops = [
       "same",
       "read",
@@ -92,191 +112,243 @@ describe("what a preview would lose", () => {
       "discard-replaced",
       "remove-pending-replace",
     ];
-    deepEqual(lost(...ops.map((op) => step(op, instance))), []);
+    deepEqual(classify(...ops.map((op) => createStep(op, instance))), []);
   });
 
-  it("is a server where an operation of a later CLI is not known", () => {
-    deepEqual(lost(step("teleport", instance)), [["unknown", "server"]]);
+  it("treats an unknown operation from a newer CLI as destructive", () => {
+    deepEqual(classify(createStep("teleport", instance)), [["unknown", "server"]]);
   });
 
-  it("is not read from what is no preview", () => {
+  it("rejects input that is not a preview", () => {
     for (const value of [null, {}, [], { error: "x" }, "text"]) {
       throws(() => parseChanges(value), /not the output of pulumi preview --json/);
     }
-    throws(() => parseChanges({ steps: [{ op: "same" }] }), /a step without op and urn/);
+    throws(() => parseChanges({ steps: [{ op: "same" }] }), /a step is missing op or urn/);
+  });
+
+  it("accepts a preview that has a summary but no steps", () => {
     deepEqual(parseChanges({ changeSummary: { same: 3 } }), []);
   });
 });
 
-describe("the check in CI", () => {
-  let directory: string;
-  before(() => (directory = mkdtempSync(join(tmpdir(), "consul-precious-"))));
-  after(() => rmSync(directory, { recursive: true }));
-
-  function check(content: string, ...args: string[]) {
-    const file = join(directory, "preview.json");
-    writeFileSync(file, content);
-    let out = "";
-    let error = "";
-    const write = (text: string) => void (out += text);
-    const code = main([file, ...args], write, (text) => void (error += text));
-    return { code, out, error };
-  }
-  const replaced = JSON.stringify(
-    digest(step("replace", disk, ["zoneId"]), step("update", rule, undefined, ["description"])),
+describe("policy/check-preview.ts", () => {
+  const unchanged = JSON.stringify(createDigest(createStep("same", instance)));
+  const diskReplacement = JSON.stringify(
+    createDigest(
+      createStep("replace", disk, ["zoneId"]),
+      createStep("update", securityRule, undefined, ["description"]),
+    ),
   );
 
-  it("fails on a replaced disk, and passes with the label", () => {
-    const failed = check(replaced, "--stack", "prod");
-    equal(failed.code, 1);
-    match(
-      failed.out,
-      /\| \*\*replace: a disk is lost\*\* \| consul-consul-1-data \| alicloud:ecs\/ecsDisk:EcsDisk \| zoneId \|/,
+  let directory: string;
+  before(() => (directory = mkdtempSync(join(tmpdir(), "consul-check-preview-"))));
+  after(() => rmSync(directory, { recursive: true }));
+
+  function writePreview(preview: string): string {
+    const file = join(directory, "preview.json");
+    writeFileSync(file, preview);
+    return file;
+  }
+
+  function runCheck(preview: string, ...args: string[]) {
+    let stdout = "";
+    let stderr = "";
+    const exitCode = main(
+      [writePreview(preview), ...args],
+      (text) => (stdout += text),
+      (text) => (stderr += text),
     );
-    match(failed.out, /give this request the label `allow-replacement`/);
-    const allowed = check(replaced, "--stack", "prod", "--allow");
-    equal(allowed.code, 0);
-    match(allowed.out, /The label `allow-replacement` says that this is wanted/);
+    return { exitCode, stdout, stderr };
+  }
+
+  it("fails if a disk is replaced", () => {
+    const { exitCode, stdout } = runCheck(diskReplacement, "--stack", "prod");
+
+    equal(exitCode, 1);
+    match(
+      stdout,
+      /\| \*\*replace: destroys a disk\*\* \| consul-consul-1-data \| alicloud:ecs\/ecsDisk:EcsDisk \| zoneId \|/,
+    );
+    match(stdout, /add the `allow-replacement` label/);
   });
 
-  it("writes the comment with its marker first, and no value in it", () => {
-    const comment = join(directory, "comment.md");
-    equal(check(replaced, "--stack", "prod", "--comment", comment).code, 1);
-    const text = readFileSync(comment, "utf8");
-    equal(text.split("\n")[0], formatMarker("prod"));
-    ok(!text.includes("[secret]"));
+  it("passes a replacement with --allow", () => {
+    const { exitCode, stdout } = runCheck(diskReplacement, "--stack", "prod", "--allow");
+
+    equal(exitCode, 0);
+    match(stdout, /Approved by the `allow-replacement` label/);
   });
 
-  it("passes and says so where nothing changes", () => {
-    const { code, out } = check(JSON.stringify(digest(step("same", instance))), "--stack", "dev");
-    equal(code, 0);
-    match(out, /No server, disk or key is replaced or deleted\.\n\nNothing changes\.\n$/);
+  it("writes a comment that starts with the marker and contains no property values", () => {
+    const commentFile = join(directory, "comment.md");
+
+    equal(runCheck(diskReplacement, "--stack", "prod", "--comment", commentFile).exitCode, 1);
+
+    const comment = readFileSync(commentFile, "utf8");
+    equal(comment.split("\n")[0], formatMarker("prod"));
+    ok(!comment.includes("[secret]"));
   });
 
-  it("fails on what it cannot read, rather than pass", () => {
-    equal(check("", "--stack", "prod").code, 2);
-    equal(check('{"message": "error"}', "--stack", "prod").code, 2);
-    match(check(replaced).error, /needs a file and --stack/);
-    match(check("", "--help").out, /^node --require/);
+  it("passes and reports no changes for an empty preview", () => {
+    const { exitCode, stdout } = runCheck(unchanged, "--stack", "dev");
+
+    equal(exitCode, 0);
+    match(stdout, /No server, disk or key is replaced or deleted\.\n\nNo resource changes\.\n$/);
   });
 
-  it("puts no markup of a resource's name into the comment, and cuts it before the forge refuses it", () => {
-    const [nasty] = parseChanges(digest(step("update", urn("a:b/c:D", "x|y](javascript:z)<img>"))));
-    ok(nasty);
-    match(formatReport("prod", [nasty], false), /\| x\\\|y\\\]\(javascript:z\)\\<img\\> \|/);
-    const many = Array.from({ length: 2000 }, () => nasty);
-    ok(formatReport("prod", many, false).length < 65_536);
+  it("exits with 2 if the file is not a preview", () => {
+    equal(runCheck("", "--stack", "prod").exitCode, 2);
+    equal(runCheck('{"message": "error"}', "--stack", "prod").exitCode, 2);
+  });
+
+  it("requires --stack and prints usage with --help", () => {
+    match(runCheck(diskReplacement).stderr, /FILE and --stack are required/);
+    match(runCheck("", "--help").stdout, /^node --require/);
+  });
+
+  it("escapes markup in resource names and truncates the report to GitHub's comment limit", () => {
+    const [change] = parseChanges(createDigest(createStep("update", createUrn("a:b/c:D", "x|y](javascript:z)<img>"))));
+    ok(change);
+    const manyChanges = Array.from({ length: 2000 }, () => change);
+
+    match(formatReport("prod", [change], false), /\| x\\\|y\\\]\(javascript:z\)\\<img\\> \|/);
+    ok(formatReport("prod", manyChanges, false).length < 65_536);
+  });
+
+  // Users' pipelines may still call the script by its earlier path.
+  describe("and its earlier path, policy/precious.ts", () => {
+    function runScript(script: string, args: readonly string[]) {
+      const nodeArgs = ["--require", "sucrase/register/ts", script, ...args];
+      const { status, stdout, stderr } = spawnSync(process.execPath, nodeArgs, { cwd: programDir, encoding: "utf8" });
+      return { exitCode: status, stdout, stderr };
+    }
+
+    for (const [name, preview, flags, exitCode] of [
+      ["an empty preview", unchanged, [], 0],
+      ["a replaced disk", diskReplacement, [], 1],
+      ["an approved replacement", diskReplacement, ["--allow"], 0],
+      ["a file that is not a preview", "{}", [], 2],
+    ] as const) {
+      it(`both exit with ${exitCode} and print the same output for ${name}`, () => {
+        const expected = { ...runCheck(preview, "--stack", "prod", ...flags), exitCode };
+        const args = [writePreview(preview), "--stack", "prod", ...flags];
+
+        deepEqual(runScript("policy/check-preview.ts", args), expected);
+        deepEqual(runScript("policy/precious.ts", args), expected);
+      });
+    }
   });
 });
 
-describe("the comment on a request", () => {
-  interface Call {
+describe("the pull request comment", () => {
+  interface RecordedRequest {
     method: string;
     path: string;
     token: string;
     body: string;
   }
 
-  /** A forge that has the given comments and records the requests. */
-  async function withForge(
+  /** Runs a test against a fake GitHub or GitLab API that serves `comments` and records every request. */
+  async function withFakeApi(
     comments: { id: number; body: string }[],
-    use: (url: string, calls: Call[]) => Promise<void>,
-  ) {
-    const calls: Call[] = [];
+    test: (url: string, requests: RecordedRequest[]) => Promise<void>,
+  ): Promise<void> {
+    const requests: RecordedRequest[] = [];
     const server = createServer((request, response) => {
-      void read(request).then((body) => {
+      void readText(request).then((body) => {
         const { method = "", url = "", headers } = request;
         const token = String(headers["private-token"] ?? headers.authorization);
-        calls.push({ method, path: url, token, body });
-        if (token.includes("wrong")) return response.writeHead(403).end("no such right");
+        requests.push({ method, path: url, token, body });
+        if (token.includes("wrong")) return response.writeHead(403).end("permission denied");
+
         const page = Number(new URL(url, "http://x").searchParams.get("page") ?? 1);
-        response.end(JSON.stringify(method === "GET" ? comments.slice((page - 1) * 100, page * 100) : {}));
-        return response;
+        return response.end(JSON.stringify(method === "GET" ? comments.slice((page - 1) * 100, page * 100) : {}));
       });
     });
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+
     try {
-      await use(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, calls);
+      await test(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, requests);
     } finally {
       server.closeAllConnections();
       server.close();
     }
   }
-  async function read(request: IncomingMessage): Promise<string> {
-    let text = "";
-    for await (const chunk of request) text += String(chunk);
-    return text;
-  }
-  const github = (url: string, token = "t") => ({
-    GITHUB_API_URL: url,
-    GITHUB_REPOSITORY: "team/consul",
-    PULL_REQUEST: "7",
-    GITHUB_TOKEN: token,
-  });
-  const gitlab = (url: string) => ({
-    GITLAB_CI: "true",
-    CI_API_V4_URL: url,
-    CI_PROJECT_ID: "3",
-    CI_MERGE_REQUEST_IID: "9",
-    GITLAB_TOKEN: "t",
-  });
-  const text = `${formatMarker("prod")}\nnew`;
-  const others = Array.from({ length: 120 }, (_, i) => ({ id: i + 1, body: `I like ${formatMarker("prod")}` }));
 
-  it("is added where there is none yet", async () => {
-    await withForge(others.slice(0, 3), async (url, calls) => {
-      equal(await upsertComment(text, detectCommentApi(github(url))), "added");
+  const getGithubApi = (url: string, token = "t") =>
+    detectCommentApi({ GITHUB_API_URL: url, GITHUB_REPOSITORY: "team/consul", PULL_REQUEST: "7", GITHUB_TOKEN: token });
+  const getGitlabApi = (url: string) =>
+    detectCommentApi({
+      GITLAB_CI: "true",
+      CI_API_V4_URL: url,
+      CI_PROJECT_ID: "3",
+      CI_MERGE_REQUEST_IID: "9",
+      GITLAB_TOKEN: "t",
+    });
+
+  const comment = `${formatMarker("prod")}\nnew`;
+  const otherComments = Array.from({ length: 120 }, (_, i) => ({ id: i + 1, body: `I like ${formatMarker("prod")}` }));
+
+  it("is added if there is none yet", async () => {
+    await withFakeApi(otherComments.slice(0, 3), async (url, requests) => {
+      equal(await upsertComment(comment, getGithubApi(url)), "added");
+
       deepEqual(
-        calls.map(({ method, path }) => `${method} ${path}`),
+        requests.map(({ method, path }) => `${method} ${path}`),
         ["GET /repos/team/consul/issues/7/comments?per_page=100&page=1", "POST /repos/team/consul/issues/7/comments"],
       );
-      deepEqual(JSON.parse(calls[1]?.body ?? ""), { body: text });
-      equal(calls[1]?.token, "Bearer t");
+      deepEqual(JSON.parse(requests[1]?.body ?? ""), { body: comment });
+      equal(requests[1]?.token, "Bearer t");
     });
   });
 
-  it("is changed where an earlier run made it, however many others there are", async () => {
-    await withForge([...others, { id: 121, body: `${formatMarker("prod")}\nold` }], async (url, calls) => {
-      equal(await upsertComment(text, detectCommentApi(github(url))), "changed");
-      equal(calls.at(-1)?.method, "PATCH");
-      equal(calls.at(-1)?.path, "/repos/team/consul/issues/comments/121");
+  it("is updated if an earlier run added it, even beyond the first page of comments", async () => {
+    await withFakeApi([...otherComments, { id: 121, body: `${formatMarker("prod")}\nold` }], async (url, requests) => {
+      equal(await upsertComment(comment, getGithubApi(url)), "changed");
+
+      equal(requests.at(-1)?.method, "PATCH");
+      equal(requests.at(-1)?.path, "/repos/team/consul/issues/comments/121");
     });
   });
 
-  it("is one for each stack", async () => {
-    await withForge([{ id: 1, body: `${formatMarker("dev")}\nold` }], async (url) => {
-      equal(await upsertComment(text, detectCommentApi(github(url))), "added");
+  it("is separate for each stack", async () => {
+    await withFakeApi([{ id: 1, body: `${formatMarker("dev")}\nold` }], async (url) => {
+      equal(await upsertComment(comment, getGithubApi(url)), "added");
     });
   });
 
-  it("works the same on GitLab", async () => {
-    await withForge([{ id: 5, body: `${formatMarker("prod")}\nold` }], async (url, calls) => {
-      equal(await upsertComment(text, detectCommentApi(gitlab(url))), "changed");
+  it("is added on GitLab", async () => {
+    await withFakeApi([], async (url, requests) => {
+      equal(await upsertComment(comment, getGitlabApi(url)), "added");
+      equal(requests.at(-1)?.path, "/projects/3/merge_requests/9/notes");
+    });
+  });
+
+  it("is updated on GitLab", async () => {
+    await withFakeApi([{ id: 5, body: `${formatMarker("prod")}\nold` }], async (url, requests) => {
+      equal(await upsertComment(comment, getGitlabApi(url)), "changed");
+
       deepEqual(
-        calls.map(({ method, path }) => `${method} ${path}`),
+        requests.map(({ method, path }) => `${method} ${path}`),
         [
           "GET /projects/3/merge_requests/9/notes?sort=asc&per_page=100&page=1",
           "PUT /projects/3/merge_requests/9/notes/5",
         ],
       );
     });
-    await withForge([], async (url, calls) => {
-      equal(await upsertComment(text, detectCommentApi(gitlab(url))), "added");
-      equal(calls.at(-1)?.path, "/projects/3/merge_requests/9/notes");
-    });
   });
 
-  it("says what is missing or refused", async () => {
+  it("fails with the name of a missing environment variable", () => {
     throws(
       () => detectCommentApi({ GITHUB_API_URL: "x", GITHUB_REPOSITORY: "a/b" }),
       /^Error: PULL_REQUEST is not set$/,
     );
     throws(() => detectCommentApi({ GITLAB_CI: "true" }), /^Error: CI_API_V4_URL is not set$/);
-    await withForge([], async (url) => {
-      const refused = await upsertComment(text, detectCommentApi(github(url, "wrong"))).catch((error: unknown) =>
-        String(error),
-      );
-      match(refused, /GET http.*: 403 no such right/);
+  });
+
+  it("fails with the API's response if the token is rejected", async () => {
+    await withFakeApi([], async (url) => {
+      await rejects(upsertComment(comment, getGithubApi(url, "wrong")), /GET http.*: 403 permission denied/);
     });
   });
 });

@@ -1,59 +1,54 @@
 import { deepEqual, equal, ok } from "assert/strict";
 import { toPolicyResource } from "../../../cli/commands/preview/preview";
-import { environments, FixtureRun } from "../../../cli/mocks/fixtures";
+import { environments } from "../../../cli/mocks/fixtures";
 import type { ResourceView } from "../../../policy/resources";
 import { findViolations, readStackSettings, rules, StackSettings } from "../../../policy/rules";
 import { committedRun } from "../../support/committed-run";
 
-type Mutable = Omit<ResourceView, "props" | "protect" | "type"> & {
+type MutableResource = Omit<ResourceView, "props" | "protect" | "type"> & {
   type: string;
   protect: boolean;
   props: Record<string, unknown>;
 };
 
-/** A copy of the resources that the program makes for an environment; a test may break the copy. */
-async function resourcesOf(environment: string): Promise<Mutable[]> {
-  const { resources } = await committedRun(environment);
-  return structuredClone(resources.map(toPolicyResource));
-}
+/** Modifies the resources of a stack in place. */
+type Change = (stack: MutableResource[]) => void;
 
 const prod: StackSettings = { environment: "prod" };
 const dev: StackSettings = { environment: "dev" };
 
-const brokenRules = (all: readonly ResourceView[], settings: StackSettings) => [
-  ...new Set(findViolations(all, settings).map(({ rule }) => rule)),
-];
-
-/** What the pack says of a run, with the settings of that run. */
-const objections = ({ resources, config }: FixtureRun) =>
-  findViolations(
-    resources.map(toPolicyResource),
-    readStackSettings((key) => config[`consul:${key}`]),
-  );
-
-function first(all: Mutable[], type: string, name = ""): Mutable {
-  const found = all.find((one) => one.type.endsWith(`:${type}`) && one.name.includes(name));
-  ok(found, `no ${type} ${name}`);
-  return found;
+/** Returns a copy of the prod stack's resources that a test can modify. */
+async function copyProdStack(): Promise<MutableResource[]> {
+  const { resources } = await committedRun("prod");
+  return structuredClone(resources.map(toPolicyResource));
 }
 
-function drop(all: Mutable[], wanted: (one: Mutable) => boolean): void {
-  all.splice(0, all.length, ...all.filter((one) => !wanted(one)));
+function listViolatedRules(stack: readonly ResourceView[], settings: StackSettings): string[] {
+  return [...new Set(findViolations(stack, settings).map(({ rule }) => rule))];
 }
 
-/** Sets a value at a path such as spec.template.spec.hostPID or spec.rules.0.name. */
-function set(target: Mutable, path: string, value: unknown): void {
+/** Returns the first resource of a type whose name contains `name`. */
+function find(stack: MutableResource[], type: string, name = ""): MutableResource {
+  const resource = stack.find((candidate) => candidate.type.endsWith(`:${type}`) && candidate.name.includes(name));
+  ok(resource, `resource not found: ${type} ${name}`);
+  return resource;
+}
+
+function remove(stack: MutableResource[], predicate: (resource: MutableResource) => boolean): void {
+  stack.splice(0, stack.length, ...stack.filter((resource) => !predicate(resource)));
+}
+
+/** Sets the property at a path such as spec.template.spec.hostPID or spec.rules.0.name. `undefined` deletes it. */
+function set(resource: MutableResource, path: string, value: unknown): void {
   const keys = path.split(".");
-  const last = keys.pop() ?? "";
-  const holder = keys.reduce<Record<string, unknown>>(
-    (at, key) => (at[key] ??= {}) as Record<string, unknown>,
-    target.props,
-  );
-  if (value === undefined) Reflect.deleteProperty(holder, last);
-  else holder[last] = value;
+  const lastKey = keys.pop() ?? "";
+  const parent = keys.reduce((object, key) => (object[key] ??= {}) as Record<string, unknown>, resource.props);
+
+  if (value === undefined) Reflect.deleteProperty(parent, lastKey);
+  else parent[lastKey] = value;
 }
 
-function extra(type: string, props: Record<string, unknown>, name = "extra"): Mutable {
+function createResource(type: string, props: Record<string, unknown>, name = "extra"): MutableResource {
   return {
     type,
     name,
@@ -68,103 +63,98 @@ const pod = "spec.template.spec";
 const container = `${pod}.containers.0`;
 const intranet = { "service.beta.kubernetes.io/alibaba-cloud-loadbalancer-address-type": "intranet" };
 const gossipKey = "Zml4dHVyZSBnb3NzaXAga2V5IG9mIHRoZSBwcm9kIHM=";
-const instance = "Instance";
 
-/** Changes that a pull request might make to prod, each with the one rule that must refuse the change. */
-const spoiled: [what: string, rule: string, change: (all: Mutable[]) => void][] = [
+/** Changes that a pull request might make to prod, each with the only rule that it violates. */
+const violatingChanges: [name: string, rule: string, change: Change][] = [
   [
-    "drops a server",
+    "removes a server",
     "odd-number-of-servers",
-    (all) => drop(all, (one) => one.urn.includes(":Instance::") && one.name.endsWith("-1")),
+    (stack) => remove(stack, ({ urn, name }) => urn.includes(":Instance::") && name.endsWith("-1")),
   ],
   [
-    "has four servers",
+    "adds a fourth server",
     "odd-number-of-servers",
-    (all) =>
-      void all.push({
-        ...first(all, instance),
-        props: { ...first(all, instance).props, availabilityZone: "cn-hangzhou-k" },
+    (stack) =>
+      void stack.push({
+        ...find(stack, "Instance"),
+        props: { ...find(stack, "Instance").props, availabilityZone: "cn-hangzhou-k" },
       }),
   ],
   [
-    "puts two servers into one zone",
+    "puts two servers in the same zone",
     "servers-spread-over-zones",
-    (all) =>
+    (stack) =>
       set(
-        first(all, instance, "consul-1"),
+        find(stack, "Instance", "consul-1"),
         "availabilityZone",
-        first(all, instance, "consul-2").props.availabilityZone,
+        find(stack, "Instance", "consul-2").props.availabilityZone,
       ),
   ],
   [
-    "gives a server a public address",
+    "gives a server a public IP address",
     "no-public-address",
-    (all) => set(first(all, instance), "internetMaxBandwidthOut", 5),
+    (stack) => set(find(stack, "Instance"), "internetMaxBandwidthOut", 5),
   ],
   [
-    "asks for a public address the old way",
+    "sets the deprecated allocatePublicIp",
     "no-public-address",
-    (all) => set(first(all, instance), "allocatePublicIp", true),
+    (stack) => set(find(stack, "Instance"), "allocatePublicIp", true),
   ],
   [
     "adds an elastic IP",
     "no-public-address",
-    (all) => void all.push(extra("alicloud:ecs/eipAssociation:EipAssociation", {})),
+    (stack) => void stack.push(createResource("alicloud:ecs/eipAssociation:EipAssociation", {})),
   ],
-  ["publishes a Service", "no-public-address", (all) => set(first(all, "Service"), "spec.type", "LoadBalancer")],
   [
-    "gives a Service external addresses",
+    "exposes a Service through a public load balancer",
     "no-public-address",
-    (all) => set(first(all, "Service"), "spec.externalIPs", ["203.0.113.7"]),
+    (stack) => set(find(stack, "Service"), "spec.type", "LoadBalancer"),
   ],
-  ["stops encrypting a data disk", "encrypted-disks", (all) => set(first(all, "EcsDisk"), "encrypted", false)],
+  [
+    "sets externalIPs on a Service",
+    "no-public-address",
+    (stack) => set(find(stack, "Service"), "spec.externalIPs", ["203.0.113.7"]),
+  ],
+  ["stops encrypting a data disk", "encrypted-disks", (stack) => set(find(stack, "EcsDisk"), "encrypted", false)],
   [
     "stops encrypting a system disk",
     "encrypted-disks",
-    (all) => set(first(all, instance), "systemDiskEncrypted", undefined),
+    (stack) => set(find(stack, "Instance"), "systemDiskEncrypted", undefined),
   ],
   [
-    "adds a disk to a machine in the clear",
+    "attaches an unencrypted disk to an instance",
     "encrypted-disks",
-    (all) => set(first(all, instance), "dataDisks", [{ size: 20 }]),
+    (stack) => set(find(stack, "Instance"), "dataDisks", [{ size: 20 }]),
   ],
   [
     "makes metadata tokens optional without the setting",
     "metadata-tokens",
-    (all) => set(first(all, instance), "httpTokens", "optional"),
+    (stack) => set(find(stack, "Instance"), "httpTokens", "optional"),
   ],
+  ["leaves httpTokens unset", "metadata-tokens", (stack) => set(find(stack, "Instance"), "httpTokens", undefined)],
   [
-    "leaves metadata tokens to the cloud",
-    "metadata-tokens",
-    (all) => set(first(all, instance), "httpTokens", undefined),
-  ],
-  [
-    "opens a rule to the world",
+    "allows ingress from 0.0.0.0/0",
     "no-world-open-rule",
-    (all) => set(first(all, "SecurityGroupRule"), "cidrIp", "0.0.0.0/0"),
+    (stack) => set(find(stack, "SecurityGroupRule"), "cidrIp", "0.0.0.0/0"),
   ],
   [
-    "opens a rule to half the world",
+    "allows ingress from half of the IPv4 address space",
     "no-world-open-rule",
-    (all) => set(first(all, "SecurityGroupRule"), "cidrIp", "128.0.0.0/1"),
+    (stack) => set(find(stack, "SecurityGroupRule"), "cidrIp", "128.0.0.0/1"),
   ],
   [
-    "opens a rule to the world over IPv6",
+    "allows ingress from ::/0",
     "no-world-open-rule",
-    (all) => set(first(all, "SecurityGroupRule"), "ipv6CidrIp", "::/0"),
+    (stack) => set(find(stack, "SecurityGroupRule"), "ipv6CidrIp", "::/0"),
   ],
+  ["opens all ports", "no-world-open-rule", (stack) => set(find(stack, "SecurityGroupRule"), "portRange", "1/65535")],
+  ["opens SSH", "no-world-open-rule", (stack) => set(find(stack, "SecurityGroupRule"), "portRange", "22/22")],
   [
-    "widens a rule to all ports",
+    "adds a NetworkPolicy that allows 0.0.0.0/0",
     "no-world-open-rule",
-    (all) => set(first(all, "SecurityGroupRule"), "portRange", "1/65535"),
-  ],
-  ["opens SSH", "no-world-open-rule", (all) => set(first(all, "SecurityGroupRule"), "portRange", "22/22")],
-  [
-    "opens a NetworkPolicy",
-    "no-world-open-rule",
-    (all) =>
-      void all.push(
-        extra("kubernetes:networking.k8s.io/v1:NetworkPolicy", {
+    (stack) =>
+      void stack.push(
+        createResource("kubernetes:networking.k8s.io/v1:NetworkPolicy", {
           spec: { ingress: [{ from: [{ ipBlock: { cidr: "0.0.0.0/0" } }] }] },
         }),
       ),
@@ -172,371 +162,401 @@ const spoiled: [what: string, rule: string, change: (all: Mutable[]) => void][] 
   [
     "makes a container privileged",
     "nothing-privileged",
-    (all) => set(first(all, "DaemonSet"), `${container}.securityContext.privileged`, true),
+    (stack) => set(find(stack, "DaemonSet"), `${container}.securityContext.privileged`, true),
   ],
   [
-    "lets a container gain privileges",
+    "allows privilege escalation",
     "nothing-privileged",
-    (all) => set(first(all, "DaemonSet"), `${container}.securityContext.allowPrivilegeEscalation`, undefined),
+    (stack) => set(find(stack, "DaemonSet"), `${container}.securityContext.allowPrivilegeEscalation`, undefined),
   ],
   [
-    "keeps capabilities",
+    "stops dropping capabilities",
     "nothing-privileged",
-    (all) => set(first(all, "DaemonSet"), `${container}.securityContext.capabilities.drop`, []),
+    (stack) => set(find(stack, "DaemonSet"), `${container}.securityContext.capabilities.drop`, []),
   ],
   [
     "adds a capability",
     "nothing-privileged",
-    (all) => set(first(all, "DaemonSet"), `${pod}.initContainers.0.securityContext.capabilities.add`, ["SYS_ADMIN"]),
+    (stack) => set(find(stack, "DaemonSet"), `${pod}.initContainers.0.securityContext.capabilities.add`, ["SYS_ADMIN"]),
   ],
-  ["shares the host's processes", "nothing-privileged", (all) => set(first(all, "DaemonSet"), `${pod}.hostPID`, true)],
+  ["enables hostPID", "nothing-privileged", (stack) => set(find(stack, "DaemonSet"), `${pod}.hostPID`, true)],
   [
-    "mounts the host's root",
+    "mounts the host's root file system",
     "nothing-privileged",
-    (all) => set(first(all, "DaemonSet"), `${pod}.volumes.2.hostPath.path`, "/"),
-  ],
-  [
-    "mounts the container engine's socket",
-    "nothing-privileged",
-    (all) => set(first(all, "DaemonSet"), `${pod}.volumes.2.hostPath.path`, "/run/containerd/containerd.sock"),
+    (stack) => set(find(stack, "DaemonSet"), `${pod}.volumes.2.hostPath.path`, "/"),
   ],
   [
-    "puts another workload on the host's network",
+    "mounts the container runtime socket",
     "nothing-privileged",
-    (all) =>
-      void all.push(extra("kubernetes:apps/v1:Deployment", { spec: { template: { spec: { hostNetwork: true } } } })),
+    (stack) => set(find(stack, "DaemonSet"), `${pod}.volumes.2.hostPath.path`, "/run/containerd/containerd.sock"),
   ],
   [
-    "puts another Job on the host's network",
+    "enables hostNetwork for another workload",
     "nothing-privileged",
-    (all) => set(first(all, "Job"), "metadata.labels", { "app.kubernetes.io/component": "server-roll" }),
+    (stack) =>
+      void stack.push(
+        createResource("kubernetes:apps/v1:Deployment", { spec: { template: { spec: { hostNetwork: true } } } }),
+      ),
   ],
   [
-    "calls another workload by the label of the Job that makes tokens",
+    "enables hostNetwork for another Job",
     "nothing-privileged",
-    (all) => {
-      const { metadata, spec } = first(all, "Job").props;
-      all.push(extra("kubernetes:apps/v1:Deployment", { metadata, spec }));
+    (stack) => set(find(stack, "Job"), "metadata.labels", { "app.kubernetes.io/component": "server-roll" }),
+  ],
+  [
+    "gives a Deployment the labels and spec of the ACL token Job",
+    "nothing-privileged",
+    (stack) => {
+      const { metadata, spec } = find(stack, "Job").props;
+      stack.push(createResource("kubernetes:apps/v1:Deployment", { metadata, spec }));
     },
   ],
   [
-    "lets the Job that makes tokens run as root",
+    "lets the ACL token Job run as root",
     "nothing-privileged",
-    (all) => set(first(all, "Job"), `${pod}.securityContext.runAsNonRoot`, false),
+    (stack) => set(find(stack, "Job"), `${pod}.securityContext.runAsNonRoot`, false),
   ],
   [
-    "lets its container run as root",
+    "lets the ACL token Job's container run as root",
     "nothing-privileged",
-    (all) => set(first(all, "Job"), `${container}.securityContext.runAsNonRoot`, false),
+    (stack) => set(find(stack, "Job"), `${container}.securityContext.runAsNonRoot`, false),
   ],
   [
-    "lets it mount a path of the host",
+    "mounts a hostPath volume in the ACL token Job",
     "nothing-privileged",
-    (all) => set(first(all, "Job"), `${pod}.volumes.0.hostPath`, { path: "/var/lib" }),
+    (stack) => set(find(stack, "Job"), `${pod}.volumes.0.hostPath`, { path: "/var/lib" }),
   ],
   [
-    "lets it open a port of the host",
+    "opens a host port in the ACL token Job",
     "nothing-privileged",
-    (all) => set(first(all, "Job"), `${container}.ports`, [{ containerPort: 8080 }]),
+    (stack) => set(find(stack, "Job"), `${container}.ports`, [{ containerPort: 8080 }]),
   ],
   [
-    "gives it the agents' capabilities",
+    "gives the ACL token Job the agents' capabilities",
     "nothing-privileged",
-    (all) => set(first(all, "Job"), `${container}.securityContext.capabilities.add`, ["CHOWN"]),
+    (stack) => set(find(stack, "Job"), `${container}.securityContext.capabilities.add`, ["CHOWN"]),
   ],
   [
-    "puts the gossip key into the ConfigMap",
+    "stores the gossip key in a ConfigMap",
     "no-plain-secrets",
-    (all) => set(first(all, "ConfigMap"), "data.extra", JSON.stringify({ encrypt: gossipKey })),
+    (stack) => set(find(stack, "ConfigMap"), "data.extra", JSON.stringify({ encrypt: gossipKey })),
   ],
   [
-    "puts a token into the ConfigMap",
+    "stores a token in a ConfigMap",
     "no-plain-secrets",
-    (all) =>
-      set(first(all, "ConfigMap"), "data.extra", `{"acl":{"tokens":{"agent":"f1c70e5a-0000-4000-8000-00000000a9e7"}}}`),
+    (stack) =>
+      set(
+        find(stack, "ConfigMap"),
+        "data.extra",
+        `{"acl":{"tokens":{"agent":"f1c70e5a-0000-4000-8000-00000000a9e7"}}}`,
+      ),
   ],
   [
-    "puts a private key into the ConfigMap",
+    "stores a private key in a ConfigMap",
     "no-plain-secrets",
-    (all) =>
-      set(first(all, "ConfigMap"), "data.key", "-----BEGIN EC PRIVATE KEY-----\nMHcC\n-----END EC PRIVATE KEY-----\n"),
+    (stack) =>
+      set(find(stack, "ConfigMap"), "data.key", "-----BEGIN EC PRIVATE KEY-----\nMHcC\n-----END EC PRIVATE KEY-----\n"),
   ],
   [
-    "puts a private key into the ConfigMap as binary",
+    "stores a private key in a ConfigMap's binaryData",
     "no-plain-secrets",
-    (all) =>
-      set(first(all, "ConfigMap"), "binaryData", {
+    (stack) =>
+      set(find(stack, "ConfigMap"), "binaryData", {
         key: Buffer.from("-----BEGIN PRIVATE KEY-----").toString("base64"),
       }),
   ],
   [
-    "puts a secret of the stack that looks like nothing into a ConfigMap",
+    "stores a generated secret with no recognizable format in a ConfigMap",
     "no-plain-secrets",
-    (all) => {
-      all.push(extra("random:index/randomPassword:RandomPassword", { result: "correct horse battery" }, "word"));
-      set(first(all, "ConfigMap"), "data.extra", "word = correct horse battery");
+    (stack) => {
+      stack.push(
+        createResource("random:index/randomPassword:RandomPassword", { result: "correct horse battery" }, "word"),
+      );
+      set(find(stack, "ConfigMap"), "data.extra", "word = correct horse battery");
     },
   ],
   [
     "passes a token as an argument",
     "no-plain-secrets",
-    (all) => set(first(all, "DaemonSet"), `${container}.args`, ["-token=f1c70e5a-0000-4000-8000-00000000a9e7"]),
+    (stack) => set(find(stack, "DaemonSet"), `${container}.args`, ["-token=f1c70e5a-0000-4000-8000-00000000a9e7"]),
   ],
   [
     "passes a token in the environment",
     "no-plain-secrets",
-    (all) => set(first(all, "DaemonSet"), `${container}.env`, [{ name: "CONSUL_HTTP_TOKEN", value: "secret" }]),
+    (stack) => set(find(stack, "DaemonSet"), `${container}.env`, [{ name: "CONSUL_HTTP_TOKEN", value: "secret" }]),
   ],
   [
-    "leaves the user data plain in the state",
+    "stores user data in plaintext in the state",
     "no-plain-secrets",
-    (all) => void Object.assign(first(all, instance), { additionalSecretOutputs: [] }),
+    (stack) => void Object.assign(find(stack, "Instance"), { additionalSecretOutputs: [] }),
   ],
   [
-    "passes the user data unwrapped",
+    "passes user data without pulumi.secret",
     "no-plain-secrets",
-    (all) => void Object.assign(first(all, instance), { secretInputs: [] }),
+    (stack) => void Object.assign(find(stack, "Instance"), { secretInputs: [] }),
   ],
   [
-    "passes a Secret's data unwrapped",
+    "passes a Secret's data without pulumi.secret",
     "no-plain-secrets",
-    (all) => void Object.assign(first(all, "Secret"), { secretInputs: [] }),
+    (stack) => void Object.assign(find(stack, "Secret"), { secretInputs: [] }),
   ],
-  ["unprotects a disk", "protected-in-prod", (all) => void (first(all, "EcsDisk").protect = false)],
-  ["unprotects a server", "protected-in-prod", (all) => void (first(all, instance).protect = false)],
+  ["unprotects a disk", "protected-in-prod", (stack) => void (find(stack, "EcsDisk").protect = false)],
+  ["unprotects a server", "protected-in-prod", (stack) => void (find(stack, "Instance").protect = false)],
   [
-    "unprotects the CA's key",
+    "unprotects the CA key",
     "protected-in-prod",
-    (all) => void (first(all, "PrivateKey", "-ca-key-").protect = false),
+    (stack) => void (find(stack, "PrivateKey", "-ca-key-").protect = false),
   ],
   [
-    "takes the newest image of a family",
+    "uses an ECS image family",
     "pinned-versions",
-    (all) => set(first(all, instance), "imageId", "ubuntu_24_04_x64"),
+    (stack) => set(find(stack, "Instance"), "imageId", "ubuntu_24_04_x64"),
   ],
   [
-    "takes the latest Consul",
+    "uses the latest tag",
     "pinned-versions",
-    (all) => set(first(all, "DaemonSet"), `${container}.image`, "hashicorp/consul:latest"),
+    (stack) => set(find(stack, "DaemonSet"), `${container}.image`, "hashicorp/consul:latest"),
   ],
   [
-    "takes a floating version of Consul",
+    "uses a floating version tag",
     "pinned-versions",
-    (all) => set(first(all, "DaemonSet"), `${container}.image`, "hashicorp/consul:1.22"),
+    (stack) => set(find(stack, "DaemonSet"), `${container}.image`, "hashicorp/consul:1.22"),
   ],
   [
-    "names no version at all",
+    "uses an untagged image",
     "pinned-versions",
-    (all) => set(first(all, "DaemonSet"), `${container}.image`, "registry:5000/consul"),
+    (stack) => set(find(stack, "DaemonSet"), `${container}.image`, "registry:5000/consul"),
   ],
   [
-    "publishes the UI",
+    "exposes the UI through an Ingress",
     "no-ui-ingress-in-prod",
-    (all) => void all.push(extra("kubernetes:networking.k8s.io/v1:Ingress", {})),
+    (stack) => void stack.push(createResource("kubernetes:networking.k8s.io/v1:Ingress", {})),
   ],
   [
-    "publishes the UI by a Gateway",
+    "exposes the UI through an HTTPRoute",
     "no-ui-ingress-in-prod",
-    (all) => void all.push(extra("kubernetes:gateway.networking.k8s.io/v1:HTTPRoute", {})),
+    (stack) => void stack.push(createResource("kubernetes:gateway.networking.k8s.io/v1:HTTPRoute", {})),
   ],
   [
-    "takes the agents off the host's network",
+    "disables hostNetwork for the agents",
     "agents-on-every-node",
-    (all) => set(first(all, "DaemonSet"), `${pod}.hostNetwork`, false),
+    (stack) => set(find(stack, "DaemonSet"), `${pod}.hostNetwork`, false),
   ],
   [
-    "gives the agents the host's resolver",
+    "makes the agents use the host's DNS resolver",
     "agents-on-every-node",
-    (all) => set(first(all, "DaemonSet"), `${pod}.dnsPolicy`, "ClusterFirst"),
+    (stack) => set(find(stack, "DaemonSet"), `${pod}.dnsPolicy`, "ClusterFirst"),
   ],
   [
-    "selects some nodes",
+    "adds a nodeSelector to the agents",
     "agents-on-every-node",
-    (all) => set(first(all, "DaemonSet"), `${pod}.nodeSelector`, { pool: "apps" }),
+    (stack) => set(find(stack, "DaemonSet"), `${pod}.nodeSelector`, { pool: "apps" }),
   ],
   [
-    "leaves out tainted nodes",
+    "keeps agents off tainted nodes",
     "agents-on-every-node",
-    (all) => set(first(all, "DaemonSet"), `${pod}.tolerations`, [{ key: "a", operator: "Exists" }]),
+    (stack) => set(find(stack, "DaemonSet"), `${pod}.tolerations`, [{ key: "a", operator: "Exists" }]),
   ],
   [
-    "leaves out nodes by affinity",
+    "restricts the agents by node affinity",
     "agents-on-every-node",
-    (all) =>
+    (stack) =>
       set(
-        first(all, "DaemonSet"),
+        find(stack, "DaemonSet"),
         `${pod}.affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms`,
         [{ matchExpressions: [{ key: "pool", operator: "In", values: ["apps"] }] }],
       ),
   ],
 ];
 
-/** Changes that resemble a breach and are allowed. */
-const fine: [what: string, change: (all: Mutable[]) => void][] = [
+/** Changes that resemble a violation but are allowed. */
+const allowedChanges: [name: string, change: Change][] = [
   [
-    "five servers over three zones",
-    (all) => {
+    "five servers across three zones",
+    (stack) => {
       for (const [n, zone] of [
         ["4", "cn-hangzhou-h"],
         ["5", "cn-hangzhou-i"],
       ] as const) {
-        const one = first(all, instance);
-        all.push({ ...one, name: `consul-consul-${n}`, props: { ...one.props, availabilityZone: zone } });
+        const server = find(stack, "Instance");
+        stack.push({ ...server, name: `consul-consul-${n}`, props: { ...server.props, availabilityZone: zone } });
       }
     },
   ],
   [
     "an internal load balancer",
-    (all) => {
-      set(first(all, "Service"), "spec.type", "LoadBalancer");
-      set(first(all, "Service"), "metadata.annotations", intranet);
+    (stack) => {
+      set(find(stack, "Service"), "spec.type", "LoadBalancer");
+      set(find(stack, "Service"), "metadata.annotations", intranet);
     },
   ],
   [
-    "a rule that lets out to everywhere",
-    (all) => {
-      set(first(all, "SecurityGroupRule"), "type", "egress");
-      set(first(all, "SecurityGroupRule"), "cidrIp", "0.0.0.0/0");
+    "an egress rule for 0.0.0.0/0",
+    (stack) => {
+      set(find(stack, "SecurityGroupRule"), "type", "egress");
+      set(find(stack, "SecurityGroupRule"), "cidrIp", "0.0.0.0/0");
     },
   ],
   [
-    "a rule that turns the world away",
-    (all) => {
-      set(first(all, "SecurityGroupRule"), "policy", "drop");
-      set(first(all, "SecurityGroupRule"), "cidrIp", "0.0.0.0/0");
+    "a drop rule for 0.0.0.0/0",
+    (stack) => {
+      set(find(stack, "SecurityGroupRule"), "policy", "drop");
+      set(find(stack, "SecurityGroupRule"), "cidrIp", "0.0.0.0/0");
     },
   ],
-  ["encrypted further disks", (all) => set(first(all, instance), "dataDisks", [{ size: 20, encrypted: true }])],
+  ["additional encrypted disks", (stack) => set(find(stack, "Instance"), "dataDisks", [{ size: 20, encrypted: true }])],
   [
     "a certificate whose last line looks like a gossip key",
-    (all) =>
+    (stack) =>
       set(
-        first(all, "ConfigMap"),
+        find(stack, "ConfigMap"),
         "data.ca",
         `-----BEGIN CERTIFICATE-----\nMIIB\n${gossipKey}\n-----END CERTIFICATE-----\n`,
       ),
   ],
   [
     "a public key",
-    (all) => set(first(all, "ConfigMap"), "data.key", "-----BEGIN PUBLIC KEY-----\nMFkw\n-----END PUBLIC KEY-----\n"),
+    (stack) =>
+      set(find(stack, "ConfigMap"), "data.key", "-----BEGIN PUBLIC KEY-----\nMFkw\n-----END PUBLIC KEY-----\n"),
   ],
   [
     "a token from a Secret",
-    (all) =>
-      set(first(all, "DaemonSet"), `${container}.env`, [
+    (stack) =>
+      set(find(stack, "DaemonSet"), `${container}.env`, [
         { name: "CONSUL_HTTP_TOKEN", valueFrom: { secretKeyRef: { name: "a", key: "token" } } },
       ]),
   ],
   [
-    "the path of a token's file",
-    (all) =>
-      set(first(all, "DaemonSet"), `${container}.env`, [
+    "the path of a token file",
+    (stack) =>
+      set(find(stack, "DaemonSet"), `${container}.env`, [
         { name: "CONSUL_HTTP_TOKEN_FILE", value: "/consul/secrets/token" },
       ]),
   ],
-  ["an own image", (all) => set(first(all, instance), "imageId", "m-bp1example00000000000")],
+  ["a custom ECS image", (stack) => set(find(stack, "Instance"), "imageId", "m-bp1example00000000000")],
   [
-    "an image of another registry, with a digest",
-    (all) => set(first(all, "DaemonSet"), `${container}.image`, `registry:5000/consul@sha256:${"0".repeat(64)}`),
+    "an image from another registry that is pinned by digest",
+    (stack) => set(find(stack, "DaemonSet"), `${container}.image`, `registry:5000/consul@sha256:${"0".repeat(64)}`),
   ],
   [
-    "resources of no interest",
-    (all) => void all.push(extra("kubernetes:batch/v1:CronJob", {}), extra("alicloud:vpc/network:Network", {})),
+    "unrelated resources",
+    (stack) =>
+      void stack.push(
+        createResource("kubernetes:batch/v1:CronJob", {}),
+        createResource("alicloud:vpc/network:Network", {}),
+      ),
   ],
 ];
 
 describe("the policy pack", () => {
   for (const environment of environments) {
-    it(`has nothing against what the program makes for ${environment}`, async () => {
-      deepEqual(objections(await committedRun(environment)), []);
+    it(`reports no violations for the ${environment} stack`, async () => {
+      const { resources, config } = await committedRun(environment);
+      const settings = readStackSettings((key) => config[`consul:${key}`]);
+
+      deepEqual(findViolations(resources.map(toPolicyResource), settings), []);
     });
   }
 
-  for (const [what, rule, change] of spoiled) {
-    it(`refuses a change that ${what}, by ${rule} alone`, async () => {
-      const all = await resourcesOf("prod");
-      change(all);
-      deepEqual(brokenRules(all, prod), [rule]);
+  for (const [name, rule, change] of violatingChanges) {
+    it(`reports only ${rule} for a change that ${name}`, async () => {
+      const stack = await copyProdStack();
+      change(stack);
+      deepEqual(listViolatedRules(stack, prod), [rule]);
     });
   }
 
-  for (const [what, change] of fine) {
-    it(`allows ${what}`, async () => {
-      const all = await resourcesOf("prod");
-      change(all);
-      deepEqual(findViolations(all, prod), []);
+  for (const [name, change] of allowedChanges) {
+    it(`allows ${name}`, async () => {
+      const stack = await copyProdStack();
+      change(stack);
+      deepEqual(findViolations(stack, prod), []);
     });
   }
 
-  it("has a case for every rule", () => {
-    const tried = new Set(spoiled.map(([, rule]) => rule));
+  it("has a unique name and a test case for every rule", () => {
+    const ruleNames = rules.map(({ name }) => name);
+    const testedRules = new Set(violatingChanges.map(([, rule]) => rule));
+
     deepEqual(
-      rules.map(({ name }) => name).filter((name) => !tried.has(name)),
+      ruleNames.filter((name) => !testedRules.has(name)),
       [],
     );
-    equal(new Set(rules.map(({ name }) => name)).size, rules.length);
+    equal(new Set(ruleNames).size, rules.length);
   });
 
-  it("asks for zones, protection and no Ingress in prod alone", async () => {
-    const all = await resourcesOf("prod");
-    for (const one of all) {
-      one.protect = false;
-      if (one.type.endsWith(":Instance")) one.props.availabilityZone = "cn-hangzhou-h";
+  it("enforces zone spread, protection and the Ingress ban only in prod", async () => {
+    const stack = await copyProdStack();
+    for (const resource of stack) {
+      resource.protect = false;
+      if (resource.type.endsWith(":Instance")) resource.props.availabilityZone = "cn-hangzhou-h";
     }
-    all.push(extra("kubernetes:networking.k8s.io/v1:Ingress", {}));
-    deepEqual(findViolations(all, dev), []);
-    deepEqual(brokenRules(all, prod).sort(), [
+    stack.push(createResource("kubernetes:networking.k8s.io/v1:Ingress", {}));
+
+    deepEqual(findViolations(stack, dev), []);
+    deepEqual(listViolatedRules(stack, prod).sort(), [
       "no-ui-ingress-in-prod",
       "protected-in-prod",
       "servers-spread-over-zones",
     ]);
   });
 
-  it("allows metadata without tokens where the setting says so, and nothing looser than that", async () => {
-    const all = await resourcesOf("prod");
-    const optional = { ...prod, metadataTokens: "optional" };
+  it("allows optional metadata tokens if the setting opts out, but still rejects unset httpTokens", async () => {
+    const stack = await copyProdStack();
+    const settings = { ...prod, metadataTokens: "optional" };
+
     for (const httpTokens of ["optional", "required"]) {
-      set(first(all, instance), "httpTokens", httpTokens);
-      deepEqual(findViolations(all, optional), []);
+      set(find(stack, "Instance"), "httpTokens", httpTokens);
+      deepEqual(findViolations(stack, settings), []);
     }
-    set(first(all, instance), "httpTokens", undefined);
-    deepEqual(brokenRules(all, optional), ["metadata-tokens"]);
+
+    set(find(stack, "Instance"), "httpTokens", undefined);
+    deepEqual(listViolatedRules(stack, settings), ["metadata-tokens"]);
+  });
+
+  it("requires protection only for the signing CA, not for earlier or later generations", async () => {
+    const stack = await copyProdStack();
+    const rotated = { ...prod, caGeneration: 2 };
+    const createCaKey = (generation: number, protect: boolean) => ({
+      ...find(stack, "PrivateKey", "-ca-key-1"),
+      name: `consul-trust-ca-key-${generation}`,
+      protect,
+    });
+
+    deepEqual(findViolations([createCaKey(1, false), createCaKey(2, true)], rotated), []);
+    deepEqual(listViolatedRules([createCaKey(1, true), createCaKey(2, false)], rotated), ["protected-in-prod"]);
+    deepEqual(listViolatedRules([createCaKey(1, false), createCaKey(2, true)], prod), ["protected-in-prod"]);
+  });
+
+  it("counts server pods and requires them to be spread across zones in prod", () => {
+    const createStatefulSet = (replicas: number, topologySpreadConstraints?: unknown[]) =>
+      createResource("kubernetes:apps/v1:StatefulSet", {
+        metadata: { labels: { "app.kubernetes.io/component": "server" } },
+        spec: { replicas, template: { spec: { topologySpreadConstraints } } },
+      });
+    const zoneSpread = [{ topologyKey: "topology.kubernetes.io/zone" }];
+
+    deepEqual(listViolatedRules([createStatefulSet(3, zoneSpread)], prod), []);
+    deepEqual(listViolatedRules([createStatefulSet(3)], dev), []);
+    deepEqual(listViolatedRules([createStatefulSet(3)], prod), ["servers-spread-over-zones"]);
+    deepEqual(listViolatedRules([createStatefulSet(2)], dev), ["odd-number-of-servers"]);
+  });
+});
+
+describe("readStackSettings", () => {
+  it("reads settings from JSON-encoded blocks", () => {
+    const config = { environment: "dev", servers: '{"metadataTokens":"optional"}', certificates: '{"caGeneration":2}' };
+
     deepEqual(
-      readStackSettings(
-        (key) =>
-          ({ environment: "dev", servers: '{"metadataTokens":"optional"}', certificates: '{"caGeneration":2}' })[key],
-      ),
+      readStackSettings((key) => config[key]),
       { environment: "dev", metadataTokens: "optional", caGeneration: 2 },
     );
+  });
+
+  it("applies defaults if nothing is set", () => {
     deepEqual(
       readStackSettings(() => undefined),
       { environment: "", metadataTokens: "", caGeneration: 1 },
     );
-  });
-
-  it("wants the authority that signs protected, not one before or after it", async () => {
-    const all = await resourcesOf("prod");
-    const second = { ...prod, caGeneration: 2 };
-    const of = (generation: number, protect: boolean) => ({
-      ...first(all, "PrivateKey", "-ca-key-1"),
-      name: `consul-trust-ca-key-${generation}`,
-      protect,
-    });
-    deepEqual(findViolations([of(1, false), of(2, true)], second), []);
-    deepEqual(brokenRules([of(1, true), of(2, false)], second), ["protected-in-prod"]);
-    deepEqual(brokenRules([of(1, false), of(2, true)], prod), ["protected-in-prod"]);
-  });
-
-  it("counts in-cluster servers and wants them spread over zones in prod", () => {
-    const set = (replicas: number, topologySpreadConstraints?: unknown[]) =>
-      extra("kubernetes:apps/v1:StatefulSet", {
-        metadata: { labels: { "app.kubernetes.io/component": "server" } },
-        spec: { replicas, template: { spec: { topologySpreadConstraints } } },
-      });
-    const overZones = [{ topologyKey: "topology.kubernetes.io/zone" }];
-    deepEqual(brokenRules([set(3, overZones)], prod), []);
-    deepEqual(brokenRules([set(3)], dev), []);
-    deepEqual(brokenRules([set(3)], prod), ["servers-spread-over-zones"]);
-    deepEqual(brokenRules([set(2)], dev), ["odd-number-of-servers"]);
   });
 });
