@@ -207,7 +207,11 @@ describe("npm run ui", function () {
       return `${status} ${stderr}`;
     };
 
-    match(await run(), /^2 ui: no stack selected\. Pass --stack NAME, or run `pulumi stack select NAME`\n$/);
+    // Hide the Pulumi CLI, so that the command cannot pick up the developer's selected stack.
+    process.env.PATH = directory;
+    const withoutStack = await run().finally(() => (process.env.PATH = originalPath));
+
+    match(withoutStack, /^2 ui: no stack selected\. Pass --stack NAME, or run `pulumi stack select NAME`\n$/);
     match(await run("local", ...options, "--port", "web"), /^2 ui: .*--port.* 'web' is invalid\. Expected a port/);
     match(await run("local", ...options, "--port", "99999"), /^2 ui: .*--port.* '99999' is invalid\. Expected a port/);
   });
