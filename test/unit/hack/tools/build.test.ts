@@ -28,33 +28,37 @@ require example.org/single v2.0.0
 replace example.org/c => example.org/c v0.36.3
 `;
 
-describe("tools/build", () => {
-  it("pins a Consul that deployments may have, and one of the line before it", () => {
+describe("building Go tools", () => {
+  it("pins a supported Consul version and one from the previous release series", () => {
     assert.ok(!isNewer(oldestSupportedVersion, readToolVersion("consul")));
     assert.equal(getSeriesIndex(readToolVersion("consul-previous")), getSeriesIndex(readToolVersion("consul")) - 1);
   });
 
-  it("builds no module of Consul that is not open source", () => {
-    const tools = join(programDir, "tools");
-    const modules = readdirSync(tools).filter((name) => existsSync(join(tools, name, "go.mod")));
+  it("depends on no Consul module that is not open source", () => {
+    // Consul's own module ships with the CLI. The other tools are for development only.
+    const modules = ["cli/tools", "hack/tools"]
+      .flatMap((folder) => readdirSync(join(programDir, folder)).map((name) => `${folder}/${name}`))
+      .filter((folder) => existsSync(join(programDir, folder, "go.mod")));
     assert.ok(modules.length > 10);
-    for (const name of modules) {
+    assert.ok(modules.includes("cli/tools/consul"));
+
+    for (const folder of modules) {
       for (const file of ["go.mod", "go.sum"]) {
-        const text = readFileSync(join(tools, name, file), "utf8");
-        assert.doesNotMatch(text, /hashicorp\/consul\/(envoyextensions|troubleshoot)/, `${name}/${file}`);
+        const text = readFileSync(join(programDir, folder, file), "utf8");
+        assert.doesNotMatch(text, /hashicorp\/consul\/(envoyextensions|troubleshoot)/, `${folder}/${file}`);
       }
     }
   });
 
-  describe("cacheKey", () => {
+  describe("computeCacheKey", () => {
     const inputs = ["mod", "sum", "go1.26.8\nlinux\namd64\n", ["-trimpath"]] as const;
 
-    it("is the same for the same inputs, and a plain folder name", () => {
+    it("is deterministic and valid as a folder name", () => {
       assert.match(computeCacheKey(...inputs), /^[0-9a-f]{16}$/);
       assert.equal(computeCacheKey(...inputs), computeCacheKey(...inputs));
     });
 
-    it("differs when go.mod, go.sum, the Go version or an argument does", () => {
+    it("changes with go.mod, go.sum, the Go version and the arguments", () => {
       const [mod, sum, version, args] = inputs;
       const keys = [
         computeCacheKey(...inputs),
@@ -68,14 +72,14 @@ describe("tools/build", () => {
     });
   });
 
-  it("cacheHome takes XDG_CACHE_HOME where it is absolute, else ~/.cache", () => {
+  it("caches in XDG_CACHE_HOME if it is absolute, and in ~/.cache otherwise", () => {
     assert.equal(getCacheHome({ XDG_CACHE_HOME: "/var/c" }, "/home/u"), "/var/c");
     assert.equal(getCacheHome({ XDG_CACHE_HOME: "c" }, "/home/u"), "/home/u/.cache");
     assert.equal(getCacheHome({ XDG_CACHE_HOME: "" }, "/home/u"), "/home/u/.cache");
     assert.equal(getCacheHome({}, "/home/u"), "/home/u/.cache");
   });
 
-  it("moduleVersion finds the module that has the package, the longest path first", () => {
+  it("finds the version of a package's module by the longest matching path", () => {
     assert.equal(findModuleVersion(goMod, "example.org/a/b/cmd/x"), "v1.2.3");
     assert.equal(findModuleVersion(goMod, "example.org/a/c"), "v0.9.0");
     assert.equal(findModuleVersion(goMod, "example.org/single"), "v2.0.0");
@@ -83,14 +87,14 @@ describe("tools/build", () => {
   });
 
   describe("errors", () => {
-    it("a missing Go names the least version of that module", () => {
+    it("names the module's minimum Go version if Go is missing", () => {
       assert.equal(
         formatMissingGoError("kwok", goMod),
-        "kwok cannot be built, go is not on PATH: install Go >= 1.25.9",
+        "failed to build kwok: go was not found on PATH; install Go >= 1.25.9",
       );
     });
 
-    it("a failed build gives Go's reason, not its list of packages and downloads, in one line", () => {
+    it("reports Go's error on one line, without its progress output", () => {
       const output = [
         "go: downloading example.org/a v0.9.0",
         "example.org/a",
@@ -100,39 +104,40 @@ describe("tools/build", () => {
       ].join("\n");
       assert.equal(
         formatBuildError("kwok", output, "/cache/kwok.log"),
-        "kwok cannot be built: # example.org/a/b; ../b/x.go:7:12: t.Name undefined; all of the output: /cache/kwok.log",
+        "failed to build kwok: # example.org/a/b; ../b/x.go:7:12: t.Name undefined; full output: /cache/kwok.log",
       );
     });
 
-    it("a proxy that cannot be reached comes with the remedy", () => {
+    it("suggests GOPROXY if the module proxy is unreachable", () => {
       const message = formatBuildError(
         "kwok",
         'go: example.org/a@v0.9.0: Get "https://p/": dial tcp: lookup p: no such host',
       );
-      assert.match(message, /^kwok cannot be built: go: example\.org.*no such host \(.*set GOPROXY to one that can\)$/);
+      assert.match(message, /^failed to build kwok: go: example\.org.*no such host \(.*set GOPROXY to another one\)$/);
     });
 
-    it("a build that says nothing is not an empty message", () => {
-      assert.equal(formatBuildError("kwok", ""), "kwok cannot be built: go failed and printed no reason");
+    it("has a message even if Go prints nothing", () => {
+      assert.equal(formatBuildError("kwok", ""), "failed to build kwok: go exited without an error message");
     });
   });
 
-  it("ends a download that stands still, and says what to do", async function () {
+  it("aborts a stalled download and suggests a fix", async function () {
     this.timeout("1m");
     const directory = mkdtempSync(join(tmpdir(), "consul-build-"));
     const { PATH, XDG_CACHE_HOME } = process.env;
-    const go = `#!/bin/sh
+    const fakeGo = `#!/bin/sh
 case $1 in
   env) echo go1.99 ;;
   list) echo "go: downloading example.org/a v1.0.0" >&2 && exec sleep 600 ;;
 esac
 `;
+
     try {
-      writeFileSync(join(directory, "go"), go, { mode: 0o755 });
+      writeFileSync(join(directory, "go"), fakeGo, { mode: 0o755 });
       Object.assign(process.env, { PATH: `${directory}:${PATH ?? ""}`, XDG_CACHE_HOME: directory });
       await assert.rejects(
         buildTool("kwok", undefined, 1_000),
-        /^Error: kwok cannot be built: the download of Go modules has stood still .* set GOPROXY to another Go module proxy; all of the output: /,
+        /^Error: failed to build kwok: downloading Go modules timed out .* set GOPROXY to another Go module proxy; full output: /,
       );
     } finally {
       Object.assign(process.env, { PATH, XDG_CACHE_HOME });
@@ -141,10 +146,11 @@ esac
     }
   });
 
-  it("is a command, which says the tools it knows", () => {
-    // The command of hack/tools/README.md: node --require sucrase/register/ts hack/tools/build.ts kwok
+  it("lists the known tools if the script is run with an unknown one", () => {
+    // As documented in hack/tools/README.md: node --require sucrase/register/ts hack/tools/build.ts kwok
     const args = ["--require", "sucrase/register/ts", "hack/tools/build.ts", "kvok"];
     const { status, stderr } = spawnSync(process.execPath, args, { cwd: programDir, encoding: "utf8" });
+
     assert.equal(status, 2);
     assert.match(stderr, /^usage: .*\|kwok\|/);
   });
