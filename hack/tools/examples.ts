@@ -52,7 +52,7 @@ const recipes: Readonly<Record<Example, Recipe>> = {
   },
 };
 
-const examples = Object.keys(recipes) as Example[];
+export const examples = Object.keys(recipes) as Example[];
 
 /** Files in an example that are not build inputs: docs, manifests, and the output of local builds. */
 const ignoredPaths = /(^|\/)(node_modules|target|lib|__pycache__|README\.md|kubernetes\.yaml)(\/|$)/;
