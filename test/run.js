@@ -1,6 +1,8 @@
-// `npm test`: the unit, program and local levels. Files of tests run side by side, for most of the local level is waiting;
-// the files that measure how long something takes come after the others. With the argument `system` (`npm run test:system`):
-// level system, then what takes longest of the local level, side by side. Plain JavaScript: it only starts mocha.
+// The test runner. Plain JavaScript, because it only starts Mocha.
+//
+//   node test/run.js          `npm test`: the unit, program and local suites. Files run in parallel, because the local
+//                             suite mostly waits. Timing-sensitive files run afterwards.
+//   node test/run.js system   `npm run test:system`: the system suite, then the slowest files of the local suite.
 "use strict";
 const { spawn } = require("child_process");
 const { once } = require("events");
@@ -8,10 +10,18 @@ const { readdirSync } = require("fs");
 const { availableParallelism } = require("os");
 const { join } = require("path");
 
-/** What takes longest is started first: it would be the last to end. */
-const first = ["contents-command", "migration", "operations-tokens", "operations-ca", "operations-version", "restore"];
-/** Minutes each: `npm run test:system` has them. */
-const withSystem = [
+/** The longest files of `npm test`. They start first, so that they do not finish last. */
+const startFirst = [
+  "contents-command",
+  "migration",
+  "operations-tokens",
+  "operations-ca",
+  "operations-version",
+  "restore",
+];
+
+/** These take minutes each, so they run in `npm run test:system`. */
+const slow = [
   "faults",
   "operations-gossip",
   "migration-docker",
@@ -30,108 +40,128 @@ const withSystem = [
   "node-app",
   "consul-template",
 ];
-/** By hand: ten clusters, three at a time, that take one to seven minutes each. */
-const byHand = ["matrix"];
-/** What these print are times: no others run beside them. */
-const measuring = ["kube-servers", "dns", "report"];
-/** A local cluster needs a third of a core and half a gigabyte as a rule. */
+
+/** Only run manually: ten clusters, three at a time, that take one to seven minutes each. */
+const manual = ["matrix"];
+
+/** These report durations, so no other files run at the same time. */
+const timingSensitive = ["kube-servers", "dns", "report"];
+
+/** A local cluster typically needs a third of a core and half a gigabyte of memory. */
 const jobs = Math.min(8, 3 * availableParallelism());
+
+const interruptedStatus = 130;
 
 const root = join(__dirname, "..");
 const mocha = join(root, "node_modules/mocha/bin/mocha.js");
-const all = readdirSync(join(root, "test/local")).flatMap((file) => /^(.*)\.test\.ts$/.exec(file)?.[1] ?? []);
-const rest = all.filter((name) => ![...first, ...measuring, ...withSystem, ...byHand].includes(name));
+const localTests = readdirSync(join(root, "test/local")).flatMap((file) => /^(.*)\.test\.ts$/.exec(file)?.[1] ?? []);
+const unlisted = localTests.filter((name) => ![...startFirst, ...timingSensitive, ...slow, ...manual].includes(name));
 
-function paths(names) {
-  const missing = names.filter((name) => !all.includes(name));
+function resolveLocalFiles(names) {
+  const missing = names.filter((name) => !localTests.includes(name));
   if (missing.length > 0) throw new Error(`not in test/local: ${missing.join(", ")}`);
+
   return names.map((name) => `test/local/${name}.test.ts`);
 }
 
-/** Files of level system, those with machines or the others. */
-function system(wanted) {
-  const files = readdirSync(join(root, "test/system")).filter((file) => file.endsWith(".test.ts"));
-  const found = files.filter((file) => file.startsWith("machine") === (wanted === "machines"));
-  return found.map((file) => `test/system/${file}`);
+/** Lists either the system tests that boot instances, or all the others. */
+function listSystemFiles({ bootsInstances }) {
+  return readdirSync(join(root, "test/system"))
+    .filter((file) => file.endsWith(".test.ts") && file.startsWith("machine") === bootsInstances)
+    .map((file) => `test/system/${file}`);
 }
 
-const sideBySide = (files, ...more) => [mocha, "--parallel", `--jobs=${files}`, ...more];
-/** For each level its runs of mocha, each after the tools that it needs. */
-const levels = {
+function buildParallelArgs(jobCount, ...args) {
+  return [mocha, "--parallel", `--jobs=${jobCount}`, ...args];
+}
+
+/** The Mocha runs for each command line argument. `tools` is the tool set to prepare first. */
+const stages = {
   local: [
     {
-      title: `side by side, ${jobs} files at a time`,
+      title: `unit, program and local suites, ${jobs} files at a time`,
       tools: "local",
-      args: [
-        ...sideBySide(jobs, ...paths([...first, ...rest])),
-        ...["test/program/**/*.test.ts", "test/unit/**/*.test.ts"],
-      ],
+      args: buildParallelArgs(
+        jobs,
+        ...resolveLocalFiles([...startFirst, ...unlisted]),
+        "test/program/**/*.test.ts",
+        "test/unit/**/*.test.ts",
+      ),
     },
-    { title: "what measures times, side by side", args: sideBySide(measuring.length, ...paths(measuring)) },
+    {
+      title: "timing-sensitive tests, in parallel",
+      args: buildParallelArgs(timingSensitive.length, ...resolveLocalFiles(timingSensitive)),
+    },
   ],
   system: [
     {
-      // A machine of tests takes as much as a machine: two files have three of them each.
-      title: "machines, two files at a time",
+      // A simulated instance needs as many resources as a real one, and two of the files boot three each.
+      title: "instance tests, two files at a time",
       tools: "machines",
-      args: sideBySide(2, "--timeout=900000", ...system("machines")),
+      args: buildParallelArgs(2, "--timeout=900000", ...listSystemFiles({ bootsInstances: true })),
     },
     {
-      title: "clusters, two files at a time",
+      title: "cluster tests, two files at a time",
       tools: "clusters",
-      args: sideBySide(2, "--timeout=900000", ...system("others")),
+      args: buildParallelArgs(2, "--timeout=900000", ...listSystemFiles({ bootsInstances: false })),
     },
     {
-      title: "the longest files of the local level, side by side",
+      title: "slowest files of the local suite, three at a time",
       tools: "examples",
-      args: sideBySide(3, ...paths(withSystem)),
+      args: buildParallelArgs(3, ...resolveLocalFiles(slow)),
     },
   ],
 };
 
-/** Runs Node, and hands an end that somebody wants on to it. @returns its exit code, 130 for such an end; and its output, where kept */
-async function node(args, { env = process.env, keep = false } = {}) {
+/**
+ * Runs Node.js, and terminates it if this process is interrupted.
+ * @returns its exit code, or 130 after an interrupt, and its stdout if captured
+ */
+async function runNode(args, { env = process.env, captureOutput = false } = {}) {
   const child = spawn(process.execPath, args, {
     cwd: root,
     env,
-    stdio: ["inherit", keep ? "pipe" : "inherit", "inherit"],
+    stdio: ["inherit", captureOutput ? "pipe" : "inherit", "inherit"],
   });
-  let [output, interrupted] = ["", false];
+
+  let output = "";
   child.stdout?.on("data", (text) => (output += text));
+
+  let interrupted = false;
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
     process.removeAllListeners(signal).once(signal, () => {
       interrupted = true;
       child.kill("SIGTERM");
     });
   }
+
   const [status] = await once(child, "close");
-  return { status: interrupted ? 130 : (status ?? 1), output: output.trim() };
+  return { status: interrupted ? interruptedStatus : (status ?? 1), output: output.trim() };
 }
 
-async function main(level) {
+async function main(suite) {
   const env = { ...process.env };
-  let failed = 0;
-  for (const { title, tools, args } of levels[level]) {
-    // Tests that begin too late are skipped (watchdog.ts).
-    if (tools !== undefined && !(Date.now() / 1000 > process.env.TESTS_END)) {
-      console.log("== what the tests run");
-      const { status, output } = await node(
-        ["--require", "./lib/typescript-loader.js", "test/support/prepare-tools.ts", tools],
-        {
-          env,
-          keep: true,
-        },
-      );
+  let firstFailure = 0;
+
+  for (const { title, tools, args } of stages[suite]) {
+    // After the deadline, support/mocha-hooks.ts skips every test, so no tools are needed.
+    const isPastDeadline = Date.now() / 1000 > process.env.TESTS_END;
+    if (tools !== undefined && !isPastDeadline) {
+      console.log("== preparing tools");
+      const prepareArgs = ["--require", "./lib/typescript-loader.js", "test/support/prepare-tools.ts", tools];
+      const { status, output } = await runNode(prepareArgs, { env, captureOutput: true });
       if (status !== 0) return status;
-      // One Consul for all tests, and no test looks for another one.
+
+      // All tests use this binary instead of searching for their own.
       env.CONSUL_BIN = output;
     }
+
     console.log(`== ${title}`);
-    const { status } = await node(args, { env });
-    if (status === 130) return status;
-    failed ||= status;
+    const { status } = await runNode(args, { env });
+    if (status === interruptedStatus) return status;
+    firstFailure ||= status;
   }
-  return failed;
+  return firstFailure;
 }
 
 main(process.argv[2] ?? "local").then((status) => process.exit(status));

@@ -1,10 +1,12 @@
 import { FixtureRun, runFixture } from "../../cli/mocks/fixtures";
 
-const runs = new Map<string, Promise<FixtureRun>>();
+const cachedRuns = new Map<string, Promise<FixtureRun>>();
 
-/** The program's run for a stack file as it is committed: one for all tests of a process, which only read it. */
-export function committedRun(environment: string): Promise<FixtureRun> {
-  const run = runs.get(environment) ?? runFixture(environment);
-  runs.set(environment, run);
+/** Runs the program with an unmodified stack file. All tests in a process share the result and must not change it. */
+export function runCommittedStack(stack: string): Promise<FixtureRun> {
+  const run = cachedRuns.get(stack) ?? runFixture(stack);
+  cachedRuns.set(stack, run);
   return run;
 }
+
+export { runCommittedStack as committedRun }; // ALIAS

@@ -4,23 +4,27 @@ import { stackConfig } from "../../cli/project/stack-file";
 import { logToStderr } from "../../cli/tools/progress";
 import { buildTool, readToolVersion } from "../../hack/tools/build";
 
-// The real Consul that tests run: CONSUL_BIN, which `npm test` sets for all of them, else the version that cli/tools/consul pins.
+// The real Consul binary that tests run. It is CONSUL_BIN, which `npm test` sets once for all tests, or else a build
+// of the version pinned in cli/tools/consul.
 
-/** Its version. */
-export const testedVersion = versionOfGiven(process.env.CONSUL_BIN) ?? readToolVersion("consul");
+/** The version of the Consul binary under test. */
+export const testedVersion = readBinaryVersion(process.env.CONSUL_BIN) ?? readToolVersion("consul");
 
-function versionOfGiven(binary: string | undefined): string | undefined {
+function readBinaryVersion(binary: string | undefined): string | undefined {
   if (!binary) return undefined;
   return /^Consul v(\S+)/.exec(execFileSync(binary, ["version"], { encoding: "utf8" }))?.[1];
 }
 
-/** The settings of a stack whose nodes run it. */
-export function testedConfig(stack: string): Record<string, string> {
+/** Returns a stack's configuration with consul:version set to the version under test. */
+export function readConfigWithTestedVersion(stack: string): Record<string, string> {
   return { ...stackConfig(stack), "consul:version": testedVersion };
 }
 
-/** Path of its binary, built at the first call on a machine: tests ask nobody for a release. */
-export async function testedConsul(): Promise<string> {
-  const given = process.env.CONSUL_BIN;
-  return given ? resolve(given) : buildTool("consul", logToStderr);
+/** Returns the path of the binary, building it on first use. Tests never download a release. */
+export async function resolveTestedConsul(): Promise<string> {
+  const binary = process.env.CONSUL_BIN;
+  return binary ? resolve(binary) : buildTool("consul", logToStderr);
 }
+
+export { readConfigWithTestedVersion as testedConfig }; // ALIAS
+export { resolveTestedConsul as testedConsul }; // ALIAS

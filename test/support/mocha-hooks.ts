@@ -5,75 +5,83 @@ import { chmodSync, mkdtempSync } from "fs";
 import { tmpdir } from "os";
 import { basename, join } from "path";
 
-// What every run of mocha loads beside the tests, see .mocharc.json.
+// Global fixtures and root hooks for every Mocha run. Loaded by .mocharc.json.
+
+/** The environment variable that identifies a test run. Every process that the tests start inherits it. */
+const runIdVariable = "CONSUL_TEST_RUN";
 
 /**
- * Consul's nodes are processes of their own, so that a test can kill whatever started them. They would also outlive a
- * run of the tests that is killed itself. Each run therefore has a mark in its environment, which everything that the
- * tests start inherits, and a watchdog in a session of its own. When mocha has ended, however that was, the watchdog's
- * standard input ends too; the watchdog then kills every process that has the mark. It does so on Linux, by /proc.
- * Temporary files of all of them are in one directory, which the watchdog removes last. Where a file system is still
- * mounted in there, the directory stays: what is mounted is not the tests' own.
+ * Consul nodes are independent processes, so that a test can kill whatever started them. They would therefore outlive
+ * a test run that is itself killed. This watchdog runs in its own session and waits for its stdin to close, which
+ * happens however Mocha exits. It then kills every process with the run's ID ($1), found through /proc on Linux.
+ *
+ * Finally, it removes the run's temporary directory ($2). It keeps the directory if a file system is still mounted
+ * there, because mounted files do not belong to the tests.
  */
-const mark = "CONSUL_TEST_RUN";
-const watch = `
-  trap '' PIPE # whoever read its words may be gone too
+const watchdogScript = `
+  trap '' PIPE # The reader of stderr may have exited too.
   cat >/dev/null
-  marked() { grep -lzxs "$1" /proc/[0-9]*/environ | cut -d/ -f3; }
-  pids=$(marked "$1")
-  [ -z "$pids" ] || echo "ended what tests have left behind: $(ps -o args= -p "$(echo $pids | tr ' ' ,)")" >&2
-  while pids=$(marked "$1"); [ -n "$pids" ]; do kill -9 $pids 2>/dev/null; sleep 0.1; done
+  list_pids() { grep -lzxs "$1" /proc/[0-9]*/environ | cut -d/ -f3; }
+  pids=$(list_pids "$1")
+  [ -z "$pids" ] || echo "killing orphaned test processes: $(ps -o args= -p "$(echo $pids | tr ' ' ,)")" >&2
+  while pids=$(list_pids "$1"); [ -n "$pids" ]; do kill -9 $pids 2>/dev/null; sleep 0.1; done
   grep -qsF "$2" /proc/mounts || rm -rf "$2"`;
 
-let unleash = () => Promise.resolve();
+let triggerWatchdog = () => Promise.resolve();
 
 export function mochaGlobalSetup(): void {
-  const id = `${process.pid}-${randomBytes(8).toString("hex")}`;
-  const directory = mkdtempSync(join(tmpdir(), "consul-tests-"));
-  // As /tmp: some tests run programs as other users.
-  chmodSync(directory, 0o1777);
-  const watchdog = spawn("sh", ["-c", watch, "sh", `${mark}=${id}`, directory], {
+  const runId = `${process.pid}-${randomBytes(8).toString("hex")}`;
+  const tempDir = mkdtempSync(join(tmpdir(), "consul-tests-"));
+  // The same mode as /tmp, because some tests run programs as other users.
+  chmodSync(tempDir, 0o1777);
+
+  const watchdog = spawn("sh", ["-c", watchdogScript, "sh", `${runIdVariable}=${runId}`, tempDir], {
     stdio: ["pipe", "ignore", "inherit"],
     detached: true,
-    env: { ...process.env, [mark]: undefined },
+    env: { ...process.env, [runIdVariable]: undefined },
   });
-  const ended = once(watchdog, "exit");
-  // An interrupted run side by side ends once mocha has nothing to wait for any more: the watchdog must not be it.
+  const exited = once(watchdog, "exit");
+
+  // An interrupted parallel run exits only when its event loop is empty, so the watchdog must not keep it alive.
   watchdog.unref();
-  unleash = async () => {
+  triggerWatchdog = async () => {
     watchdog.ref();
     watchdog.stdin.end();
-    await ended;
+    await exited;
   };
-  process.env[mark] = id;
-  process.env.TMPDIR = directory;
+
+  process.env[runIdVariable] = runId;
+  process.env.TMPDIR = tempDir;
   // If a test leaves Alibaba Cloud credentials unset, the SDK's default chain must not query the metadata service.
   process.env.ALIBABA_CLOUD_ECS_METADATA_DISABLED = "true";
 }
 
 export async function mochaGlobalTeardown(): Promise<void> {
-  await unleash();
+  await triggerWatchdog();
 }
 
-/** The file whose tests run now. */
-let running = "";
+let currentTestFile = "";
 
-/** With files side by side, what a test prints comes between the reports of other files: it says where it is from. */
-function prefixed(print: (line: string) => void) {
-  return (...words: unknown[]) => {
-    for (const line of words.map(String).join(" ").split("\n")) print(`${running}: ${line.trim()}`);
+/** In parallel mode, a test's output appears between the reports of other files, so each line names its file. */
+function prefixWithTestFile(print: (line: string) => void) {
+  return (...args: unknown[]) => {
+    for (const line of args.map(String).join(" ").split("\n")) print(`${currentTestFile}: ${line.trim()}`);
   };
 }
 
-/** Seconds since 1970. A file of tests that would begin later is skipped, so that `.ci/run` ends on a slow machine too. */
-const end = Number(process.env.TESTS_END ?? Infinity);
+/** Unix time in seconds. Test files that would start later are skipped, so that `.ci/run` finishes on slow runners. */
+const deadline = Number(process.env.TESTS_END ?? Infinity);
 
 export const mochaHooks: Mocha.RootHookObject = {};
-if (process.env.MOCHA_WORKER_ID !== undefined) {
-  Object.assign(console, { log: prefixed(console.log), error: prefixed(console.error) });
+
+const isParallelWorker = process.env.MOCHA_WORKER_ID !== undefined;
+if (isParallelWorker) {
+  Object.assign(console, { log: prefixWithTestFile(console.log), error: prefixWithTestFile(console.error) });
+
   mochaHooks.beforeAll = function (this: Mocha.Context) {
-    running = basename(this.test?.parent?.suites[0]?.file ?? "", ".test.ts");
-    if (Date.now() / 1000 <= end) return;
+    currentTestFile = basename(this.test?.parent?.suites[0]?.file ?? "", ".test.ts");
+    if (Date.now() / 1000 <= deadline) return;
+
     console.log("skipped: the time for all tests is over");
     this.skip();
   };

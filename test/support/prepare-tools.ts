@@ -1,48 +1,57 @@
-import { logToStderr as say } from "../../cli/tools/progress";
+import { logToStderr } from "../../cli/tools/progress";
 import { buildTool } from "../../hack/tools/build";
 import { buildExample, examples } from "../../hack/tools/examples";
-import { testedConsul } from "./consul-binary";
+import { resolveTestedConsul } from "./consul-binary";
 import { kubeUnavailable } from "./system/kube";
 import { machinesUnavailable } from "./system/machines-available";
 
-// Finds or builds what the tests of a level run, before the tests: no test is measured beside a compiler, and no two
-// install the same. Prints the path of Consul, without which no test begins. What else cannot be had is said again by the
-// tests that need it.
+// Usage: prepare-tools.ts [local|machines|clusters|examples]
+//
+// Finds or builds a suite's tools up front, so that no test measures time while a compiler runs and no two tests
+// install the same tool. Prints the path of Consul, which every suite requires. Any other missing tool is only logged
+// here; the tests that need it report it again.
 
-const local = [
-  ...(["consul-previous", "coredns", "coredns-oldest", "promtool"] as const),
-  ...(["compose", "crane", "actionlint", "porcupine"] as const),
-];
+const localTools = [
+  "consul-previous",
+  "coredns",
+  "coredns-oldest",
+  "promtool",
+  "compose",
+  "crane",
+  "actionlint",
+  "porcupine",
+] as const;
 
-/** What the tests need besides Consul, by the argument of this program. */
-const others: Readonly<Record<string, () => Promise<void>>> = {
+/** Prepares the tools other than Consul, by command line argument. */
+const toolSets: Readonly<Record<string, () => Promise<void>>> = {
   local: async () => {
-    for (const tool of local) await buildTool(tool, say);
+    for (const tool of localTools) await buildTool(tool, logToStderr);
   },
-  machines: async () => reason(await machinesUnavailable()),
-  clusters: async () => reason(await kubeUnavailable()),
+  machines: async () => logSkipReason(await machinesUnavailable()),
+  clusters: async () => logSkipReason(await kubeUnavailable()),
   examples: async () => {
-    for (const tool of [...local, "consul-template"] as const) await buildTool(tool, say);
-    // Whoever runs the tests need not have every language.
-    for (const example of examples) await buildExample(example, say).catch(complain);
+    for (const tool of [...localTools, "consul-template"] as const) await buildTool(tool, logToStderr);
+
+    // A developer may not have the toolchain of every example.
+    for (const example of examples) await buildExample(example, logToStderr).catch(logError);
   },
 };
 
-function reason(unavailable: string | undefined): void {
-  if (unavailable !== undefined) say(unavailable);
+function logSkipReason(reason: string | undefined): void {
+  if (reason !== undefined) logToStderr(reason);
 }
 
-function complain(error: unknown): void {
+function logError(error: unknown): void {
   console.error(error instanceof Error ? error.message : error);
 }
 
-testedConsul().then(
-  async (consul) => {
-    await others[process.argv[2] ?? ""]?.().catch(complain);
-    console.log(consul);
+resolveTestedConsul().then(
+  async (consulPath) => {
+    await toolSets[process.argv[2] ?? ""]?.().catch(logError);
+    console.log(consulPath);
   },
   (error: unknown) => {
-    console.error(`no test can begin without Consul: ${error instanceof Error ? error.message : String(error)}`);
+    console.error(`cannot run the tests without Consul: ${error instanceof Error ? error.message : String(error)}`);
     process.exitCode = 1;
   },
 );

@@ -1,31 +1,38 @@
 import { stackConfig } from "../../../cli/project/stack-file";
 
-/** Takes away what a stack has beside servers and agents, for a test that switches on what it is about. */
-export function plain(config: Record<string, string>): void {
+/** Reduces a stack to its servers and agents, so that a test can enable only the feature that it covers. */
+export function disableFeatures(config: Record<string, string>): void {
   for (const feature of ["apps", "backups", "dns", "logins", "monitoring"]) {
     Reflect.deleteProperty(config, `consul:${feature}`);
   }
-  if (!config["consul:servers"]?.includes('"ecs"')) return;
-  edit(config, "servers", (servers) => {
+
+  const hasEcsServers = config["consul:servers"]?.includes('"ecs"') === true;
+  if (!hasEcsServers) return;
+
+  editConfigBlock(config, "servers", (servers) => {
     delete servers.ui;
     delete servers.nodeSecurityGroupId;
   });
 }
 
-/** The configuration of the stack prod without these. */
-export function plainProd(): Record<string, string> {
+/** Returns the configuration of the prod stack with only its servers and agents. */
+export function readMinimalProdConfig(): Record<string, string> {
   const config = stackConfig("prod");
-  plain(config);
+  disableFeatures(config);
   return config;
 }
 
-/** Edits one structured setting in place. */
-export function edit(
+/** Edits a structured setting, such as consul:servers, in place. */
+export function editConfigBlock(
   config: Record<string, string>,
   key: string,
-  change: (value: Record<string, unknown>) => void,
+  change: (block: Record<string, unknown>) => void,
 ): void {
-  const value = JSON.parse(config[`consul:${key}`] ?? "{}") as Record<string, unknown>;
-  change(value);
-  config[`consul:${key}`] = JSON.stringify(value);
+  const block = JSON.parse(config[`consul:${key}`] ?? "{}") as Record<string, unknown>;
+  change(block);
+  config[`consul:${key}`] = JSON.stringify(block);
 }
+
+export { disableFeatures as plain }; // ALIAS
+export { readMinimalProdConfig as plainProd }; // ALIAS
+export { editConfigBlock as edit }; // ALIAS

@@ -9,46 +9,50 @@ import { programDir } from "../../../cli/project/paths";
 import { stackConfig } from "../../../cli/project/stack-file";
 import { buildAppAccess } from "../../../components/kubernetes/app-environment";
 
-const reference = (app: string) =>
-  buildAppAccess({
+function buildExampleAccess(app: string) {
+  return buildAppAccess({
     namespace: "shop",
     secretName: `${app}-consul-token`,
     key: "token",
     accessorId: "f1c70e5a-0000-4000-8000-0000000acce5",
   });
+}
 
-/** The applications of Pulumi.staging.yaml: docs/first-deployment.md deploys the example beside that stack. */
+/** The applications in Pulumi.staging.yaml. docs/first-deployment.md deploys the example against that stack. */
 const apps = JSON.parse(stackConfig("staging")["consul:apps"] ?? "[]") as { name: string }[];
 
-/** The outputs that the Consul stack gives to the example. */
+/** The outputs of the Consul stack that the example references. */
 export const exampleOutputs: Readonly<Record<string, unknown>> = {
   ...prodOutputs,
-  apps: Object.fromEntries(apps.map(({ name }) => [name, reference(name)])),
+  apps: Object.fromEntries(apps.map(({ name }) => [name, buildExampleAccess(name)])),
 };
 
 /**
- * Copies the example into a new directory, with the reader of outputs as a package beside it: the layout of another
- * repository.
- * @returns the directory, which the caller removes; the example is in stack-typescript, packages in node_modules
+ * Copies the example to a temporary directory and installs consul-alicloud-outputs next to it, as a user's repository
+ * would. The example is in stack-typescript/ and the packages are in node_modules/.
+ * @returns the directory, which the caller must remove
  */
-export function exampleElsewhere(): string {
+export function createExampleRepository(): string {
   const directory = mkdtempSync(join(tmpdir(), "consul-example-"));
   cpSync(join(programDir, "examples/stack-typescript"), join(directory, "stack-typescript"), {
     recursive: true,
     filter: (path) => !path.includes("node_modules"),
   });
-  const packed = execFileSync("npm", ["pack", "--silent", "--pack-destination", directory], {
+
+  const packOutput = execFileSync("npm", ["pack", "--silent", "--pack-destination", directory], {
     cwd: join(programDir, "reader"),
   });
+  const tarball = join(directory, packOutput.toString().trim().split("\n").at(-1) ?? "");
+
   const modules = join(directory, "node_modules");
   mkdirSync(join(modules, "consul-alicloud-outputs"), { recursive: true });
-  const tarball = join(directory, packed.toString().trim().split("\n").at(-1) ?? "");
   execFileSync("tar", ["-xzf", tarball, "--strip-components=1", "-C", join(modules, "consul-alicloud-outputs")]);
   for (const name of ["@pulumi", "@types"]) symlinkSync(join(programDir, "node_modules", name), join(modules, name));
+
   return directory;
 }
 
-/** Runs the example's program with the outputs of the Consul stack and the defaults of its own Pulumi.yaml. */
+/** Runs the example with the given outputs of the Consul stack and the defaults from its own Pulumi.yaml. */
 export async function runExample(
   directory: string,
   stackOutputs: Readonly<Record<string, unknown>> = exampleOutputs,
@@ -56,14 +60,18 @@ export async function runExample(
   const project = parse(readFileSync(join(directory, "stack-typescript/Pulumi.yaml"), "utf8")) as {
     config: Record<string, { default?: string | number }>;
   };
-  const given = { consulStack: { default: "organization/consul/prod" }, context: { default: "prod" } };
+  const overrides = { consulStack: { default: "organization/consul/prod" }, context: { default: "prod" } };
+  const entries: [string, { default?: unknown }][] = Object.entries({ ...project.config, ...overrides });
+
+  // Under the mocks, every project is named "consul".
   const config: Record<string, string> = {};
-  // The monitor of these tests calls every project "consul".
-  const entries: [string, { default?: unknown }][] = Object.entries({ ...project.config, ...given });
   for (const [key, value] of entries) config[`consul:${key}`] = String(value.default);
+
   return runProgram("prod", config, new FixtureProviders(stackOutputs), () => {
-    const index = join(directory, "stack-typescript/index.ts");
-    Reflect.deleteProperty(require.cache, index);
-    return require(index) as unknown;
+    const entryFile = join(directory, "stack-typescript/index.ts");
+    Reflect.deleteProperty(require.cache, entryFile);
+    return require(entryFile) as unknown;
   });
 }
+
+export { createExampleRepository as exampleElsewhere }; // ALIAS
