@@ -5,80 +5,98 @@ import { ProgramRun, runProgram } from "../../cli/mocks/run-program";
 import { deriveAccessorId } from "../../lib/consul/acl";
 import { getGrantOwner } from "../../lib/consul/applications";
 import { appAccess, consulOutputs } from "../../stacks/outputs";
-import { plain } from "../support/program/edit";
+import { disableFeatures } from "../support/program/edit";
 
-const billing = { name: "billing", services: ["billing"], kv: { read: ["config/billing/"] } };
-
-/** The stacks that have servers on machines: without a cluster, and with one. */
-const run = (apps: unknown, stack: "prod-servers" | "prod" = "prod-servers") =>
-  runFixture(stack, (config) => {
-    plain(config);
-    config["consul:apps"] = JSON.stringify(apps);
-  });
-const grantsOf = ({ resources }: ProgramRun) => resources.find(({ type }) => type === "consul:index:Grants");
-const valuesOf = ({ outputs }: ProgramRun) =>
-  Object.fromEntries(Object.entries(outputs).map(([name, { value }]) => [name, value]));
 type Tokens = Readonly<Record<string, string>>;
 
+const billing = { name: "billing", services: ["billing"], kv: { read: ["config/billing/"] } };
+const orders = { ...billing, name: "orders", namespace: "shop" };
+
+/** Both stacks have ECS servers. Only prod also has a Kubernetes cluster. */
+function runWithApps(apps: unknown, stack: "prod-servers" | "prod" = "prod-servers") {
+  return runFixture(stack, (config) => {
+    disableFeatures(config);
+    config["consul:apps"] = JSON.stringify(apps);
+  });
+}
+
+const findGrants = ({ resources }: ProgramRun) => resources.find(({ type }) => type === "consul:index:Grants");
+
+const getOutputValues = ({ outputs }: ProgramRun) =>
+  Object.fromEntries(Object.entries(outputs).map(([name, { value }]) => [name, value]));
+
 describe("applications outside Kubernetes", () => {
-  it("get tokens without a cluster: a hook puts them in place, and no secret is shown", async () => {
-    const made = await run([billing]);
-    const { appTokens } = made.outputs;
+  it("get their tokens from a hook if there is no cluster, without exposing a secret", async () => {
+    const run = await runWithApps([billing]);
+
+    const { appTokens } = run.outputs;
     const { billing: token = "" } = appTokens?.value as Tokens;
-    deepEqual([appTokens?.secret, made.outputs.apps?.secret], [true, false]);
+    deepEqual([appTokens?.secret, run.outputs.apps?.secret], [true, false]);
     match(token, /^[0-9a-f-]{36}$/);
-    const { inputs, secretInputs, options } = grantsOf(made) ?? {};
+
+    const { inputs, secretInputs, options } = findGrants(run) ?? {};
     deepEqual(secretInputs, []);
     deepEqual(options?.hooks, { BeforeCreate: ["consul-access-grants"], BeforeUpdate: ["consul-access-grants"] });
     equal(options.protect, true);
-    const text = JSON.stringify(inputs);
-    ok(text.includes(deriveAccessorId(token)) && text.includes('service \\"billing\\"'), text);
-    ok(text.includes(`[${getGrantOwner({ project: "consul", stack: "prod-servers" })}]`));
-    ok(!text.includes(token));
-    ok(!made.resources.some(({ type }) => type.startsWith("kubernetes:")));
+
+    const json = JSON.stringify(inputs);
+    ok(json.includes(deriveAccessorId(token)) && json.includes('service \\"billing\\"'), json);
+    ok(json.includes(`[${getGrantOwner({ project: "consul", stack: "prod-servers" })}]`));
+    ok(!json.includes(token));
+    ok(!run.resources.some(({ type }) => type.startsWith("kubernetes:")));
   });
 
-  it("open no port of the servers, and leave the others their tokens", async () => {
-    const ports = ({ resources }: ProgramRun) =>
+  it("open no additional port on the servers", async () => {
+    const listHttpsRules = ({ resources }: ProgramRun) =>
       resources.filter(({ name }) => name.startsWith("consul-https-")).map(({ name }) => name);
-    deepEqual(ports(await run([billing])), ports(await runFixture("prod-servers", plain)));
+
+    const withApp = await runWithApps([billing]);
+    const withoutApp = await runFixture("prod-servers", disableFeatures);
+
+    deepEqual(listHttpsRules(withApp), listHttpsRules(withoutApp));
   });
 
-  it("have a new token for a new generation, the old one valid until it is revoked; all may leave the list", async () => {
-    const tokensIn = async (app: object) => {
-      const made = await run([app]);
-      const grants = grantsOf(made)?.inputs.grants as { AccessorID?: string }[];
-      const current = deriveAccessorId((made.outputs.appTokens?.value as Tokens).billing ?? "");
+  it("keep the old token valid after a rotation until it is revoked, and can all be removed", async () => {
+    const getAccessorIds = async (app: object) => {
+      const run = await runWithApps([app]);
+      const grants = findGrants(run)?.inputs.grants as { AccessorID?: string }[];
+      const current = deriveAccessorId((run.outputs.appTokens?.value as Tokens).billing ?? "");
       return { current, valid: grants.flatMap(({ AccessorID }) => AccessorID ?? []) };
     };
-    const first = await tokensIn(billing);
-    const second = await tokensIn({ ...billing, tokenGeneration: 2 });
-    notEqual(second.current, first.current);
-    deepEqual(second.valid, [second.current, first.current]);
-    deepEqual((await tokensIn({ ...billing, tokenGeneration: 2, revokeOldToken: true })).valid, [second.current]);
-    const none = grantsOf(await run([]));
-    deepEqual([none?.inputs.grants, none?.options.protect], [[], false]);
+
+    const initial = await getAccessorIds(billing);
+    const rotated = await getAccessorIds({ ...billing, tokenGeneration: 2 });
+    notEqual(rotated.current, initial.current);
+    deepEqual(rotated.valid, [rotated.current, initial.current]);
+
+    const revoked = await getAccessorIds({ ...billing, tokenGeneration: 2, revokeOldToken: true });
+    deepEqual(revoked.valid, [rotated.current]);
+
+    const emptyGrants = findGrants(await runWithApps([]));
+    deepEqual([emptyGrants?.inputs.grants, emptyGrants?.options.protect], [[], false]);
   });
 
-  it("stand beside those of the cluster, whose Job makes all tokens", async () => {
-    const made = await run([billing, { ...billing, name: "orders", namespace: "shop" }], "prod");
-    deepEqual(Object.keys(made.outputs.appTokens?.value as Tokens), ["billing"]);
-    equal(grantsOf(made), undefined);
-    const names = made.resources.map(({ name }) => name);
+  it("get their tokens from the same Job as Kubernetes applications if there is a cluster", async () => {
+    const run = await runWithApps([billing, orders], "prod");
+
+    deepEqual(Object.keys(run.outputs.appTokens?.value as Tokens), ["billing"]);
+    equal(findGrants(run), undefined);
+    const names = run.resources.map(({ name }) => name);
     deepEqual([names.includes("consul-access-orders"), names.includes("consul-access-billing")], [true, false]);
   });
 
-  it("read their whole environment from another program, secret for them alone", async () => {
-    const made = await run([billing, { ...billing, name: "orders", namespace: "shop" }], "prod");
-    const read = (outputs: Readonly<Record<string, unknown>>) =>
-      runProgram("prod", {}, new FixtureProviders(outputs), () => {
+  it("export their environment to other programs as a secret, unlike Kubernetes applications", async () => {
+    const runConsumer = (stackOutputs: Readonly<Record<string, unknown>>) =>
+      runProgram("prod", {}, new FixtureProviders(stackOutputs), () => {
         const consul = consulOutputs(new pulumi.StackReference("organization/consul/prod"));
         return { billing: appAccess(consul, "billing").environment, orders: appAccess(consul, "orders").environment };
       });
-    const outputs = valuesOf(made);
-    const { billing: own, orders } = (await read(outputs)).outputs;
+    const outputs = getOutputValues(await runWithApps([billing, orders], "prod"));
     const token = (outputs.appTokens as Tokens).billing;
-    deepEqual(own, {
+
+    const consumer = await runConsumer(outputs);
+
+    deepEqual(consumer.outputs.billing, {
       value: [
         { name: "CONSUL_HTTP_ADDR", value: "http://127.0.0.1:8500" },
         { name: "CONFIG_SERVICE_ENABLED", value: "true" },
@@ -89,17 +107,23 @@ describe("applications outside Kubernetes", () => {
       ],
       secret: true,
     });
-    equal(orders?.secret, false);
-    // As Pulumi gives a secret that it cannot decrypt.
-    await rejects(read({ ...outputs, appTokens: {} }), /"appTokens" of the Consul stack cannot be decrypted here/);
+    equal(consumer.outputs.orders?.secret, false);
+
+    // Pulumi replaces a secret that it cannot decrypt with an empty object.
+    await rejects(
+      runConsumer({ ...outputs, appTokens: {} }),
+      /cannot decrypt the secret output "appTokens" of the Consul stack/,
+    );
   });
 
-  it("need a cluster for a namespace, and servers that can be asked", async () => {
+  it("require a cluster to use a namespace, and either a cluster or ECS servers", async () => {
     await rejects(
-      run([{ ...billing, namespace: "finance" }]),
-      /consul:apps\[0\]\.namespace: "finance" - consul:cluster beside it, or no namespace for an application outside/,
+      runWithApps([{ ...billing, namespace: "finance" }]),
+      /consul:apps\[0\]\.namespace: "finance" - requires consul:cluster\. Omit the namespace for an application outside/,
     );
-    const local = runFixture("local", (config) => (config["consul:apps"] = JSON.stringify([billing])));
-    await rejects(local, /consul:apps: .* - consul:cluster beside it, or servers on ECS in this stack/);
+    await rejects(
+      runFixture("local", (config) => (config["consul:apps"] = JSON.stringify([billing]))),
+      /consul:apps: .* - requires consul:cluster, or ECS servers in this stack/,
+    );
   });
 });

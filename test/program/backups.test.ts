@@ -5,12 +5,12 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { runFixture } from "../../cli/mocks/fixtures";
-import { RegisteredResource } from "../../cli/mocks/resource-recorder";
 import { ProgramRun } from "../../cli/mocks/run-program";
 import { clock } from "../support/clock";
 import { FakeStorage, RamDocument } from "../support/fake-storage";
+import { getResource } from "../support/program/resources";
 
-/** The parts of the pod that takes snapshots which say who it is and how it gets a role. */
+/** The fields of the snapshot pod that define its identity and how it assumes a RAM role. */
 interface SnapshotPod {
   readonly serviceAccountName: string;
   readonly automountServiceAccountToken: boolean;
@@ -35,47 +35,43 @@ interface SnapshotPod {
   }[];
 }
 
-const named = ({ resources }: ProgramRun, name: string): RegisteredResource => {
-  const found = resources.find((resource) => resource.name === name);
-  ok(found, name);
-  return found;
-};
-const document = (text: unknown) => JSON.parse(String(text)) as RamDocument;
+const parsePolicy = (text: unknown) => JSON.parse(String(text)) as RamDocument;
 
-/** A token as the API server of a cluster makes it for a pod of this service account. */
-function tokenOf(account: string, namespace: string, audience: string, issuer: string, key: KeyObject): string {
+/** Creates a service account token like the one that the Kubernetes API server issues to a pod. */
+function issueToken(account: string, namespace: string, audience: string, issuer: string, key: KeyObject): string {
   const claims = {
     iss: issuer,
     sub: `system:serviceaccount:${namespace}:${account}`,
     aud: [audience],
     exp: Math.floor(Date.now() / 1000) + 3600,
   };
-  const text = [{ alg: "RS256" }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString("base64url"));
-  return [...text, sign("sha256", Buffer.from(text.join(".")), key).toString("base64url")].join(".");
+  const parts = [{ alg: "RS256" }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString("base64url"));
+  return [...parts, sign("sha256", Buffer.from(parts.join(".")), key).toString("base64url")].join(".");
 }
 
-describe("copies of snapshots of servers in the cluster", () => {
+describe("snapshot uploads for servers on Kubernetes", () => {
   const provider = "acs:ram::1234567890123456:oidc-provider/ack-rrsa-c3333333333333333333333333333333";
   const issuer = "https://oidc-ack-ap-southeast-1.oss-ap-southeast-1.aliyuncs.com/c3333333333333333333333333333333";
-  let made: ProgramRun;
+  let run: ProgramRun;
   let pod: SnapshotPod;
 
   before(async () => {
-    made = await runFixture("dev");
-    const { spec } = named(made, "consul-snapshots").inputs as {
+    run = await runFixture("dev");
+    const { spec } = getResource(run, "consul-snapshots").inputs as {
       spec: { jobTemplate: { spec: { template: { spec: SnapshotPod } } } };
     };
     pod = spec.jobTemplate.spec.template.spec;
   });
 
-  it("have a bucket like that of machines, and a role for one service account", () => {
-    const { inputs, options } = named(made, "consul-backups");
+  it("use the same bucket settings as ECS servers, and a role that trusts one service account", () => {
+    const { inputs, options } = getResource(run, "consul-backups");
     equal(inputs.bucket, "example-consul-dev");
     deepEqual(inputs.versioning, { status: "Enabled" });
     ok(!options.protect);
-    equal(named(made, "consul-backups-private").inputs.blockPublicAccess, true);
-    const role = named(made, "consul-backups-role").inputs;
-    deepEqual(document(role.assumeRolePolicyDocument).Statement, [
+    equal(getResource(run, "consul-backups-private").inputs.blockPublicAccess, true);
+
+    const role = getResource(run, "consul-backups-role").inputs;
+    deepEqual(parsePolicy(role.assumeRolePolicyDocument).Statement, [
       {
         Action: "sts:AssumeRole",
         Effect: "Allow",
@@ -89,8 +85,9 @@ describe("copies of snapshots of servers in the cluster", () => {
         },
       },
     ]);
-    equal(named(made, "consul-backups-put-attachment").inputs.roleName, role.roleName);
-    const account = named(made, "consul-snapshots-account").inputs;
+    equal(getResource(run, "consul-backups-put-attachment").inputs.roleName, role.roleName);
+
+    const account = getResource(run, "consul-snapshots-account").inputs;
     deepEqual(account.metadata, {
       name: "consul-snapshot",
       namespace: "consul",
@@ -100,42 +97,47 @@ describe("copies of snapshots of servers in the cluster", () => {
     deepEqual([pod.serviceAccountName, pod.automountServiceAccountToken], ["consul-snapshot", false]);
   });
 
-  it("need no way to the internet", () => {
-    const value = (name: string) => pod.containers[0].env.find((one) => one.name === name)?.value;
-    equal(value("ALIBABA_CLOUD_STS_ENDPOINT"), "sts-vpc.ap-southeast-1.aliyuncs.com");
-    equal(value("OSS_REGION"), "ap-southeast-1");
+  it("need no internet access", () => {
+    const getEnv = (name: string) => pod.containers[0].env.find((variable) => variable.name === name)?.value;
+
+    equal(getEnv("ALIBABA_CLOUD_STS_ENDPOINT"), "sts-vpc.ap-southeast-1.aliyuncs.com");
+    equal(getEnv("OSS_REGION"), "ap-southeast-1");
   });
 
-  it("arrive by what the pod has: its scripts, its variables and the token of its service account", async () => {
+  it("succeed with only the pod's scripts, environment and service account token", async () => {
     const directory = mkdtempSync(join(tmpdir(), "backups-"));
     const key = generateKeyPairSync("rsa", { modulusLength: 2048 });
     const cloud = await FakeStorage.start({
       role: {
         arn: "acs:ram::1234567890123456:role/consul-dc1-snapshot-pod",
-        trust: document(named(made, "consul-backups-role").inputs.assumeRolePolicyDocument),
-        policy: document(named(made, "consul-backups-put").inputs.policyDocument),
+        trust: parsePolicy(getResource(run, "consul-backups-role").inputs.assumeRolePolicyDocument),
+        policy: parsePolicy(getResource(run, "consul-backups-put").inputs.policyDocument),
       },
       provider: { arn: provider, issuer, key: key.publicKey },
       bucket: "example-consul-dev",
       region: "ap-southeast-1",
     });
+
     try {
       const [container] = pod.containers;
-      // The volumes of the pod, in a directory instead of its root.
+
+      // Recreate the pod's volumes under the temporary directory.
       const volume = pod.volumes.find(({ projected }) => projected !== undefined);
       const { audience, path } = volume?.projected?.sources[0].serviceAccountToken ?? { audience: "", path: "" };
       const mount = container.volumeMounts.find(({ name }) => name === volume?.name);
       equal(mount?.readOnly, true);
       const tokenFile = join(directory, mount.mountPath, path);
       mkdirSync(join(directory, mount.mountPath), { recursive: true });
-      writeFileSync(tokenFile, tokenOf(pod.serviceAccountName, "consul", audience, issuer, key.privateKey));
+      writeFileSync(tokenFile, issueToken(pod.serviceAccountName, "consul", audience, issuer, key.privateKey));
+
       const config = join(directory, "consul/config");
       mkdirSync(config, { recursive: true });
-      const { data } = named(made, "consul-snapshots-config").inputs as { data: Record<string, string> };
+      const { data } = getResource(run, "consul-snapshots-config").inputs as { data: Record<string, string> };
       for (const [file, text] of Object.entries(data)) writeFileSync(join(config, file), text);
       writeFileSync(join(directory, "cloud.pem"), cloud.caCertificate);
-      // The commands that ask Consul itself: what snapshot.sh does with them is proven on a real cluster.
-      const consul = `#!/bin/sh
+
+      // Fake the Consul CLI. Other tests run snapshot.sh against a real cluster.
+      const fakeConsul = `#!/bin/sh
 case "$1 $2" in
   "snapshot save") echo "a snapshot" >"$3" ;;
   "snapshot inspect") echo "Index 42" ;;
@@ -143,14 +145,14 @@ case "$1 $2" in
 esac
 `;
       mkdirSync(join(directory, "bin"));
-      writeFileSync(join(directory, "bin/consul"), consul, { mode: 0o755 });
+      writeFileSync(join(directory, "bin/consul"), fakeConsul, { mode: 0o755 });
 
       const env = Object.fromEntries(container.env.map(({ name, value }) => [name, value]));
       equal(env.ALIBABA_CLOUD_OIDC_TOKEN_FILE, `${mount.mountPath}/${path}`);
       const [shell = "", ...args] = container.command.map((word) =>
         word.replace(/^\/consul\//, `${directory}/consul/`),
       );
-      const ran = await new Promise<string>((done) => {
+      const output = await new Promise<string>((resolve) => {
         const options = {
           env: {
             ...clock,
@@ -162,9 +164,10 @@ esac
             CURL_CA_BUNDLE: join(directory, "cloud.pem"),
           },
         };
-        execFile(shell, args, options, (_, stdout, stderr) => done(stdout + stderr));
+        execFile(shell, args, options, (_, stdout, stderr) => resolve(stdout + stderr));
       });
-      ok(/^consul-snapshot: \S+\.snap, raft index 42, and a copy in example-consul-dev\/dev\/\n$/.test(ran), ran);
+
+      ok(/^consul-snapshot: \S+\.snap, raft index 42, and a copy in example-consul-dev\/dev\/\n$/.test(output), output);
       const [[name, content] = ["", Buffer.alloc(0)]] = cloud.stored;
       ok(/^dev\/\d{8}T\d{6}Z-\S+\.snap$/.test(name), name);
       equal(content.toString(), "a snapshot\n");
@@ -174,15 +177,18 @@ esac
     }
   });
 
-  it("are not asked for without a bucket, and nothing of the cloud is made then", async () => {
-    const without = await runFixture("dev", (config) => {
+  it("are disabled without a bucket, and then create no cloud resources", async () => {
+    const withoutBucket = await runFixture("dev", (config) => {
       config["consul:backups"] = JSON.stringify({ keep: 2 });
       Reflect.deleteProperty(config, "alicloud:region");
     });
+
     deepEqual(
-      without.resources.filter(({ type, name }) => type.startsWith("alicloud:") || name === "consul-snapshots-account"),
+      withoutBucket.resources.filter(
+        ({ type, name }) => type.startsWith("alicloud:") || name === "consul-snapshots-account",
+      ),
       [],
     );
-    ok(!JSON.stringify(named(without, "consul-snapshots").inputs).includes("ALIBABA"));
+    ok(!JSON.stringify(getResource(withoutBucket, "consul-snapshots").inputs).includes("ALIBABA"));
   });
 });

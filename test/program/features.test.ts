@@ -9,79 +9,83 @@ import { buildAppAccess } from "../../components/kubernetes/app-environment";
 import { deriveAccessorId } from "../../lib/consul/acl";
 import { getGrantOwner } from "../../lib/consul/applications";
 import { decompressUserData } from "../../lib/consul/instance/boothook";
-import { edit, plain } from "../support/program/edit";
+import { disableFeatures, editConfigBlock } from "../support/program/edit";
+import { decodeBase64, findResource, getResource, listResources, readSecretData } from "../support/program/resources";
+
+type Tree = Readonly<Record<string, unknown>>;
 
 const orders = { name: "orders", namespace: "shop", services: ["orders"], kv: { read: ["config/orders/"] } };
 const billing = { name: "billing", namespace: "finance", services: ["billing"] };
 
-const run = (settings: Record<string, unknown>, stack: Parameters<typeof runFixture>[0] = "prod") =>
-  runFixture(stack, (config) => {
-    plain(config);
+/** Runs a stack with only the given features enabled. */
+function runWith(settings: Record<string, unknown>, stack = "prod") {
+  return runFixture(stack, (config) => {
+    disableFeatures(config);
     for (const [key, value] of Object.entries(settings)) config[`consul:${key}`] = JSON.stringify(value);
   });
+}
 
-type Tree = Readonly<Record<string, unknown>>;
-const named = ({ resources }: ProgramRun, name: string): RegisteredResource => {
-  const found = resources.find((resource) => resource.name === name);
-  if (!found) throw new Error(`no resource ${name}: ${resources.map((resource) => resource.name).join(", ")}`);
-  return found;
-};
-const maybe = ({ resources }: ProgramRun, name: string) => resources.find((resource) => resource.name === name);
-const metadata = ({ inputs }: RegisteredResource) => inputs.metadata as { name: string; namespace: string };
-const decode = (value: unknown) => Buffer.from(String(value), "base64").toString();
-const data = ({ inputs }: RegisteredResource) =>
-  Object.fromEntries(Object.entries(inputs.data as Tree).map(([key, value]) => [key, decode(value)]));
-const opened = ({ resources }: ProgramRun) =>
+const getMetadata = ({ inputs }: RegisteredResource) => inputs.metadata as { name: string; namespace: string };
+
+/** The CIDR blocks that may connect to the servers' HTTPS API. */
+const listHttpsSources = ({ resources }: ProgramRun) =>
   resources.filter(({ name }) => name.startsWith("consul-https-")).map(({ inputs }) => inputs.cidrIp);
 
 describe("applications", () => {
-  it("leave nothing in the cluster, and no port open, where there is no list of them", async () => {
-    const without = await run({});
-    deepEqual(without.outputs.apps?.value, {});
-    for (const { name } of without.resources) ok(!/access|consul-snapshot|monitoring/.test(name), name);
-    deepEqual(opened(without), ["10.16.250.0/24"]);
+  it("create no resources and open no port if consul:apps is not set", async () => {
+    const run = await runWith({});
+
+    deepEqual(run.outputs.apps?.value, {});
+    for (const { name } of run.resources) ok(!/access|consul-snapshot|monitoring/.test(name), name);
+    deepEqual(listHttpsSources(run), ["10.16.250.0/24"]);
   });
 
-  it("may all be taken off the lists in prod: what revokes their tokens and logins stays, and protects nothing", async () => {
+  it("can all be removed in prod, which lifts protection but keeps the Job that revokes their access", async () => {
     const apiServer = "https://10.16.0.10:6443";
     const accounts = ["consul-access-account", "consul-login-reviewer"];
-    const protectedIn = (made: ProgramRun) => accounts.map((name) => named(made, name).options.protect);
-    deepEqual(protectedIn(await run({ apps: [orders], logins: { apiServer, namespaces: [{ namespace: "web" }] } })), [
-      true,
-      true,
-    ]);
-    const none = await run({ apps: [], logins: { apiServer, namespaces: [] } });
-    deepEqual(protectedIn(none), [false, false]);
-    ok(named(none, "consul-access-job"));
+    const getProtection = (run: ProgramRun) => accounts.map((name) => getResource(run, name).options.protect);
+
+    const populated = await runWith({ apps: [orders], logins: { apiServer, namespaces: [{ namespace: "web" }] } });
+    deepEqual(getProtection(populated), [true, true]);
+
+    const empty = await runWith({ apps: [], logins: { apiServer, namespaces: [] } });
+    deepEqual(getProtection(empty), [false, false]);
+    ok(getResource(empty, "consul-access-job"));
   });
 
-  it("may be called anything but what this program calls its own Secret", async () => {
-    await rejects(run({ apps: [{ ...orders, name: "secrets" }] }), /consul:apps\[0\]\.name: "secrets" - a name that/);
+  it("cannot use a name that would collide with the Job's Secret", async () => {
+    await rejects(
+      runWith({ apps: [{ ...orders, name: "secrets" }] }),
+      /consul:apps\[0\]\.name: "secrets" - must not be "secrets"/,
+    );
   });
 
-  it("get a token each, as a Secret in their namespace that follows the Job", async () => {
-    const made = await run({ apps: [orders, billing] });
+  it("each get a token in a Secret in their namespace, created after the Job", async () => {
+    const run = await runWith({ apps: [orders, billing] });
+
     for (const { name, namespace } of [orders, billing]) {
-      const secret = named(made, `consul-access-${name}`);
-      deepEqual(metadata(secret).namespace, namespace);
+      const secret = getResource(run, `consul-access-${name}`);
+      deepEqual(getMetadata(secret).namespace, namespace);
       deepEqual(secret.secretInputs, ["data"]);
       ok(secret.options.dependsOn.some((urn) => urn.endsWith("::consul-access-job")));
+
       const token = {
         namespace,
         secretName: `${name}-consul-token`,
         key: "token",
-        accessorId: deriveAccessorId(data(secret).token ?? ""),
+        accessorId: deriveAccessorId(readSecretData(run, secret.name).token ?? ""),
       };
-      deepEqual((made.outputs.apps?.value as Tree)[name], buildAppAccess(token));
+      deepEqual((run.outputs.apps?.value as Tree)[name], buildAppAccess(token));
     }
-    equal(made.outputs.apps?.secret, false);
+    equal(run.outputs.apps?.secret, false);
   });
 
-  it("are made by a Job that holds exactly what is wanted, and the management token as a file", async () => {
-    const made = await run({ apps: [orders, billing] });
-    const files = data(named(made, "consul-access-secrets"));
+  it("are created by a Job that gets exactly the desired ACL objects and the management token as files", async () => {
+    const run = await runWith({ apps: [orders, billing] });
+
+    const files = readSecretData(run, "consul-access-secrets");
     const id = getGrantOwner({ project: "consul", stack: "prod" }).replace("consul-alicloud:apps:", "");
-    const tokens = ["orders", "billing"].map((name) => data(named(made, `consul-access-${name}`)).token ?? "");
+    const tokens = ["orders", "billing"].map((name) => readSecretData(run, `consul-access-${name}`).token ?? "");
     deepEqual(
       Object.keys(files).sort(),
       [
@@ -91,84 +95,101 @@ describe("applications", () => {
         ...tokens.map((token) => `token.${deriveAccessorId(token)}.json`),
       ].sort(),
     );
-    equal(files["management-token"], made.outputs.managementToken?.value);
-    const job = named(made, "consul-access-job");
+    equal(files["management-token"], run.outputs.managementToken?.value);
+
+    const job = getResource(run, "consul-access-job");
     deepEqual(job.secretInputs, []);
     const text = JSON.stringify(job.inputs);
     ok(text.includes(`{"name":"ACL_OWNER","value":"consul-alicloud:apps:${id}"}`));
     ok(text.includes("https://10.16.190.28:8501 https://10.16.190.40:8501 https://10.16.190.70:8501"));
-    for (const secret of [...tokens, String(made.outputs.managementToken?.value)]) ok(!text.includes(secret));
+    for (const secret of [...tokens, String(run.outputs.managementToken?.value)]) ok(!text.includes(secret));
   });
 
-  it("reach servers on ECS from the nodes' networks, which are let in for it", async () => {
-    deepEqual(opened(await run({ apps: [] })).sort(), ["10.16.0.0/16", "10.16.250.0/24"]);
+  it("open the ECS servers' HTTPS port to the node networks", async () => {
+    deepEqual(listHttpsSources(await runWith({ apps: [] })).sort(), ["10.16.0.0/16", "10.16.250.0/24"]);
   });
 
-  it("have a Job of another name when anything about them changes, and of the same when nothing does", async () => {
-    const jobOf = async (apps: unknown[]) => metadata(named(await run({ apps }), "consul-access-job")).name;
-    const first = await jobOf([orders]);
-    equal(await jobOf([orders]), first);
-    const others = [[orders, billing], [{ ...orders, services: ["orders*"] }], [{ ...orders, tokenGeneration: 2 }], []];
-    for (const apps of others) notEqual(await jobOf(apps), first, JSON.stringify(apps));
+  it("change the Job's name if and only if their settings change", async () => {
+    const getJobName = async (apps: unknown[]) =>
+      getMetadata(getResource(await runWith({ apps }), "consul-access-job")).name;
+    const first = await getJobName([orders]);
+    equal(await getJobName([orders]), first);
+
+    const variants = [
+      [orders, billing],
+      [{ ...orders, services: ["orders*"] }],
+      [{ ...orders, tokenGeneration: 2 }],
+      [],
+    ];
+    for (const apps of variants) notEqual(await getJobName(apps), first, JSON.stringify(apps));
   });
 
-  it("of a new generation have a new token, the old one valid beside it until it is revoked", async () => {
-    const tokensOf = async (app: object) => {
-      const made = await run({ apps: [app] });
-      const valid = Object.keys(data(named(made, "consul-access-secrets"))).filter((file) => file.startsWith("token."));
-      return { valid, current: data(named(made, "consul-access-orders")).token ?? "" };
+  it("keep the old token valid after a rotation until it is revoked", async () => {
+    const getTokens = async (app: object) => {
+      const run = await runWith({ apps: [app] });
+      const valid = Object.keys(readSecretData(run, "consul-access-secrets")).filter((file) =>
+        file.startsWith("token."),
+      );
+      return { valid, current: readSecretData(run, "consul-access-orders").token ?? "" };
     };
-    const first = await tokensOf(orders);
-    const second = await tokensOf({ ...orders, tokenGeneration: 2 });
-    const third = await tokensOf({ ...orders, tokenGeneration: 2, revokeOldToken: true });
-    const file = (token: string) => `token.${deriveAccessorId(token)}.json`;
-    deepEqual(first.valid, [file(first.current)]);
-    deepEqual([...second.valid].sort(), [file(first.current), file(second.current)].sort());
-    equal(third.current, second.current);
-    deepEqual(third.valid, [file(second.current)]);
+
+    const initial = await getTokens(orders);
+    const rotated = await getTokens({ ...orders, tokenGeneration: 2 });
+    const revoked = await getTokens({ ...orders, tokenGeneration: 2, revokeOldToken: true });
+
+    const tokenFile = (token: string) => `token.${deriveAccessorId(token)}.json`;
+    deepEqual(initial.valid, [tokenFile(initial.current)]);
+    deepEqual([...rotated.valid].sort(), [tokenFile(initial.current), tokenFile(rotated.current)].sort());
+    equal(revoked.current, rotated.current);
+    deepEqual(revoked.valid, [tokenFile(rotated.current)]);
   });
 
-  it("are revoked by the Job when the list is emptied, and cannot go with the list before that in prod", async () => {
-    const full = await run({ apps: [orders] });
-    const empty = await run({ apps: [] });
-    deepEqual(Object.keys(data(named(empty, "consul-access-secrets"))), ["management-token"]);
-    equal(maybe(empty, "consul-access-orders"), undefined);
-    equal(named(full, "consul-access-account").options.protect, true);
-    equal(named(empty, "consul-access-account").options.protect, false);
+  it("are revoked by the Job when the list is emptied, and protect it in prod until then", async () => {
+    const full = await runWith({ apps: [orders] });
+    const empty = await runWith({ apps: [] });
+
+    deepEqual(Object.keys(readSecretData(empty, "consul-access-secrets")), ["management-token"]);
+    equal(findResource(empty, "consul-access-orders"), undefined);
+    equal(getResource(full, "consul-access-account").options.protect, true);
+    equal(getResource(empty, "consul-access-account").options.protect, false);
   });
 
-  it("of a stack with agents alone are kept apart from those of the stack that has the servers", async () => {
-    const made = await run({ apps: [orders] }, "prod-agents");
-    const text = JSON.stringify(named(made, "consul-access-job").inputs);
+  it("have a different ACL owner in an agents-only stack than in the servers stack", async () => {
+    const run = await runWith({ apps: [orders] }, "prod-agents");
+
+    const text = JSON.stringify(getResource(run, "consul-access-job").inputs);
     ok(text.includes(`"value":"${getGrantOwner({ project: "consul", stack: "prod-agents" })}"`));
     ok(!text.includes(getGrantOwner({ project: "consul", stack: "prod" })));
     ok(text.includes("https://10.18.190.28:8501"));
-    ok("management-token" in data(named(made, "consul-access-secrets")));
+    ok("management-token" in readSecretData(run, "consul-access-secrets"));
   });
 });
 
 describe("backups", () => {
   const bucket = "ops-consul-backups";
 
-  it("are a timer on each server, and nothing else without a bucket", async () => {
-    const made = await run({ backups: { everyHours: 4, keep: 10 } });
-    const servers = made.resources.filter(({ type }) => type.endsWith(":Instance"));
+  it("add only a timer on each server if there is no bucket", async () => {
+    const run = await runWith({ backups: { everyHours: 4, keep: 10 } });
+
+    const servers = listResources(run, "Instance");
     equal(servers.length, 3);
     for (const { inputs } of servers) {
-      const text = decompressUserData(decode(inputs.userData));
+      const text = decompressUserData(decodeBase64(inputs.userData));
       ok(text.includes("snapshot.sh /opt/consul/snapshots 10 4\n"));
       ok(text.includes("OnCalendar=*-*-* 00/4:17:00 UTC"));
       equal(inputs.roleName, undefined);
     }
-    ok(!made.resources.some(({ type }) => /:oss|:ram/.test(type)));
+    ok(!run.resources.some(({ type }) => /:oss|:ram/.test(type)));
   });
 
-  it("go to a bucket that is private, encrypted, versioned and tidied up, and protected in prod", async () => {
-    const made = await run({ backups: { bucket, prefix: "prod/", bucketDays: 30 } });
-    const { inputs, options } = named(made, "consul-backups");
+  it("use a private, encrypted, versioned bucket with a lifecycle rule, protected in prod", async () => {
+    const run = await runWith({ backups: { bucket, prefix: "prod/", bucketDays: 30 } });
+
+    const { inputs, options } = getResource(run, "consul-backups");
     equal(inputs.bucket, bucket);
     deepEqual(inputs.serverSideEncryptionRule, { sseAlgorithm: "AES256" });
     deepEqual(inputs.versioning, { status: "Enabled" });
+
     const rules = inputs.lifecycleRules as Tree[];
     deepEqual(
       rules.map(({ enabled, prefix, expirations }) => ({ enabled, prefix, expirations })),
@@ -177,78 +198,89 @@ describe("backups", () => {
     deepEqual(rules[0]?.noncurrentVersionExpirations, [{ days: 30 }]);
     equal(inputs.forceDestroy, undefined);
     equal(options.protect, true);
-    equal(named(made, "consul-backups-private").inputs.blockPublicAccess, true);
+    equal(getResource(run, "consul-backups-private").inputs.blockPublicAccess, true);
   });
 
-  it("are written by a role that may put objects below the prefix, and no more, from the first boot on", async () => {
-    const made = await run({ backups: { bucket, prefix: "prod/" } });
-    const policy = JSON.parse(String(named(made, "consul-backups-put").inputs.policyDocument)) as Tree;
+  it("are uploaded with a role that exists at first boot and can only put objects under the prefix", async () => {
+    const run = await runWith({ backups: { bucket, prefix: "prod/" } });
+
+    const policy = JSON.parse(String(getResource(run, "consul-backups-put").inputs.policyDocument)) as Tree;
     deepEqual(policy.Statement, [
       { Action: ["oss:PutObject"], Effect: "Allow", Resource: [`acs:oss:*:*:${bucket}/prod/*`] },
     ]);
-    const role = named(made, "consul-backups-role");
+
+    const role = getResource(run, "consul-backups-role");
     const trust = JSON.parse(String(role.inputs.assumeRolePolicyDocument)) as { Statement: Tree[] };
     deepEqual(trust.Statement, [
       { Action: "sts:AssumeRole", Effect: "Allow", Principal: { Service: ["ecs.aliyuncs.com"] } },
     ]);
-    equal(named(made, "consul-backups-put-attachment").inputs.roleName, role.inputs.roleName);
-    for (const { inputs } of made.resources.filter(({ type }) => type.endsWith(":Instance"))) {
+    equal(getResource(run, "consul-backups-put-attachment").inputs.roleName, role.inputs.roleName);
+
+    for (const { inputs } of listResources(run, "Instance")) {
       equal(inputs.roleName, role.inputs.roleName);
       ok(
-        decompressUserData(decode(inputs.userData)).includes(
+        decompressUserData(decodeBase64(inputs.userData)).includes(
           `snapshot.sh /opt/consul/snapshots 28 6 ${bucket} prod/\n`,
         ),
       );
     }
   });
 
-  it("use the role that the machines have, where they have one", async () => {
-    const made = await runFixture("prod", (config) => {
+  it("use the instances' existing RAM role if one is set", async () => {
+    const run = await runFixture("prod", (config) => {
       config["consul:backups"] = JSON.stringify({ bucket });
-      edit(config, "servers", (servers) => (servers.roleName = "ours"));
+      editConfigBlock(config, "servers", (servers) => (servers.roleName = "ours"));
     });
-    equal(maybe(made, "consul-backups-role"), undefined);
-    equal(named(made, "consul-backups-put-attachment").inputs.roleName, "ours");
-    equal(named(made, "consul-consul-1").inputs.roleName, "ours");
+
+    equal(findResource(run, "consul-backups-role"), undefined);
+    equal(getResource(run, "consul-backups-put-attachment").inputs.roleName, "ours");
+    equal(getResource(run, "consul-consul-1").inputs.roleName, "ours");
   });
 
-  it("of servers in the cluster are a CronJob with a token of its own and a volume", async () => {
-    const made = await run({ backups: { everyHours: 12, keep: 7, volumeSize: "30Gi" } }, "dev");
-    const { spec } = named(made, "consul-snapshots").inputs as { spec: Tree };
+  it("run as a CronJob with its own token and volume for servers on Kubernetes", async () => {
+    const run = await runWith({ backups: { everyHours: 12, keep: 7, volumeSize: "30Gi" } }, "dev");
+
+    const { spec } = getResource(run, "consul-snapshots").inputs as { spec: Tree };
     equal(spec.schedule, "17 */12 * * *");
     equal(spec.concurrencyPolicy, "Forbid");
     const text = JSON.stringify(spec);
     ok(text.includes('"command":["/bin/sh","/consul/config/snapshot.sh","/consul/snapshots","7","12"]'), text);
     ok(text.includes('"secretName":"consul-snapshots-token"'));
     ok(text.includes("https://consul-api.consul.svc:8501"));
+
     const id = getGrantOwner({ project: "consul", stack: "dev" }).replace("consul-alicloud:apps:", "");
-    const policy = data(named(made, "consul-access-secrets"))[`policy.app_${id}_consul-snapshots.json`] ?? "";
+    const policy = readSecretData(run, "consul-access-secrets")[`policy.app_${id}_consul-snapshots.json`] ?? "";
     ok(String((JSON.parse(policy) as Tree).Rules).includes('acl = "write"'));
-    ok(JSON.stringify(named(made, "consul-snapshots-volume").inputs).includes("30Gi"));
+    ok(JSON.stringify(getResource(run, "consul-snapshots-volume").inputs).includes("30Gi"));
   });
 });
 
 describe("monitoring", () => {
-  it("installs the rules and the dashboard of the repository, where Prometheus and Grafana look", async () => {
-    const made = await run({ monitoring: { namespace: "ops", labels: { release: "prometheus" } } });
+  it("installs the bundled rules and dashboard, with the labels that Prometheus and Grafana select", async () => {
+    const run = await runWith({ monitoring: { namespace: "ops", labels: { release: "prometheus" } } });
+
     const folder = join(__dirname, "..", "..", "monitoring");
-    const rules = named(made, "consul-monitoring-rules");
+    const rules = getResource(run, "consul-monitoring-rules");
     deepEqual(rules.inputs.spec, parse(readFileSync(join(folder, "rules.yaml"), "utf8")));
     equal(rules.inputs.kind, "PrometheusRule");
-    const dashboard = named(made, "consul-monitoring-dashboard");
+
+    const dashboard = getResource(run, "consul-monitoring-dashboard");
     equal((dashboard.inputs.data as Tree)["consul.json"], readFileSync(join(folder, "dashboard.json"), "utf8"));
     equal((dashboard.inputs.metadata as { labels: Tree }).labels.grafana_dashboard, "1");
-    for (const resource of made.resources.filter(({ name }) => name.startsWith("consul-monitoring-"))) {
-      equal(metadata(resource).namespace, "ops", resource.name);
+
+    for (const resource of run.resources.filter(({ name }) => name.startsWith("consul-monitoring-"))) {
+      equal(getMetadata(resource).namespace, "ops", resource.name);
       equal((resource.inputs.metadata as { labels: Tree }).labels.release, "prometheus", resource.name);
     }
   });
 
-  it("lets Prometheus scrape agents and servers with a token that reads metrics", async () => {
-    const made = await run({ monitoring: { namespace: "ops" }, backups: {} });
-    const token = named(made, "consul-access-consul-metrics");
-    deepEqual([metadata(token).name, metadata(token).namespace], ["consul-metrics-token", "ops"]);
-    const spec = (name: string) => named(made, name).inputs.spec as Record<string, Tree[]>;
+  it("lets Prometheus scrape agents and servers with a dedicated metrics token", async () => {
+    const run = await runWith({ monitoring: { namespace: "ops" }, backups: {} });
+
+    const token = getResource(run, "consul-access-consul-metrics");
+    deepEqual([getMetadata(token).name, getMetadata(token).namespace], ["consul-metrics-token", "ops"]);
+
+    const spec = (name: string) => getResource(run, name).inputs.spec as Record<string, Tree[]>;
     const agents = spec("consul-monitoring-agent-pods").podMetricsEndpoints ?? [];
     const servers = spec("consul-monitoring-server-monitor").endpoints ?? [];
     for (const endpoint of [...agents, ...servers]) {
@@ -268,36 +300,40 @@ describe("monitoring", () => {
         ],
       ]),
     );
+
     for (const { scheme, tlsConfig } of servers) {
       equal(scheme, "https");
       equal((tlsConfig as Tree).serverName, "server.aly-consul.consul");
     }
-    const { subsets } = named(made, "consul-monitoring-servers-addresses").inputs as { subsets: Tree[] };
+
+    const { subsets } = getResource(run, "consul-monitoring-servers-addresses").inputs as { subsets: Tree[] };
     deepEqual(subsets[0]?.addresses, [{ ip: "10.16.190.28" }, { ip: "10.16.190.40" }, { ip: "10.16.190.70" }]);
-    deepEqual(opened(made).sort(), ["10.16.0.0/16", "10.16.250.0/24"]);
+    deepEqual(listHttpsSources(run).sort(), ["10.16.0.0/16", "10.16.250.0/24"]);
   });
 
-  it("says what to do where the servers' stack gives names, as servers in a cluster have", async () => {
+  it("explains the fix if the servers stack exports DNS names, as it does on Kubernetes", async () => {
     const outputs = { ...prodServersOutputs, retryJoin: ["consul-server-0.consul-server.consul.svc"] };
     await rejects(
       runFixture("prod-agents", undefined, new FixtureProviders(outputs)),
-      /consul:monitoring\.scrape: .* set consul:monitoring\.scrape: false/,
+      /consul:monitoring\.scrape: .* Set consul:monitoring\.scrape to false/,
     );
   });
 
-  it("finds servers in the cluster as pods", async () => {
-    const made = await run({ monitoring: {} }, "dev");
-    equal(maybe(made, "consul-monitoring-servers-addresses"), undefined);
-    const { kind, spec } = named(made, "consul-monitoring-server-pods").inputs;
+  it("scrapes servers on Kubernetes with a PodMonitor", async () => {
+    const run = await runWith({ monitoring: {} }, "dev");
+
+    equal(findResource(run, "consul-monitoring-servers-addresses"), undefined);
+    const { kind, spec } = getResource(run, "consul-monitoring-server-pods").inputs;
     equal(kind, "PodMonitor");
     ok(JSON.stringify(spec).includes('"app.kubernetes.io/component":"server"'));
-    ok(!JSON.stringify(spec).includes("consul-snapshots"), "no backups, nothing to read about them");
+    ok(!JSON.stringify(spec).includes("consul-snapshots"), "snapshot metrics are not scraped without backups");
   });
 
-  it("is what is asked for, no more", async () => {
-    const made = await run({ monitoring: { rules: false, dashboard: false, scrape: false } });
+  it("creates nothing if rules, dashboard and scraping are all disabled", async () => {
+    const run = await runWith({ monitoring: { rules: false, dashboard: false, scrape: false } });
+
     deepEqual(
-      made.resources.filter(({ name }) => /^consul-(monitoring|access)-/.test(name)),
+      run.resources.filter(({ name }) => /^consul-(monitoring|access)-/.test(name)),
       [],
     );
   });

@@ -3,7 +3,7 @@ import { execFileSync } from "child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { devNull, tmpdir } from "os";
 import { dirname, join } from "path";
-import { composeCommand as composeTask } from "../../cli/commands/compose/command";
+import { composeCommand } from "../../cli/commands/compose/command";
 import { generateComposeProject } from "../../cli/commands/compose/generate";
 import { Cluster, loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
@@ -72,8 +72,12 @@ describe("generated secrets in a user's git repository", () => {
     for (const name of ["cluster-old", "compose"]) rmSync(join(project, ".local", name, ".gitignore"), { force: true });
     writeUserFile(".local/mine/state.json");
 
-    const command = ["--require", join(programDir, "lib/typescript-loader.js"), join(programDir, "library/command.ts")];
-    execFileSync(process.execPath, [...command, "adopt", "--help"], { cwd: project });
+    // Only the installed package does this. A clone ignores .local/ in its own .gitignore.
+    const script = `
+      require(${JSON.stringify(join(programDir, "lib/typescript-loader.js"))});
+      require(${JSON.stringify(join(programDir, "cli/project/paths"))}).packaged = true;
+      require(${JSON.stringify(join(programDir, "cli/main"))}).main();`;
+    execFileSync(process.execPath, ["--eval", script, "consul-alicloud", "adopt", "--help"], { cwd: project });
 
     deepEqual(listUntrackedFiles(), [".local/mine/state.json"]);
   });
@@ -82,7 +86,7 @@ describe("generated secrets in a user's git repository", () => {
     writeUserFile("docker/notes.md");
     const discard = (): void => undefined;
 
-    equal(await runCommand(composeTask, ["--reset", "--dir", join(project, "docker")], discard, discard), 0);
+    equal(await runCommand(composeCommand, ["--reset", "--dir", join(project, "docker")], discard, discard), 0);
 
     deepEqual(listUntrackedFiles(), ["docker/.gitignore", "docker/notes.md"]);
   });

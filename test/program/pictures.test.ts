@@ -8,37 +8,40 @@ import { programDir } from "../../cli/project/paths";
 import { pictureDirectory, reproducibleImages } from "../../hack/pictures/command";
 import { documents } from "../support/documents";
 
-describe("the pictures of the documents", () => {
-  it("are what npm run pictures makes of what is committed", async () => {
+describe("the images in docs/pictures", () => {
+  it("match what npm run pictures generates from the committed sources", async () => {
     const directory = mkdtempSync(join(tmpdir(), "pictures-"));
     try {
-      // In a process of its own: Plot draws other fractions of a pixel where it finds itself in a test.
-      const args = ["local/task.js", "lab/pictures/pictures", "--dir", directory, ...Object.keys(reproducibleImages)];
+      // Use a child process: Observable Plot computes different subpixel offsets when it runs inside a test.
+      const args = ["hack/run.js", "pictures", "--dir", directory, ...Object.keys(reproducibleImages)];
       await promisify(execFile)(process.execPath, args, { cwd: programDir });
-      const made = readdirSync(directory);
-      ok(made.length >= 7);
-      for (const file of made) {
-        // Not equal(): a difference of two pictures is thousands of lines.
-        const same = readFileSync(join(directory, file)).equals(readFileSync(join(pictureDirectory, file)));
-        ok(same, `docs/pictures/${file} is another one now: npm run pictures`);
+
+      const generated = readdirSync(directory);
+      ok(generated.length >= 7);
+      for (const file of generated) {
+        // Not equal(): the diff of two images would be thousands of lines.
+        const isUpToDate = readFileSync(join(directory, file)).equals(readFileSync(join(pictureDirectory, file)));
+        ok(isUpToDate, `docs/pictures/${file} is out of date: run npm run pictures`);
       }
     } finally {
       rmSync(directory, { recursive: true });
     }
   });
 
-  it("are in a document, each of them", () => {
-    const all = [...documents, "hack/bench/results.md"].map((document) =>
+  it("are all used in a document", () => {
+    const texts = [...documents, "hack/bench/results.md"].map((document) =>
       readFileSync(join(programDir, document), "utf8"),
     );
-    const shown = (file: string) => all.some((text) => text.includes(`pictures/${file})`)) || file.includes(".zh-CN.");
+    const isUsed = (file: string) =>
+      texts.some((text) => text.includes(`pictures/${file})`)) || file.includes(".zh-CN.");
+
     deepEqual(
-      readdirSync(pictureDirectory).filter((file) => !shown(file)),
+      readdirSync(pictureDirectory).filter((file) => !isUsed(file)),
       [],
     );
   });
 
-  it("can be read on a light page and on a dark one: each has a ground of its own, in both schemes", () => {
+  it("have their own background in both the light and the dark color scheme", () => {
     for (const file of readdirSync(pictureDirectory).filter((name) => name.endsWith(".svg"))) {
       const picture = readFileSync(join(pictureDirectory, file), "utf8");
       ok(picture.includes("@media(prefers-color-scheme:dark)"), file);

@@ -3,21 +3,21 @@ import { toPolicyResource } from "../../cli/commands/preview/preview";
 import { environments, FixtureRun, runFixture } from "../../cli/mocks/fixtures";
 import { getPath, isRecord, ResourceView, unknown } from "../../policy/resources";
 import { findViolations, readStackSettings } from "../../policy/rules";
-import { committedRun } from "../support/committed-run";
-import { edit, plain } from "../support/program/edit";
+import { runCommittedStack } from "../support/committed-run";
+import { disableFeatures, editConfigBlock } from "../support/program/edit";
 
 type Config = Record<string, string>;
 type Block = Record<string, unknown>;
 
-const objections = ({ resources, config }: FixtureRun) =>
+const listViolations = ({ resources, config }: FixtureRun) =>
   findViolations(
     resources.map(toPolicyResource),
     readStackSettings((key) => config[`consul:${key}`]),
   );
 
 const set = (key: string, value: unknown) => (config: Config) => void (config[`consul:${key}`] = JSON.stringify(value));
-const change = (block: string, values: Block) => (config: Config) =>
-  edit(config, block, (all) => void Object.assign(all, values));
+const mergeInto = (block: string, values: Block) => (config: Config) =>
+  editConfigBlock(config, block, (current) => void Object.assign(current, values));
 
 const orders = {
   name: "orders",
@@ -26,14 +26,14 @@ const orders = {
   kv: { write: ["state/orders/"] },
 };
 
-/** What can be switched on beside any servers. */
-const everywhere: Readonly<Record<string, (config: Config) => void>> = {
-  "applications that were all taken off the list": set("apps", []),
-  "another namespace, that is there": change("cluster", { namespace: "mesh", createNamespace: false }),
+/** Features that work in every stack, including an agents-only one. */
+const commonFeatures: Readonly<Record<string, (config: Config) => void>> = {
+  "an empty application list": set("apps", []),
+  "an existing custom namespace": mergeInto("cluster", { namespace: "mesh", createNamespace: false }),
   "monitoring without scraping": set("monitoring", { scrape: false }),
-  "DNS by hand": set("dns", { coredns: "snippet" }),
-  "DNS by up": set("dns", { coredns: "patch", clusterIp: "172.21.10.53" }),
-  "agents with another pace, image, directory and more": change("agents", {
+  "DNS in snippet mode": set("dns", { coredns: "snippet" }),
+  "DNS in patch mode": set("dns", { coredns: "patch", clusterIp: "172.21.10.53" }),
+  "a custom agent update pace, image, data path and other options": mergeInto("agents", {
     updatePace: { maxUnavailable: "10%", minReadySeconds: 30 },
     image: "registry.example.com/consul:1.22.6",
     hostDataPath: "/srv/consul",
@@ -48,16 +48,16 @@ const everywhere: Readonly<Record<string, (config: Config) => void>> = {
   applications: set("apps", [orders]),
 };
 
-/** What can be switched on beside servers of this stack. */
-const withServers: typeof everywhere = {
-  "another log level, timing and retention": (config) => {
+/** Features that require the stack to manage the servers. */
+const serverFeatures: typeof commonFeatures = {
+  "a custom log level, Raft multiplier and telemetry retention": (config) => {
     Object.assign(config, {
       "consul:logLevel": "debug",
       "consul:raftMultiplier": "5",
       "consul:telemetryRetention": "600s",
     });
   },
-  "a second generation of everything": (config) => {
+  "a rotation of every credential": (config) => {
     set("gossip", { generation: 2 })(config);
     set("certificates", { caGeneration: 2, caAlsoTrusted: [1] })(config);
     set("tokens", { agentGeneration: 2 })(config);
@@ -65,24 +65,28 @@ const withServers: typeof everywhere = {
   },
 };
 
-const onMachines: typeof everywhere = {
-  "the page of the servers": change("servers", { ui: true }),
-  "metadata without tokens": change("servers", { metadataTokens: "optional" }),
-  "machines with a role, a key and tags": change("servers", { roleName: "ours", keyName: "ops", tags: { team: "x" } }),
-  "larger disks with a key of one's own": change("servers", {
+const ecsFeatures: typeof commonFeatures = {
+  "the UI": mergeInto("servers", { ui: true }),
+  "optional metadata tokens": mergeInto("servers", { metadataTokens: "optional" }),
+  "instances with a RAM role, a key pair and tags": mergeInto("servers", {
+    roleName: "ours",
+    keyName: "ops",
+    tags: { team: "x" },
+  }),
+  "larger disks with a custom KMS key": mergeInto("servers", {
     systemDisk: { category: "cloud_auto", size: 60 },
     dataDisk: { category: "cloud_essd", size: 500, performanceLevel: "PL2", kmsKeyId: "0123abcd" },
   }),
-  "the nodes' security group": change("servers", { nodeSecurityGroupId: "sg-bp1example000000001n" }),
+  "the nodes' security group": mergeInto("servers", { nodeSecurityGroupId: "sg-bp1example000000001n" }),
   "a mirror with a checksum": (config) => {
     Object.assign(config, {
       "consul:downloadMirror": "http://10.0.0.1/consul",
       "consul:downloadSha256": "0".repeat(64),
     });
   },
-  "servers that are updated unasked": set("gate", { skip: ["consul-1"], waitMinutes: 30 }),
-  "a hand-made cluster that is moved here": set("migration", { servers: ["10.16.1.1", "10.16.1.2", "10.16.1.3"] }),
-  "snapshots on the disks": set("backups", { everyHours: 1 }),
+  "a server that skips the quorum gate": set("gate", { skip: ["consul-1"], waitMinutes: 30 }),
+  "a migration from legacy servers": set("migration", { servers: ["10.16.1.1", "10.16.1.2", "10.16.1.3"] }),
+  "snapshots on the data disks": set("backups", { everyHours: 1 }),
   "snapshots in a bucket": set("backups", { bucket: "example-consul", prefix: "a/b/" }),
 };
 
@@ -91,11 +95,11 @@ const rrsa = {
   issuerUrl: "https://oidc-ack-cn-hangzhou.oss-cn-hangzhou.aliyuncs.com/c1111111111111111111111111111111",
 };
 
-const inCluster: typeof everywhere = {
-  "five servers": change("servers", { count: 5 }),
-  "the page without an Ingress": change("servers", { ui: true }),
-  "servers on an NFS server": change("servers", { storage: { nfs: { server: "10.0.0.9", path: "/consul" } } }),
-  "servers on chosen nodes": change("servers", {
+const kubernetesFeatures: typeof commonFeatures = {
+  "five servers": mergeInto("servers", { count: 5 }),
+  "the UI without an Ingress": mergeInto("servers", { ui: true }),
+  "servers with NFS storage": mergeInto("servers", { storage: { nfs: { server: "10.0.0.9", path: "/consul" } } }),
+  "servers on selected nodes": mergeInto("servers", {
     nodeSelector: { pool: "consul" },
     tolerations: [{ key: "consul", operator: "Exists" }],
     image: "registry.example.com/consul:1.22.6",
@@ -104,83 +108,95 @@ const inCluster: typeof everywhere = {
   "snapshots with copies in a bucket": set("backups", { bucket: "example-consul", rrsa }),
 };
 
-/** The stacks that have something to switch on, each with what can be. */
+/** The features that each stack supports. */
 const features = {
-  prod: { ...everywhere, ...withServers, ...onMachines },
-  "prod-agents": everywhere,
-  dev: { ...everywhere, ...withServers, ...inCluster },
+  prod: { ...commonFeatures, ...serverFeatures, ...ecsFeatures },
+  "prod-agents": commonFeatures,
+  dev: { ...commonFeatures, ...serverFeatures, ...kubernetesFeatures },
 } as const;
 
 describe("the policy pack and the program's features", () => {
   for (const [stack, table] of Object.entries(features)) {
-    for (const [feature, switchOn] of Object.entries(table)) {
-      it(`has nothing against ${feature}, alone on ${stack}`, async () => {
+    for (const [feature, enable] of Object.entries(table)) {
+      it(`allows ${feature} as the only feature in ${stack}`, async () => {
         const run = await runFixture(stack, (config) => {
-          plain(config);
+          disableFeatures(config);
           const before = JSON.stringify(config);
-          switchOn(config);
-          ok(JSON.stringify(config) !== before, "the setting is another one");
+          enable(config);
+          ok(JSON.stringify(config) !== before, "the feature must change the configuration");
         });
-        deepEqual(objections(run), []);
+
+        deepEqual(listViolations(run), []);
       });
     }
 
-    it(`has nothing against all of them together on ${stack}`, async () => {
+    it(`allows all features together in ${stack}`, async () => {
       const run = await runFixture(stack, (config) => {
-        for (const switchOn of Object.values(table)) switchOn(config);
+        for (const enable of Object.values(table)) enable(config);
       });
-      deepEqual(objections(run), []);
+
+      deepEqual(listViolations(run), []);
     });
   }
 
-  it("have the Job that makes tokens on the nodes' network beside machines alone", async () => {
-    const network = async (stack: string) => {
+  it("runs the ACL Job on the host network only if the servers are on ECS", async () => {
+    const usesHostNetwork = async (stack: string) => {
       const { resources } = await runFixture(stack, set("apps", [orders]));
       const jobs = resources.filter(({ name }) => name === "consul-access-job");
       equal(jobs.length, 1);
       return getPath(jobs[0]?.inputs, "spec", "template", "spec", "hostNetwork");
     };
-    deepEqual([await network("prod"), await network("prod-agents"), await network("dev")], [true, true, undefined]);
+
+    deepEqual(
+      [await usesHostNetwork("prod"), await usesHostNetwork("prod-agents"), await usesHostNetwork("dev")],
+      [true, true, undefined],
+    );
   });
 });
 
-/** Every path of a value, the outermost first. */
-function paths(value: unknown, here: (string | number)[] = []): (string | number)[][] {
+/** Lists the path of every nested value, parents first. */
+function listPaths(value: unknown, prefix: (string | number)[] = []): (string | number)[][] {
   const entries = Array.isArray(value) ? [...value.entries()] : isRecord(value) ? Object.entries(value) : [];
-  return [...(here.length > 0 ? [here] : []), ...entries.flatMap(([key, entry]) => paths(entry, [...here, key]))];
+  return [
+    ...(prefix.length > 0 ? [prefix] : []),
+    ...entries.flatMap(([key, entry]) => listPaths(entry, [...prefix, key])),
+  ];
 }
 
-/** A copy of a value with `unknown` at a path. */
-function hidden(value: unknown, [key, ...rest]: (string | number)[]): unknown {
+/** Returns a copy of a value with `unknown` at the given path. */
+function markUnknown(value: unknown, [key, ...rest]: (string | number)[]): unknown {
   if (key === undefined) return unknown;
-  if (Array.isArray(value)) return value.map((entry: unknown, i) => (i === key ? hidden(entry, rest) : entry));
-  return { ...(value as Block), [key]: hidden((value as Block)[key], rest) };
+  if (Array.isArray(value)) return value.map((entry: unknown, i) => (i === key ? markUnknown(entry, rest) : entry));
+  return { ...(value as Block), [key]: markUnknown((value as Block)[key], rest) };
+}
+
+function markAllUnknown(props: ResourceView["props"]) {
+  return Object.fromEntries(Object.keys(props).map((key) => [key, unknown]));
 }
 
 describe("the policy pack in a preview", () => {
   for (const stack of environments) {
-    it(`has nothing against ${stack} whatever of a resource is not known yet`, async () => {
-      const { resources, config } = await committedRun(stack);
+    it(`allows ${stack} regardless of which inputs are unknown`, async () => {
+      const { resources, config } = await runCommittedStack(stack);
       const settings = readStackSettings((key) => config[`consul:${key}`]);
-      const all = resources.map(toPolicyResource);
-      let tried = 0;
-      for (const one of all) {
-        for (const path of paths(one.props)) {
-          tried += 1;
-          const props = hidden(one.props, path) as ResourceView["props"];
+      const views = resources.map(toPolicyResource);
+
+      let pathCount = 0;
+      for (const view of views) {
+        for (const path of listPaths(view.props)) {
+          pathCount += 1;
+          const props = markUnknown(view.props, path) as ResourceView["props"];
           deepEqual(
-            findViolations([{ ...one, props }], settings).filter(({ urn }) => urn),
+            findViolations([{ ...view, props }], settings).filter(({ urn }) => urn),
             [],
-            `${one.name} ${path.join(".")}`,
+            `${view.name} ${path.join(".")}`,
           );
         }
       }
-      ok(tried > 100, String(tried));
-      const nothing = all.map((one) => ({ ...one, props: hiddenAll(one.props) }));
-      deepEqual(findViolations(nothing, settings), []);
+      ok(pathCount > 100, String(pathCount));
+
+      const allUnknown = views.map((view) => ({ ...view, props: markAllUnknown(view.props) }));
+      deepEqual(findViolations(allUnknown, settings), []);
     });
   }
-
-  const hiddenAll = (props: ResourceView["props"]) =>
-    Object.fromEntries(Object.keys(props).map((key) => [key, unknown]));
 });

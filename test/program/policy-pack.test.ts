@@ -19,22 +19,26 @@ import { runFixture } from "../../cli/mocks/fixtures";
 import { RegisteredResource } from "../../cli/mocks/resource-recorder";
 import { programDir } from "../../cli/project/paths";
 
-/** The engine's marks for a secret, and for a value that a preview cannot know. */
-const secret = (value: unknown) => ({ "4dabf18193072939515e22adb298388d": "1b47061264138c4ac30d75fd1eb44270", value });
-const unknownText = "04da6b54-80e4-46f7-96ec-b56ff0331ba9";
+/** The engine's wire format for a secret, and its sentinel for a value that is unknown during a preview. */
+const wrapSecret = (value: unknown) => ({
+  "4dabf18193072939515e22adb298388d": "1b47061264138c4ac30d75fd1eb44270",
+  value,
+});
+const unknownValue = "04da6b54-80e4-46f7-96ec-b56ff0331ba9";
 
-/** The policy pack in a process of its own, started as Pulumi's CLI starts it. This test plays the engine. */
+// Starts the policy pack as the Pulumi CLI does. The test acts as the engine.
 describe("the policy pack in its own process", () => {
-  let pack: Awaited<ReturnType<typeof start>>;
+  let pack: Awaited<ReturnType<typeof startPack>>;
   let resources: readonly RegisteredResource[];
 
-  /** Starts the pack in a stack that has these settings. */
-  async function start(config: Readonly<Record<string, string>>) {
+  /** Starts the pack for a stack with this configuration. */
+  async function startPack(config: Readonly<Record<string, string>>) {
     const runner = require.resolve("@pulumi/pulumi/cmd/run-policy-pack");
     const names = { PULUMI_NODEJS_PROJECT: "consul", PULUMI_NODEJS_STACK: "prod" };
     const env = { ...process.env, PULUMI_CONFIG: JSON.stringify(config), ...names };
     const child = spawn(process.execPath, [runner, "127.0.0.1:1", "."], { cwd: join(programDir, "policy"), env });
     child.stderr.pipe(process.stderr);
+
     const [port] = (await once(createInterface(child.stdout), "line")) as [string];
     const client = new AnalyzerClient(`127.0.0.1:${port}`, credentials.createInsecure());
     const stop = () => {
@@ -46,12 +50,12 @@ describe("the policy pack in its own process", () => {
 
   before(async () => {
     resources = (await runFixture("prod")).resources;
-    pack = await start({});
+    pack = await startPack({});
   });
 
   after(() => pack.stop());
 
-  /** The pack's objections to one resource, before the resource is touched. */
+  /** Returns the violations that the pack reports before one resource is created or updated. */
   function analyze(
     resource: RegisteredResource,
     urn = resource.urn,
@@ -61,117 +65,126 @@ describe("the policy pack in its own process", () => {
     request.setType(resource.type);
     request.setName(resource.name);
     request.setUrn(urn);
-    request.setProperties(Struct.fromJavaScript(wrapped(resource) as Parameters<typeof Struct.fromJavaScript>[0]));
-    request.setOptions(optionsOf(resource));
-    return said((done) => client.analyze(request, done));
+    request.setProperties(
+      Struct.fromJavaScript(wrapSecretInputs(resource) as Parameters<typeof Struct.fromJavaScript>[0]),
+    );
+    request.setOptions(toAnalyzerOptions(resource));
+    return requestDiagnostics((done) => client.analyze(request, done));
   }
 
-  function analyzeStack(all: readonly RegisteredResource[]): Promise<AnalyzeDiagnostic.AsObject[]> {
+  function analyzeStack(stackResources: readonly RegisteredResource[]): Promise<AnalyzeDiagnostic.AsObject[]> {
     const request = new AnalyzeStackRequest();
-    for (const resource of all) {
+    for (const resource of stackResources) {
       const entry = new AnalyzerResource();
       entry.setType(resource.type);
       entry.setName(resource.name);
       entry.setUrn(resource.urn);
-      entry.setProperties(Struct.fromJavaScript(wrapped(resource) as Parameters<typeof Struct.fromJavaScript>[0]));
-      entry.setOptions(optionsOf(resource));
+      entry.setProperties(
+        Struct.fromJavaScript(wrapSecretInputs(resource) as Parameters<typeof Struct.fromJavaScript>[0]),
+      );
+      entry.setOptions(toAnalyzerOptions(resource));
       request.addResources(entry);
     }
-    return said((done) => pack.client.analyzeStack(request, done));
+    return requestDiagnostics((done) => pack.client.analyzeStack(request, done));
   }
 
-  const find = (type: string) => {
+  const cloneResource = (type: string) => {
     const found = resources.find((resource) => resource.type.endsWith(`:${type}`));
     ok(found);
     return structuredClone(found);
   };
 
-  it("has nothing against the program's own resources", async () => {
+  it("allows the program's own resources", async () => {
     for (const resource of resources) deepEqual(await analyze(resource), [], resource.urn);
     deepEqual(await analyzeStack(resources), []);
   });
 
-  it("stops a resource that breaks a rule, before it is touched", async () => {
-    const rule = find("SecurityGroupRule");
+  it("blocks a resource that violates a rule before it is deployed", async () => {
+    const rule = cloneResource("SecurityGroupRule");
     rule.inputs.cidrIp = "0.0.0.0/0";
+
     const [diagnostic, ...rest] = await analyze(rule);
     equal(rest.length, 0);
     equal(diagnostic?.policyname, "no-world-open-rule");
     equal(diagnostic.enforcementlevel, EnforcementLevel.MANDATORY);
-    ok(diagnostic.message.includes("lets in 0.0.0.0/0"), diagnostic.message);
+    ok(diagnostic.message.includes("allows ingress from 0.0.0.0/0"), diagnostic.message);
   });
 
-  it("stops a stack that has lost a server", async () => {
-    const lost = resources.filter(({ name }) => name !== "consul-consul-2");
+  it("blocks a stack that is missing a server", async () => {
+    const remaining = resources.filter(({ name }) => name !== "consul-consul-2");
     deepEqual(
-      (await analyzeStack(lost)).map(({ policyname }) => policyname),
+      (await analyzeStack(remaining)).map(({ policyname }) => policyname),
       ["odd-number-of-servers"],
     );
   });
 
-  it("knows prod by the stack's name where no setting says it", async () => {
-    const disk = find("EcsDisk");
+  it("detects prod from the stack name if consul:environment is not set", async () => {
+    const disk = cloneResource("EcsDisk");
     Object.assign(disk.options, { protect: false });
-    const names = async (stack: string) =>
+    const listViolatedPolicies = async (stack: string) =>
       (await analyze(disk, disk.urn.replace("urn:pulumi:prod::", `urn:pulumi:${stack}::`))).map((d) => d.policyname);
-    deepEqual(await names("prod"), ["protected-in-prod"]);
-    deepEqual(await names("prod-agents"), ["protected-in-prod"]);
-    deepEqual(await names("dev"), []);
+
+    deepEqual(await listViolatedPolicies("prod"), ["protected-in-prod"]);
+    deepEqual(await listViolatedPolicies("prod-agents"), ["protected-in-prod"]);
+    deepEqual(await listViolatedPolicies("dev"), []);
   });
 
-  it("says nothing of what a preview cannot know, of a resource or of the stack, and holds for all that is known", async () => {
-    const config = find("ConfigMap");
-    config.inputs.data = unknownText;
+  it("ignores unknown values in resource and stack policies, and still checks known ones", async () => {
+    const config = cloneResource("ConfigMap");
+    config.inputs.data = unknownValue;
     deepEqual(await analyze(config), []);
+
     config.inputs.binaryData = { key: Buffer.from("-----BEGIN PRIVATE KEY-----").toString("base64") };
     deepEqual(
       (await analyze(config)).map(({ policyname, enforcementlevel }) => [policyname, enforcementlevel]),
       [["no-plain-secrets", EnforcementLevel.MANDATORY]],
     );
-    const hidden = resources.map((one) => ({
-      ...one,
-      inputs: Object.fromEntries(Object.keys(one.inputs).map((key) => [key, unknownText])),
+
+    const allUnknown = resources.map((resource) => ({
+      ...resource,
+      inputs: Object.fromEntries(Object.keys(resource.inputs).map((key) => [key, unknownValue])),
     }));
-    deepEqual(await analyzeStack(hidden), []);
-    for (const one of hidden) deepEqual(await analyze(one), [], one.urn);
+    deepEqual(await analyzeStack(allUnknown), []);
+    for (const resource of allUnknown) deepEqual(await analyze(resource), [], resource.urn);
   });
 
-  it("knows the stack's settings from the engine", async () => {
-    const machine = find("Instance");
-    machine.inputs.httpTokens = "optional";
+  it("reads the stack configuration from the engine", async () => {
+    const instance = cloneResource("Instance");
+    instance.inputs.httpTokens = "optional";
     deepEqual(
-      (await analyze(machine)).map(({ policyname }) => policyname),
+      (await analyze(instance)).map(({ policyname }) => policyname),
       ["metadata-tokens"],
     );
+
     const servers = JSON.stringify({ metadataTokens: "optional" });
-    const other = await start({ "consul:environment": "prod", "consul:servers": servers });
+    const configuredPack = await startPack({ "consul:environment": "prod", "consul:servers": servers });
     try {
-      deepEqual(await analyze(machine, machine.urn, other.client), []);
+      deepEqual(await analyze(instance, instance.urn, configuredPack.client), []);
     } finally {
-      other.stop();
+      configuredPack.stop();
     }
   });
 });
 
-function wrapped({ inputs, secretInputs }: RegisteredResource): Record<string, unknown> {
+function wrapSecretInputs({ inputs, secretInputs }: RegisteredResource): Record<string, unknown> {
   return Object.fromEntries(
-    Object.entries(inputs).map(([key, value]) => [key, secretInputs.includes(key) ? secret(value) : value]),
+    Object.entries(inputs).map(([key, value]) => [key, secretInputs.includes(key) ? wrapSecret(value) : value]),
   );
 }
 
-function optionsOf({ options }: RegisteredResource): AnalyzerResourceOptions {
-  const shown = new AnalyzerResourceOptions();
-  shown.setProtect(options.protect);
-  shown.setAdditionalsecretoutputsList([...options.additionalSecretOutputs]);
-  return shown;
+function toAnalyzerOptions({ options }: RegisteredResource): AnalyzerResourceOptions {
+  const analyzerOptions = new AnalyzerResourceOptions();
+  analyzerOptions.setProtect(options.protect);
+  analyzerOptions.setAdditionalsecretoutputsList([...options.additionalSecretOutputs]);
+  return analyzerOptions;
 }
 
-function said(
-  ask: (done: (error: Error | null, response?: AnalyzeResponse) => void) => unknown,
+function requestDiagnostics(
+  send: (done: (error: Error | null, response?: AnalyzeResponse) => void) => unknown,
 ): Promise<AnalyzeDiagnostic.AsObject[]> {
   return new Promise((resolve, reject) => {
-    ask((error, response) => {
-      if (error || !response) reject(error ?? new Error("no answer"));
+    send((error, response) => {
+      if (error || !response) reject(error ?? new Error("no response"));
       else resolve(response.getDiagnosticsList().map((diagnostic) => diagnostic.toObject()));
     });
   });

@@ -11,12 +11,12 @@ import { preview } from "../../cli/commands/preview/preview";
 import { environments } from "../../cli/mocks/fixtures";
 import { programDir } from "../../cli/project/paths";
 import { pinnedVersion } from "../../lib/consul/releases";
-import { committedRun } from "../support/committed-run";
+import { runCommittedStack } from "../support/committed-run";
 import { copyStackFiles, readProjectFile } from "../support/project-files";
 import { runCommand } from "../support/run-command";
 
-/** Runs the command and returns what it printed. */
-async function run(...args: string[]) {
+/** Runs the command and returns its exit code, stdout and stderr. */
+async function runPreview(...args: string[]) {
   let out = "";
   let error = "";
   const code = await runCommand(
@@ -45,10 +45,11 @@ describe("npm run preview", () => {
   });
 
   for (const environment of environments) {
-    it(`lists every resource of ${environment}, shows files as text and no secret`, async () => {
-      const { resources, secrets, outputs } = await committedRun(environment);
-      const { code, out } = await run(environment, "--full");
+    it(`lists every resource of ${environment}, shows files as text and masks secrets`, async () => {
+      const { resources, secrets, outputs } = await runCommittedStack(environment);
+      const { code, out } = await runPreview(environment, "--full");
       equal(code, 0);
+
       const lines = out.split("\n").map((line) => line.trim());
       for (const { name } of resources) {
         ok(
@@ -57,24 +58,25 @@ describe("npm run preview", () => {
         );
       }
       match(out, /"datacenter": "[a-z0-9-]+"/, "configuration files are text");
-      match(out, /^[a-z-]+: \d+ resources\n(No difference|Differences) to test\/expected\//);
+      match(out, /^[a-z-]+: \d+ resources\n(No differences|Differences) from test\/expected\//);
+
       const sensitive = Object.values(outputs).flatMap(({ value, secret }) => (secret ? [String(value)] : []));
       for (const secret of [...secrets, ...sensitive]) {
         for (const form of [secret, JSON.stringify(secret).slice(1, -1), Buffer.from(secret).toString("base64")]) {
-          ok(!out.includes(form), `a secret of ${environment} is in the preview`);
+          ok(!out.includes(form), `the preview of ${environment} leaks a secret`);
         }
       }
     });
   }
 
-  it("shows user data as the text that the machine will run", async () => {
-    const { out } = await run("prod", "--full");
+  it("shows user data as the script that the instance will run", async () => {
+    const { out } = await runPreview("prod", "--full");
     equal(out.match(/\| {3}#cloud-boothook$/gm)?.length, 3);
     ok(out.includes(`ExecStart=/usr/local/lib/consul/versions/${pinnedVersion}/consul agent`));
   });
 
-  it("shows the verdict, the tree, what is protected and the chain of servers, and the verdict again", async () => {
-    const { out } = await run("prod");
+  it("shows the resource tree, with protection and server order, between two copies of the summary", async () => {
+    const { out } = await runPreview("prod");
     match(out, /^consul \(consul EcsServers\)\n {2}consul-consul-1-data \(alicloud EcsDisk, protected\)$/m);
     match(
       out,
@@ -82,44 +84,49 @@ describe("npm run preview", () => {
     );
     match(out, /^ {2}consul-agent \(kubernetes DaemonSet, after the servers\)$/m);
     ok(!out.includes("cloud-boothook"));
-    const verdict = out.split("\n").slice(0, 3);
-    match(verdict[1] ?? "", /^(No difference|Differences) to test\/expected\/prod\.json/);
-    equal(verdict[2], "The policy pack has no objection.");
-    ok(out.endsWith(`\n\n${verdict.join("\n")}\n`), out.slice(-300));
+
+    const summary = out.split("\n").slice(0, 3);
+    match(summary[1] ?? "", /^(No differences|Differences) from test\/expected\/prod\.json/);
+    equal(summary[2], "No policy violations.");
+    ok(out.endsWith(`\n\n${summary.join("\n")}\n`), out.slice(-300));
     ok(!out.includes("\x1b"), "no colours without a terminal");
   });
 
-  it("has colours where it is told so, for the same text", async () => {
+  it("adds colours on request without changing the text", async () => {
     const result = await preview("local");
     const coloured = formatPreview(result, { colours: true });
-    match(coloured, /^\x1b\[32mThe policy pack has no objection\.\x1b\[39m$/m);
+    match(coloured, /^\x1b\[32mNo policy violations\.\x1b\[39m$/m);
     equal(coloured.replace(/\x1b\[\d+m/g, ""), formatPreview(result));
   });
 
-  it("ends calmly, with its own exit code, where the reader has seen enough", async () => {
+  it("exits normally if the reader closes the pipe", async () => {
     const preload = join(projectDir, "preload.js");
     writeFileSync(preload, `require(${JSON.stringify(projectModule)}).projectDir = __dirname;`);
 
-    // `true` reads nothing and is gone before there is anything to read.
+    // `true` exits without reading, before the command writes anything.
     const pipeline =
-      '{ "$0" -r ./lib/typescript-loader.js -r "$1" local/task.js local/preview prod; echo "status $?" >&2; } | true';
+      '{ "$0" -r ./lib/typescript-loader.js -r "$1" cli/bin.js preview prod; echo "status $?" >&2; } | true';
     const { stderr } = await promisify(execFile)("sh", ["-c", pipeline, process.execPath, preload], {
       cwd: programDir,
     });
     equal(stderr, "status 0\n");
   });
 
-  it("shows what is added, removed and changed against the committed resources, line by line", async () => {
-    const before = JSON.parse(readGoldenFile("prod") ?? "") as {
+  it("shows added, removed and changed resources as a line diff against the snapshot", async () => {
+    const snapshot = JSON.parse(readGoldenFile("prod") ?? "") as {
       resources: { urn: string; name: string; inputs: Record<string, unknown> }[];
     };
-    before.resources = before.resources.filter(({ name }) => name !== "consul-sg");
-    before.resources.push({ ...before.resources[0], urn: "urn:a::b::c:d:Gone::gone" } as (typeof before.resources)[0]);
-    const machine = before.resources.find(({ name }) => name === "consul-consul-1");
-    ok(machine);
-    machine.inputs.userData = (machine.inputs.userData as string[]).map((line) => line.replace('"info"', '"debug"'));
-    const text = formatPreview(await preview("prod", JSON.stringify(before)));
-    match(text, /^prod: \d+ resources\nDifferences to test\/expected\/prod\.json: 1 added, 1 removed, 1 changed\.\n/);
+    snapshot.resources = snapshot.resources.filter(({ name }) => name !== "consul-sg");
+    snapshot.resources.push({
+      ...snapshot.resources[0],
+      urn: "urn:a::b::c:d:Gone::gone",
+    } as (typeof snapshot.resources)[0]);
+    const instance = snapshot.resources.find(({ name }) => name === "consul-consul-1");
+    ok(instance);
+    instance.inputs.userData = (instance.inputs.userData as string[]).map((line) => line.replace('"info"', '"debug"'));
+
+    const text = formatPreview(await preview("prod", JSON.stringify(snapshot)));
+    match(text, /^prod: \d+ resources\nDifferences from test\/expected\/prod\.json: 1 added, 1 removed, 1 changed\.\n/);
     match(text, /^ {2}\+ consul-sg \(alicloud SecurityGroup\) added$/m);
     match(text, /^ {2}- gone \(c Gone\) removed$/m);
     match(text, /^ {2}~ consul-consul-1 \(alicloud Instance\) changed$/m);
@@ -128,90 +135,110 @@ describe("npm run preview", () => {
     equal(text.match(/^ {2}[~+-] /gm)?.length, 3);
   });
 
-  it("says so where nothing differs", async () => {
-    const now = formatGoldenFile(await committedRun("local"));
-    match(formatPreview(await preview("local", now)), /^No difference to test\/expected\/local.json\.$/m);
+  it("reports that there are no differences", async () => {
+    const snapshot = formatGoldenFile(await runCommittedStack("local"));
+    match(formatPreview(await preview("local", snapshot)), /^No differences from test\/expected\/local.json\.$/m);
   });
 
-  it("compares with nothing where nothing is committed", async () => {
-    const nothing = { ...(await preview("local")), differences: undefined };
-    match(formatPreview(nothing), /^local: \d+ resources\nNothing is committed for local to compare with\.\n/);
+  it("reports that the stack has no snapshot", async () => {
+    const result = { ...(await preview("local")), differences: undefined };
+    match(formatPreview(result), /^local: \d+ resources\nNo committed snapshot of local to compare with\.\n/);
   });
 
-  it("gives the same as JSON", async () => {
-    const { out, code } = await run("dev", "--json");
+  it("prints the result as JSON", async () => {
+    const { out, code } = await runPreview("dev", "--json");
     equal(code, 0);
     const json = JSON.parse(out) as Awaited<ReturnType<typeof preview>>;
     deepEqual([json.stack, json.differences, json.violations], ["dev", json.differences, []]);
     ok(json.resources.length > 20);
   });
 
-  it("names the rule and the resource where the policy pack refuses", async () => {
+  it("names the rule and the resource of a policy violation", async () => {
     const result = await preview("prod");
     const urn = result.resources.find(({ name }) => name === "consul-consul-1-data")?.urn;
     ok(urn);
-    const refused = formatPreview({ ...result, violations: [{ rule: "encrypted-disks", urn, message: "is plain" }] });
-    match(refused, /^ {2}encrypted-disks: consul-consul-1-data \(alicloud EcsDisk\) is plain$/m);
-    equal(refused.match(/^The policy pack refuses this, for 1 reason\.$/gm)?.length, 2);
+
+    const text = formatPreview({ ...result, violations: [{ rule: "encrypted-disks", urn, message: "is plain" }] });
+    match(text, /^ {2}encrypted-disks: consul-consul-1-data \(alicloud EcsDisk\) is plain$/m);
+    equal(text.match(/^1 policy violation\.$/gm)?.length, 2);
   });
 
   describe("of a stack with encrypted settings", () => {
     let directory: string;
-    const given = (more: string, change = (text: string) => text) => {
+
+    const previewWith = (extraConfig: string, change = (text: string) => text) => {
       const file = change(readProjectFile("Pulumi.prod.yaml"));
-      writeFileSync(join(directory, "Pulumi.mine.yaml"), `${file.trimEnd()}\n${more}`);
+      writeFileSync(join(directory, "Pulumi.mine.yaml"), `${file.trimEnd()}\n${extraConfig}`);
       return preview("mine", undefined, directory);
     };
+
     before(() => {
       directory = mkdtempSync(join(tmpdir(), "consul-preview-"));
       cpSync(join(programDir, "Pulumi.yaml"), join(directory, "Pulumi.yaml"));
     });
+
     after(() => rmSync(directory, { recursive: true }));
 
-    it("shows every resource, and names what is not known", async () => {
-      const result = await given(
+    it("shows every resource and lists the unresolved settings", async () => {
+      const result = await previewWith(
         "  alicloud:accessKey: { secure: v1:a }\n  consul:gossip: { existingKey: { secure: v1:b } }\n",
       );
-      equal(result.resources.length, (await committedRun("prod")).resources.length);
+      equal(result.resources.length, (await runCommittedStack("prod")).resources.length);
+
       const text = formatPreview(result, { full: true });
       match(
         text,
-        /^Not known here, since only Pulumi's CLI can read it: alicloud:accessKey, consul:gossip\.existingKey\.$/m,
+        /^Not resolved in this preview, because only the Pulumi CLI can read them: alicloud:accessKey, consul:gossip\.existingKey\.$/m,
       );
       match(text, /"encrypt": "\[secret\]"/);
-      ok(!text.includes(Buffer.from("encrypted ").toString("base64").slice(0, 12)), "the made-up key is shown");
+      ok(
+        !text.includes(Buffer.from("encrypted ").toString("base64").slice(0, 12)),
+        "the placeholder key is not masked",
+      );
     });
 
-    it("has a value of the right form for each encrypted one", async () => {
-      const encrypted = (text: string) =>
+    it("substitutes a valid placeholder for each encrypted value", async () => {
+      const encryptValues = (text: string) =>
         text
           .replace(/^ +vswitchCidr: .*\n/gm, "")
           .replace(/\b(address|vswitchId|vpcId|imageId|ackClusterId): [^,}\s]+/g, "$1: { secure: v1:a }");
-      const { resources } = await given("  consul:certificates: { caDays: { secure: v1:b } }\n", encrypted);
-      equal(resources.length, (await committedRun("prod")).resources.length);
+      const { resources } = await previewWith("  consul:certificates: { caDays: { secure: v1:b } }\n", encryptValues);
+      equal(resources.length, (await runCommittedStack("prod")).resources.length);
     });
 
-    it("names them where the program refuses what is left", async () => {
-      const problem =
-        /consul:migration\.tls: \["\[secret\]"\] - one of[^]*\nNot known here, [^\n]*: consul:migration\.tls\[0\]\.$/;
-      await rejects(given("  consul:migration: { tls: [{ secure: v1:b }] }\n"), problem);
+    it("lists the unresolved settings after a validation error", async () => {
+      const expectedError =
+        /consul:migration\.tls: \["\[secret\]"\] - must be one of[^]*\nNot resolved in this preview, [^\n]*: consul:migration\.tls\[0\]\.$/;
+      await rejects(previewWith("  consul:migration: { tls: [{ secure: v1:b }] }\n"), expectedError);
     });
   });
 
-  it("says what is wrong with the command in one line", async () => {
-    const wrong = await run("porduction");
-    deepEqual([wrong.code, wrong.out], [2, ""]);
-    match(wrong.error, /^preview: there is no Pulumi.porduction.yaml; stacks with a file are dev, local, prod, .*\n$/);
-    deepEqual(await run(), {
+  it("reports an unknown stack in one line", async () => {
+    const { code, out, error } = await runPreview("porduction");
+
+    deepEqual([code, out], [2, ""]);
+    match(error, /^preview: stack file Pulumi.porduction.yaml not found; available stacks: dev, local, prod, .*\n$/);
+    await rejects(preview("../prod"), /stack file Pulumi\.\.\.\/prod\.yaml not found/);
+  });
+
+  it("requires a stack if none is selected", async () => {
+    // Hide the Pulumi CLI, so that the command cannot query the developer's backend for a selected stack.
+    const { PATH } = process.env;
+    process.env.PATH = projectDir;
+    const result = await runPreview().finally(() => (process.env.PATH = PATH));
+
+    deepEqual(result, {
       code: 2,
       out: "",
-      error: "preview: one stack is needed, such as: npm run preview -- prod\n",
+      error: "preview: no stack selected. Pass --stack NAME, or run `pulumi stack select NAME`\n",
     });
-    match(
-      (await run("prod", "--briefly")).error,
-      /^preview: there is no option --briefly \(npm run preview -- --help\)$/m,
-    );
-    match((await run("--help")).out, /^npm run preview -- STACK/);
-    await rejects(preview("../prod"), /there is no Pulumi/);
+  });
+
+  it("rejects an unknown option and points to --help", async () => {
+    const { code, error } = await runPreview("prod", "--briefly");
+
+    equal(code, 2);
+    match(error, /^preview: unknown option '--briefly'\nRun `.*preview .*--help` for usage\.\n$/);
+    match((await runPreview("--help")).out, /^Usage: consul-alicloud preview \[options\] \[stack\]/);
   });
 });

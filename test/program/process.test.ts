@@ -1,9 +1,13 @@
 import { equal, match, ok } from "assert/strict";
-import { mkdirSync, mkdtempSync, rmSync } from "fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
+import { tmpdir } from "os";
+import { join } from "path";
 import { runInNewContext } from "vm";
+import { parseDocument } from "yaml";
 import { FixtureProviders, prodOutputs, runFixture } from "../../cli/mocks/fixtures";
 import { MockProviders } from "../../cli/mocks/run-program";
 import { unwrapSecrets } from "../../cli/mocks/secret-values";
+import { programDir } from "../../cli/project/paths";
 import { stackConfig } from "../../cli/project/stack-file";
 import { createBaselineProgram } from "../../hack/bench/program";
 import { runProcess } from "../../hack/bench/program-process";
@@ -11,9 +15,10 @@ import { runProcess } from "../../hack/bench/program-process";
 describe("the program in its own process, as the Pulumi CLI starts it", function () {
   this.timeout(300_000);
 
-  it("loads by the options of Pulumi.yaml and registers the same resources", async () => {
+  it("loads with the runtime options in Pulumi.yaml and registers the same resources as in-process", async () => {
     const run = await runProcess("prod", new FixtureProviders(prodOutputs));
     equal(run.exitCode, 0, run.log + run.output);
+
     const inProcess = await runFixture("prod");
     const types = run.types.filter((type) => type !== "pulumi:pulumi:Stack").sort();
     equal(
@@ -25,13 +30,37 @@ describe("the program in its own process, as the Pulumi CLI starts it", function
     );
   });
 
-  it("is the same program in the way of loading that npm run bench compares it with", async () => {
+  it("still loads TypeScript with the nodeargs of earlier releases", async () => {
+    const project = parseDocument(readFileSync(join(programDir, "Pulumi.yaml"), "utf8"));
+    project.setIn(["runtime", "options", "nodeargs"], "--require ./local/typescript.js --require ./local/pulumi.js");
+
+    const directory = mkdtempSync(join(tmpdir(), "consul-nodeargs-"));
+    try {
+      writeFileSync(join(directory, "Pulumi.yaml"), project.toString());
+      for (const name of ["index.ts", "local", "node_modules"]) {
+        symlinkSync(join(programDir, name), join(directory, name));
+      }
+
+      const run = await runProcess("local", new FixtureProviders(prodOutputs), { directory });
+
+      equal(run.exitCode, 0, run.log + run.output);
+      ok(run.types.includes("tls:index/privateKey:PrivateKey"), run.types.join());
+    } finally {
+      rmSync(directory, { recursive: true });
+    }
+  });
+
+  it("registers the same resources with Pulumi's default loader, the baseline of npm run bench", async () => {
     const directory = createBaselineProgram();
     try {
-      const usual = await runProcess("dev", new FixtureProviders(prodOutputs), { directory, useDefaultLoader: true });
-      equal(usual.exitCode, 0, usual.log + usual.output);
-      const ours = await runProcess("dev", new FixtureProviders(prodOutputs));
-      equal([...usual.types].sort().join("\n"), [...ours.types].sort().join("\n"));
+      const baseline = await runProcess("dev", new FixtureProviders(prodOutputs), {
+        directory,
+        useDefaultLoader: true,
+      });
+      equal(baseline.exitCode, 0, baseline.log + baseline.output);
+
+      const run = await runProcess("dev", new FixtureProviders(prodOutputs));
+      equal([...baseline.types].sort().join("\n"), [...run.types].sort().join("\n"));
     } finally {
       rmSync(directory, { recursive: true, force: true });
     }
@@ -85,22 +114,24 @@ describe("the program in its own process, as the Pulumi CLI starts it", function
     match(run.log, /simulated permission error/);
   });
 
-  it("needs no default provider where the stack forbids them", async () => {
+  it("uses no default provider if the stack disables them", async () => {
     const config = { ...stackConfig("prod"), "pulumi:disable-default-providers": '["*"]' };
     const run = await runProcess("prod", new FixtureProviders(prodOutputs), { config });
+
     equal(run.exitCode, 0, run.log + run.output);
     equal(run.defaultProviderTypes.filter((type) => !type.startsWith("pulumi:")).join("\n"), "");
     ok(run.types.includes("pulumi:providers:alicloud"));
   });
 
-  it("ends with every mistake and creates nothing when a setting is wrong", async () => {
+  it("reports every invalid setting and creates nothing", async () => {
     const config = { ...stackConfig("prod"), "consul:version": "latest", "consul:serversStak": "a/b/c" };
     const run = await runProcess("prod", new FixtureProviders(prodOutputs), { config });
+
     ok(run.exitCode !== 0);
-    match(run.log, /2 wrong settings; nothing was created/);
+    match(run.log, /2 invalid settings; nothing was created/);
     match(run.log, /consul:version: "latest"/);
-    match(run.log, /consul:serversStak: "a\/b\/c" - no such setting/);
+    match(run.log, /consul:serversStak: "a\/b\/c" - unknown setting/);
     equal(run.types.filter((type) => type !== "pulumi:pulumi:Stack").length, 0);
-    ok(!run.log.includes("    at "), "a wrong setting is no reason for a stack trace");
+    ok(!run.log.includes("    at "), "a validation error must not print a stack trace");
   });
 });

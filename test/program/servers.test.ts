@@ -9,12 +9,12 @@ import { anonymousAccessor } from "../../lib/consul/acl";
 import { renderInstanceCommand } from "../../lib/consul/commands";
 import { pinnedVersion } from "../../lib/consul/releases";
 import { digest } from "../../lib/consul/secrets";
-import { edit } from "../support/program/edit";
+import { editConfigBlock } from "../support/program/edit";
 
-const ofType = (resources: readonly RegisteredResource[], type: string) =>
+const filterByType = (resources: readonly RegisteredResource[], type: string) =>
   resources.filter((resource) => resource.type.endsWith(type));
 
-/** Healthy machines of the prod stack. A test may say that some do not run. */
+/** The instances of the prod stack. They are healthy unless a test passes another status. */
 class ProdCloud extends FakeCloud {
   constructor(private readonly status = "Running") {
     super({ names: ["consul-1", "consul-2", "consul-3"], version: pinnedVersion });
@@ -22,7 +22,7 @@ class ProdCloud extends FakeCloud {
 
   override async machines(vpcId?: string, tag?: { key: string; value: string }) {
     deepEqual([vpcId, tag], ["vpc-bp1example0000000000", { key: "consul-datacenter", value: "aly-consul" }]);
-    return (await super.machines()).map((machine) => ({ ...machine, status: this.status }));
+    return (await super.machines()).map((instance) => ({ ...instance, status: this.status }));
   }
 }
 
@@ -35,84 +35,85 @@ class ProvidersWithCloud extends FixtureProviders {
   }
 }
 
-describe("servers of the whole program", () => {
-  it("asks at the end whether every server is well, and takes agents along only then", async () => {
+describe("servers in the whole program", () => {
+  it("are checked for health at the end of an update, before any agent is updated", async () => {
     const cloud = new ProdCloud();
     const { resources, outputs } = await runFixture("prod", undefined, new ProvidersWithCloud(cloud));
-    // stale-credentials.sh says whether a rotation that was killed has left anything behind.
+
+    // stale-credentials.sh reports whether an interrupted rotation left old credentials behind.
     deepEqual(
       cloud.commands.map(([call]) => call?.script),
       ["instance/certificate.sh", "scripts/stale-credentials.sh", "instance/quorum.sh"],
     );
     equal(outputs.consulVersion?.value, pinnedVersion);
-    const instances = ofType(resources, ":Instance").map(({ urn }) => urn);
-    for (const urn of instances) ok(ofType(resources, ":DaemonSet")[0]?.options.dependsOn.includes(urn), urn);
+
+    const instances = filterByType(resources, ":Instance").map(({ urn }) => urn);
+    for (const urn of instances) ok(filterByType(resources, ":DaemonSet")[0]?.options.dependsOn.includes(urn), urn);
 
     const stopped = new ProvidersWithCloud(new ProdCloud("Stopped"));
     await rejects(
       runFixture("prod", undefined, stopped),
-      /the servers are not all well:\n {2}consul-1 \(i-consul-1\) is Stopped/,
+      /not all servers are healthy:\n {2}consul-1 \(i-consul-1\) is Stopped/,
     );
   });
 
-  it("has a gate at each server, with a name of its own, and tags that say what it was set to", async () => {
+  it("each have their own quorum gate hook, and tags that record the desired state", async () => {
     const { resources } = await runFixture("prod");
-    for (const { inputs, options } of ofType(resources, ":Instance")) {
+    for (const { inputs, options } of filterByType(resources, ":Instance")) {
       deepEqual(options.hooks, { BeforeUpdate: [`consul-${String(inputs.instanceName)}-quorum-gate`] });
       const tags = inputs.tags as Record<string, string>;
       deepEqual([tags["consul-version"], tags["consul-gossip"], tags["consul-ca"]], [pinnedVersion, "1", "1"]);
     }
+
     const { resources: changed } = await runFixture("prod", (config) => {
-      edit(config, "gossip", (gossip) => Object.assign(gossip, { generation: 3, alsoAccepted: [2] }));
-      edit(config, "certificates", (certificates) =>
+      editConfigBlock(config, "gossip", (gossip) => Object.assign(gossip, { generation: 3, alsoAccepted: [2] }));
+      editConfigBlock(config, "certificates", (certificates) =>
         Object.assign(certificates, { caGeneration: 2, caAlsoTrusted: [1] }),
       );
     });
-    for (const { inputs } of ofType(changed, ":Instance")) {
+    for (const { inputs } of filterByType(changed, ":Instance")) {
       const tags = inputs.tags as Record<string, string>;
       deepEqual([tags["consul-gossip"], tags["consul-ca"]], ["3+2", "2+1"]);
     }
   });
 
-  it("makes nothing that the cloud refuses out of the longest names and the most tags that the settings take", async () => {
-    const long = (start: string, length: number) => start.padEnd(length, "x");
-    for (const own of [{}, { roleName: long("role", 64) }]) {
+  it("stay within Alibaba Cloud's limits with the longest names and the most tags that validation allows", async () => {
+    const pad = (prefix: string, length: number) => prefix.padEnd(length, "x");
+    for (const overrides of [{}, { roleName: pad("role", 64) }]) {
       const { resources } = await runFixture("prod", (config) => {
-        config["consul:datacenter"] = long("dc", "roleName" in own ? 63 : 49);
-        edit(config, "backups", (backups) => (backups.bucket = long("bucket", 63)));
-        edit(config, "servers", (servers) => {
-          const tags = Array.from({ length: 12 }, (_, i) => [long(`t${i}-`, 64), long("v", 128)]);
-          Object.assign(servers, { tags: Object.fromEntries(tags) as object, ...own });
-          for (const [i, node] of (servers.nodes as { name: string }[]).entries()) node.name = long(`s${i}-`, 63);
+        config["consul:datacenter"] = pad("dc", "roleName" in overrides ? 63 : 49);
+        editConfigBlock(config, "backups", (backups) => (backups.bucket = pad("bucket", 63)));
+        editConfigBlock(config, "servers", (servers) => {
+          const tags = Array.from({ length: 12 }, (_, i) => [pad(`t${i}-`, 64), pad("v", 128)]);
+          Object.assign(servers, { tags: Object.fromEntries(tags) as object, ...overrides });
+          for (const [i, node] of (servers.nodes as { name: string }[]).entries()) node.name = pad(`s${i}-`, 63);
         });
       });
-      for (const { inputs } of ofType(resources, ":Instance")) equal(Object.keys(inputs.tags as object).length, 20);
+      for (const { inputs } of filterByType(resources, ":Instance"))
+        equal(Object.keys(inputs.tags as object).length, 20);
     }
-    for (const inputs of [
-      { hostName: "a--b" },
-      { roleName: long("r", 65) },
-      { tags: { "": "x" } },
-      { diskName: "1" },
-    ]) {
-      throws(() => validateCloudInputs("this", inputs), /^Error: the cloud refuses this: \w+$/);
+
+    for (const inputs of [{ hostName: "a--b" }, { roleName: pad("r", 65) }, { tags: { "": "x" } }, { diskName: "1" }]) {
+      throws(() => validateCloudInputs("this", inputs), /^Error: Alibaba Cloud would reject this: invalid \w+$/);
     }
   });
 
-  it("takes old keys and tokens away after a rotation, without sending a secret to the cloud", async () => {
+  it("revoke old keys and tokens after a rotation, without sending a secret to the cloud API", async () => {
     const cloud = new ProdCloud();
     const providers = new ProvidersWithCloud(cloud);
     const { secrets } = await runFixture(
       "prod",
       (config) => {
-        edit(config, "tokens", (tokens) => (tokens.agentGeneration = 2));
-        edit(config, "gossip", (gossip) => Object.assign(gossip, { generation: 2, alsoAccepted: [1] }));
+        editConfigBlock(config, "tokens", (tokens) => (tokens.agentGeneration = 2));
+        editConfigBlock(config, "gossip", (gossip) => Object.assign(gossip, { generation: 2, alsoAccepted: [1] }));
       },
       providers,
     );
+
     equal(cloud.commands.length, 4);
-    const [behind = [], revoke = []] = cloud.commands.slice(2);
+    const [findOutdated = [], revoke = []] = cloud.commands.slice(2);
     match(
-      summarizeCommand(behind),
+      summarizeCommand(findOutdated),
       /^scripts\/outdated-nodes.sh [0-9a-f]{8}\[\+\][0-9a-f]{8}\[\.\][0-9a-f]{8}\[\.\][0-9a-f]{8}$/,
     );
     match(
@@ -120,119 +121,141 @@ describe("servers of the whole program", () => {
       /^scripts\/acl.sh \/etc\/consul.acl; scripts\/keyring.sh only [0-9a-f]{64},[0-9a-f]{64}$/,
     );
     deepEqual(revoke[0]?.environment, { ACL_OWNER: "consul-alicloud:agents" });
-    for (const text of cloud.commands.map(renderInstanceCommand))
+
+    for (const text of cloud.commands.map(renderInstanceCommand)) {
       for (const secret of secrets) ok(!text.includes(secret));
+    }
   });
 
-  it("trusts two authorities while one takes over from the other, and protects the one that signs", async () => {
+  it("trust both CAs during a CA rotation, and protect the one that signs", async () => {
     for (const [signer, other] of [
       [1, 2],
       [2, 1],
     ] as const) {
       const { resources, outputs } = await runFixture("prod", (config) => {
-        edit(config, "certificates", (c) => Object.assign(c, { caGeneration: signer, caAlsoTrusted: [other] }));
+        editConfigBlock(config, "certificates", (block) =>
+          Object.assign(block, { caGeneration: signer, caAlsoTrusted: [other] }),
+        );
       });
+
       const bundle = String(outputs.caCertificate?.value);
       match(bundle, /consul-trust-ca-1\n[^]*consul-trust-ca-2\n/);
-      for (const { inputs } of ofType(resources, ":LocallySignedCert")) {
+      for (const { inputs } of filterByType(resources, ":LocallySignedCert")) {
         match(String(inputs.caCertPem), new RegExp(`consul-trust-ca-${signer}\n`));
       }
+
       for (const type of [":PrivateKey", ":SelfSignedCert"]) {
-        const authorities = ofType(resources, type).filter(({ name }) => /-ca(-key)?-\d$/.test(name));
+        const caResources = filterByType(resources, type).filter(({ name }) => /-ca(-key)?-\d$/.test(name));
         deepEqual(
-          authorities.map(({ name, options }) => [name.endsWith(String(signer)), options.protect]),
+          caResources.map(({ name, options }) => [name.endsWith(String(signer)), options.protect]),
           [signer === 1, signer === 2].map((signs) => [signs, signs]),
         );
       }
-      const agents = ofType(resources, ":ConfigMap").map(
+
+      const agentBundles = filterByType(resources, ":ConfigMap").map(
         ({ inputs }) => (inputs.data as Record<string, string>)["ca.pem"],
       );
-      ok(agents.includes(bundle));
+      ok(agentBundles.includes(bundle));
     }
   });
 
-  it("marks each agent with what it was started with", async () => {
-    const trust = async (change?: (config: Record<string, string>) => void) => {
+  it("can identify each agent's credentials by fingerprints in its node metadata", async () => {
+    const getFingerprints = async (change?: (config: Record<string, string>) => void) => {
       const { resources } = await runFixture("prod", change);
-      const secret = ofType(resources, ":Secret").find(({ name }) => name === "consul-agent-secrets")?.inputs;
+      const secret = filterByType(resources, ":Secret").find(({ name }) => name === "consul-agent-secrets")?.inputs;
       const text = (secret?.data as Record<string, string>)["secrets.json"] ?? "";
       const { node_meta } = JSON.parse(Buffer.from(text, "base64").toString()) as { node_meta: { trust: string } };
       return node_meta.trust.split(".");
     };
-    const [gossip, token, ca] = await trust();
-    const next = await trust((c) => edit(c, "gossip", (g) => (g.alsoAccepted = [2])));
+
+    const [gossip, token, ca] = await getFingerprints();
+
+    const next = await getFingerprints((config) =>
+      editConfigBlock(config, "gossip", (block) => (block.alsoAccepted = [2])),
+    );
     const [key, other] = (next[0] ?? "").split("+");
     deepEqual([key, next[1], next[2]], [gossip, token, ca]);
-    const changed = await trust((c) =>
-      edit(c, "gossip", (g) => Object.assign(g, { generation: 2, alsoAccepted: [1] })),
+
+    const changed = await getFingerprints((config) =>
+      editConfigBlock(config, "gossip", (block) => Object.assign(block, { generation: 2, alsoAccepted: [1] })),
     );
     deepEqual(changed, [`${other}+${gossip}`, token, ca]);
-    const both = await trust((c) => edit(c, "certificates", (x) => (x.caAlsoTrusted = [2])));
-    deepEqual([both[0], both[1], both[2] === ca], [gossip, token, false]);
+
+    const twoCas = await getFingerprints((config) =>
+      editConfigBlock(config, "certificates", (block) => (block.caAlsoTrusted = [2])),
+    );
+    deepEqual([twoCas[0], twoCas[1], twoCas[2] === ca], [gossip, token, false]);
   });
 
-  it("makes a gossip key for each generation, and gives every node all of them, secret", async () => {
+  it("get one gossip key per generation, and share the whole keyring with the agents as a secret", async () => {
     const { resources, outputs } = await runFixture("prod", (config) => {
-      edit(config, "gossip", (gossip) => Object.assign(gossip, { generation: 2, alsoAccepted: [1] }));
+      editConfigBlock(config, "gossip", (gossip) => Object.assign(gossip, { generation: 2, alsoAccepted: [1] }));
     });
-    const made = resources.map(({ name }) => name).filter((name) => name.startsWith("consul-trust-gossip-"));
+
+    const created = resources.map(({ name }) => name).filter((name) => name.startsWith("consul-trust-gossip-"));
     const names = ["key-1", "key-2", "since-1", "since-2"].map((name) => `consul-trust-gossip-${name}`);
-    deepEqual(made.sort(), names);
+    deepEqual(created.sort(), names);
+
     const keys = outputs.gossipKeys?.value as string[];
     deepEqual([keys.length, keys[0] === keys[1], keys[0]], [2, false, outputs.gossipKey?.value]);
+
     const keyring = `${JSON.stringify(keys)}\n`;
-    const agent = ofType(resources, ":Secret").find(({ name }) => name === "consul-agent-secrets");
+    const agent = filterByType(resources, ":Secret").find(({ name }) => name === "consul-agent-secrets");
     const data = agent?.inputs.data as Record<string, string>;
     equal(Buffer.from(data["gossip.keyring"] ?? "", "base64").toString(), keyring);
     ok(agent?.secretInputs.includes("data"));
-    for (const { inputs } of ofType(resources, ":Instance")) {
+    for (const { inputs } of filterByType(resources, ":Instance")) {
       const text = Buffer.from(String(inputs.userData), "base64").toString();
       ok(text.includes(`put /etc/consul.d/gossip.keyring 0640 consul <<'END_OF_FILE'\n${keyring}`));
     }
-    for (const key of keys) ok(!JSON.stringify(ofType(resources, ":DaemonSet")).includes(key));
+    for (const key of keys) ok(!JSON.stringify(filterByType(resources, ":DaemonSet")).includes(key));
   });
 
-  it("has an existing gossip key by its digest in the tags, as generation 1 through all steps", async () => {
+  it("tag an existing gossip key by its digest, and treat it as generation 1 throughout a rotation", async () => {
     const existingKey = `${"A".repeat(43)}=`;
-    const tag = async (gossip: object) => {
+    const getTagAndKeyIndex = async (gossip: object) => {
       const { resources, outputs } = await runFixture("prod", (config) => {
-        edit(config, "gossip", (all) => Object.assign(all, gossip, { existingKey }));
+        editConfigBlock(config, "gossip", (block) => Object.assign(block, gossip, { existingKey }));
       });
-      const tags = ofType(resources, ":Instance").map(
+      const tags = filterByType(resources, ":Instance").map(
         ({ inputs }) => (inputs.tags as Record<string, string>)["consul-gossip"],
       );
       equal(new Set(tags).size, 1);
       const keys = outputs.gossipKeys?.value as string[];
       return [tags[0] ?? "", keys.indexOf(existingKey)];
     };
-    const own = `existing-${digest(existingKey).slice(0, 8)}`;
-    deepEqual(await tag({}), [own, 0]);
-    deepEqual(await tag({ alsoAccepted: [2] }), [`${own}+2`, 0]);
-    deepEqual(await tag({ generation: 2, alsoAccepted: [1] }), [`2+${own}`, 1]);
+
+    const existingTag = `existing-${digest(existingKey).slice(0, 8)}`;
+    deepEqual(await getTagAndKeyIndex({}), [existingTag, 0]);
+    deepEqual(await getTagAndKeyIndex({ alsoAccepted: [2] }), [`${existingTag}+2`, 0]);
+    deepEqual(await getTagAndKeyIndex({ generation: 2, alsoAccepted: [1] }), [`2+${existingTag}`, 1]);
   });
 
-  it("leaves requests without a token as they are during a migration, and to discovery alone after it", async () => {
-    const anonymous = async (change: (config: Record<string, string>) => void) => {
+  it("leave the anonymous token unchanged during a migration, and limit it to discovery afterwards", async () => {
+    const managesAnonymousToken = async (change: (config: Record<string, string>) => void) => {
       const { resources } = await runFixture("prod", change);
-      return ofType(resources, ":Instance").map(({ inputs }) =>
+      return filterByType(resources, ":Instance").map(({ inputs }) =>
         Buffer.from(String(inputs.userData), "base64").toString().includes(`/token.${anonymousAccessor}.json`),
       );
     };
+
     for (const migration of ['{"servers":["10.16.190.99"]}', "{}", '{"tls":"use"}']) {
       deepEqual(
-        await anonymous((config) => (config["consul:migration"] = migration)),
+        await managesAnonymousToken((config) => (config["consul:migration"] = migration)),
         [false, false, false],
         migration,
       );
     }
-    deepEqual(await anonymous(() => undefined), [true, true, true]);
+    deepEqual(await managesAnonymousToken(() => undefined), [true, true, true]);
   });
 
-  it("lets agents of another stack be older than their servers, not newer", async () => {
-    const at = (version: string) => runFixture("prod-agents", (config) => void (config["consul:version"] = version));
-    await at("1.22.3");
-    // Newer releases of Pulumi's SDK say first which inputs wait for the answer.
-    await rejects(at("2.9.0"), ({ message }: Error) =>
+  it("allow agents in another stack to run an older version, but not a newer one", async () => {
+    const runVersion = (version: string) =>
+      runFixture("prod-agents", (config) => void (config["consul:version"] = version));
+    await runVersion("1.22.3");
+
+    // Newer Pulumi SDKs prefix the message with the inputs that depend on the failed output.
+    await rejects(runVersion("2.9.0"), ({ message }: Error) =>
       message.endsWith(
         `consul:version is 2.9.0, but the servers of organization/consul/prod-servers run ${pinnedVersion}: update that stack first`,
       ),
@@ -240,75 +263,86 @@ describe("servers of the whole program", () => {
   });
 
   describe("warnings", () => {
-    const said: string[] = [];
+    const warnings: string[] = [];
     const { warn } = pulumi.log;
-    before(() => Object.assign(pulumi.log, { warn: (line: string) => Promise.resolve(void said.push(line)) }));
+
+    before(() => Object.assign(pulumi.log, { warn: (line: string) => Promise.resolve(void warnings.push(line)) }));
     after(() => Object.assign(pulumi.log, { warn }));
 
-    beforeEach(() => void said.splice(0));
+    beforeEach(() => void warnings.splice(0));
 
-    it("come for a version with a known weakness, and for no other", async () => {
-      const at = (version: string) => runFixture("prod-servers", (config) => void (config["consul:version"] = version));
-      for (const sound of ["1.22.5", pinnedVersion, "2.0.0"]) await at(sound);
-      deepEqual(said, []);
-      await at("1.22.3");
-      deepEqual(said, [
-        "consul:version 1.22.3 has CVE-2026-2808 (files of a server can be read through the Kubernetes auth method): set 1.22.5 or later",
+    it("are logged only for a version with a known vulnerability", async () => {
+      const runVersion = (version: string) =>
+        runFixture("prod-servers", (config) => void (config["consul:version"] = version));
+      for (const patched of ["1.22.5", pinnedVersion, "2.0.0"]) await runVersion(patched);
+      deepEqual(warnings, []);
+
+      await runVersion("1.22.3");
+      deepEqual(warnings, [
+        "consul:version 1.22.3 is affected by CVE-2026-2808 (files on a server can be read through the Kubernetes auth method): upgrade to 1.22.5 or later",
       ]);
     });
 
-    it("come for foreign sources in the mainland, and for a mirror that says itself which checksum is right", async () => {
-      const foreign = (stack: string, region: string) =>
+    it("are logged for the default sources in mainland China, and for a mirror without a checksum", async () => {
+      const runWithDefaultSources = (stack: string, region: string) =>
         runFixture(stack, (config) => {
           config["alicloud:region"] = region;
           // Zones are named after their region: cn-hongkong-h, ap-southeast-1h.
-          const zones = `${region}${/\d$/.test(region) ? "" : "-"}`;
+          const zonePrefix = `${region}${/\d$/.test(region) ? "" : "-"}`;
           const servers = config["consul:servers"];
-          if (servers) config["consul:servers"] = servers.replace(/"zone":"[a-z-]+-(\w)"/g, `"zone":"${zones}$1"`);
+          if (servers) config["consul:servers"] = servers.replace(/"zone":"[a-z-]+-(\w)"/g, `"zone":"${zonePrefix}$1"`);
           config["consul:downloadMirror"] = "https://releases.hashicorp.com/consul";
           config["consul:downloadSha256"] = "";
           config["consul:imageRegistry"] = "hashicorp";
         });
-      await foreign("prod", "cn-hongkong");
-      await foreign("prod", "ap-southeast-1");
+
+      await runWithDefaultSources("prod", "cn-hongkong");
+      await runWithDefaultSources("prod", "ap-southeast-1");
       await runFixture("prod");
       await runFixture("prod-agents");
-      deepEqual(said, []);
-      const taken = (): string[] => (said as string[]).splice(0).map((line) => line.split(" is ")[0] ?? "");
+      deepEqual(warnings, []);
+
+      const takeWarnedSettings = (): string[] =>
+        (warnings as string[]).splice(0).map((line) => line.split(" is ")[0] ?? "");
       const [mirror, registry] = [
         "consul:downloadMirror https://releases.hashicorp.com/consul",
         "consul:imageRegistry hashicorp",
       ];
-      await foreign("prod", "cn-beijing");
-      deepEqual(taken(), [mirror, registry]);
-      await foreign("prod-servers", "cn-beijing");
-      deepEqual(taken(), [mirror]);
-      await foreign("prod-agents", "cn-beijing");
-      deepEqual(taken(), [registry]);
+      await runWithDefaultSources("prod", "cn-beijing");
+      deepEqual(takeWarnedSettings(), [mirror, registry]);
+      await runWithDefaultSources("prod-servers", "cn-beijing");
+      deepEqual(takeWarnedSettings(), [mirror]);
+      await runWithDefaultSources("prod-agents", "cn-beijing");
+      deepEqual(takeWarnedSettings(), [registry]);
+
       await runFixture("prod-servers", (config) => void (config["consul:downloadSha256"] = ""));
       match(
-        said.splice(0).join(),
-        /says itself which checksum is right: set consul:downloadSha256 to the one that `npm run mirror`/,
+        warnings.splice(0).join(),
+        /verified only against its own SHA256SUMS\. Set consul:downloadSha256 to the checksum that `npm run mirror`/,
       );
     });
 
-    it("come for what runs out soon, and the days are an output", async () => {
+    it("are logged for credentials that expire soon, whose remaining days are also an output", async () => {
       const { outputs } = await runFixture("prod");
-      deepEqual(said, []);
+      deepEqual(warnings, []);
       ok((outputs.daysLeft?.value as { ca: number }).ca > 365);
+
       const soon = new Date(Date.now() + 10.5 * 86_400_000).toISOString();
       const providers = new (class extends FixtureProviders {
         override resource(args: Parameters<FixtureProviders["resource"]>[0]) {
-          const made = super.resource(args);
-          return args.type.endsWith("edCert") ? { ...made, state: { ...made.state, validityEndTime: soon } } : made;
+          const result = super.resource(args);
+          return args.type.endsWith("edCert")
+            ? { ...result, state: { ...result.state, validityEndTime: soon } }
+            : result;
         }
       })();
-      const { outputs: late } = await runFixture("prod", undefined, providers);
-      const { ca, serverCertificate } = late.daysLeft?.value as { ca: number; serverCertificate: number };
+
+      const { outputs: expiring } = await runFixture("prod", undefined, providers);
+      const { ca, serverCertificate } = expiring.daysLeft?.value as { ca: number; serverCertificate: number };
       deepEqual([ca, serverCertificate], [10, 10]);
-      deepEqual(said, [
-        `10 days left, the certificate authority runs out: introduce the next one (docs/change.md) (${soon})`,
-        `10 days left, a server certificate runs out: \`pulumi up\` renews it (${soon})`,
+      deepEqual(warnings, [
+        `10 days left until the CA certificate expires (${soon}). Rotate the CA (docs/change.md)`,
+        `10 days left until a server certificate expires (${soon}). Run \`pulumi up\` to renew it`,
       ]);
     });
   });

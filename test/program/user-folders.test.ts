@@ -1,6 +1,6 @@
 import { deepEqual, equal, ok } from "assert/strict";
 import { spawnSync } from "child_process";
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { dirname, join } from "path";
 import { stringify } from "yaml";
@@ -9,15 +9,28 @@ import { stackConfig } from "../../cli/project/stack-file";
 
 const folders: readonly string[] = ["contents/unused", "src/prod", "src/orders [eu] (1)"];
 
-const lintFiles: readonly string[] = [".prettierignore", ".prettierrc.json", "eslint.config.js", "hack/lint.js"];
+/** What the lint scripts load. They are symbolic links, which the linters do not follow. */
+const linkedFolders: readonly string[] = ["node_modules", "cli", "components", "lib", "settings"];
 
-/** Values that Prettier would rewrite, or that ESLint or tsc would reject. */
+const copiedFiles: readonly string[] = [
+  ".dependency-cruiser.js",
+  ".prettierignore",
+  ".prettierrc.json",
+  "Pulumi.yaml",
+  "eslint.config.js",
+  "hack/lint.js",
+  "knip.json",
+];
+
+/** Values that Prettier would rewrite, or that ESLint, tsc or dependency-cruiser would reject. */
 const values: Readonly<Record<string, string>> = {
   "limits.json": '{"limit":1.10}',
   "application.yml": "a:    'b'",
   "rule.ts": "const limit:number='none'",
   "eslint.config.js": "throw new Error('a value was executed')",
   ".hidden/rule.js": "var a==",
+  "cycle-a.js": "require('./cycle-b')",
+  "cycle-b.js": "require('./cycle-a')",
   "notes.md": "* one",
 };
 
@@ -50,16 +63,29 @@ describe("a user's contents folders", () => {
     equal(status, 0, stdout + stderr);
   }
 
-  // The real scripts and configuration, with one source file. Prettier and ESLint do not follow the symbolic links.
+  /** Copies package.json, and adapts the two checks that expect the whole source tree. */
+  function writeManifest(): void {
+    const manifest = JSON.parse(readFileSync(join(programDir, "package.json"), "utf8")) as {
+      scripts: { "check:imports": string; "check:unused": string };
+    };
+    const { scripts } = manifest;
+
+    scripts["check:imports"] = scripts["check:imports"].replace(/index\.ts .*/, "src");
+    scripts["check:unused"] += " --include files";
+    write("package.json", JSON.stringify(manifest));
+  }
+
+  // The real scripts and configuration, with one source file.
   before(() => {
     project = mkdtempSync(join(tmpdir(), "consul-user-folders-"));
 
-    for (const name of ["node_modules", "components", "consul", "lib", "local", "settings"]) {
-      if (existsSync(join(programDir, name))) symlinkSync(join(programDir, name), join(project, name));
-    }
-    for (const name of ["package.json", "Pulumi.yaml", ...lintFiles]) {
-      if (existsSync(join(programDir, name))) cpSync(join(programDir, name), join(project, name));
-    }
+    for (const name of linkedFolders) symlinkSync(join(programDir, name), join(project, name));
+    for (const name of copiedFiles) cpSync(join(programDir, name), join(project, name));
+    writeManifest();
+
+    // hack/lint.js must be a copy, because it lints the project that contains it. The rest of hack/ is linked.
+    symlinkSync(join(programDir, "hack"), join(project, "linked-hack"));
+    write("hack/user-folders.js", 'module.exports = require("../linked-hack/user-folders");');
 
     const compilerOptions = { strict: true, skipLibCheck: true, lib: ["es5"], types: [] };
     write("tsconfig.json", JSON.stringify({ compilerOptions, include: ["src"] }));
