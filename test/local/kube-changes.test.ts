@@ -2,71 +2,78 @@ import assert from "assert/strict";
 import { resolveOutput } from "../../components/resolve-output";
 import { serverStatefulSetName } from "../../lib/consul/pod/pod";
 import { testedConfig } from "../support/consul-binary";
-import { DevCluster, eventually, skipWithoutPods, Writer } from "../support/local/kube-cluster";
+import { DevCluster, eventually, skipWithoutPods, KvWriter } from "../support/local/kube-cluster";
 
-// Each test goes on from where the one before left the cluster.
+// The tests run in order and share one cluster.
 
-describe("servers in the cluster that are changed", function () {
+describe("updating servers on Kubernetes", function () {
   this.timeout(900_000);
   let dev: DevCluster;
-  let writer: Writer;
-  const secondKeys = {
+  let writer: KvWriter;
+  const rotatedSecrets = {
     "consul:gossip": JSON.stringify({ generation: 2 }),
     "consul:tokens": JSON.stringify({ agentGeneration: 2 }),
   };
-  const say = (line: string) => console.log(`      ${line}`);
+  const log = (line: string) => console.log(`      ${line}`);
 
   before(async function () {
-    this.timeout("40m"); // a first build of Consul and CoreDNS
+    this.timeout("40m"); // the first run builds Consul and CoreDNS
     await skipWithoutPods(this);
     dev = await DevCluster.create();
     await dev.start();
-    writer = await dev.writer();
+    writer = await dev.startWriter();
   });
 
   after(async () => {
-    await (dev as DevCluster | undefined)?.world.stop();
+    await (dev as DevCluster | undefined)?.runtime.stop();
   });
 
-  it("are not changed while one is missing, and hold back a stop that comes all the same", async () => {
+  it("blocks the update and delays a pod deletion while a server is missing", async () => {
     const { servers } = dev;
-    const missing = (await servers.leader()) === 2 ? 1 : 2;
+    const missing = (await servers.waitForLeader()) === 2 ? 1 : 2;
     const address = servers.get(missing).address;
     await servers.stop(missing, "kill");
-    const pod = servers.get(await servers.leader());
-    const stop = (seconds: number) =>
+    const pod = servers.get(await servers.waitForLeader());
+    const runPreStop = (seconds: number) =>
       pod.exec(["env", `BEFORE_STOP_DEADLINE=${seconds}`, "sh", "/consul/config/before-stop.sh", pod.address]);
-    await eventually("autopilot has noticed", async () => {
+    await eventually("autopilot reports the failure", async () => {
       const { output } = await pod.exec(["sh", "-c", "consul members; consul operator autopilot state"]);
       assert.match(output, / failed [^]*Failure Tolerance: +0/);
     });
+
     const since = Date.now();
-    assert.match((await stop(5)).output, /this server stops although another one is missing/);
+    assert.match(
+      (await runPreStop(5)).output,
+      /before-stop: timed out; stopping although another server is unavailable/,
+    );
     assert.ok(Date.now() - since >= 4000);
-    // Nor does `up` touch anything then, unless it is told that this is the repair.
+
+    // `pulumi up` is blocked too, unless the missing server is in gate.skip.
     await assert.rejects(
-      servers.mayRoll({ waitMinutes: 0 }),
+      servers.waitUntilSafeToRoll({ waitMinutes: 0 }),
       new RegExp(
-        `the servers are not updated after 0 minutes:\n {2}${serverStatefulSetName}-${missing} has no .*\nPut that right`,
+        "cannot update the servers, timed out after 0 minutes:\n" +
+          ` {2}${serverStatefulSetName}-${missing} has no .*\nFix this`,
       ),
     );
-    await servers.mayRoll({ skip: [`${serverStatefulSetName}-${missing}`] });
+    await servers.waitUntilSafeToRoll({ skip: [`${serverStatefulSetName}-${missing}`] });
+
     await servers.start(missing, address);
     await servers.ready([missing]);
-    assert.equal((await stop(30)).output, "", "all are there again");
+    assert.equal((await runPreStop(30)).output, "", "preStop must not wait once all servers are back");
   });
 
-  it("change the gossip key and the agents' token under load, and then the old ones are worth nothing", async () => {
+  it("rotates the gossip key and the agent token under load, and invalidates the old ones", async () => {
     const { servers, agents } = dev;
     const since = Date.now();
-    const [oldKey, oldToken] = [dev.wanted.output("gossipKey"), dev.wanted.output("agentToken")];
-    const step = (generation: number, ...alsoAccepted: number[]) =>
-      dev.want({
+    const [oldKey, oldToken] = [dev.desired.output("gossipKey"), dev.desired.output("agentToken")];
+    const configureGossip = (generation: number, ...alsoAccepted: number[]) =>
+      dev.configure({
         "consul:gossip": JSON.stringify({ generation, alsoAccepted }),
         "consul:tokens": JSON.stringify({ agentGeneration: 2 }),
       });
     const rollServers = async () => {
-      await servers.mayRoll();
+      await servers.waitUntilSafeToRoll();
       await servers.roll(() => true);
       await servers.putAcl();
     };
@@ -77,80 +84,85 @@ describe("servers in the cluster that are changed", function () {
         await eventually("the agent is ready", async () => assert.ok(await agents[i]?.isReady()));
       }
     };
-    await step(1, 2);
-    assert.equal(dev.wanted.output("gossipKey"), oldKey);
+
+    // Add the new key.
+    await configureGossip(1, 2);
+    assert.equal(dev.desired.output("gossipKey"), oldKey);
     await rollServers();
     // An agent that has not been updated yet keeps its key and its token.
-    await resolveOutput(servers.rollout().cleanUpOldSecrets("done"));
+    await resolveOutput(servers.createRollout().cleanUpOldSecrets("done"));
     assert.ok((await servers.consul(0, "keyring", "-list")).includes(oldKey));
-    await step(2, 1);
-    assert.notEqual(dev.wanted.output("gossipKey"), oldKey);
+
+    // Switching the primary key is blocked until the agents have the new key.
+    await configureGossip(2, 1);
+    assert.notEqual(dev.desired.output("gossipKey"), oldKey);
     await assert.rejects(
-      servers.mayRoll({ waitMinutes: 0 }),
-      /these nodes do not start with the gossip keys for this step yet: node-\d, node-\d: run `pulumi up`/,
+      servers.waitUntilSafeToRoll({ waitMinutes: 0 }),
+      /these nodes are not configured with the gossip keys for this rotation step yet: node-\d, node-\d: run `pulumi up`/,
     );
     assert.ok((await servers.consul(0, "keyring", "-list-primary")).includes(oldKey));
-    await step(1, 2);
+
+    // Update the agents, switch the primary key, then remove the old key.
+    await configureGossip(1, 2);
     await rollAgents();
-    for (const next of [() => step(2, 1), () => step(2)]) {
-      await next();
+    for (const alsoAccepted of [[1], []]) {
+      await configureGossip(2, ...alsoAccepted);
       await rollServers();
       await rollAgents();
     }
-    await resolveOutput(servers.rollout().cleanUpOldSecrets("done"));
+    await resolveOutput(servers.createRollout().cleanUpOldSecrets("done"));
+
     const keys = await servers.consul(0, "keyring", "-list");
     assert.ok(!keys.includes(oldKey), keys);
-    assert.ok(keys.includes(dev.wanted.output("gossipKey")));
-    const used = await servers
-      .get(0)
-      .exec([
-        "env",
-        "-u",
-        "CONSUL_HTTP_TOKEN_FILE",
-        `CONSUL_HTTP_TOKEN=${oldToken}`,
-        "consul",
-        "acl",
-        "token",
-        "read",
-        "-self",
-      ]);
-    assert.match(used.output, /ACL not found/);
-    say(`longest gap ${writer.longestGap(since).toFixed(2)} s`);
-    await dev.assertWritten(writer);
+    assert.ok(keys.includes(dev.desired.output("gossipKey")));
+
+    const withOldToken = ["env", "-u", "CONSUL_HTTP_TOKEN_FILE", `CONSUL_HTTP_TOKEN=${oldToken}`];
+    const lookup = await servers.get(0).exec([...withOldToken, "consul", "acl", "token", "read", "-self"]);
+    assert.match(lookup.output, /ACL not found/);
+
+    log(`longest gap ${writer.longestGap(since).toFixed(2)} s`);
+    await dev.assertNoWritesLost(writer);
   });
 
-  it("become five under load, and three again", async () => {
+  it("scales to five servers and back to three under load", async () => {
     const { servers } = dev;
     const since = Date.now();
-    const three = dev.wanted;
-    const given = JSON.parse(testedConfig("dev")["consul:servers"] ?? "{}") as object;
-    await dev.want({ ...secondKeys, "consul:servers": JSON.stringify({ ...given, count: 5 }) });
-    await servers.mayRoll();
+    const threeServers = dev.desired;
+    const serverSettings = JSON.parse(testedConfig("dev")["consul:servers"] ?? "{}") as object;
+
+    await dev.configure({ ...rotatedSecrets, "consul:servers": JSON.stringify({ ...serverSettings, count: 5 }) });
+    await servers.waitUntilSafeToRoll();
     await Promise.all([3, 4].map((ordinal) => servers.start(ordinal)));
     await servers.ready([3, 4]);
     await servers.roll((ordinal) => ordinal < 3, undefined, [2, 1, 0]);
     await servers.putAcl();
-    await eventually("five can spare two", async () => {
+    await eventually("the failure tolerance is 2", async () => {
       assert.match(await servers.consul(0, "operator", "autopilot", "state"), /Failure Tolerance: +2/);
     });
     assert.match(await servers.consul(0, "operator", "autopilot", "get-config"), /MinQuorum = 5/);
 
-    servers.wanted = three;
-    await servers.mayRoll();
-    // The controller takes away what is too many, and the next one for its new revision, at once.
+    servers.desired = threeServers;
+    await servers.waitUntilSafeToRoll();
+    // The controller deletes the surplus pods and starts the rolling update at the same time.
     await Promise.all([servers.stop(3, "delete"), servers.stop(4, "delete"), servers.roll(() => true)]);
     const peers = await servers.consul(0, "operator", "raft", "list-peers");
     assert.equal(peers.match(/consul-server-\d .* true /g)?.length, 3, peers);
     assert.doesNotMatch(peers, /consul-server-[34]/);
-    // The tokens of those that are gone go with them.
-    const tokens = async () =>
+
+    // The tokens of the removed servers are deleted.
+    const listServerTokens = async () =>
       (await servers.consul(0, "acl", "token", "list")).match(/Server consul-server-\d/g)?.sort();
-    assert.equal((await tokens())?.length, 5);
+    assert.equal((await listServerTokens())?.length, 5);
     await servers.putAcl();
-    assert.deepEqual(await tokens(), ["Server consul-server-0", "Server consul-server-1", "Server consul-server-2"]);
+    assert.deepEqual(await listServerTokens(), [
+      "Server consul-server-0",
+      "Server consul-server-1",
+      "Server consul-server-2",
+    ]);
     assert.doesNotMatch(await servers.consul(0, "members"), /^consul-server-[34] .* (alive|failed) /m);
-    // As a rule half a second. Now and then one write hangs until its client gives it up, after ten.
-    say(`longest gap ${writer.longestGap(since).toFixed(2)} s`);
-    await dev.assertWritten(writer);
+
+    // Usually 0.5 s. Occasionally a write hangs until the client times out after 10 s.
+    log(`longest gap ${writer.longestGap(since).toFixed(2)} s`);
+    await dev.assertNoWritesLost(writer);
   });
 });

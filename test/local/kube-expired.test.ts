@@ -7,75 +7,83 @@ import { serverStatefulSetName } from "../../lib/consul/pod/pod";
 import { commandsOf, section } from "../support/documents";
 import { DevCluster, eventually, namespace, skipWithoutPods } from "../support/local/kube-cluster";
 
-/** From "every server certificate has expired" to healthy, by what docs/repair.md says of servers in Kubernetes. */
-describe("servers in the cluster whose certificates have all expired", function () {
+/** Follows the runbook in docs/repair.md, from expired certificates on every server to a healthy cluster. */
+describe("servers on Kubernetes with expired certificates", function () {
   this.timeout(900_000);
-  const seconds = 90;
+  const secondsUntilExpiry = 90;
   let dev: DevCluster;
-  /** Milliseconds by which the clock is behind that certificates are made by. */
-  let behind = 2 * 86_400_000 - seconds * 1000;
-  const certificates = (serverDays: number) => ({
+  /** How far the clock that issues the certificates lags behind real time. */
+  let clockLagMs = 2 * 86_400_000 - secondsUntilExpiry * 1000;
+  const certificateSettings = (serverDays: number) => ({
     "consul:certificates": JSON.stringify({ serverDays, renewDays: 1 }),
   });
-  const say = (line: string) => console.log(`      ${line}`);
+  const log = (line: string) => console.log(`      ${line}`);
 
   before(async function () {
-    this.timeout("40m"); // a first build of Consul and CoreDNS
+    this.timeout("40m"); // the first run builds Consul and CoreDNS
     await skipWithoutPods(this);
-    dev = await DevCluster.create(certificates(2), () => new Date(Date.now() - behind));
+    dev = await DevCluster.create(certificateSettings(2), () => new Date(Date.now() - clockLagMs));
     await dev.start();
   });
 
   after(async () => {
-    await (dev as DevCluster | undefined)?.world.stop();
+    await (dev as DevCluster | undefined)?.runtime.stop();
   });
 
-  it("are well again once their pods have been deleted together, and nothing that was written is lost", async () => {
+  it("recover without data loss when all pods are deleted together", async () => {
     const { servers } = dev;
-    const writer = await dev.writer();
-    await eventually("a certificate is good yet", async () => {
+    const writer = await dev.startWriter();
+    await eventually("the certificate has expired", async () => {
       const url = `https://${serverStatefulSetName}-0.${serverStatefulSetName}.${namespace}.svc:8501/v1/status/leader`;
       const { code } = await servers.get(0).exec(["curl", "-s", "--cacert", "/consul/config/ca.pem", url]);
-      assert.equal(code, 60);
+      assert.equal(code, 60); // curl: certificate verification failed
     });
     await sleep(2000);
     const since = Date.now();
-    await eventually("raft goes on", () => assert.ok((writer.acknowledged.at(-1)?.at ?? 0) > since));
-    behind = 0;
-    await dev.want(certificates(3));
+    await eventually("Raft still commits writes", () => assert.ok(writer.lastWriteAt > since));
 
-    // Nothing is touched without gate.skip.
-    await assert.rejects(servers.mayRoll({ waitMinutes: 0 }), /the certificates of consul-server-0, .* have expired/);
+    clockLagMs = 0;
+    await dev.configure(certificateSettings(3));
 
-    // The documented steps.
-    const text = section(
+    // Without gate.skip the update is blocked.
+    await assert.rejects(
+      servers.waitUntilSafeToRoll({ waitMinutes: 0 }),
+      /the certificates of consul-server-0, .* have expired/,
+    );
+
+    // Check that the runbook lists the steps that this test performs.
+    const runbook = section(
       readFileSync(join(programDir, "docs/repair.md"), "utf8"),
       "## Expired certificates of servers in Kubernetes",
     );
-    const blocks = [...text.matchAll(/^```sh\n([\s\S]*?)^```/gm)].flatMap(([block]) => commandsOf(block));
-    assert.deepEqual(blocks, ["pulumi up", "kubectl -n consul delete pod -l app.kubernetes.io/component=server"]);
-    await servers.mayRoll({ skip: servers.ordinals.map((ordinal) => `${serverStatefulSetName}-${ordinal}`) });
-    // The roll begins with the last one, and waits: its peers refuse it, and it refuses them.
+    const commands = [...runbook.matchAll(/^```sh\n([\s\S]*?)^```/gm)].flatMap(([block]) => commandsOf(block));
+    assert.deepEqual(commands, ["pulumi up", "kubectl -n consul delete pod -l app.kubernetes.io/component=server"]);
+    await servers.waitUntilSafeToRoll({
+      skip: servers.ordinals.map((ordinal) => `${serverStatefulSetName}-${ordinal}`),
+    });
+
+    // The rolling update starts with the last pod and stalls: it and its peers reject each other's certificates.
     const { address } = servers.get(2);
     await servers.stop(2, "delete");
     await servers.start(2, address);
     await assert.rejects(servers.ready([2], 20), /not ready within 20 s/);
-    const deleted = Date.now();
+
+    const deletedAt = Date.now();
     const addresses = servers.ordinals.map((ordinal) => servers.get(ordinal).address);
     await Promise.all(servers.ordinals.map((ordinal) => servers.stop(ordinal, "delete")));
     await Promise.all(servers.ordinals.map((ordinal) => servers.start(ordinal, addresses[ordinal])));
     await servers.ready(servers.ordinals);
-    say(`ready ${((Date.now() - deleted) / 1000).toFixed(0)} s after the pods were deleted`);
+    log(`ready ${((Date.now() - deletedAt) / 1000).toFixed(0)} s after the pods were deleted`);
+
     await servers.putAcl();
-    await eventually("the agents find them again, and writes succeed", async () => {
+    await eventually("the agents reconnect and writes succeed", async () => {
       await dev.restartExitedAgents();
-      assert.ok((writer.acknowledged.at(-1)?.at ?? 0) > deleted);
+      assert.ok(writer.lastWriteAt > deletedAt);
       for (const agent of dev.agents) assert.ok(await agent.isReady());
-      const members = await servers.consul(0, "members");
-      assert.equal(members.match(/ alive /g)?.length, 5, members);
+      await dev.assertAllMembersAlive();
     });
-    await servers.mayRoll();
-    say(`longest time without a write ${writer.longestGap(since).toFixed(0)} s`);
-    await dev.assertWritten(writer);
+    await servers.waitUntilSafeToRoll();
+    log(`longest time without a write ${writer.longestGap(since).toFixed(0)} s`);
+    await dev.assertNoWritesLost(writer);
   });
 });

@@ -2,41 +2,47 @@ import assert from "assert/strict";
 import { serverStatefulSetName } from "../../lib/consul/pod/pod";
 import { DevCluster, eventually, skipWithoutPods } from "../support/local/kube-cluster";
 
-describe("servers in the cluster that lose power", function () {
+describe("servers on Kubernetes after a power loss", function () {
   this.timeout(900_000);
   let dev: DevCluster;
-  const say = (line: string) => console.log(`      ${line}`);
+  const log = (line: string) => console.log(`      ${line}`);
 
   before(async function () {
-    this.timeout("40m"); // a first build of Consul and CoreDNS
+    this.timeout("40m"); // the first run builds Consul and CoreDNS
     await skipWithoutPods(this);
     dev = await DevCluster.create();
     await dev.start();
   });
 
   after(async () => {
-    await (dev as DevCluster | undefined)?.world.stop();
+    await (dev as DevCluster | undefined)?.runtime.stop();
   });
 
-  it("come back by themselves when all have lost power and get other addresses", async () => {
+  it("recover on their own when all restart with new addresses", async () => {
     const { servers, agents } = dev;
-    const writer = await dev.writer();
+    const writer = await dev.startWriter();
     const since = Date.now();
+
     await Promise.all(servers.ordinals.map((ordinal) => servers.stop(ordinal, "kill")));
-    // `up` changes nothing while none answers, unless it is told that this is the repair of all.
-    await assert.rejects(servers.mayRoll({ waitMinutes: 0 }), /the servers are not updated .*\n {2}consul-server-0 /);
-    await servers.mayRoll({ skip: servers.ordinals.map((ordinal) => `${serverStatefulSetName}-${ordinal}`) });
+
+    // While no server responds, `pulumi up` is blocked unless all of them are in gate.skip.
+    await assert.rejects(
+      servers.waitUntilSafeToRoll({ waitMinutes: 0 }),
+      /cannot update the servers, .*\n {2}consul-server-0 /,
+    );
+    await servers.waitUntilSafeToRoll({
+      skip: servers.ordinals.map((ordinal) => `${serverStatefulSetName}-${ordinal}`),
+    });
+
     await Promise.all(servers.ordinals.map((ordinal) => servers.start(ordinal)));
     const seconds = await servers.ready(servers.ordinals);
-    await eventually("writes succeed again", () =>
-      assert.ok((writer.acknowledged.at(-1)?.at ?? 0) > since + seconds * 1000),
-    );
-    say(`ready after ${seconds.toFixed(1)} s, longest gap ${writer.longestGap(since).toFixed(1)} s`);
-    await eventually("the agents find them again", async () => {
+    await eventually("writes succeed again", () => assert.ok(writer.lastWriteAt > since + seconds * 1000));
+    log(`ready after ${seconds.toFixed(1)} s, longest gap ${writer.longestGap(since).toFixed(1)} s`);
+
+    await eventually("the agents reconnect", async () => {
       for (const agent of agents) assert.ok(await agent.isReady());
-      const members = await servers.consul(0, "members");
-      assert.equal(members.match(/ alive /g)?.length, 5, members);
+      await dev.assertAllMembersAlive();
     });
-    await dev.assertWritten(writer);
+    await dev.assertNoWritesLost(writer);
   });
 });

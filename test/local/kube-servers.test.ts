@@ -2,83 +2,88 @@ import assert from "assert/strict";
 import { serverStatefulSetName } from "../../lib/consul/pod/pod";
 import { supportsLeadershipTransfer } from "../../lib/consul/releases";
 import { testedVersion } from "../support/consul-binary";
-import { DevCluster, eventually, namespace, skipWithoutPods, succeeded } from "../support/local/kube-cluster";
+import { DevCluster, eventually, namespace, skipWithoutPods, assertSuccess } from "../support/local/kube-cluster";
 
-// The pods of Pulumi.dev.yaml as the program describes them, started as a kubelet starts them, with keys, certificates and
-// tokens as the real providers make them. Each test goes on from where the one before left the cluster.
+// Runs the pods that the program declares for Pulumi.dev.yaml, the way a kubelet does, with real keys, certificates and
+// tokens. The tests run in order and share one cluster.
 
-describe("servers in the cluster, started as a kubelet starts them", function () {
+describe("servers on Kubernetes", function () {
   this.timeout(900_000);
   let dev: DevCluster;
-  const say = (line: string) => console.log(`      ${line}`);
+  const log = (line: string) => console.log(`      ${line}`);
 
   before(async function () {
-    this.timeout("40m"); // a first build of Consul and CoreDNS
+    this.timeout("40m"); // the first run builds Consul and CoreDNS
     await skipWithoutPods(this);
     dev = await DevCluster.create();
   });
 
   after(async () => {
-    await (dev as DevCluster | undefined)?.world.stop();
+    await (dev as DevCluster | undefined)?.runtime.stop();
   });
 
-  it("become a cluster when all three start at once", async () => {
+  it("form a cluster when all three start at once", async () => {
     const { servers } = dev;
     await Promise.all(servers.ordinals.map((ordinal) => servers.start(ordinal)));
     const seconds = await servers.ready(servers.ordinals);
-    say(`ready after ${seconds.toFixed(1)} s`);
+    log(`ready after ${seconds.toFixed(1)} s`);
+
     const peers = await servers.consul(0, "operator", "raft", "list-peers");
     assert.equal(peers.match(/consul-server-\d .* true /g)?.length, 3, peers);
   });
 
-  it("get their policies and tokens, as often as `up` runs", async () => {
+  it("get their ACL policies and tokens idempotently", async () => {
     const { servers } = dev;
     await servers.putAcl();
     await servers.putAcl();
+
     const tokens = await servers.consul(0, "acl", "token", "list");
-    for (const what of ["Agents", ...servers.ordinals.map((n) => `Server ${serverStatefulSetName}-${n}`)]) {
-      assert.match(tokens, new RegExp(`Description: +${what} \\[consul-alicloud:(agents|servers)\\]\n`));
+    for (const description of ["Agents", ...servers.ordinals.map((n) => `Server ${serverStatefulSetName}-${n}`)]) {
+      assert.match(tokens, new RegExp(`Description: +${description} \\[consul-alicloud:(agents|servers)\\]\n`));
     }
-    // The servers register themselves with tokens of their own: none of them is turned away any more.
+
+    // Each server registers itself with its own token, so none is denied any longer.
     await eventually("the servers are in the catalog", async () => {
       const nodes = await servers.consul(0, "catalog", "nodes", "-service=consul");
       assert.equal(nodes.match(/consul-server-\d/g)?.length, 3, nodes);
     });
   });
 
-  it("are joined by agents on the same cluster without any setting", async () => {
+  it("are joined by agents in the same Kubernetes cluster without extra settings", async () => {
     await dev.startAgents();
   });
 
-  it("are the ones that the outputs speak of", async () => {
+  it("match the stack outputs", async () => {
     const agent = dev.agents[1];
     assert.ok(agent);
     const ca = "/consul/config/ca.pem";
-    assert.equal(succeeded(await agent.exec(["cat", ca])), dev.wanted.output("caCertificate"));
-    const get = async (url: string) =>
-      succeeded(await agent.exec(["curl", "-sS", "--cacert", ca, `${url}/v1/status/leader`]));
-    const urls = dev.wanted.outputList("serverUrls");
+    assert.equal(assertSuccess(await agent.exec(["cat", ca])), dev.desired.output("caCertificate"));
+
+    const getLeader = async (url: string) =>
+      assertSuccess(await agent.exec(["curl", "-sS", "--cacert", ca, `${url}/v1/status/leader`]));
+    const urls = dev.desired.outputList("serverUrls");
     assert.equal(urls.length, 3);
     for (const url of [...urls, `https://consul-api.${namespace}.svc:8501`]) {
-      assert.match(await get(url), /^"10\..*:8300"$/);
+      assert.match(await getLeader(url), /^"10\..*:8300"$/);
     }
-    assert.deepEqual(dev.wanted.outputList("serverNames"), ["consul-server-0", "consul-server-1", "consul-server-2"]);
+    assert.deepEqual(dev.desired.outputList("serverNames"), ["consul-server-0", "consul-server-1", "consul-server-2"]);
   });
 
-  it("have nothing in their containers that is not theirs", async () => {
+  it("run unprivileged, on a read-only file system, with only their own secrets", async () => {
     const { servers } = dev;
     const pod = servers.get(1);
-    assert.equal(succeeded(await pod.exec(["id", "-u"])), "100\n");
+    assert.equal(assertSuccess(await pod.exec(["id", "-u"])), "100\n");
     assert.equal(
-      succeeded(await pod.exec(["sh", "-c", "grep CapBnd /proc/self/status"])).trim(),
+      assertSuccess(await pod.exec(["sh", "-c", "grep CapBnd /proc/self/status"])).trim(),
       "CapBnd:\t0000000000000000",
     );
     assert.equal(
-      succeeded(await pod.exec(["sh", "-c", "cat /proc/1/comm"])),
+      assertSuccess(await pod.exec(["sh", "-c", "cat /proc/1/comm"])),
       "consul\n",
-      "SIGTERM reaches Consul itself",
+      "Consul must be PID 1 to receive SIGTERM",
     );
-    const files = succeeded(await pod.exec(["sh", "-c", "cd /consul/secrets && stat -c '%n %a %g' *"]))
+
+    const files = assertSuccess(await pod.exec(["sh", "-c", "cd /consul/secrets && stat -c '%n %a %g' *"]))
       .trim()
       .split("\n");
     assert.deepEqual(files, [
@@ -88,45 +93,53 @@ describe("servers in the cluster, started as a kubelet starts them", function ()
       "server-key.pem 440 1000",
       "server.pem 440 1000",
     ]);
-    const certificate = succeeded(
+
+    const certificate = assertSuccess(
       await pod.exec(["openssl", "x509", "-noout", "-ext", "subjectAltName", "-in", "/consul/secrets/server.pem"]),
     );
     assert.match(certificate, /DNS:consul-server-1\.consul-server\.consul\.svc,/);
     assert.doesNotMatch(certificate, /consul-server-[02]/);
+
     for (const path of ["/consul/config/x", "/consul/secrets/x", "/x", "/usr/x"]) {
       assert.notEqual((await pod.exec(["touch", path])).code, 0, path);
     }
+
     const { output } = await pod.exec(["sh", "-c", "tr '\\0' ' ' </proc/1/cmdline"]);
-    for (const name of ["managementToken", "gossipKey"]) assert.ok(!output.includes(dev.wanted.output(name)), name);
+    for (const name of ["managementToken", "gossipKey"]) {
+      assert.ok(!output.includes(dev.desired.output(name)), `${name} is on the command line`);
+    }
   });
 
-  it("give snapshots, although their root file system is read-only", async () => {
+  it("save snapshots despite the read-only root file system", async () => {
     const { servers } = dev;
     assert.match(await servers.consul(1, "snapshot", "save", "/tmp/test.snap"), /Saved and verified snapshot/);
   });
 
-  it("are not ready while they are strangers to raft or see no leader", async () => {
+  it("fail the readiness probe if they are not a Raft peer or see no leader", async () => {
     const { servers } = dev;
     const pod = servers.get(0);
-    const ready = async (address: string, api = "http://127.0.0.1:8500") =>
+    const probe = async (address: string, api = "http://127.0.0.1:8500") =>
       (await pod.exec(["env", `CONSUL_HTTP_ADDR=${api}`, "sh", "/consul/config/ready.sh", address])).code;
-    assert.equal(await ready(pod.address), 0);
-    assert.notEqual(await ready("10.244.9.9"), 0, "another address");
-    assert.notEqual(await ready(pod.address, "http://127.0.0.1:1"), 0, "nobody listens");
+
+    assert.equal(await probe(pod.address), 0);
+    assert.notEqual(await probe("10.244.9.9"), 0, "an address that is not a Raft peer");
+    assert.notEqual(await probe(pod.address, "http://127.0.0.1:1"), 0, "an unreachable API");
   });
 
-  it("go one after another under load: leadership handed over, nothing lost, one with another address", async () => {
+  it("roll under load with leadership transfer and no lost writes, even if one changes its address", async () => {
     const { servers } = dev;
-    const writer = await dev.writer();
+    const writer = await dev.startWriter();
     const since = Date.now();
-    // A changed setting: new names of ConfigMap and Secret, a new pod from the old data.
-    await dev.want({ "consul:logLevel": "info" });
-    await servers.mayRoll();
-    await servers.roll((ordinal) => ordinal !== 1, say);
+
+    // Changing a setting renames the ConfigMap and the Secret, so each pod is recreated with its existing data.
+    await dev.configure({ "consul:logLevel": "info" });
+    await servers.waitUntilSafeToRoll();
+    await servers.roll((ordinal) => ordinal !== 1, log);
+
     const gap = writer.longestGap(since);
-    say(`${writer.acknowledged.length} writes, ${writer.errors} errors, longest gap ${gap.toFixed(2)} s`);
-    // Where the leader cannot hand over there are elections, and how long they take is the machine's affair.
+    log(`${writer.acknowledged.length} writes, ${writer.errors} errors, longest gap ${gap.toFixed(2)} s`);
+    // Without leadership transfer there are elections, whose duration depends on the host.
     if (supportsLeadershipTransfer(testedVersion)) assert.ok(gap < 2, `longest gap ${gap} s`);
-    await dev.assertWritten(writer);
+    await dev.assertNoWritesLost(writer);
   });
 });

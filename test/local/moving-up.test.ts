@@ -6,20 +6,22 @@ import { decompressUserData } from "../../lib/consul/instance/boothook";
 import { readApiScript } from "../../lib/consul/scripts";
 import { testedConfig, testedConsul } from "../support/consul-binary";
 import {
-  apiName,
-  clusterProviders,
+  apiHostname,
+  assertSuccess,
+  createClusterProviders,
   eventually,
   namespace,
-  Servers,
+  ServerPods,
   skipWithoutPods,
-  Wanted,
+  DesiredState,
 } from "../support/local/kube-cluster";
-import { Finished, Pod, PodSpec, World } from "../support/local/pods";
+import { Pod, PodSpec, PodRuntime } from "../support/local/pods";
 
-// docs/moving-up.md, step by step: from the servers of Pulumi.dev.yaml to machines, in a stack of their own.
+// Follows docs/moving-up.md, from the servers of Pulumi.dev.yaml to ECS instances in a separate stack.
+// The tests run in order.
 
-/** A machine as its user data makes it, the operating system aside: started like a pod on the host's network. */
-function machine(userData: string): { spec: PodSpec; configMaps: Map<string, Record<string, string>> } {
+/** Simulates an ECS instance as a host-network pod that has the files and the Consul command from its user data. */
+function buildInstancePod(userData: string): { spec: PodSpec; configMaps: Map<string, Record<string, string>> } {
   const files = [...userData.matchAll(/^put (\S+) \d+ \w+ <<'END_OF_FILE'\n([^]*?)^END_OF_FILE$/gm)].map(
     ([, path = "", content = ""]) => ({ path, content }),
   );
@@ -28,7 +30,7 @@ function machine(userData: string): { spec: PodSpec; configMaps: Map<string, Rec
       files.filter(({ path }) => path.startsWith(directory)).map(({ path, content }) => [basename(path), content]),
     );
   const unit = files.find(({ path }) => path.endsWith("/consul.service"))?.content ?? "";
-  const [, ...words] = /^ExecStart=(.*)$/m.exec(unit)?.[1]?.split(" ") ?? [];
+  const [, ...args] = /^ExecStart=(.*)$/m.exec(unit)?.[1]?.split(" ") ?? [];
   const volumes = ["/etc/consul.d", "/etc/consul.acl"].map((path) => ({
     path,
     name: basename(path),
@@ -42,7 +44,7 @@ function machine(userData: string): { spec: PodSpec; configMaps: Map<string, Rec
       containers: [
         {
           name: "consul",
-          command: ["consul", ...words],
+          command: ["consul", ...args],
           volumeMounts: [
             ...volumes.map(({ name, path }) => ({ name, mountPath: path })),
             { name: "data", mountPath: "/opt/consul/data" },
@@ -58,10 +60,10 @@ function machine(userData: string): { spec: PodSpec; configMaps: Map<string, Rec
   };
 }
 
-describe("moving up from servers in the cluster to machines", function () {
+describe("moving servers from Kubernetes to ECS", function () {
   this.timeout(600_000);
   const serversStack = "organization/consul/dev-servers";
-  // Each stack has backups of its own, with a bucket of its own.
+  // Leave out backups: each stack would need its own bucket.
   const devFile = testedConfig("dev");
   for (const key of ["consul:backups", "alicloud:region"]) Reflect.deleteProperty(devFile, key);
   const dev: Record<string, string> = {
@@ -71,60 +73,55 @@ describe("moving up from servers in the cluster to machines", function () {
     ]),
   };
   const stacks: Record<string, ProgramRun["outputs"]> = {};
-  const devProviders = clusterProviders(stacks);
-  let world: World;
-  let below: Wanted;
-  let pods: Servers;
+  const devProviders = createClusterProviders(stacks);
+  let runtime: PodRuntime;
+  let kubernetesStack: DesiredState;
+  let serverPods: ServerPods;
   let agents: Pod[];
-  let above: ProgramRun;
-  let machines: Pod[];
+  let ecsStack: ProgramRun;
+  let ecsServers: Pod[];
   let addresses: string[];
   let appToken: string;
 
-  const ok = ({ code, output }: Finished) => {
-    assert.equal(code, 0, output);
-    return output;
-  };
-  const startAgent = (wanted: Wanted, name: string) =>
-    world.startPod({
+  const startAgent = (desired: DesiredState, name: string) =>
+    runtime.startPod({
       name,
       namespace,
-      spec: wanted.agent,
-      objects: wanted.objects,
+      spec: desired.agent,
+      objects: desired.objects,
       node: name.replace("agent", "node"),
     });
-  /** A request to an agent, as an application on its node makes it: status and body. */
-  const ask = async (agent: Pod | undefined, path: string, token: string, put?: string) => {
-    const sent = put === undefined ? [] : ["-X", "PUT", "-d", put];
+
+  /** Sends a request to an agent, as an application on its node would. With `putBody` it is a PUT. */
+  const request = async (agent: Pod | undefined, path: string, token: string, putBody?: string) => {
+    const putArgs = putBody === undefined ? [] : ["-X", "PUT", "-d", putBody];
     const url = `http://${agent?.address ?? ""}:8500/v1/${path}`;
-    const answer = await world.run("curl", [
-      "-sS",
-      ...sent,
-      "-H",
-      `X-Consul-Token: ${token}`,
-      "-w",
-      "\n%{http_code}",
-      url,
-    ]);
-    const [, body = "", status = ""] = /^([^]*)\n(\d+)$/.exec(answer) ?? [];
+    const args = ["-sS", ...putArgs, "-H", `X-Consul-Token: ${token}`, "-w", "\n%{http_code}", url];
+
+    const response = await runtime.run("curl", args);
+    const [, body = "", status = ""] = /^([^]*)\n(\d+)$/.exec(response) ?? [];
     return { body, status: Number(status) };
   };
-  /** consul in the container of a server in the cluster, speaking to the machines. */
-  const upstairs = (token: string, ...words: string[]) => {
+
+  /** Runs the Consul CLI in a server pod, against the ECS servers. */
+  const runAgainstEcs = (tokenFile: string, ...args: string[]) => {
     const options = [
       `-http-addr=https://${addresses[0] ?? ""}:8501`,
       "-ca-file=/tmp/new-ca.pem",
-      `-token-file=${token}`,
+      `-token-file=${tokenFile}`,
     ];
-    const file = words.filter((word) => word.startsWith("/"));
-    const command = words.filter((word) => !word.startsWith("/"));
-    return pods.get(0).exec(["consul", ...command, ...options, ...file]);
+    const file = args.filter((arg) => arg.startsWith("/"));
+    const command = args.filter((arg) => !arg.startsWith("/"));
+    return serverPods.get(0).exec(["consul", ...command, ...options, ...file]);
   };
-  /** What consul-acl.service does on a machine. */
-  const acl = async () => {
-    const [pod] = machines;
+
+  /** Does what consul-acl.service does on an instance. */
+  const applyEcsAcl = async () => {
+    const [pod] = ecsServers;
     assert.ok(pod);
-    ok(await pod.exec(["sh", "-c", "cat >/tmp/token"], { input: String(above.outputs.managementToken?.value) }));
+    assertSuccess(
+      await pod.exec(["sh", "-c", "cat >/tmp/token"], { input: String(ecsStack.outputs.managementToken?.value) }),
+    );
     const environment = [
       "CONSUL_HTTP_ADDR=http://127.0.0.1:8500",
       "CONSUL_HTTP_TOKEN_FILE=/tmp/token",
@@ -136,54 +133,60 @@ describe("moving up from servers in the cluster to machines", function () {
   };
 
   before(async function () {
-    this.timeout("40m"); // a first build of Consul and CoreDNS
+    this.timeout("40m"); // the first run builds Consul and CoreDNS
     await skipWithoutPods(this);
-    world = await World.start(await testedConsul(), [apiName]);
-    for (const n of [0, 1, 2, 3]) await world.addNode(`node-${n}`);
+    runtime = await PodRuntime.start(await testedConsul(), [apiHostname]);
+    for (const n of [0, 1, 2, 3]) await runtime.addNode(`node-${n}`);
   });
 
   after(async () => {
-    await (world as World | undefined)?.stop();
+    await (runtime as PodRuntime | undefined)?.stop();
   });
 
-  it("begins with an application that is registered and has a configuration", async () => {
-    below = await Wanted.of("dev", dev, devProviders);
-    pods = new Servers(world, below);
-    await Promise.all(pods.ordinals.map((ordinal) => pods.start(ordinal)));
-    await pods.ready(pods.ordinals);
-    await pods.putAcl();
-    ok(await pods.accessJob());
-    agents = await Promise.all(["agent-0", "agent-3"].map((name) => startAgent(below, name)));
+  it("starts with a registered application that has KV data", async () => {
+    kubernetesStack = await DesiredState.of("dev", dev, devProviders);
+    serverPods = new ServerPods(runtime, kubernetesStack);
+    await Promise.all(serverPods.ordinals.map((ordinal) => serverPods.start(ordinal)));
+    await serverPods.ready(serverPods.ordinals);
+    await serverPods.putAcl();
+    assertSuccess(await serverPods.runAccessJob());
+
+    agents = await Promise.all(["agent-0", "agent-3"].map((name) => startAgent(kubernetesStack, name)));
     await eventually("the agents are ready", async () => {
       for (const agent of agents) assert.ok(await agent.isReady());
     });
-    const secret = below.objects.secrets.get("orders-consul-token");
+
+    const secret = kubernetesStack.objects.secrets.get("orders-consul-token");
     appToken = Buffer.from(secret?.token ?? "", "base64").toString();
-    const management = below.output("managementToken");
-    assert.equal((await ask(agents[0], "kv/config/orders/db", management, "orders-db")).status, 200);
+    const management = kubernetesStack.output("managementToken");
+    assert.equal((await request(agents[0], "kv/config/orders/db", management, "orders-db")).status, 200);
     const registration = JSON.stringify({ Name: "orders", Port: 8080 });
-    assert.deepEqual(await ask(agents[0], "agent/service/register", appToken, registration), { body: "", status: 200 });
-    await eventually("it is found", () => found(agents[1]));
+    assert.deepEqual(await request(agents[0], "agent/service/register", appToken, registration), {
+      body: "",
+      status: 200,
+    });
+    await eventually("the application is discoverable", () => assertDiscoverable(agents[1]));
   });
 
-  it("makes machines in a stack of their own, beside what is there", async () => {
-    const { "consul:servers": ofProd = "" } = testedConfig("prod");
-    const config: Record<string, string> = { ...devFile, "consul:servers": ofProd };
+  it("creates ECS servers in a separate stack, next to the running cluster", async () => {
+    const { "consul:servers": prodServers = "" } = testedConfig("prod");
+    const config: Record<string, string> = { ...devFile, "consul:servers": prodServers };
     delete config["consul:agents"];
     delete config["consul:cluster"];
-    above = await runProgram("dev-servers", config, clusterProviders());
-    stacks[serversStack] = above.outputs;
-    const instances = above.resources.filter(({ type }) => type === "alicloud:ecs/instance:Instance");
+    ecsStack = await runProgram("dev-servers", config, createClusterProviders());
+    stacks[serversStack] = ecsStack.outputs;
+
+    const instances = ecsStack.resources.filter(({ type }) => type === "alicloud:ecs/instance:Instance");
     addresses = instances.map(({ inputs }) => String(inputs.privateIp));
-    machines = await Promise.all(
+    ecsServers = await Promise.all(
       instances.map(async ({ inputs }) => {
         const name = String(inputs.hostName);
-        await world.addNode(name, String(inputs.privateIp));
-        const { spec, configMaps } = machine(
+        await runtime.addNode(name, String(inputs.privateIp));
+        const { spec, configMaps } = buildInstancePod(
           decompressUserData(Buffer.from(String(inputs.userData), "base64").toString()),
         );
-        const claims = { data: join(world.directory, "claims", name) };
-        return world.startPod({
+        const claims = { data: join(runtime.directory, "claims", name) };
+        return runtime.startPod({
           name,
           namespace,
           spec,
@@ -193,29 +196,43 @@ describe("moving up from servers in the cluster to machines", function () {
         });
       }),
     );
-    assert.equal(machines.length, 3);
-    assert.match(ok(await acl()), /policies and tokens are in place/);
+
+    assert.equal(ecsServers.length, 3);
+    assert.match(assertSuccess(await applyEcsAcl()), /policies and tokens are in place/);
     for (const secret of ["gossipKey", "managementToken", "agentToken", "caCertificate"]) {
-      assert.notEqual(above.outputs[secret]?.value, below.output(secret));
+      assert.notEqual(ecsStack.outputs[secret]?.value, kubernetesStack.output(secret));
     }
   });
 
-  it("takes a snapshot below and restores it above", async () => {
-    ok(await pods.get(0).exec(["consul", "snapshot", "save", "/tmp/up.snap"]));
-    const input = (name: string) => String(above.outputs[name]?.value);
-    ok(await pods.get(0).exec(["sh", "-c", "cat >/tmp/new-ca.pem"], { input: input("caCertificate") }));
-    ok(await pods.get(0).exec(["sh", "-c", "umask 077; cat >/tmp/new-token"], { input: input("managementToken") }));
-    assert.match(ok(await upstairs("/tmp/new-token", "snapshot", "restore", "/tmp/up.snap")), /Restored snapshot/);
-    // The tokens above are those from below now. The management token of above is made again by itself; the machines'
-    // and the agents' tokens by their script.
-    const tokens = ok(await upstairs("/tmp/new-token", "acl", "token", "list"));
+  it("restores a snapshot of the Kubernetes servers on the ECS servers", async () => {
+    assertSuccess(await serverPods.get(0).exec(["consul", "snapshot", "save", "/tmp/up.snap"]));
+    const getEcsOutput = (name: string) => String(ecsStack.outputs[name]?.value);
+    assertSuccess(
+      await serverPods.get(0).exec(["sh", "-c", "cat >/tmp/new-ca.pem"], { input: getEcsOutput("caCertificate") }),
+    );
+    assertSuccess(
+      await serverPods
+        .get(0)
+        .exec(["sh", "-c", "umask 077; cat >/tmp/new-token"], { input: getEcsOutput("managementToken") }),
+    );
+    assert.match(
+      assertSuccess(await runAgainstEcs("/tmp/new-token", "snapshot", "restore", "/tmp/up.snap")),
+      /Restored snapshot/,
+    );
+
+    // The restore replaces all tokens. Consul recreates the new management token on its own, and acl.sh recreates the
+    // server and agent tokens.
+    const tokens = assertSuccess(await runAgainstEcs("/tmp/new-token", "acl", "token", "list"));
     assert.match(tokens, /Description: +Server consul-server-0 \[/);
     assert.doesNotMatch(tokens, /Description: +Server consul-1 \[/);
-    assert.match(ok(await acl()), /policies and tokens are in place/);
-    assert.match(ok(await upstairs("/tmp/new-token", "acl", "token", "list")), /Description: +Server consul-1 \[/);
+    assert.match(assertSuccess(await applyEcsAcl()), /policies and tokens are in place/);
+    assert.match(
+      assertSuccess(await runAgainstEcs("/tmp/new-token", "acl", "token", "list")),
+      /Description: +Server consul-1 \[/,
+    );
   });
 
-  it("moves the agents over in one go: the application stays registered, with its token and its configuration", async () => {
+  it("switches all agents at once, and the application keeps its registration, token and KV data", async () => {
     const agentSettings = JSON.parse(dev["consul:agents"] ?? "{}") as Record<string, unknown>;
     const config: Record<string, string> = {
       ...dev,
@@ -223,44 +240,49 @@ describe("moving up from servers in the cluster to machines", function () {
       "consul:agents": JSON.stringify({ ...agentSettings, updatePace: { maxUnavailable: "99%" } }),
     };
     delete config["consul:servers"];
-    const after = await Wanted.of("dev", config, devProviders);
-    const lookups = new Lookups(world, agents[1]?.address ?? "");
-    await eventually("lookups succeed", () => assert.ok(lookups.succeeded > 5));
+    const switched = await DesiredState.of("dev", config, devProviders);
+    const lookups = new LookupLoop(runtime, agents[1]?.address ?? "");
+    await eventually("lookups succeed", () => assert.ok(lookups.successCount > 5));
+
     const since = Date.now();
     agents = await Promise.all(
       agents.map(async (agent) => {
         await agent.delete();
-        return startAgent(after, agent.name);
+        return startAgent(switched, agent.name);
       }),
     );
+
     await eventually("the agents are ready", async () => {
       for (const agent of agents) assert.ok(await agent.isReady(), agent.log().slice(-1500));
     });
-    await eventually("the application is found", () => found(agents[1]));
-    await eventually("lookups go on", () => assert.ok(lookups.last > since));
+    await eventually("the application is discoverable", () => assertDiscoverable(agents[1]));
+    await eventually("lookups resume", () => assert.ok(lookups.lastSuccessAt > since));
     console.log(`      no lookup succeeded for ${lookups.longestGap(since).toFixed(1)} s`);
     lookups.stop();
-    assert.deepEqual(await ask(agents[0], "kv/config/orders/db?raw", appToken), { body: "orders-db", status: 200 });
-    assert.equal((await ask(agents[0], "kv/config/billing/db?raw", appToken)).status, 403);
-    // Nothing is left of the way it went: the Job that keeps the applications' tokens speaks to the machines now.
-    pods.wanted = after;
-    ok(await pods.accessJob());
+
+    assert.deepEqual(await request(agents[0], "kv/config/orders/db?raw", appToken), { body: "orders-db", status: 200 });
+    assert.equal((await request(agents[0], "kv/config/billing/db?raw", appToken)).status, 403);
+
+    // The Job that manages application tokens now uses the ECS servers too.
+    serverPods.desired = switched;
+    assertSuccess(await serverPods.runAccessJob());
   });
 
-  it("leaves nothing of the old servers in the catalog once they are gone", async () => {
-    await Promise.all([...pods.pods.keys()].map((ordinal) => pods.stop(ordinal, "delete")));
-    const token = String(above.outputs.managementToken?.value);
-    await eventually("they are gone from the catalog", async () => {
-      const { body } = await ask(agents[1], "catalog/nodes", token);
+  it("removes the old servers from the catalog once their pods are deleted", async () => {
+    await Promise.all([...serverPods.pods.keys()].map((ordinal) => serverPods.stop(ordinal, "delete")));
+
+    const token = String(ecsStack.outputs.managementToken?.value);
+    await eventually("the old servers have left the catalog", async () => {
+      const { body } = await request(agents[1], "catalog/nodes", token);
       const names = (JSON.parse(body) as { Node: string }[]).map(({ Node }) => Node).sort();
       assert.deepEqual(names, ["consul-1", "consul-2", "consul-3", "node-0", "node-3"]);
     });
-    await found(agents[1]);
+    await assertDiscoverable(agents[1]);
   });
 
-  /** The application is found by another one, without a token, at its own node. */
-  async function found(agent: Pod | undefined) {
-    const { body } = await ask(agent, "health/service/orders?passing", "");
+  /** Asserts that an anonymous lookup through `agent` finds the application on its node. */
+  async function assertDiscoverable(agent: Pod | undefined) {
+    const { body } = await request(agent, "health/service/orders?passing", "");
     const entries = JSON.parse(body) as { Node: { Node: string } }[];
     assert.deepEqual(
       entries.map(({ Node }) => Node.Node),
@@ -269,12 +291,12 @@ describe("moving up from servers in the cluster to machines", function () {
   }
 });
 
-/** Looks the application up through an agent, ten times a second. */
-class Lookups {
+/** Looks up the application through an agent, ten times a second. */
+class LookupLoop {
   private readonly times: number[] = [];
   private readonly child;
 
-  constructor(world: World, address: string) {
+  constructor(runtime: PodRuntime, address: string) {
     const program = `
       process.stdout.on("error", () => process.exit());
       const url = "http://" + process.argv[1] + ":8500/v1/health/service/orders?passing";
@@ -284,20 +306,20 @@ class Lookups {
           if (response.ok && (await response.json()).length === 1) console.log("found");
         } catch {}
       }, 100);`;
-    this.child = world.spawn(process.execPath, ["-e", program, address]);
-    if (!this.child.stdout) throw new Error("no output");
+    this.child = runtime.spawn(process.execPath, ["-e", program, address]);
+    if (!this.child.stdout) throw new Error("the lookup process has no stdout");
     createInterface(this.child.stdout).on("line", () => this.times.push(Date.now()));
   }
 
-  get succeeded(): number {
+  get successCount(): number {
     return this.times.length;
   }
 
-  get last(): number {
+  get lastSuccessAt(): number {
     return this.times.at(-1) ?? 0;
   }
 
-  /** In seconds. */
+  /** Returns the longest interval after `since` between successful lookups, in seconds. */
   longestGap(since: number): number {
     const times = [since, ...this.times.filter((at) => at >= since)];
     return Math.max(...times.slice(1).map((at, i) => at - (times[i] ?? at))) / 1000;

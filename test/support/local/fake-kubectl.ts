@@ -2,48 +2,51 @@ import { chmodSync, writeFileSync } from "fs";
 import { createServer, IncomingMessage, Server } from "http";
 import { join } from "path";
 import { serverStatefulSetName } from "../../../lib/consul/pod/pod";
-import { Servers } from "./kube-cluster";
-import { Finished } from "./pods";
+import { ServerPods } from "./kube-cluster";
+import { ExecResult } from "./pods";
 
-/** Asks the process of the tests, which has the pods. Plain JavaScript: a program by itself. */
-const client = `#!${process.execPath}
+/** A standalone script that forwards its arguments and stdin to the test process, which owns the pods. */
+const clientScript = `#!${process.execPath}
 const args = process.argv.slice(2);
-const asked = require("http").request({ socketPath: process.env.FAKE_KUBECTL, method: "POST" }, (answer) => {
+const request = require("http").request({ socketPath: process.env.FAKE_KUBECTL, method: "POST" }, (response) => {
   let text = "";
-  answer.on("data", (chunk) => (text += chunk)).on("end", () => {
+  response.on("data", (chunk) => (text += chunk)).on("end", () => {
     const { code, output } = JSON.parse(text);
     (code === 0 ? process.stdout : process.stderr).write(output, () => process.exit(code));
   });
 });
 let input = "";
-const send = () => asked.end(JSON.stringify({ args, input }));
+const send = () => request.end(JSON.stringify({ args, input }));
 if (!args.includes("-i")) send();
 else process.stdin.on("data", (chunk) => (input += chunk)).on("end", send);
 `;
 
 /**
- * A `kubectl` for pods that run without an API server: it lists the servers' pods, runs commands in their containers and
- * gives their logs. What else there would be to list is empty.
+ * A fake `kubectl` for pods that run without an API server. It lists the server pods, runs commands in them and prints
+ * their logs. Any other `get` or `describe` returns nothing.
  */
 export class FakeKubectl {
   private constructor(private readonly server: Server) {}
 
-  /** @param directory on PATH */
-  static async start(directory: string, servers: Servers, context: string): Promise<FakeKubectl> {
-    writeFileSync(join(directory, "kubectl"), client);
+  /** @param directory where to write the executable; must be on PATH */
+  static async start(directory: string, servers: ServerPods, context: string): Promise<FakeKubectl> {
+    writeFileSync(join(directory, "kubectl"), clientScript);
     chmodSync(join(directory, "kubectl"), 0o755);
+
     const socket = join(directory, "kubectl.socket");
     process.env.FAKE_KUBECTL = socket;
     const server = createServer((request, response) => {
-      void textOf(request)
+      void readBody(request)
         .then((text) => {
           const { args, input } = JSON.parse(text) as { args: string[]; input: string };
-          const [own, command] = [args.filter(isOption), args.filter((arg) => !isOption(arg))];
-          if (!own.includes(`--context=${context}`) || !own.includes("--namespace=consul")) return wrong(args);
-          return answer(servers, command, input);
+          const options = args.filter(isGlobalOption);
+          const command = args.filter((arg) => !isGlobalOption(arg));
+          const targetsCluster = options.includes(`--context=${context}`) && options.includes("--namespace=consul");
+          if (!targetsCluster) return rejectCommand(args);
+          return handleCommand(servers, command, input);
         })
         .catch((error: unknown) => ({ code: 1, output: `error: ${(error as Error).message}\n` }))
-        .then((finished) => response.end(JSON.stringify(finished)));
+        .then((result) => response.end(JSON.stringify(result)));
     });
     await new Promise<void>((resolve) => server.listen(socket, resolve));
     return new FakeKubectl(server);
@@ -55,31 +58,32 @@ export class FakeKubectl {
   }
 }
 
-const isOption = (arg: string) => /^--(context|namespace)=/.test(arg);
-const wrong = (args: readonly string[]): Finished => ({ code: 1, output: `error: ${args.join(" ")}\n` });
+const isGlobalOption = (arg: string) => /^--(context|namespace)=/.test(arg);
+const rejectCommand = (args: readonly string[]): ExecResult => ({ code: 1, output: `error: ${args.join(" ")}\n` });
 
-async function answer(servers: Servers, args: readonly string[], input: string): Promise<Finished> {
+async function handleCommand(servers: ServerPods, args: readonly string[], input: string): Promise<ExecResult> {
   const pods = new Map([...servers.pods].map(([ordinal, pod]) => [`${serverStatefulSetName}-${ordinal}`, pod]));
-  const [verb = "", what = ""] = args;
+  const [verb = "", resource = ""] = args;
+
   if (verb === "exec") {
     const [, interactive, name = "", ...rest] = args;
     const pod = pods.get(name);
     if (!pod) return { code: 1, output: `Error from server (NotFound): pods "${name}" not found\n` };
-    if (interactive !== "-i" || rest.slice(0, 3).join(" ") !== "-c consul --") return wrong(args);
+    if (interactive !== "-i" || rest.slice(0, 3).join(" ") !== "-c consul --") return rejectCommand(args);
     return pod.exec(rest.slice(3), { input });
   }
-  if (verb === "logs") return { code: 0, output: pods.get(what.replace("pod/", ""))?.log() ?? "" };
-  if (verb === "get" && what === "pods" && args.includes("json")) {
+  if (verb === "logs") return { code: 0, output: pods.get(resource.replace("pod/", ""))?.log() ?? "" };
+  if (verb === "get" && resource === "pods" && args.includes("json")) {
     const items = [...pods.keys()].map((name) => ({ metadata: { name }, status: { phase: "Running" } }));
     return { code: 0, output: JSON.stringify({ items }) };
   }
-  if (verb === "get" && what === "pods" && args.includes("name")) {
+  if (verb === "get" && resource === "pods" && args.includes("name")) {
     return { code: 0, output: [...pods.keys()].map((name) => `pod/${name}\n`).join("") };
   }
-  return ["get", "describe"].includes(verb) ? { code: 0, output: "" } : wrong(args);
+  return ["get", "describe"].includes(verb) ? { code: 0, output: "" } : rejectCommand(args);
 }
 
-async function textOf(request: IncomingMessage): Promise<string> {
+async function readBody(request: IncomingMessage): Promise<string> {
   let text = "";
   for await (const chunk of request) text += String(chunk);
   return text;

@@ -17,17 +17,19 @@ import { describeMissingPod, runOnEachHost } from "../../../lib/transport/pod-tr
 import { Transport } from "../../../lib/transport/transport";
 import { loadSettings, Settings } from "../../../settings";
 import { testedConfig, testedConsul } from "../consul-binary";
-import { Finished, Pod, PodSpec, podsUnavailable, StoredObjects, World } from "./pods";
+import { ExecResult, Pod, PodSpec, findMissingPodPrerequisite, StoredObjects, PodRuntime } from "./pods";
 
 /**
- * Real random and tls, and a cluster that takes everything. Used for every run, so that secrets stay.
- * @param now the clock that certificates are made by; this machine's unless given
+ * Creates providers with real `random` and `tls` resources and a cluster that accepts everything. Reuse them across
+ * program runs to keep the same secrets.
+ * @param stacks the outputs that stack references resolve to, by stack name
+ * @param now the clock used to issue certificates; defaults to the system clock
  */
-export function clusterProviders(
+export function createClusterProviders(
   stacks: Readonly<Record<string, ProgramRun["outputs"]>> = {},
   now?: () => Date,
 ): MockProviders {
-  // Nothing is ever saved there.
+  // The state is never saved, so this file is never created.
   const local = new LocalProviders(join(tmpdir(), "consul-pods-no-such-file"), now);
   return {
     resource: (args) => {
@@ -51,65 +53,71 @@ export function clusterProviders(
   };
 }
 
-interface Templated {
+interface Workload {
   readonly spec: { readonly template: { readonly spec: PodSpec } };
 }
 
-/** What the program wants to be in the cluster, and of the servers themselves. */
-export class Wanted {
+/** The Kubernetes objects and ACL objects that one run of the program declares. */
+export class DesiredState {
   private constructor(
     readonly program: ProgramRun,
     readonly settings: Settings,
-    /** Policies and tokens of the servers and agents. */
+    /** ACL policies and tokens of the servers and agents. */
     readonly acl: readonly AclObject[],
   ) {}
 
   /** Runs the program. */
-  static async of(stack: string, config: Readonly<Record<string, string>>, providers: MockProviders): Promise<Wanted> {
-    const asked: Command[] = [];
+  static async of(
+    stack: string,
+    config: Readonly<Record<string, string>>,
+    providers: MockProviders,
+  ): Promise<DesiredState> {
+    const commands: Command[] = [];
     const pod = { id: "none", name: "none", status: "Running" };
     const pods: Transport = {
       names: [],
       list: () => Promise.resolve([pod]),
       run: (_, command) => {
-        asked.push(command);
+        commands.push(command);
         return Promise.resolve(new Map([[pod.id, { output: "" }]]));
       },
     };
+
     const program = await runProgram(stack, config, { ...providers, pods });
-    const files = asked.flat().find(({ environment }) => environment?.ACL_OWNER === aclOwners.servers)?.files ?? {};
-    // What the program itself has just read.
-    return new Wanted(
+
+    const files = commands.flat().find(({ environment }) => environment?.ACL_OWNER === aclOwners.servers)?.files ?? {};
+    // loadSettings() reads the config that the program has just run with.
+    return new DesiredState(
       program,
       loadSettings(),
       Object.entries(files).map(([file, content]) => ({ file, content })),
     );
   }
 
-  private inputs(kind: string, name?: string): unknown {
+  private getInputs(kind: string, name?: string): unknown {
     const found = this.program.resources.filter(
-      ({ type, name: logical }) => type.endsWith(`:${kind}`) && (name === undefined || logical === name),
+      ({ type, name: logicalName }) => type.endsWith(`:${kind}`) && (name === undefined || logicalName === name),
     );
     assert.equal(found.length, 1, `${kind} ${name ?? ""}`);
     return found[0]?.inputs;
   }
 
   get servers() {
-    const { spec } = this.inputs("StatefulSet") as { spec: { replicas: number; template: { spec: PodSpec } } };
+    const { spec } = this.getInputs("StatefulSet") as { spec: { replicas: number; template: { spec: PodSpec } } };
     return { count: spec.replicas, pod: spec.template.spec };
   }
 
   get agent() {
-    return (this.inputs("DaemonSet") as Templated).spec.template.spec;
+    return (this.getInputs("DaemonSet") as Workload).spec.template.spec;
   }
 
-  /** The Job that makes applications' tokens. */
+  /** The Job that creates application tokens. */
   get accessJob(): PodSpec {
-    return (this.inputs("Job", "consul-access-job") as Templated).spec.template.spec;
+    return (this.getInputs("Job", "consul-access-job") as Workload).spec.template.spec;
   }
 
-  /** What servers are given: from when on their certificates are valid. */
-  get certificatesFrom(): string {
+  /** The time from which all server certificates are valid. */
+  get certificatesValidFrom(): string {
     const pems = [...this.objects.secrets.values()].flatMap((secret) =>
       Object.entries(secret).filter(([name]) => name.endsWith("server.pem")),
     );
@@ -117,14 +125,14 @@ export class Wanted {
   }
 
   get objects(): StoredObjects {
-    const stored = (kind: string) =>
+    const collectData = (kind: string) =>
       new Map(
         this.program.resources
           .filter(({ type }) => type.endsWith(`:${kind}`))
           .map(({ inputs }) => inputs as { metadata: { name: string }; data: Record<string, string> })
           .map(({ metadata, data }) => [metadata.name, data] as const),
       );
-    return { configMaps: stored("ConfigMap"), secrets: stored("Secret") };
+    return { configMaps: collectData("ConfigMap"), secrets: collectData("Secret") };
   }
 
   output(name: string): string {
@@ -137,58 +145,58 @@ export class Wanted {
 }
 
 export const namespace = "consul";
-/** Name of the Service for the servers' API. */
-export const apiName = `${apiServiceName}.${namespace}.svc`;
+/** The DNS name of the Service for the servers' API. */
+export const apiHostname = `${apiServiceName}.${namespace}.svc`;
 
-/** What the controllers and kubelets of a cluster do for the servers. */
-export class Servers {
+/** Simulates the StatefulSet controller and the kubelets for the server pods. */
+export class ServerPods {
   readonly pods = new Map<number, Pod>();
-  private readonly serving = new Set<Pod>();
-  /** What the servers were last set to, as the StatefulSet's annotations say. */
-  private before: Partial<RolloutTarget> = {};
+  private readonly readyPods = new Set<Pod>();
+  /** The last applied target, which a real cluster stores in the StatefulSet's annotations. */
+  private appliedTarget: Partial<RolloutTarget> = {};
 
   constructor(
-    private readonly world: World,
-    public wanted: Wanted,
+    private readonly runtime: PodRuntime,
+    public desired: DesiredState,
   ) {}
 
   get(ordinal: number): Pod {
     const pod = this.pods.get(ordinal);
-    if (!pod) throw new Error(`there is no server ${ordinal}`);
+    if (!pod) throw new Error(`server ${ordinal} is not running`);
     return pod;
   }
 
   get ordinals(): number[] {
-    return Array.from({ length: this.wanted.servers.count }, (_, i) => i);
+    return Array.from({ length: this.desired.servers.count }, (_, i) => i);
   }
 
   async start(ordinal: number, address?: string): Promise<Pod> {
     const name = `${serverStatefulSetName}-${ordinal}`;
-    const pod = await this.world.startPod({
+    const pod = await this.runtime.startPod({
       name,
       namespace,
-      spec: this.wanted.servers.pod,
-      objects: this.wanted.objects,
+      spec: this.desired.servers.pod,
+      objects: this.desired.objects,
       node: `node-${ordinal}`,
-      claims: { data: join(this.world.directory, "claims", `data-${name}`) },
+      claims: { data: join(this.runtime.directory, "claims", `data-${name}`) },
       ...(address === undefined ? {} : { address }),
     });
     this.pods.set(ordinal, pod);
-    // The headless Service has a pod's address before it is ready.
-    this.world.resolve(`${name}.${serverStatefulSetName}.${namespace}.svc`, [pod.address]);
+    // The headless Service publishes a pod's address before the pod is ready.
+    this.runtime.resolve(`${name}.${serverStatefulSetName}.${namespace}.svc`, [pod.address]);
     return pod;
   }
 
-  /** The pods' own shells, as `kubectl exec` reaches them. */
-  private get way(): Transport {
+  /** Runs commands in the pods, like `kubectl exec`. */
+  private get transport(): Transport {
     const names = this.ordinals.map((ordinal) => `${serverStatefulSetName}-${ordinal}`);
-    const running = () => [...this.pods.values()].map(({ name }) => name);
     return {
       names,
       list: () => {
-        const all = [...new Set([...names, ...running()])];
-        const there = (name: string) => ({ id: name, name, status: "Running" });
-        return Promise.resolve(all.map((name) => (running().includes(name) ? there(name) : describeMissingPod(name))));
+        const running = [...this.pods.values()].map(({ name }) => name);
+        const describePod = (name: string) =>
+          running.includes(name) ? { id: name, name, status: "Running" } : describeMissingPod(name);
+        return Promise.resolve([...new Set([...names, ...running])].map(describePod));
       },
       run: (pods, command, seconds = 60) =>
         runOnEachHost(pods, async ({ name }) => {
@@ -200,132 +208,135 @@ export class Servers {
     };
   }
 
-  /** What `up` asks and tells the servers. @param gate how long it waits, and whom it skips */
-  rollout(gate: Partial<Settings["gate"]> = {}): PodRollout {
-    const { wanted } = this;
-    const text = (name: string) => pulumi.secret(wanted.output(name));
+  /** Creates the rollout that `pulumi up` uses. @param gate overrides the quorum gate's timeout and skip list */
+  createRollout(gate: Partial<Settings["gate"]> = {}): PodRollout {
+    const { desired } = this;
+    const getSecret = (name: string) => pulumi.secret(desired.output(name));
     return new PodRollout({
-      transport: this.way,
+      transport: this.transport,
       pollIntervalMs: 500,
-      settings: { ...wanted.settings, gate: { waitMinutes: 3, skip: [], ...gate } },
+      settings: { ...desired.settings, gate: { waitMinutes: 3, skip: [], ...gate } },
       trust: {
         servers: [],
-        certificatesValidFrom: pulumi.output(wanted.certificatesFrom),
-        caCertificate: text("caCertificate"),
-        gossipKeys: pulumi.secret(wanted.outputList("gossipKeys")),
-        agentToken: text("agentToken"),
-        managementToken: text("managementToken"),
-        acl: pulumi.secret([...wanted.acl]),
+        certificatesValidFrom: pulumi.output(desired.certificatesValidFrom),
+        caCertificate: getSecret("caCertificate"),
+        gossipKeys: pulumi.secret(desired.outputList("gossipKeys")),
+        agentToken: getSecret("agentToken"),
+        managementToken: getSecret("managementToken"),
+        acl: pulumi.secret([...desired.acl]),
       },
     });
   }
 
-  /** The hook before the StatefulSet changes. @throws where the servers may not be replaced now */
-  async mayRoll(gate: Partial<Settings["gate"]> = {}): Promise<void> {
-    const rollout = this.rollout(gate);
-    await rollout.waitUntilSafeToRoll(this.before);
-    this.before = rollout.target;
+  /** Runs the hook that precedes a StatefulSet update. @throws if the servers cannot be replaced safely */
+  async waitUntilSafeToRoll(gate: Partial<Settings["gate"]> = {}): Promise<void> {
+    const rollout = this.createRollout(gate);
+    await rollout.waitUntilSafeToRoll(this.appliedTarget);
+    this.appliedTarget = rollout.target;
   }
 
-  /** What `up` does once the servers are there. */
+  /** Applies the ACL policies and tokens, as `pulumi up` does once the servers are ready. */
   async putAcl(): Promise<void> {
-    const rollout = this.rollout();
+    const rollout = this.createRollout();
     await resolveOutput(rollout.applyAclObjects("done"));
-    this.before = rollout.target;
+    this.appliedTarget = rollout.target;
   }
 
-  /** Runs the pod of the Job that makes applications' tokens. */
-  async accessJob(): Promise<Finished> {
-    const { accessJob: spec, objects } = this.wanted;
-    const pod = await this.world.startPod({ name: "access", namespace, spec, objects, node: "node-3" });
+  /** Runs the Job that creates application tokens. */
+  async runAccessJob(): Promise<ExecResult> {
+    const { accessJob: spec, objects } = this.desired;
+    const pod = await this.runtime.startPod({ name: "access", namespace, spec, objects, node: "node-3" });
     return pod.finished();
   }
 
-  /** Replaces the servers one after another by those that are wanted now. */
+  /** Replaces the pods one at a time with the desired spec, as a rolling update does. */
   async roll(
     keepsAddress: (ordinal: number) => boolean,
-    told: (line: string) => void = () => undefined,
+    log: (line: string) => void = () => undefined,
     ordinals = [...this.ordinals].reverse(),
   ): Promise<void> {
     for (const ordinal of ordinals) {
       const old = this.get(ordinal);
-      const led = (await this.leader()) === ordinal;
-      const hooked = await this.stop(ordinal, "delete");
-      assert.equal(hooked?.code, 0, hooked?.output);
-      if (led) assert.notEqual(await this.leader(), ordinal);
-      const keeps = keepsAddress(ordinal);
-      const pod = await this.start(ordinal, keeps ? old.address : undefined);
-      assert.equal(pod.address === old.address, keeps);
+      const wasLeader = (await this.waitForLeader()) === ordinal;
+
+      const preStop = await this.stop(ordinal, "delete");
+      assert.equal(preStop?.code, 0, preStop?.output);
+      if (wasLeader) assert.notEqual(await this.waitForLeader(), ordinal);
+
+      const reusesAddress = keepsAddress(ordinal);
+      const pod = await this.start(ordinal, reusesAddress ? old.address : undefined);
+      assert.equal(pod.address === old.address, reusesAddress);
       const seconds = await this.ready([ordinal]);
-      // While it is unknown to raft nobody else may go; the others have a majority.
+
+      // No other server may stop until this one has rejoined Raft. The others keep quorum meanwhile.
       for (const other of this.ordinals) assert.ok(await this.get(other).isReady(), `server ${other}`);
-      told(
-        `${pod.name} ${led ? "(led) " : ""}back at ${keeps ? "its" : "another"} address, ready after ${seconds.toFixed(1)} s`,
-      );
+
+      const label = wasLeader ? `${pod.name} (was leader)` : pod.name;
+      log(`${label} restarted at ${reusesAddress ? "the same" : "a new"} address, ready after ${seconds.toFixed(1)} s`);
     }
   }
 
-  /** The Service for the API has the pods that were ready when they were last asked. */
-  private resolveApi() {
-    this.world.resolve(
-      apiName,
-      [...this.serving].map(({ address }) => address),
+  /** Points the API Service at the pods that passed their last readiness probe. */
+  private updateApiEndpoints() {
+    this.runtime.resolve(
+      apiHostname,
+      [...this.readyPods].map(({ address }) => address),
     );
   }
 
-  /** Waits until the probes of these servers pass. @returns how long that took, in seconds */
+  /** Waits until the readiness probes of these servers pass. @returns the elapsed time in seconds */
   async ready(ordinals: readonly number[], seconds = 240): Promise<number> {
     const since = Date.now();
     for (;;) {
       const ready = await Promise.all(ordinals.map((ordinal) => this.get(ordinal).isReady()));
       if (ready.every(Boolean)) break;
       if (Date.now() - since > seconds * 1000) {
-        const late = ordinals.filter((_, i) => !ready[i]).map((ordinal) => this.get(ordinal).log().slice(-2000));
-        throw new Error(`not ready within ${seconds} s:\n${late.join("\n---\n")}`);
+        const logs = ordinals.filter((_, i) => !ready[i]).map((ordinal) => this.get(ordinal).log().slice(-2000));
+        throw new Error(`not ready within ${seconds} s:\n${logs.join("\n---\n")}`);
       }
       await sleep(200);
     }
-    for (const ordinal of ordinals) this.serving.add(this.get(ordinal));
-    this.resolveApi();
+    for (const ordinal of ordinals) this.readyPods.add(this.get(ordinal));
+    this.updateApiEndpoints();
     return (Date.now() - since) / 1000;
   }
 
-  /** consul in a server's container, as by `kubectl exec`. */
+  /** Runs the Consul CLI in a server's container. @returns its output */
   async consul(ordinal: number, ...args: string[]): Promise<string> {
     const { code, output } = await this.get(ordinal).exec(["consul", ...args]);
     assert.equal(code, 0, `consul ${args.join(" ")}: ${output}`);
     return output;
   }
 
-  /** The server that leads; waited for, since Consul before 1.15 has an election where the leader goes. */
-  leader(): Promise<number> {
-    return eventually("a server leads", async () => {
-      for (const asked of this.pods.values()) {
-        const { output } = await asked.exec(["curl", "-s", "http://127.0.0.1:8500/v1/status/leader"]);
+  /** Returns the leader's ordinal. Waits, because before Consul 1.15 stopping the leader causes an election. */
+  waitForLeader(): Promise<number> {
+    return eventually("a leader is elected", async () => {
+      for (const server of this.pods.values()) {
+        const { output } = await server.exec(["curl", "-s", "http://127.0.0.1:8500/v1/status/leader"]);
         const leader = [...this.pods].find(([, pod]) => output === `"${pod.address}:8300"`);
         if (leader) return leader[0];
       }
-      throw new Error("no server leads");
+      throw new Error("no leader");
     });
   }
 
-  /** Takes a pod away as a deletion does, or as a node that loses power. @returns what its preStop came to */
-  async stop(ordinal: number, how: "delete" | "kill"): Promise<Finished | undefined> {
+  /** Deletes a pod, or kills it as a power loss would. @returns the result of its preStop hook, if that ran */
+  async stop(ordinal: number, method: "delete" | "kill"): Promise<ExecResult | undefined> {
     const pod = this.get(ordinal);
     this.pods.delete(ordinal);
-    this.serving.delete(pod);
-    this.resolveApi();
-    return (await pod[how]()) ?? undefined;
+    this.readyPods.delete(pod);
+    this.updateApiEndpoints();
+    return (await pod[method]()) ?? undefined;
   }
 }
 
-/** Writes one key after another through an agent, and remembers what was acknowledged and when. */
-export class Writer {
+/** Writes keys continuously through an agent, and records when each write was acknowledged. */
+export class KvWriter {
   readonly acknowledged: { readonly key: string; readonly at: number }[] = [];
   errors = 0;
   private readonly child;
 
-  constructor(world: World, address: string, token: string) {
+  constructor(runtime: PodRuntime, address: string, token: string) {
     const program = `
       process.stdout.on("error", () => process.exit());
       const [address, token] = process.argv.slice(1);
@@ -340,76 +351,81 @@ export class Writer {
         setTimeout(next, 20);
       };
       next();`;
-    this.child = world.spawn(process.execPath, ["-e", program, address, token]);
-    if (!this.child.stdout) throw new Error("no output");
+    this.child = runtime.spawn(process.execPath, ["-e", program, address, token]);
+    if (!this.child.stdout) throw new Error("the writer process has no stdout");
     createInterface(this.child.stdout).on("line", (line) => {
       if (line.startsWith("!")) this.errors++;
       else this.acknowledged.push({ key: line, at: Date.now() });
     });
   }
 
-  /** The longest time without an acknowledged write since then, in seconds. */
+  /** The time of the latest acknowledged write, or 0 if there is none. */
+  get lastWriteAt(): number {
+    return this.acknowledged.at(-1)?.at ?? 0;
+  }
+
+  /** Returns the longest interval after `since` without an acknowledged write, in seconds. */
   longestGap(since: number): number {
     const times = [since, ...this.acknowledged.map(({ at }) => at).filter((at) => at >= since), Date.now()];
     return Math.max(...times.slice(1).map((at, i) => at - (times[i] ?? at))) / 1000;
   }
 
   stop() {
-    // The namespaces' own nsenter does not pass signals on: its child ends with its output.
+    // nsenter does not forward signals. Its child exits when its stdout is closed.
     this.child.stdout?.destroy();
     this.child.kill();
   }
 }
 
-/** Skips a suite where pods cannot be run, and says why. */
+/** Skips the suite, and prints the reason, if pods cannot run on this host. */
 export async function skipWithoutPods(suite: Mocha.Context): Promise<void> {
-  const reason = await podsUnavailable();
+  const reason = await findMissingPodPrerequisite();
   if (reason === undefined) return;
   console.error(`skipped: ${reason}`);
   suite.skip();
 }
 
-/** What a command in a container wrote. @throws where it failed */
-export function succeeded({ code, output }: Finished): string {
+/** Asserts that a command exited with 0. @returns its output */
+export function assertSuccess({ code, output }: ExecResult): string {
   assert.equal(code, 0, output);
   return output;
 }
 
-/** Five nodes, and on them the servers and agents of Pulumi.dev.yaml with the program's keys, certificates and tokens. */
+/** Five nodes that run the servers and agents of Pulumi.dev.yaml, with the program's keys, certificates and tokens. */
 export class DevCluster {
   agents: Pod[] = [];
 
   private constructor(
-    readonly world: World,
-    readonly servers: Servers,
-    private readonly backing: MockProviders,
+    readonly runtime: PodRuntime,
+    readonly servers: ServerPods,
+    private readonly providers: MockProviders,
   ) {}
 
   /**
-   * The nodes, with nothing on them yet.
-   * @param settings that differ from those in the stack's file
-   * @param now the clock that certificates are made by; this machine's unless given
+   * Creates the nodes without starting any pods.
+   * @param settings overrides for the stack file
+   * @param now the clock used to issue certificates; defaults to the system clock
    */
   static async create(settings: Readonly<Record<string, string>> = {}, now?: () => Date): Promise<DevCluster> {
     const consul = await testedConsul();
-    const backing = clusterProviders({}, now);
-    const wanted = await Wanted.of("dev", { ...testedConfig("dev"), ...settings }, backing);
-    const world = await World.start(consul, [apiName]);
-    for (const n of [0, 1, 2, 3, 4]) await world.addNode(`node-${n}`);
-    return new DevCluster(world, new Servers(world, wanted), backing);
+    const providers = createClusterProviders({}, now);
+    const desired = await DesiredState.of("dev", { ...testedConfig("dev"), ...settings }, providers);
+    const runtime = await PodRuntime.start(consul, [apiHostname]);
+    for (const n of [0, 1, 2, 3, 4]) await runtime.addNode(`node-${n}`);
+    return new DevCluster(runtime, new ServerPods(runtime, desired), providers);
   }
 
-  /** What the program wants to be in the cluster now. */
-  get wanted(): Wanted {
-    return this.servers.wanted;
+  /** The desired state from the latest program run. */
+  get desired(): DesiredState {
+    return this.servers.desired;
   }
 
-  /** Runs the program with settings that differ from those in the stack's file. */
-  async want(settings: Readonly<Record<string, string>>): Promise<void> {
-    this.servers.wanted = await Wanted.of("dev", { ...testedConfig("dev"), ...settings }, this.backing);
+  /** Reruns the program with these overrides for the stack file. Running pods are not changed. */
+  async configure(settings: Readonly<Record<string, string>>): Promise<void> {
+    this.servers.desired = await DesiredState.of("dev", { ...testedConfig("dev"), ...settings }, this.providers);
   }
 
-  /** Starts the servers, makes policies and tokens, and starts two agents; waits until all are ready. */
+  /** Starts the servers, applies the ACLs, starts two agents, and waits until all are ready. */
   async start(): Promise<void> {
     const { servers } = this;
     await Promise.all(servers.ordinals.map((ordinal) => servers.start(ordinal)));
@@ -418,21 +434,23 @@ export class DevCluster {
     await this.startAgents();
   }
 
-  /** Starts agents on two of the nodes and waits until they are ready and known to the servers. */
+  /** Starts agents on two of the nodes and waits until they are ready and have joined the cluster. */
   async startAgents(): Promise<void> {
     this.agents = await Promise.all(["agent-0", "agent-3"].map((name) => this.startAgent(name)));
     await eventually("the agents are ready", async () => {
       for (const agent of this.agents) assert.ok(await agent.isReady(), agent.log().slice(-1000));
     });
-    await eventually("all are alive", async () => {
-      const members = await this.servers.consul(0, "members");
-      assert.equal(members.match(/ alive /g)?.length, 5, members);
-    });
+    await eventually("all members are alive", () => this.assertAllMembersAlive());
+  }
+
+  async assertAllMembersAlive(): Promise<void> {
+    const members = await this.servers.consul(0, "members");
+    assert.equal(members.match(/ alive /g)?.length, 5, members);
   }
 
   startAgent(name: string): Promise<Pod> {
-    const { agent, objects } = this.wanted;
-    return this.world.startPod({ name, namespace, spec: agent, objects, node: name.replace("agent", "node") });
+    const { agent, objects } = this.desired;
+    return this.runtime.startPod({ name, namespace, spec: agent, objects, node: name.replace("agent", "node") });
   }
 
   /** Does the kubelet's work: sweep.sh stops an agent whose connections the servers keep closing. */
@@ -442,36 +460,46 @@ export class DevCluster {
     }
   }
 
-  /** Begins to write through an agent, and waits until writes succeed. */
-  async writer(): Promise<Writer> {
-    const writer = new Writer(this.world, this.agents[1]?.address ?? "", this.wanted.output("managementToken"));
+  /** Starts writing through an agent, and waits until writes succeed. */
+  async startWriter(): Promise<KvWriter> {
+    const writer = new KvWriter(this.runtime, this.agents[1]?.address ?? "", this.desired.output("managementToken"));
     await eventually("writes succeed", () => assert.ok(writer.acknowledged.length > 10));
     return writer;
   }
 
-  /** @throws where a write that was acknowledged is not there */
-  async assertWritten({ acknowledged }: Writer): Promise<void> {
-    const known = acknowledged.slice();
+  /** Asserts that every acknowledged write is in the KV store. */
+  async assertNoWritesLost({ acknowledged }: KvWriter): Promise<void> {
+    const expected = acknowledged.slice();
     const listed = await this.servers.consul(0, "kv", "get", "-keys", "-separator=", "written/");
     const keys = new Set(listed.trim().split("\n"));
     assert.deepEqual(
-      known.filter(({ key }) => !keys.has(key)),
+      expected.filter(({ key }) => !keys.has(key)),
       [],
     );
   }
 }
 
-/** Repeats a check until it no longer throws; then gives what it returned. */
-export async function eventually<T>(what: string, check: () => T | Promise<T>, seconds = 180): Promise<T> {
+/**
+ * Retries `check` until it stops throwing, and returns its result. It waits longer (180 s, not 120 s) and polls less
+ * often than its namesake in hack/harness/health.ts, because most checks here start processes in pods.
+ * @param condition what is being waited for; it starts the error message on timeout
+ */
+export async function eventually<T>(condition: string, check: () => T | Promise<T>, seconds = 180): Promise<T> {
   const deadline = Date.now() + seconds * 1000;
   for (;;) {
     try {
       return await check();
     } catch (error) {
       if (Date.now() > deadline) {
-        throw new Error(`${what}: not within ${seconds} s: ${(error as Error).message}`, { cause: error });
+        throw new Error(`${condition}: timed out after ${seconds} s: ${(error as Error).message}`, { cause: error });
       }
     }
     await sleep(300);
   }
 }
+
+export { DesiredState as Wanted }; // ALIAS
+export { ServerPods as Servers }; // ALIAS
+export { createClusterProviders as clusterProviders }; // ALIAS
+export { assertSuccess as succeeded }; // ALIAS
+export { apiHostname as apiName }; // ALIAS

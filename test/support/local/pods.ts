@@ -1,14 +1,13 @@
 /**
- * Pods as a kubelet starts them, on this machine and without a container engine: each with a network, a process tree and
- * a root file system of its own, its volumes at their places with the owners and modes that a kubelet gives them, the
- * user and the capabilities of its security context, its environment, probes and hooks. Needs root.
+ * Runs pods locally the way a kubelet does, without a container engine. Each pod has its own network, process tree and
+ * root file system. Volumes get the kubelet's owners and modes, and the security context, environment, probes and hooks
+ * are honoured. Requires root.
  *
- * Everything lives in one "world": a process that is the first of its own pid, network and mount namespaces and ends when
- * its standard input does. So whatever ends this process, and be it SIGKILL, ends the pods, and nothing is left behind.
- * A new pod has a new address, as on a cluster; the cluster's DNS is a real CoreDNS, which pods ask by the search list
- * that a kubelet gives them.
+ * Everything runs under one process, which is PID 1 of its own PID, network and mount namespaces and exits when its
+ * stdin closes. However the test process ends, even by SIGKILL, the pods end with it and nothing is left behind.
+ * As in Kubernetes, a new pod gets a new address. Cluster DNS is a real CoreDNS, with the kubelet's search list.
  *
- * What is not as on a node: "images" are this machine's own programs, seccomp is not applied, and resources are not limited.
+ * Differences from a real node: "images" are the host's programs, and neither seccomp nor resource limits apply.
  */
 import { ChildProcess, execFile, spawn } from "child_process";
 import { once } from "events";
@@ -23,7 +22,7 @@ import { buildTool } from "../../../hack/tools/build";
 
 const run = promisify(execFile);
 
-/** The parts of a pod's specification that are carried out. */
+/** The supported subset of a pod spec. */
 export interface PodSpec {
   readonly containers: readonly Container[];
   readonly initContainers?: readonly Container[];
@@ -62,20 +61,24 @@ interface Container {
   readonly lifecycle?: { readonly preStop?: { readonly exec: { readonly command: readonly string[] } } };
 }
 
-interface Item {
+interface KeyToPath {
   readonly key: string;
   readonly path: string;
 }
 
 interface Volume {
   readonly name: string;
-  readonly configMap?: { readonly name: string; readonly defaultMode: number; readonly items?: readonly Item[] };
-  readonly secret?: { readonly secretName: string; readonly defaultMode: number; readonly items?: readonly Item[] };
+  readonly configMap?: { readonly name: string; readonly defaultMode: number; readonly items?: readonly KeyToPath[] };
+  readonly secret?: {
+    readonly secretName: string;
+    readonly defaultMode: number;
+    readonly items?: readonly KeyToPath[];
+  };
   readonly emptyDir?: object;
   readonly hostPath?: { readonly path: string; readonly type?: string };
 }
 
-/** ConfigMaps and Secrets by name, their data as it is stored. */
+/** ConfigMaps and Secrets by name. Secret data is base64-encoded. */
 export interface StoredObjects {
   readonly configMaps: ReadonlyMap<string, Readonly<Record<string, string>>>;
   readonly secrets: ReadonlyMap<string, Readonly<Record<string, string>>>;
@@ -86,16 +89,16 @@ export interface PodOptions {
   readonly namespace: string;
   readonly spec: PodSpec;
   readonly objects: StoredObjects;
-  /** Node that it runs on. A pod on the host's network has the node's address. */
+  /** The node to run on. A pod on the host network has the node's address. */
   readonly node: string;
-  /** Default: one that no pod had before. */
+  /** Defaults to an address that no pod has had before. */
   readonly address?: string;
-  /** What a claim of this name is bound to, made where it is missing: a directory of this machine. */
+  /** The host directory that backs each volume claim, by volume name. Created if missing. */
   readonly claims?: Readonly<Record<string, string>>;
 }
 
-/** What a command came to. */
-export interface Finished {
+/** The exit code of a command, and its combined stdout and stderr. */
+export interface ExecResult {
   readonly code: number;
   readonly output: string;
 }
@@ -104,56 +107,70 @@ export interface Pod {
   readonly name: string;
   readonly address: string;
   /** Runs a command in the container, with its environment, user and files. `input` is its standard input. */
-  exec(command: readonly string[], options?: { seconds?: number; input?: string }): Promise<Finished>;
+  exec(command: readonly string[], options?: { seconds?: number; input?: string }): Promise<ExecResult>;
   /** False once the container has exited. Unlike a kubelet, nothing here restarts it. */
   isRunning(): boolean;
-  /** Carries the readiness probe out once. */
+  /** Runs the readiness probe once. */
   isReady(): Promise<boolean>;
-  /** As a deletion does it: preStop, SIGTERM, and SIGKILL once the grace period is over. @returns what preStop came to */
-  delete(): Promise<Finished | undefined>;
-  /** As a node that loses power does it. */
+  /** Runs preStop, sends SIGTERM, and SIGKILL if the container does not exit. @returns the result of preStop */
+  delete(): Promise<ExecResult | undefined>;
+  /** Simulates a power loss on the node. */
   kill(): Promise<void>;
-  /** Ends by itself, as a Job's pod does. */
-  finished(): Promise<Finished>;
-  /** What the container wrote. */
+  /** Waits for the container to exit on its own, as in a Job. */
+  finished(): Promise<ExecResult>;
+  /** The container's output so far. */
   log(): string;
 }
 
-/** Why pods cannot be run here, in one line; undefined where they can. */
-export async function podsUnavailable(): Promise<string | undefined> {
-  if (process.platform !== "linux" || process.getuid?.() !== 0) return "pods are only run as root on Linux";
-  for (const [tool, from] of Object.entries({ ip: "iproute2", nsenter: "util-linux", setpriv: "util-linux" })) {
+/** Returns why pods cannot run on this host, in one line, or undefined if they can. */
+export async function findMissingPodPrerequisite(): Promise<string | undefined> {
+  if (process.platform !== "linux" || process.getuid?.() !== 0) return "running pods requires root on Linux";
+  for (const [tool, debianPackage] of Object.entries({
+    ip: "iproute2",
+    nsenter: "util-linux",
+    setpriv: "util-linux",
+  })) {
     const found = await run("sh", ["-c", `command -v ${tool}`]).catch(() => undefined);
-    if (!found) return `pods cannot be run: ${tool} is missing (Debian: ${from})`;
+    if (!found) return `cannot run pods: ${tool} is missing (Debian: ${debianPackage})`;
   }
   return run("unshare", ["--pid", "--net", "--mount", "--fork", "true"]).then(
     () => undefined,
-    (error: unknown) => `pods cannot be run: namespaces are refused (${(error as Error).message.trim()})`,
+    (error: unknown) => `cannot run pods: creating namespaces is not permitted (${(error as Error).message.trim()})`,
   );
 }
 
 const domain = "cluster.local";
 const gateway = "10.244.0.1";
-const addresses = { pods: "10.244", nodes: "10.16" } as const;
+const addressPrefixes = { pods: "10.244", nodes: "10.16" } as const;
 
-/** A network with nodes and pods on it, and the cluster's DNS. */
-export class World {
-  private readonly dns = new Map<string, readonly string[]>();
+/** The pod-level context in which a container starts. */
+interface PodContext {
+  readonly directory: string;
+  readonly netns: string;
+  /** The host directory of each volume. */
+  readonly volumes: ReadonlyMap<string, string>;
+  /** Downward API values by field path. */
+  readonly fields: Readonly<Record<string, string>>;
+}
+
+/** An isolated network with nodes, pods and cluster DNS. */
+export class PodRuntime {
+  private readonly dnsRecords = new Map<string, readonly string[]>();
   private readonly nodes = new Map<string, string>();
-  private networks = 0;
-  private resolver: ChildProcess | undefined;
+  private lastId = 0;
+  private dnsServer: ChildProcess | undefined;
 
   private constructor(
     readonly directory: string,
-    /** The consul that pods find on their PATH. */
+    /** The Consul binary on the PATH of every pod. */
     private readonly consul: string,
     private readonly services: readonly string[],
     private readonly shell: ChildProcess,
     private readonly pid: number,
   ) {}
 
-  /** @param services names of Services, as `resolve` has them */
-  static async start(consul: string, services: readonly string[] = []): Promise<World> {
+  /** @param services Service names, in the form that `resolve` takes */
+  static async start(consul: string, services: readonly string[] = []): Promise<PodRuntime> {
     const directory = mkdtempSync(join(tmpdir(), "consul-pods-"));
     const script = `
       mount -t tmpfs tmpfs /run
@@ -170,31 +187,32 @@ export class World {
       { stdio: ["pipe", "pipe", "inherit"], detached: true },
     );
     await once(createInterface(shell.stdout), "line");
-    const pid = children(shell.pid ?? 0)[0];
-    if (pid === undefined) throw new Error("the world of the pods ended at once");
-    const world = new World(directory, consul, services, shell, pid);
-    await world.startDns();
-    return world;
+    const pid = listChildPids(shell.pid ?? 0)[0];
+    if (pid === undefined) throw new Error("the pod runtime exited immediately");
+
+    const runtime = new PodRuntime(directory, consul, services, shell, pid);
+    await runtime.startDns();
+    return runtime;
   }
 
-  /** Runs a program in the world's network. */
+  /** Starts a program in the cluster network. */
   spawn(command: string, args: readonly string[], stdio: "pipe" | "ignore" = "pipe"): ChildProcess {
-    return spawn("nsenter", [...this.inside, command, ...args], { stdio: ["ignore", stdio, "inherit"] });
+    return spawn("nsenter", [...this.nsenterArgs, command, ...args], { stdio: ["ignore", stdio, "inherit"] });
   }
 
-  /** What a program in the world's network writes. */
+  /** Runs a program in the cluster network. @returns its stdout */
   async run(command: string, args: readonly string[]): Promise<string> {
-    return (await run("nsenter", [...this.inside, command, ...args], { maxBuffer: 1 << 26 })).stdout;
+    return (await run("nsenter", [...this.nsenterArgs, command, ...args], { maxBuffer: 1 << 26 })).stdout;
   }
 
-  private get inside(): string[] {
+  private get nsenterArgs(): string[] {
     return [`--target=${this.pid}`, "--pid", "--net", "--mount"];
   }
 
   private async startDns() {
     writeFileSync(join(this.directory, "hosts"), "");
-    // As ACK's: names of the cluster for 30 s, and none of them is asked for elsewhere. Services have no address of their
-    // own here, and their pods' must not be old ones.
+    // As on ACK, cluster names are cached for 30 s and never forwarded. Services have no cluster IP here and resolve to
+    // their pods, so their records must not be cached.
     const corefile = `.:53 {
       bind ${gateway}
       hosts ${this.directory}/hosts {
@@ -207,28 +225,28 @@ export class World {
     }\n`;
     writeFileSync(join(this.directory, "Corefile"), corefile);
     const coredns = await buildTool("coredns", logToStderr);
-    this.resolver = this.spawn(coredns, ["-conf", join(this.directory, "Corefile")], "ignore");
+    this.dnsServer = this.spawn(coredns, ["-conf", join(this.directory, "Corefile")], "ignore");
   }
 
-  /** Tells the cluster's DNS the addresses of a name, without the cluster's domain; none takes it away. */
+  /** Sets the DNS records of `name`, given without the cluster domain. An empty list removes them. */
   resolve(name: string, addresses: readonly string[]): void {
-    if (addresses.length > 0) this.dns.set(name, addresses);
-    else this.dns.delete(name);
-    const lines = [...this.dns].flatMap(([name, all]) => all.map((address) => `${address} ${name}.${domain}\n`));
+    if (addresses.length > 0) this.dnsRecords.set(name, addresses);
+    else this.dnsRecords.delete(name);
+    const lines = [...this.dnsRecords].flatMap(([name, all]) => all.map((address) => `${address} ${name}.${domain}\n`));
     const file = join(this.directory, "hosts");
     writeFileSync(`${file}.new`, lines.join(""));
     renameSync(`${file}.new`, file);
   }
 
-  /** Makes a node, at an address of its own unless one is given. */
-  async addNode(name: string, address = `${addresses.nodes}.1.${this.nodes.size + 20}`): Promise<string> {
-    await this.network(name, address);
+  /** Creates a node, by default at the next free address. */
+  async addNode(name: string, address = `${addressPrefixes.nodes}.1.${this.nodes.size + 20}`): Promise<string> {
+    await this.createNetworkNamespace(name, address);
     this.nodes.set(name, address);
     return address;
   }
 
-  private async network(name: string, address: string) {
-    const link = `v${++this.networks}`;
+  private async createNetworkNamespace(name: string, address: string) {
+    const link = `v${++this.lastId}`;
     await this.run("sh", [
       "-euc",
       `ip netns add ${name}
@@ -240,17 +258,19 @@ export class World {
     ]);
   }
 
-  /** Starts a pod: its init containers one after another, then its only container. */
+  /** Starts a pod: its init containers in order, then its only container. */
   async startPod(options: PodOptions): Promise<Pod> {
     const { spec, node } = options;
     const nodeAddress = this.nodes.get(node);
-    if (nodeAddress === undefined) throw new Error(`there is no node ${node}`);
-    const id = `p${++this.networks}`;
-    const address = spec.hostNetwork ? nodeAddress : (options.address ?? `${addresses.pods}.1.${this.networks}`);
+    if (nodeAddress === undefined) throw new Error(`node ${node} not found`);
+
+    const id = `p${++this.lastId}`;
+    const address = spec.hostNetwork ? nodeAddress : (options.address ?? `${addressPrefixes.pods}.1.${this.lastId}`);
     const netns = spec.hostNetwork ? node : id;
-    if (!spec.hostNetwork) await this.network(netns, address);
+    if (!spec.hostNetwork) await this.createNetworkNamespace(netns, address);
+
     const directory = join(this.directory, id);
-    const volumes = this.volumes(options, directory);
+    const volumes = this.createVolumes(options, directory);
     const fields: Readonly<Record<string, string>> = {
       "metadata.name": options.name,
       "metadata.namespace": options.namespace,
@@ -258,25 +278,24 @@ export class World {
       "status.hostIP": nodeAddress,
       "status.podIP": address,
     };
+    const context: PodContext = { directory, netns, volumes, fields };
+
     for (const init of spec.initContainers ?? []) {
-      const { code, output } = await this.startContainer(options, init, {
-        directory,
-        netns,
-        volumes,
-        fields,
-      }).finished();
+      const { code, output } = await this.startContainer(options, init, context).finished();
       if (code !== 0) throw new Error(`${options.name}: init container ${init.name} failed (${code}): ${output}`);
     }
+
     const [container] = spec.containers;
-    if (!container || spec.containers.length > 1) throw new Error("pods of one container only");
-    const started = this.startContainer(options, container, { directory, netns, volumes, fields });
+    if (!container || spec.containers.length > 1) throw new Error("only single-container pods are supported");
+    const started = this.startContainer(options, container, context);
+
     const removeNetwork = async () => {
       if (!spec.hostNetwork) await this.run("ip", ["netns", "delete", netns]);
     };
     return {
       name: options.name,
       address,
-      exec: (command, given) => started.exec(command, given),
+      exec: (command, execOptions) => started.exec(command, execOptions),
       log: () => started.log(),
       isRunning: () => started.isRunning(),
       isReady: async () => {
@@ -288,13 +307,13 @@ export class World {
       delete: async () => {
         const grace = spec.terminationGracePeriodSeconds ?? 30;
         const hook = container.lifecycle?.preStop?.exec.command;
-        const hooked = hook && (await started.exec(hook, { seconds: grace }));
-        await started.end("SIGTERM");
+        const hookResult = hook && (await started.exec(hook, { seconds: grace }));
+        await started.terminate("SIGTERM");
         await removeNetwork();
-        return hooked;
+        return hookResult;
       },
       kill: async () => {
-        await started.end("SIGKILL");
+        await started.terminate("SIGKILL");
         await removeNetwork();
       },
       finished: async () => {
@@ -305,102 +324,115 @@ export class World {
     };
   }
 
-  /** Makes the volumes of a pod. @returns the directory of each */
-  private volumes({ name, spec, objects, node, claims = {} }: PodOptions, directory: string): Map<string, string> {
+  /** Creates the volumes of a pod. @returns the host directory of each */
+  private createVolumes(
+    { name, spec, objects, node, claims = {} }: PodOptions,
+    directory: string,
+  ): Map<string, string> {
     const group = spec.securityContext?.fsGroup ?? 0;
-    const made = new Map<string, string>();
-    const write = (volume: string, data: Readonly<Record<string, Buffer>>, mode: number, items?: readonly Item[]) => {
+    const directories = new Map<string, string>();
+    const write = (
+      volume: string,
+      data: Readonly<Record<string, Buffer>>,
+      mode: number,
+      items?: readonly KeyToPath[],
+    ) => {
       const base = join(directory, "volumes", volume);
-      const wanted = items ?? Object.keys(data).map((key) => ({ key, path: key }));
+      const projected = items ?? Object.keys(data).map((key) => ({ key, path: key }));
       mkdirSync(base, { recursive: true, mode: 0o755 });
-      for (const { key, path } of wanted) {
+      for (const { key, path } of projected) {
         const content = data[key];
-        if (!content) throw new Error(`${name}: volume ${volume} wants ${key}, which is not there`);
+        if (!content) throw new Error(`${name}: volume ${volume} references missing key ${key}`);
         mkdirSync(dirname(join(base, path)), { recursive: true, mode: 0o755 });
-        // A kubelet adds reading for the group where there is one.
+        // If fsGroup is set, the kubelet makes the files group-readable.
         writeFileSync(join(base, path), content, { mode: group ? mode | 0o440 : mode });
       }
       return base;
     };
-    const decoded = (data: Readonly<Record<string, string>>, encoding: "utf8" | "base64") =>
+    const decode = (data: Readonly<Record<string, string>>, encoding: "utf8" | "base64") =>
       Object.fromEntries(Object.entries(data).map(([key, value]) => [key, Buffer.from(value, encoding)]));
+
     for (const { name: volume, configMap, secret, hostPath, emptyDir } of spec.volumes ?? []) {
       if (configMap) {
         const data = objects.configMaps.get(configMap.name);
-        if (!data) throw new Error(`${name}: there is no ConfigMap ${configMap.name}`);
-        made.set(volume, write(volume, decoded(data, "utf8"), configMap.defaultMode, configMap.items));
+        if (!data) throw new Error(`${name}: ConfigMap ${configMap.name} not found`);
+        directories.set(volume, write(volume, decode(data, "utf8"), configMap.defaultMode, configMap.items));
       } else if (secret) {
         const data = objects.secrets.get(secret.secretName);
-        if (!data) throw new Error(`${name}: there is no Secret ${secret.secretName}`);
-        made.set(volume, write(volume, decoded(data, "base64"), secret.defaultMode, secret.items));
+        if (!data) throw new Error(`${name}: Secret ${secret.secretName} not found`);
+        directories.set(volume, write(volume, decode(data, "base64"), secret.defaultMode, secret.items));
       } else if (hostPath) {
-        if (hostPath.type !== "DirectoryOrCreate") throw new Error(`${name}: ${hostPath.path} may not be there`);
+        if (hostPath.type !== "DirectoryOrCreate") throw new Error(`${name}: ${hostPath.path} may not exist`);
         const path = join(this.directory, "nodes", node, hostPath.path);
         mkdirSync(path, { recursive: true, mode: 0o755 });
-        made.set(volume, path);
-        continue; // fsGroup does not reach it
+        directories.set(volume, path);
+        continue; // fsGroup does not apply to host paths
       } else if (emptyDir) {
         const path = join(directory, "volumes", volume);
         mkdirSync(path, { recursive: true });
-        made.set(volume, path);
-      } else throw new Error(`${name}: volume ${volume} is of a kind that is not carried out`);
+        directories.set(volume, path);
+      } else {
+        throw new Error(`${name}: volume ${volume} has an unsupported type`);
+      }
     }
+
     for (const [volume, path] of Object.entries(claims)) {
       mkdirSync(path, { recursive: true });
-      made.set(volume, path);
+      directories.set(volume, path);
     }
-    return made;
+    return directories;
   }
 
-  private startContainer(
-    { name, spec, objects }: PodOptions,
-    container: Container,
-    place: {
-      readonly directory: string;
-      readonly netns: string;
-      readonly volumes: ReadonlyMap<string, string>;
-      readonly fields: Readonly<Record<string, string>>;
-    },
-  ) {
+  private startContainer({ name, spec, objects }: PodOptions, container: Container, context: PodContext) {
     const environment: Record<string, string> = { PATH: "/opt/bin:/usr/bin:/bin", HOSTNAME: name, HOME: "/" };
-    // $(NAME) is replaced by what is above it; what is not known stays as it is.
+    // $(NAME) expands to a variable defined earlier. Unknown references are left unchanged.
     const expand = (text: string) => text.replace(/\$\((\w+)\)/g, (whole, key: string) => environment[key] ?? whole);
     for (const { name: variable, value, valueFrom } of container.env ?? []) {
       const reference = valueFrom?.configMapKeyRef;
       const stored = reference && objects.configMaps.get(reference.name)?.[reference.key];
-      if (reference && stored === undefined && !reference.optional) throw new Error(`there is no ${reference.name}`);
+      if (reference && stored === undefined && !reference.optional) {
+        throw new Error(`ConfigMap ${reference.name} not found`);
+      }
       if (reference && stored === undefined) continue;
       const path = valueFrom?.fieldRef?.fieldPath;
-      const field = path === undefined ? undefined : place.fields[path];
-      if (path !== undefined && field === undefined) throw new Error(`the downward API has no ${path} here`);
+      const field = path === undefined ? undefined : context.fields[path];
+      if (path !== undefined && field === undefined) throw new Error(`unsupported downward API field ${path}`);
       environment[variable] = stored ?? field ?? expand(value ?? "");
     }
-    const own = container.securityContext ?? {};
-    const user = own.runAsUser ?? spec.securityContext?.runAsUser ?? 0;
-    const group = own.runAsGroup ?? spec.securityContext?.runAsGroup ?? 0;
+
+    const security = container.securityContext ?? {};
+    const user = security.runAsUser ?? spec.securityContext?.runAsUser ?? 0;
+    const group = security.runAsGroup ?? spec.securityContext?.runAsGroup ?? 0;
     const fsGroup = spec.securityContext?.fsGroup;
-    const drop = own.capabilities?.drop?.includes("ALL") ? ["-all"] : [];
-    const capabilities = [...drop, ...(own.capabilities?.add ?? []).map((cap) => `+${cap.toLowerCase()}`)].join(",");
+    const drop = security.capabilities?.drop?.includes("ALL") ? ["-all"] : [];
+    const capabilities = [...drop, ...(security.capabilities?.add ?? []).map((cap) => `+${cap.toLowerCase()}`)].join(
+      ",",
+    );
     const privileges = [
       `--reuid=${user}`,
       `--regid=${group}`,
       ...(fsGroup === undefined ? ["--clear-groups"] : [`--groups=${fsGroup}`]),
-      ...(own.allowPrivilegeEscalation === false ? ["--no-new-privs"] : []),
+      ...(security.allowPrivilegeEscalation === false ? ["--no-new-privs"] : []),
       ...(capabilities ? [`--bounding-set=${capabilities}`, "--inh-caps=-all"] : []),
     ];
     const variables = Object.entries(environment).map(([key, value]) => `${key}=${value}`);
-    const asContainer = (command: readonly string[]) => [
+    const wrapCommand = (command: readonly string[]) => [
       ...["env", "--ignore-environment", ...variables],
       ...["setpriv", ...privileges, "--", ...command],
     ];
 
-    const root = join(place.directory, `root-${container.name}`);
+    const root = join(context.directory, `root-${container.name}`);
     const mounts = (container.volumeMounts ?? []).map(({ name: volume, mountPath, subPathExpr, readOnly }) => {
-      const source = place.volumes.get(volume);
-      if (source === undefined) throw new Error(`${name}: there is no volume ${volume}`);
+      const source = context.volumes.get(volume);
+      if (source === undefined) throw new Error(`${name}: volume ${volume} not found`);
       const path = subPathExpr === undefined ? source : join(source, expand(subPathExpr));
-      const ofKubelet = source.startsWith(join(place.directory, "volumes")) || !readOnly;
-      return { path, mountPath, readOnly, owned: fsGroup !== undefined && ofKubelet && !source.includes("/nodes/") };
+      const isManagedByKubelet = source.startsWith(join(context.directory, "volumes")) || !readOnly;
+      return {
+        path,
+        mountPath,
+        readOnly,
+        owned: fsGroup !== undefined && isManagedByKubelet && !source.includes("/nodes/"),
+      };
     });
     const aliases = (spec.hostAliases ?? []).map(({ ip, hostnames }) => `${ip} ${hostnames.join(" ")}\\n`).join("");
     const quote = (text: string) => `'${text.replace(/'/g, "'\\''")}'`;
@@ -415,8 +447,8 @@ export class World {
       // Debian's awk is a link into /etc/alternatives.
       "[ ! -d /etc/alternatives ] || cp -a /etc/alternatives etc/",
       "cp -a /etc/passwd /etc/group /etc/nsswitch.conf /etc/ld.so.cache etc/",
-      `printf '127.0.0.1 localhost\\n${place.fields["status.podIP"] ?? ""} ${name}\\n${aliases}' >etc/hosts`,
-      `printf 'search ${place.fields["metadata.namespace"] ?? ""}.svc.${domain} svc.${domain} ${domain}\\nnameserver ${gateway}\\noptions ndots:5\\n' >etc/resolv.conf`,
+      `printf '127.0.0.1 localhost\\n${context.fields["status.podIP"] ?? ""} ${name}\\n${aliases}' >etc/hosts`,
+      `printf 'search ${context.fields["metadata.namespace"] ?? ""}.svc.${domain} svc.${domain} ${domain}\\nnameserver ${gateway}\\noptions ndots:5\\n' >etc/resolv.conf`,
       "mount -t proc proc proc",
       "for device in null zero random urandom; do : >dev/$device; mount --bind /dev/$device dev/$device; done",
       "mkdir dev/shm; mount -t tmpfs -o mode=1777,size=64m tmpfs dev/shm",
@@ -424,45 +456,57 @@ export class World {
       `: >opt/bin/consul; mount --bind ${this.consul} opt/bin/consul`,
       ...mounts.flatMap(({ path, mountPath, readOnly, owned }) => [
         `mkdir -p ${quote(path)} .${mountPath}`,
-        // What a kubelet does for fsGroup: the group's, and for the group to write where it may be written.
+        // Apply fsGroup as the kubelet does: the group owns the volume, and can write to it unless it is read-only.
         ...(owned ? [`chgrp -R ${fsGroup ?? 0} ${quote(path)}`] : []),
         ...(owned && !readOnly ? [`chmod g+rwxs ${quote(path)}`] : []),
         `mount --bind ${quote(path)} .${mountPath}`,
         ...(readOnly ? [`mount -o remount,bind,ro .${mountPath}`] : []),
       ]),
-      ...(own.readOnlyRootFilesystem ? [`mount -o remount,ro ${root}`] : []),
-      `exec chroot ${root} ${asContainer(container.command.map(expand)).map(quote).join(" ")}`,
+      ...(security.readOnlyRootFilesystem ? [`mount -o remount,ro ${root}`] : []),
+      `exec chroot ${root} ${wrapCommand(container.command.map(expand)).map(quote).join(" ")}`,
     ].join("\n");
 
-    let written = "";
-    const inside = ["ip", "netns", "exec", place.netns, "unshare", "--mount", "--pid", "--fork", "--kill-child=KILL"];
-    const child = spawn("nsenter", [...this.inside, ...inside, "sh", "-euc", script], {
+    let logs = "";
+    const isolate = [
+      "ip",
+      "netns",
+      "exec",
+      context.netns,
+      "unshare",
+      "--mount",
+      "--pid",
+      "--fork",
+      "--kill-child=KILL",
+    ];
+    const child = spawn("nsenter", [...this.nsenterArgs, ...isolate, "sh", "-euc", script], {
       stdio: ["ignore", "pipe", "pipe"],
     });
-    const collect = (chunk: Buffer) => (written += chunk.toString());
+    const collect = (chunk: Buffer) => (logs += chunk.toString());
     child.stdout.on("data", collect);
     child.stderr.on("data", collect);
     const exited = once(child, "close").then(([code]) => (code as number | null) ?? 137);
 
-    /** The container's first process, as this machine numbers it. */
-    const first = async (): Promise<number> => {
+    /** Returns the host PID of the container's PID 1. */
+    const findInitPid = async (): Promise<number> => {
       for (let tries = 0; tries < 500; tries++) {
         const chain = [child.pid ?? 0];
-        for (let next = children(chain[0] ?? 0)[0]; next !== undefined; next = children(next)[0]) chain.push(next);
-        // nsenter, unshare (which ip has become), and the one that has changed its root.
+        for (let next = listChildPids(chain[0] ?? 0)[0]; next !== undefined; next = listChildPids(next)[0])
+          chain.push(next);
+        // The chain is nsenter, unshare (which ip execs), and the process that calls chroot.
         const last = chain[2];
-        if (last !== undefined && rootOf(last) !== "/" && rootOf(last) !== "") return last;
+        if (last !== undefined && hasContainerRoot(last)) return last;
         if (child.exitCode !== null) break;
         await sleep(20);
       }
-      throw new Error(`${name}: container ${container.name} does not run: ${written.slice(-500)}`);
+      throw new Error(`${name}: container ${container.name} is not running: ${logs.slice(-500)}`);
     };
+
     return {
       isRunning: () => child.exitCode === null,
-      log: () => written,
-      finished: async (): Promise<Finished> => ({ code: await exited, output: written }),
-      end: async (signal: NodeJS.Signals) => {
-        const pid = await first().catch(() => undefined);
+      log: () => logs,
+      finished: async (): Promise<ExecResult> => ({ code: await exited, output: logs }),
+      terminate: async (signal: NodeJS.Signals) => {
+        const pid = await findInitPid().catch(() => undefined);
         if (pid === undefined) return;
         const send = (signal: NodeJS.Signals) => {
           try {
@@ -473,23 +517,23 @@ export class World {
         };
         send("SIGCONT");
         send(signal);
-        // The first process of a container takes no signal before it asks for signals: a kubelet kills it in the end.
-        const late = setTimeout(() => send("SIGKILL"), 10_000);
+        // PID 1 ignores signals until it installs a handler, so follow up with SIGKILL as the kubelet does.
+        const killTimer = setTimeout(() => send("SIGKILL"), 10_000);
         await exited;
-        clearTimeout(late);
+        clearTimeout(killTimer);
       },
-      exec: async (command: readonly string[], { seconds = 60, input = "" } = {}): Promise<Finished> => {
-        const pid = await first();
-        const args = [`--target=${pid}`, "--all", "--root", "--wd", ...asContainer(command)];
+      exec: async (command: readonly string[], { seconds = 60, input = "" } = {}): Promise<ExecResult> => {
+        const pid = await findInitPid();
+        const args = [`--target=${pid}`, "--all", "--root", "--wd", ...wrapCommand(command)];
         const child = spawn("nsenter", args, { stdio: ["pipe", "pipe", "pipe"] });
         let output = "";
         const collect = (chunk: Buffer) => (output += chunk.toString());
         child.stdout.on("data", collect);
         child.stderr.on("data", collect);
-        child.stdin.on("error", () => undefined); // it may not want any
+        child.stdin.on("error", () => undefined); // the command may not read stdin
         child.stdin.end(input);
         const timer = setTimeout(() => {
-          for (const inner of children(child.pid ?? 0)) process.kill(inner, "SIGKILL");
+          for (const inner of listChildPids(child.pid ?? 0)) process.kill(inner, "SIGKILL");
         }, seconds * 1000);
         const [code] = (await once(child, "close")) as [number | null];
         clearTimeout(timer);
@@ -498,27 +542,30 @@ export class World {
     };
   }
 
-  /** Ends every pod and removes every trace. */
+  /** Kills all pods and removes their files. */
   async stop(): Promise<void> {
     this.shell.stdin?.end();
     if (this.shell.exitCode === null) await once(this.shell, "exit");
-    this.resolver?.kill();
+    this.dnsServer?.kill();
     rmSync(this.directory, { recursive: true, force: true });
   }
 }
 
-function children(pid: number): number[] {
+function listChildPids(pid: number): number[] {
   try {
     return readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").trim().split(" ").filter(Boolean).map(Number);
   } catch {
-    return []; // it has ended
+    return []; // the process has exited
   }
 }
 
-function rootOf(pid: number): string {
+/** Whether the process has entered its container's root file system, recognized by the generated /etc/hosts. */
+function hasContainerRoot(pid: number): boolean {
   try {
-    return readFileSync(`/proc/${pid}/root/etc/hosts`, "utf8").includes("127.0.0.1 localhost\n10.") ? "own" : "/";
+    return readFileSync(`/proc/${pid}/root/etc/hosts`, "utf8").includes("127.0.0.1 localhost\n10.");
   } catch {
-    return "";
+    return false;
   }
 }
+
+export { PodRuntime as World }; // ALIAS
