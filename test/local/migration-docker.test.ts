@@ -1,7 +1,7 @@
-import { movesOpenCluster } from "../support/local/insecure-migration";
+import { describeInsecureMigration } from "../support/local/insecure-migration";
 
-/** What the Docker walk-through writes into each file (docs/origins.md). */
-const written = {
+/** The configuration that all nodes of the Docker walk-through share (docs/origins.md). */
+const legacyConfig = {
   datacenter: "dc1",
   log_level: "INFO",
   bind_addr: "0.0.0.0",
@@ -13,11 +13,11 @@ const written = {
   reconnect_timeout: "72h",
 };
 
-movesOpenCluster("moving the cluster of the Docker walk-through", {
+describeInsecureMigration("migrating the cluster from the Docker walk-through", {
   prefix: "127.66.0",
   servers: [1, 2, 3].map((n) => `consul_server${n}`),
   clients: [1, 2].map((n) => `consul_client${n}`),
-  server: { ...written, server: true, bootstrap_expect: 3, ui: true },
-  client: { ...written, server: false, ui: false },
+  server: { ...legacyConfig, server: true, bootstrap_expect: 3, ui: true },
+  client: { ...legacyConfig, server: false, ui: false },
   settings: { "consul:datacenter": "dc1" },
 });

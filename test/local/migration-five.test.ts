@@ -1,9 +1,9 @@
 import { findPreviousConsul } from "../../hack/harness/previous-consul";
 import { testedVersion } from "../support/consul-binary";
-import { movesOpenCluster } from "../support/local/insecure-migration";
+import { describeInsecureMigration } from "../support/local/insecure-migration";
 
-/** What the guide with servers on physical machines and a DaemonSet writes into the ConfigMap (docs/origins.md). */
-const written = {
+/** The ConfigMap from the guide that runs servers on physical hosts and agents in a DaemonSet (docs/origins.md). */
+const legacyConfig = {
   datacenter: "dc1",
   client_addr: "0.0.0.0",
   bind_addr: '{{ GetInterfaceIP "eth0" }}',
@@ -18,12 +18,12 @@ const written = {
   telemetry: { prometheus_retention_time: "300s", disable_hostname: true },
 };
 
-movesOpenCluster("moving five servers of an earlier Consul", {
+describeInsecureMigration("migrating five servers that run an earlier Consul version", {
   prefix: "127.69.0",
   servers: [1, 2, 3, 4, 5].map((n) => `em-${n}`),
   clients: [1, 2].map((n) => `node-${n}`),
-  server: { ...written, server: true, bootstrap_expect: 5 },
-  client: written,
+  server: { ...legacyConfig, server: true, bootstrap_expect: 5 },
+  client: legacyConfig,
   settings: { "consul:datacenter": "dc1" },
   consul: async () => (await findPreviousConsul(testedVersion)).binary,
 });

@@ -14,19 +14,19 @@ import { testedVersion } from "../support/consul-binary";
 import { Application } from "../support/local/application";
 import { ask } from "../support/local/dns-client";
 import { eventually } from "../support/local/kube-cluster";
-import { HandMade } from "../support/local/legacy-cluster";
+import { LegacyCluster } from "../support/local/legacy-cluster";
 
 const prefix = "127.37.0";
-const handMade = [1, 2, 3].map((n) => ({ name: `aly-consul-0${n}`, address: `${prefix}.${n}` }));
-/** Hosts of the Kubernetes cluster; a hand-made agent has its host's name, ours the name that Kubernetes knows. */
+const legacyServers = [1, 2, 3].map((n) => ({ name: `aly-consul-0${n}`, address: `${prefix}.${n}` }));
+/** The Kubernetes nodes. A legacy agent is named after its host, a new one after the Kubernetes node. */
 const hosts = [1, 2].map((n) => ({ host: `izbp1-host-${n}`, node: `agent-${n}`, address: `${prefix}.2${n}` }));
 const publishedKey = "Qy3w6MjoXVOMvOMSkuj43+buObaHLS8p4JONwvH0RUg=";
-const oldManagement = "5eed0000-0000-4000-8000-000000000001";
-const oldAgentToken = "5eed0000-0000-4000-8000-000000000002";
+const legacyManagementToken = "5eed0000-0000-4000-8000-000000000001";
+const legacyAgentToken = "5eed0000-0000-4000-8000-000000000002";
 const appToken = "5eed0000-0000-4000-8000-000000000003";
 
-/** The consul.json of the hand-made cluster (docs/origins.md), with tokens where its author left his out. */
-const written = {
+/** The legacy cluster's consul.json (docs/origins.md). The original omits its tokens, so this test supplies some. */
+const legacyConfig = {
   datacenter: "aly-consul",
   addresses: { http: "0.0.0.0", dns: "0.0.0.0" },
   bind_addr: '{{ GetInterfaceIP "eth0" }}',
@@ -41,169 +41,181 @@ const written = {
   encrypt_verify_incoming: true,
   encrypt_verify_outgoing: true,
 };
-const acl = (tokens: object) => ({ enabled: true, default_policy: "deny", down_policy: "extend-cache", tokens });
+const buildAclConfig = (tokens: object) => ({
+  enabled: true,
+  default_policy: "deny",
+  down_policy: "extend-cache",
+  tokens,
+});
 const intruder = { name: "intruder", address: `${prefix}.31` };
 
-/** docs/migration.md, step by step, on a real cluster that starts as the hand-made one. */
-describe("moving a hand-made cluster", function () {
+/** Follows docs/migration.md on a real cluster. The tests run in order. */
+describe("migrating a legacy cluster with ACLs and gossip encryption", function () {
   this.timeout(900_000);
   let directory: string;
   let cluster: Cluster;
-  let old: HandMade;
-  const undo: (() => unknown)[] = [];
+  let legacy: LegacyCluster;
+  const cleanups: (() => unknown)[] = [];
 
-  /** The one node whose agent is being replaced right now: its own lookups may fail, nobody else's. */
+  /** The node whose agent is being replaced. Only lookups on this node may fail. */
   let replacing: string | undefined;
   const failures: string[] = [];
-  /** Applications that register, renew, read and write keys, with a token and without one. */
+  /** Applications that register, renew their checks and use the KV store, with and without a token. */
   let applications: Application[] = [];
-  const missed = new Map<string, number>();
-  let lookups = 0;
+  const failedLookupsByNode = new Map<string, number>();
+  let lookupCount = 0;
 
   before(async function () {
     this.timeout(1_800_000);
     directory = mkdtempSync(join(tmpdir(), "consul-migration-"));
-    undo.push(() => rmSync(directory, { recursive: true, force: true }));
+    cleanups.push(() => rmSync(directory, { recursive: true, force: true }));
     cluster = new Cluster({
       dir: join(directory, "new"),
       config: {
         ...loopbackConfig(prefix, 3, 2),
         "consul:datacenter": "aly-consul",
         "consul:gossip": JSON.stringify({ existingKey: publishedKey }),
-        "consul:migration": JSON.stringify({ servers: handMade.map(({ address }) => address) }),
+        "consul:migration": JSON.stringify({ servers: legacyServers.map(({ address }) => address) }),
       },
     });
-    undo.push(() => cluster.stop());
-    // The program and Consul itself; nothing is started yet.
+    cleanups.push(() => cluster.stop());
+    // The first two steps run the program and find the Consul binary. They start no nodes.
     for (const step of cluster.steps().slice(0, 2)) await step.run(logToStderr);
 
-    old = new HandMade({
+    legacy = new LegacyCluster({
       consul: cluster.consul,
       directory,
-      servers: handMade,
+      servers: legacyServers,
       clients: [...hosts.map(({ host, address }) => ({ name: host, address })), intruder],
       server: {
-        ...{ ...written, server: true, bootstrap_expect: 3 },
-        acl: acl({ initial_management: oldManagement, agent: oldAgentToken }),
+        ...legacyConfig,
+        server: true,
+        bootstrap_expect: 3,
+        acl: buildAclConfig({ initial_management: legacyManagementToken, agent: legacyAgentToken }),
       },
-      client: { ...written, acl: acl({ agent: oldAgentToken }) },
+      client: { ...legacyConfig, acl: buildAclConfig({ agent: legacyAgentToken }) },
     });
-    undo.push(() => old.stop());
-    for (const { name } of handMade) old.start(name);
-    const api = oldApi();
-    await cluster.waitFor("the hand-made servers have no leader", async () =>
-      match(await api.get("status/leader"), /:/),
-    );
-    const policy = (Name: string, Rules: string) => api.put("acl/policy", { Name, Rules });
-    await cluster.waitFor("the hand-made tokens are not there", async () => {
-      await policy("agent", 'node_prefix "" { policy = "write" } service_prefix "" { policy = "read" }');
+    cleanups.push(() => legacy.stop());
+    for (const { name } of legacyServers) legacy.start(name);
+    const api = legacyApi();
+    await cluster.waitFor("the legacy servers have no leader", async () => match(await api.get("status/leader"), /:/));
+
+    const createPolicy = (Name: string, Rules: string) => api.put("acl/policy", { Name, Rules });
+    await cluster.waitFor("the legacy ACL system is not ready", async () => {
+      await createPolicy("agent", 'node_prefix "" { policy = "write" } service_prefix "" { policy = "read" }');
     });
     const rules =
       'service_prefix "" { policy = "write" } node_prefix "" { policy = "read" } key_prefix "" { policy = "write" }';
-    await policy("app", rules);
-    await policy("open", rules);
-    await api.put("acl/token", { SecretID: oldAgentToken, Policies: [{ Name: "agent" }] });
+    await createPolicy("app", rules);
+    await createPolicy("open", rules);
+    await api.put("acl/token", { SecretID: legacyAgentToken, Policies: [{ Name: "agent" }] });
     await api.put("acl/token", { SecretID: appToken, Policies: [{ Name: "app" }] });
     await api.put("acl/token/00000000-0000-0000-0000-000000000002", { Policies: [{ Name: "open" }] });
     await api.put("kv/user/config/connections", "5");
+
     for (const { host, address } of hosts) {
-      old.start(host);
+      legacy.start(host);
       const agent = new Api(`http://${address}:${ports.http}`, appToken);
       const service = { ID: `orders-${host}`, Name: "orders", Address: address, Port: 8080 };
-      await cluster.waitFor(`${host} takes no registration`, () => agent.put("agent/service/register", service));
+      await cluster.waitFor(`${host} does not accept registrations`, () =>
+        agent.put("agent/service/register", service),
+      );
       // An application that has no token.
       const billing = { ID: `billing-${host}`, Name: "billing", Port: 8081 };
-      await withoutToken(address).put("agent/service/register", billing);
+      await anonymousApi(address).put("agent/service/register", billing);
     }
-    await cluster.waitFor("orders is not found", async () =>
-      equal((await addresses(hosts[0]?.address ?? "")).length, 2),
+    await cluster.waitFor("orders is not discoverable", async () =>
+      equal((await resolveOrders(hosts[0]?.address ?? "")).length, 2),
     );
-    watch();
+
+    startLookups();
     applications = hosts.flatMap(({ address }) => [
       new Application("shipping", address, appToken),
       new Application("returns", address),
     ]);
   });
+
   after(async () => {
-    for (const step of undo.reverse()) await step();
+    for (const step of cleanups.reverse()) await step();
   });
 
-  const withoutToken = (address: string) => new Api(`http://${address}:${ports.http}`);
-  const instances = (service: string) =>
+  const anonymousApi = (address: string) => new Api(`http://${address}:${ports.http}`);
+  const listInstances = (service: string) =>
     cluster.api("server-1").get<{ ServiceID: string }[]>(`catalog/service/${service}`);
-  /** The hand-made servers' API, with their token for everything. */
-  const oldApi = () => old.api("aly-consul-01", oldManagement);
-  /** One of ours, with that token: there is no other before one of ours leads. */
-  const newApi = () => cluster.api("server-1", oldManagement);
-  const raft = async (api: Api) => {
+  /** A legacy server's API, with the legacy management token. */
+  const legacyApi = () => legacy.api("aly-consul-01", legacyManagementToken);
+  /** A new server's API, with the same token: it is the only valid one until a new server is the leader. */
+  const newApi = () => cluster.api("server-1", legacyManagementToken);
+  const listPeers = async (api: Api) => {
     type Peers = { Servers: { Node: string; ID: string; Voter: boolean; Leader: boolean }[] };
     return (await api.get<Peers>("operator/raft/configuration")).Servers;
   };
-  const voters = async (api: Api) =>
-    (await raft(api))
+  const listVoters = async (api: Api) =>
+    (await listPeers(api))
       .filter(({ Voter }) => Voter)
       .map(({ Node }) => Node)
       .sort();
-  const addresses = async (agent: string) => {
+  const resolveOrders = async (agent: string) => {
     const { answers } = await ask({ address: agent, port: ports.dns }, "orders.service.consul");
     return answers.flatMap((answer) => (answer.type === "A" ? [answer.data] : []));
   };
 
-  /** Applications on both nodes look up `orders` at the agent of their node, ten times a second, all the time. */
-  function watch(): void {
+  /** Resolves `orders` through each node's own agent, ten times a second, until the suite ends. */
+  function startLookups(): void {
     let stopped = false;
     const watchers = hosts.map(async ({ node, address }) => {
       while (!stopped) {
         await sleep(100);
-        lookups += 1;
-        const before = replacing;
-        const found = await addresses(address).catch((error: unknown) => error as Error);
+        lookupCount += 1;
+        const replacingAtStart = replacing;
+        const found = await resolveOrders(address).catch((error: unknown) => error as Error);
         if (!(found instanceof Error) && found.length > 0) continue;
-        missed.set(node, (missed.get(node) ?? 0) + 1);
-        if (before !== node && replacing !== node) {
+        failedLookupsByNode.set(node, (failedLookupsByNode.get(node) ?? 0) + 1);
+        if (replacingAtStart !== node && replacing !== node) {
           failures.push(`${node}: ${found instanceof Error ? found.message : "no instance"}`);
         }
       }
     });
-    undo.push(async () => {
+    cleanups.push(async () => {
       stopped = true;
       await Promise.all(watchers);
     });
   }
+
   afterEach(() => {
-    deepEqual(failures, [], "lookups that failed");
+    deepEqual(failures, [], "failed lookups");
     deepEqual(
       applications.flatMap(({ refused }) => refused),
       [],
-      "what was refused",
+      "denied requests",
     );
   });
 
-  const allWell = () =>
+  const waitUntilHealthy = () =>
     cluster.waitFor("not every server is a healthy voter", async () => {
       type Health = { Healthy: boolean; Servers: { Healthy: boolean; Voter: boolean }[] };
       const { Servers } = await newApi().get<Health>("operator/autopilot/health");
       ok(Servers.length >= 3 && Servers.every(({ Healthy, Voter }) => Healthy && Voter));
     });
 
-  /** `consul leave` on an old server. */
+  /** Runs `consul leave` on a legacy server and waits until the rest are healthy. */
   async function leave(name: string): Promise<void> {
-    await old.leave(name, oldManagement);
-    await cluster.waitFor(`${name} is still in raft`, async () => ok(!(await voters(newApi())).includes(name)));
-    await allWell();
+    await legacy.leave(name, legacyManagementToken);
+    await cluster.waitFor(`${name} is still a Raft peer`, async () => ok(!(await listVoters(newApi())).includes(name)));
+    await waitUntilHealthy();
   }
 
-  /** Applications that end deregister what they have registered. Every write that was acknowledged is there. */
-  async function ends(which: (name: string) => boolean): Promise<void> {
-    const ending = applications.filter(({ name }) => which(name));
-    applications = applications.filter(({ name }) => !which(name));
-    for (const one of ending) {
-      await one.end();
-      deepEqual(await one.lost(cluster.api("server-1")), []);
+  /** Stops and deregisters the matching applications, and asserts that none lost an acknowledged write. */
+  async function stopApplications(matches: (name: string) => boolean): Promise<void> {
+    const stopping = applications.filter(({ name }) => matches(name));
+    applications = applications.filter(({ name }) => !matches(name));
+    for (const application of stopping) {
+      await application.end();
+      deepEqual(await application.lost(cluster.api("server-1")), []);
     }
   }
 
-  /** What `pulumi up` does from step 5 on, when every node is ours. */
+  /** Simulates `pulumi up` from step 5 on, when the stack manages every node. */
   let rollout: SimulatedRollout;
   async function up(change: Readonly<Record<string, string | undefined>>): Promise<void> {
     await rollout.up(change, (node) => {
@@ -213,62 +225,67 @@ describe("moving a hand-made cluster", function () {
     replacing = undefined;
   }
 
-  it("1. our servers join the old ones, with their key, and become voters of the same cluster", async () => {
+  it("1. the new servers join with the legacy gossip key and become voters", async () => {
     for (const name of ["server-1", "server-2", "server-3"]) cluster.start(name);
-    const all = [...handMade.map(({ name }) => name), "server-1", "server-2", "server-3"];
-    await cluster.waitFor("not all six are voters", async () => deepEqual(await voters(oldApi()), all));
-    equal(await oldApi().get("kv/user/config/connections?raw"), "5");
-    // The old servers do not know this program's token, and `up` ends all the same.
+    const all = [...legacyServers.map(({ name }) => name), "server-1", "server-2", "server-3"];
+    await cluster.waitFor("not all six servers are voters", async () => deepEqual(await listVoters(legacyApi()), all));
+    equal(await legacyApi().get("kv/user/config/connections?raw"), "5");
+
+    // `pulumi up` succeeds although the legacy servers do not know the stack's management token.
     await new SimulatedRollout(cluster).up({});
   });
 
-  it("2. leadership goes to one of ours, which makes our tokens; the old ones stay valid", async () => {
-    const servers = () => raft(newApi());
+  it("2. a new server becomes the leader and creates the stack's tokens; the legacy tokens stay valid", async () => {
+    const servers = () => listPeers(newApi());
     if (supportsLeadershipTransfer(testedVersion)) {
-      const heir = (await servers()).find(({ Node }) => Node === "server-1");
-      await oldApi().request("POST", `operator/raft/transfer-leader?id=${heir?.ID ?? ""}`);
+      const successor = (await servers()).find(({ Node }) => Node === "server-1");
+      await legacyApi().request("POST", `operator/raft/transfer-leader?id=${successor?.ID ?? ""}`);
     } else {
-      const leader = () =>
-        cluster.waitFor("nobody leads", async () => {
+      const waitForLeader = () =>
+        cluster.waitFor("no leader", async () => {
           const found = (await servers()).find(({ Leader }) => Leader);
           ok(found);
           return found.Node;
         });
-      for (let name = await leader(); old.runs(name); name = await leader()) await leave(name);
+      for (let name = await waitForLeader(); legacy.isRunning(name); name = await waitForLeader()) {
+        await leave(name);
+      }
     }
     await cluster.applyAcl();
+
     equal(
       (await cluster.api("server-1").get<{ Description: string }>("acl/token/self")).Description,
       "Initial Management Token",
     );
     const { SecretID } = await newApi().get<{ SecretID: string }>("acl/token/self");
-    equal(SecretID, oldManagement);
+    equal(SecretID, legacyManagementToken);
   });
 
-  it("3. the old servers leave, one after another, and the hand-made agents go on with ours", async () => {
-    for (const { name } of handMade) if (old.runs(name)) await leave(name);
-    deepEqual(await voters(cluster.api("server-1")), ["server-1", "server-2", "server-3"]);
+  it("3. the legacy servers leave one at a time, and the legacy agents keep working", async () => {
+    for (const { name } of legacyServers) if (legacy.isRunning(name)) await leave(name);
+    deepEqual(await listVoters(cluster.api("server-1")), ["server-1", "server-2", "server-3"]);
     equal(await cluster.api("server-2").get("kv/user/config/connections?raw"), "5");
     await cluster.update({ "consul:migration": JSON.stringify({}) });
   });
 
   for (const { host, node, address } of hosts) {
-    it(`4. the agent of ${node} is replaced by ours, with its data: its services are registered again by themselves`, async () => {
+    it(`4. the agent of ${node} is replaced, and restores its services from the data directory`, async () => {
       replacing = node;
-      await old.end(host);
-      // On Kubernetes this is consul:agents.hostDataPath: the directory of the hand-made agents.
+      await legacy.stopNode(host);
+      // On Kubernetes this is consul:agents.hostDataPath: the data directory of the legacy agents.
       mkdirSync(join(cluster.dir, node), { recursive: true });
-      renameSync(old.dataOf(host), join(cluster.dir, node, "data"));
+      renameSync(legacy.getDataDir(host), join(cluster.dir, node, "data"));
       cluster.start(node);
-      await cluster.waitFor(`${node} does not answer`, async () => ok((await addresses(address)).length > 0));
+      await cluster.waitFor(`${node} does not respond`, async () => ok((await resolveOrders(address)).length > 0));
       replacing = undefined;
-      await cluster.waitFor("orders is not complete", async () => {
+
+      await cluster.waitFor("not all instances of orders are discoverable", async () => {
         deepEqual(
-          (await addresses(address)).sort(),
-          hosts.map((one) => one.address),
+          (await resolveOrders(address)).sort(),
+          hosts.map((entry) => entry.address),
         );
       });
-      await cluster.waitFor("the node has not its new name", async () => {
+      await cluster.waitFor("the node has not been renamed", async () => {
         const nodes = await cluster.api("server-1").get<{ Node: string; Address: string }[]>("catalog/nodes");
         deepEqual(
           nodes.filter((entry) => entry.Address === address).map(({ Node }) => Node),
@@ -278,78 +295,82 @@ describe("moving a hand-made cluster", function () {
     });
   }
 
-  it("5. our servers use TLS among themselves, one after another", async () => {
+  it("5. a rolling update enables TLS between the servers", async () => {
     rollout = new SimulatedRollout(cluster);
     await up({ "consul:migration": JSON.stringify({ tls: "use" }) });
   });
 
-  it("6. an application without a token still takes away what it has registered", async () => {
+  it("6. an application without a token can still deregister its service", async () => {
     for (const { host, address } of hosts) {
-      await withoutToken(address).put(`agent/service/deregister/billing-${host}`);
+      await anonymousApi(address).put(`agent/service/deregister/billing-${host}`);
     }
-    await cluster.waitFor("billing is still there", async () => deepEqual(await instances("billing"), []));
+    await cluster.waitFor("billing is still registered", async () => deepEqual(await listInstances("billing"), []));
   });
 
-  it("7. TLS and tokens are demanded: the hand-made configuration gets in no more", async () => {
-    await ends((name) => name === "returns");
+  it("7. TLS and tokens are enforced, and an agent with the legacy configuration is rejected", async () => {
+    await stopApplications((name) => name === "returns");
     await up({ "consul:migration": undefined });
-    await cluster.applyAcl(); // consul-acl.service does so on each server that starts
+    await cluster.applyAcl(); // consul-acl.service does this whenever a server starts
+
     const [{ address: agent } = { address: "" }] = hosts;
-    await cluster.waitFor("a registration without a token is still taken", () =>
-      rejects(withoutToken(agent).put("agent/service/register", { Name: "billing", Port: 8081 }), /403/),
+    await cluster.waitFor("anonymous registrations are still accepted", () =>
+      rejects(anonymousApi(agent).put("agent/service/register", { Name: "billing", Port: 8081 }), /403/),
     );
-    old.start(intruder.name, { retry_join: [`${prefix}.11`] });
-    // Its agent asks one server after another for 7 s and more before it says that none answers: ten are not enough.
-    const api = old.api(intruder.name, oldManagement, 60_000);
-    const refused = () => rejects(api.get("catalog/nodes"), /No known Consul servers|rpc error making call/);
+
+    legacy.start(intruder.name, { retry_join: [`${prefix}.11`] });
+    // The agent tries each server for 7 s or more before it reports an error, so a 10 s timeout is too short.
+    const api = legacy.api(intruder.name, legacyManagementToken, 60_000);
+    const assertRpcFails = () => rejects(api.get("catalog/nodes"), /No known Consul servers|rpc error making call/);
     try {
-      await cluster.waitFor("it does not even start", refused);
+      await cluster.waitFor("the legacy agent did not start", assertRpcFails);
       await sleep(3000);
-      // It knows the gossip key, which was published; RPC is refused all the same, and so it can check no token.
-      await refused();
+      // It has the published gossip key, but its RPCs are rejected, so it cannot resolve any token.
+      await assertRpcFails();
     } finally {
-      await old.end(intruder.name);
+      await legacy.stopNode(intruder.name);
     }
   });
 
-  it("8. the published gossip key is replaced by one that nobody has seen", async () => {
+  it("8. the published gossip key is rotated", async () => {
     const existingKey = publishedKey;
     await up({ "consul:gossip": JSON.stringify({ existingKey, alsoAccepted: [2] }) });
     await up({ "consul:gossip": JSON.stringify({ existingKey, generation: 2, alsoAccepted: [1] }) });
     await up({ "consul:gossip": JSON.stringify({ generation: 2 }) });
-    // A node that gossip takes for away just then makes it an error: asked again.
-    const rings = await eventually("every node says its keys", () =>
+
+    // The request fails while gossip suspects any node, so retry it.
+    const keyrings = await eventually("every node reports its keyring", () =>
       cluster.api("server-1").get<{ Keys: Record<string, number> }[]>("operator/keyring"),
     );
     const file = cluster.node("server-1").files.find(({ path }) => path.endsWith("secrets.json"))?.content ?? "";
     const { encrypt } = JSON.parse(file) as { encrypt: string };
     ok(encrypt !== publishedKey);
-    for (const { Keys } of rings) deepEqual(Object.keys(Keys), [encrypt]);
+    for (const { Keys } of keyrings) deepEqual(Object.keys(Keys), [encrypt]);
   });
 
-  it("9. the old tokens are revoked, and what is there is exactly our cluster, with the old one's data", async () => {
-    await ends(() => true);
-    // By now the applications have tokens of consul:apps and have registered with them.
-    for (const { address } of hosts) {
+  it("9. the legacy tokens are revoked, leaving only the new cluster with the legacy data", async () => {
+    await stopApplications(() => true);
+    // By now the applications have re-registered with tokens from consul:apps.
+    for (const { host, address } of hosts) {
       const agent = new Api(`http://${address}:${ports.http}`, cluster.managementToken);
-      const host = hosts.find((one) => one.address === address)?.host ?? "";
       await agent.put("agent/service/register", { ID: `orders-${host}`, Name: "orders", Address: address, Port: 8080 });
     }
+
     const api = cluster.api("server-1");
     const tokens = await api.get<{ AccessorID: string; SecretID: string }[]>("acl/tokens");
     for (const { AccessorID, SecretID } of tokens) {
-      if ([oldManagement, oldAgentToken, appToken].includes(SecretID)) await api.delete(`acl/token/${AccessorID}`);
+      if ([legacyManagementToken, legacyAgentToken, appToken].includes(SecretID))
+        await api.delete(`acl/token/${AccessorID}`);
     }
-    await rejects(cluster.api("server-1", oldManagement).get("acl/tokens"), /403/);
+
+    await rejects(cluster.api("server-1", legacyManagementToken).get("acl/tokens"), /403/);
     equal(await api.get("kv/user/config/connections?raw"), "5");
     await cluster.waitForCatalogSync();
     for (const check of createSmokeTests(cluster)) await check.run(() => undefined);
   });
 
-  it("missed no lookup but those of a node at its own agent while that was replaced", () => {
-    ok(lookups > 300, String(lookups));
-    console.log(
-      `      ${lookups} lookups; missed at a node's own agent while it was replaced: ${JSON.stringify([...missed])}`,
-    );
+  it("fails lookups only on a node whose own agent is being replaced", () => {
+    ok(lookupCount > 300, String(lookupCount));
+    const failed = JSON.stringify([...failedLookupsByNode]);
+    console.log(`      ${lookupCount} lookups; failed while the node's own agent was being replaced: ${failed}`);
   });
 });

@@ -2,87 +2,91 @@ import { deepEqual, equal, ok } from "assert/strict";
 import { setTimeout as sleep } from "timers/promises";
 import { supportsLeadershipTransfer } from "../../../lib/consul/releases";
 import { testedVersion } from "../consul-binary";
-import { MoveOptions, MovingIn } from "./migration";
+import { Migration, MigrationOptions } from "./migration";
 
 const acl = "none";
 
-/** docs/migration.md, step by step, for a cluster without ACLs, TLS and gossip key. */
-export function movesOpenCluster(title: string, options: Omit<MoveOptions, "migration">): void {
-  describe(title, () => steps(new MovingIn({ ...options, migration: { acl } })));
+/** Defines a suite that follows docs/migration.md for a legacy cluster without ACLs, TLS or gossip encryption. */
+export function describeInsecureMigration(title: string, options: Omit<MigrationOptions, "migration">): void {
+  describe(title, () => defineSteps(new Migration({ ...options, migration: { acl } })));
 }
 
-function steps(move: MovingIn): void {
-  const addresses = () => move.old.clients.map(({ address }) => address);
-  /** Nobody was refused anything, and no name was without an answer. */
-  const nobodyIsCutOff = () => {
-    deepEqual(move.met("refused"), []);
-    deepEqual(move.met("missed"), []);
+function defineSteps(migration: Migration): void {
+  const assertNoDisruption = () => {
+    deepEqual(migration.takeDeniedRequests(), []);
+    deepEqual(migration.takeFailedLookups(), []);
   };
+  /** Leaves out `orders`, whose unknown token is rejected as soon as ACLs are enabled. */
+  const takeUnexpectedDenials = () => migration.takeDeniedRequests().filter((line) => !line.includes("orders"));
 
   before(async function () {
     this.timeout(1_800_000);
-    await move.begin();
-    move.startClients();
+    await migration.startLegacyServers();
+    migration.startLegacyClients();
     await sleep(3000);
-    move.runs("billing", addresses());
-    // It has a token that nobody knows: without ACLs Consul does not look.
-    move.runs("orders", addresses(), "5eed0000-0000-4000-8000-00000000000f");
+
+    const addresses = migration.legacy.clients.map(({ address }) => address);
+    migration.startApplications("billing", addresses);
+    // This token does not exist. Consul ignores tokens while ACLs are disabled.
+    migration.startApplications("orders", addresses, "5eed0000-0000-4000-8000-00000000000f");
     await sleep(5000);
   });
-  after(() => move.end());
 
-  it("1. our servers wait for the old ones, however long these are out of reach, and elect nobody", async () => {
-    await move.waits();
+  after(() => migration.stop());
+
+  it("1. the new servers elect no leader while the legacy servers are unreachable", async () => {
+    await migration.assertNewServersDoNotBootstrap();
   });
 
-  it("2. our servers join without a gossip key in the old cluster, and `up` ends well", async () => {
-    await move.join();
-    await move.forgetsTheDead();
-    nobodyIsCutOff();
+  it("2. the new servers join a cluster without gossip encryption, and `pulumi up` succeeds", async () => {
+    await migration.joinNewServers();
+
+    await migration.assertDeadInstanceExpires();
+    assertNoDisruption();
   });
 
-  it("3. the old servers leave", async () => {
-    await move.leave();
-    await move.up({ "consul:migration": { acl } });
-    equal(await move.api.get("kv/user/config/connections?raw"), "5");
-    nobodyIsCutOff();
+  it("3. the legacy servers leave", async () => {
+    await migration.removeLegacyServers();
+    await migration.up({ "consul:migration": { acl } });
+
+    equal(await migration.api.get("kv/user/config/connections?raw"), "5");
+    assertNoDisruption();
   });
 
   it("4. the agents are replaced", async () => {
-    for (const i of [0, 1]) await move.replace(i);
-    await move.forgetsTheDead();
-    nobodyIsCutOff();
+    for (const index of [0, 1]) await migration.replaceAgent(index);
+
+    await migration.assertDeadInstanceExpires();
+    assertNoDisruption();
   });
 
-  it("5. TLS, gossip key and ACLs come into use, and requests without a token may do what they could", async () => {
-    await move.up({ "consul:migration": { acl, tls: "use" } });
-    const refused = move.met("refused").filter((line) => !line.includes("orders"));
-    // Consul before 1.15 answers these alone with 403 until a server with ACLs has led.
-    if (supportsLeadershipTransfer(testedVersion)) deepEqual(refused, []);
-    else {
-      deepEqual(
-        refused.filter((line) => !line.includes("stale")),
-        [],
-      );
+  it("5. TLS, gossip encryption and ACLs are enabled, and anonymous requests keep their permissions", async () => {
+    await migration.up({ "consul:migration": { acl, tls: "use" } });
+
+    let denied = takeUnexpectedDenials();
+    if (!supportsLeadershipTransfer(testedVersion)) {
+      // Before 1.15, Consul responds to stale reads with 403 until a server with ACLs has been the leader.
+      denied = denied.filter((line) => !line.includes("stale"));
     }
-    deepEqual(move.met("missed"), []);
-    await move.forgetsTheDead();
-    deepEqual(
-      move.met("refused").filter((line) => !line.includes("orders")),
-      [],
-    );
+    deepEqual(denied, []);
+    deepEqual(migration.takeFailedLookups(), []);
+
+    await migration.assertDeadInstanceExpires();
+    deepEqual(takeUnexpectedDenials(), []);
   });
 
-  it("6. without a token nothing is left but discovery, and no acknowledged write is lost", async () => {
-    await move.keptAll();
-    move.cutOff = true;
-    await move.up({ "consul:migration": undefined });
-    await move.cluster.waitFor("a write without a token is still taken", () => {
-      ok(move.met("refused").some((line) => line.includes("write")));
+  it("6. anonymous requests are limited to discovery, and no acknowledged write is lost", async () => {
+    await migration.assertNoWritesLost();
+
+    migration.applicationsLockedOut = true;
+    await migration.up({ "consul:migration": undefined });
+
+    await migration.cluster.waitFor("anonymous writes are still accepted", () => {
+      ok(migration.takeDeniedRequests().some((line) => line.includes("write")));
       return Promise.resolve();
     });
-    await move.cluster.waitFor("an instance that nobody can renew is still found", async () => {
-      deepEqual(await move.api.get("health/service/billing?passing"), []);
+    await migration.cluster.waitFor("an instance that cannot renew its check is still served", async () => {
+      deepEqual(await migration.api.get("health/service/billing?passing"), []);
     });
   });
 }

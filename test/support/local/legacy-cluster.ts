@@ -7,97 +7,99 @@ import { stableJson } from "../../../lib/consul/node";
 
 type Config = Readonly<Record<string, unknown>>;
 
-export interface HandMadeNode {
+export interface LegacyNode {
   readonly name: string;
   readonly address: string;
 }
 
-/** A cluster as people set one up by hand. */
-export interface HandMadeOptions {
-  /** The consul that it runs. */
+export interface LegacyClusterOptions {
+  /** The path of the Consul binary. */
   readonly consul: string;
   /** Where data and logs are kept. */
   readonly directory: string;
-  readonly servers: readonly HandMadeNode[];
-  readonly clients: readonly HandMadeNode[];
-  /** What its author has written into the configuration of each server, and of each client. */
+  readonly servers: readonly LegacyNode[];
+  readonly clients: readonly LegacyNode[];
+  /** The original configuration of every server and of every client agent. */
   readonly server: Config;
   readonly client: Config;
 }
 
-/** Its nodes as processes of this machine: their configuration but for what one machine asks. */
-export class HandMade {
+/** A cluster that this program does not manage, run as local processes with its original configuration. */
+export class LegacyCluster {
   private readonly running = new Map<string, NodeProcess>();
 
-  constructor(private readonly options: HandMadeOptions) {}
+  constructor(private readonly options: LegacyClusterOptions) {}
 
-  get servers(): readonly HandMadeNode[] {
+  get servers(): readonly LegacyNode[] {
     return this.options.servers;
   }
-  get clients(): readonly HandMadeNode[] {
+
+  get clients(): readonly LegacyNode[] {
     return this.options.clients;
   }
 
-  /** Starts a node, or one more with a configuration of its own. */
-  start(name: string, more: Config = {}): void {
+  /** Starts a node. @param overrides configuration for this node only */
+  start(name: string, overrides: Config = {}): void {
     const { consul, directory, servers, clients, server, client } = this.options;
-    const node = [...servers, ...clients].find((one) => one.name === name);
-    if (!node) throw new Error(`there is no node ${name}`);
-    const own = this.onThisMachine(servers.includes(node) ? server : client, node);
+    const node = [...servers, ...clients].find((candidate) => candidate.name === name);
+    if (!node) throw new Error(`node ${name} not found`);
+
+    const config = this.adaptToLoopback(servers.includes(node) ? server : client, node);
     const file = join(directory, `${name}.json`);
-    writeFileSync(file, stableJson({ ...own, ...more }), { mode: 0o600 });
+    writeFileSync(file, stableJson({ ...config, ...overrides }), { mode: 0o600 });
+
     const log = join(directory, `${name}.log`);
     this.running.set(name, new NodeProcess(consul, ["agent", `-config-file=${file}`], directory, log));
   }
 
-  /** Addresses of loopback in place of interfaces and of all interfaces, and a directory of its own. */
-  private onThisMachine(config: Config, { name, address }: HandMadeNode): Config {
+  /** Changes only what sharing a host requires: a loopback address and separate paths for each node. */
+  private adaptToLoopback(config: Config, { name, address }: LegacyNode): Config {
     const { addresses, log_file, pid_file, ...others } = config;
     return {
       ...others,
-      ...(log_file === undefined ? {} : { log_file: `${this.dataOf(name)}-log` }),
-      ...(pid_file === undefined ? {} : { pid_file: `${this.dataOf(name)}.pid` }),
+      ...(log_file === undefined ? {} : { log_file: `${this.getDataDir(name)}-log` }),
+      ...(pid_file === undefined ? {} : { pid_file: `${this.getDataDir(name)}.pid` }),
       ...(addresses === undefined ? {} : { addresses: { http: address, dns: address } }),
       node_name: name,
       bind_addr: address,
       client_addr: address,
-      data_dir: this.dataOf(name),
+      data_dir: this.getDataDir(name),
       retry_join: this.options.servers.map((server) => server.address),
-      // Nobody outside is asked, and nobody waits.
+      // Avoid internet access and long waits between join attempts.
       disable_update_check: true,
       retry_interval: "1s",
     };
   }
 
-  dataOf(name: string): string {
+  getDataDir(name: string): string {
     return join(this.options.directory, name);
   }
 
-  runs(name: string): boolean {
+  isRunning(name: string): boolean {
     return this.running.has(name);
   }
 
   api(name: string, token?: string, timeout?: number): Api {
-    const node = [...this.servers, ...this.clients].find((one) => one.name === name);
+    const node = [...this.servers, ...this.clients].find((candidate) => candidate.name === name);
     return new Api(`http://${node?.address ?? ""}:${ports.http}`, token, timeout);
   }
 
-  /** Ends a node's process as a service manager does. */
-  async end(name: string, signal: NodeJS.Signals = "SIGTERM"): Promise<void> {
+  /** Stops a node's process with a signal, as a service manager does. */
+  async stopNode(name: string, signal: NodeJS.Signals = "SIGTERM"): Promise<void> {
     await this.running.get(name)?.terminate(signal);
     this.running.delete(name);
   }
 
-  /** `consul leave` on a node. */
+  /** Runs the equivalent of `consul leave` on a node. */
   async leave(name: string, token?: string): Promise<void> {
     await this.api(name, token)
       .leave()
-      .catch(() => undefined); // it may go before it has answered
+      .catch(() => undefined); // the node may exit before it responds
     await this.running.get(name)?.exited;
     this.running.delete(name);
   }
 
   async stop(): Promise<void> {
-    for (const name of [...this.running.keys()]) await this.end(name, "SIGKILL");
+    for (const name of [...this.running.keys()]) await this.stopNode(name, "SIGKILL");
   }
 }

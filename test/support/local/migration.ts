@@ -9,155 +9,173 @@ import { logToStderr } from "../../../cli/tools/progress";
 import { SimulatedRollout } from "../../../hack/harness/simulated-rollout";
 import { ports } from "../../../lib/consul/config";
 import { Application } from "./application";
-import { HandMade, HandMadeOptions } from "./legacy-cluster";
+import { LegacyCluster, LegacyNode } from "./legacy-cluster";
 
-const ours = ["server-1", "server-2", "server-3"];
+const newServers = ["server-1", "server-2", "server-3"];
 
 type Config = Readonly<Record<string, unknown>>;
 
-export interface MoveOptions {
-  /** The network on loopback: hand-made servers from .1 on, ours from .11 on; agents of both from .21 on. */
+export interface MigrationOptions {
+  /** The loopback network. Legacy servers start at .1, new servers at .11, and the agents of both at .21. */
   readonly prefix: string;
   readonly servers: readonly string[];
   readonly clients: readonly string[];
   readonly server: Config;
   readonly client: Config;
-  /** The consul of the hand-made cluster; ours unless given. */
+  /** Returns the legacy cluster's Consul binary. Defaults to that of the new cluster. */
   readonly consul?: () => Promise<string>;
-  /** Settings of this program that the hand-made cluster asks for. */
-  readonly settings: Readonly<Record<string, unknown>>;
-  /** What is said of the hand-made cluster in consul:migration, but for its servers. */
-  readonly migration: Readonly<Record<string, unknown>>;
-  /** A token for everything in the hand-made cluster, where it has ACLs. */
+  /** Stack settings that must match the legacy cluster. */
+  readonly settings: Config;
+  /** The value of consul:migration, without `servers`. */
+  readonly migration: Config;
+  /** The legacy cluster's management token, if it has ACLs. */
   readonly management?: string;
 }
 
-/** A hand-made cluster on its way to this program's: docs/migration.md, with what `pulumi up` does by hack/harness/simulated-rollout.ts. */
-export class MovingIn {
+/** The steps of docs/migration.md, with `SimulatedRollout` in place of `pulumi up`. */
+export class Migration {
   readonly directory = mkdtempSync(join(tmpdir(), "consul-migration-"));
   readonly cluster: Cluster;
   readonly applications: Application[] = [];
-  /** Whether applications can renew nothing any more, since none has a token that is valid. */
-  cutOff = false;
-  old!: HandMade;
+  /** Set once the applications can no longer renew their checks, because none has a valid token. */
+  applicationsLockedOut = false;
+  legacy!: LegacyCluster;
   private rollout!: SimulatedRollout;
 
-  constructor(readonly options: MoveOptions) {
-    const { prefix, clients, migration, settings } = options;
-    const config = {
-      ...settings,
-      "consul:migration": { ...migration, servers: this.oldServers.map((s) => s.address) },
-    };
+  constructor(readonly options: MigrationOptions) {
+    const { prefix, clients, settings } = options;
     this.cluster = new Cluster({
       dir: join(this.directory, "new"),
-      config: { ...loopbackConfig(prefix, 3, clients.length), ...texts(config) },
+      config: {
+        ...loopbackConfig(prefix, 3, clients.length),
+        ...toStackConfig(settings),
+        ...this.buildJoinConfig(this.legacyAddresses),
+      },
     });
   }
 
-  private get oldServers() {
+  private get legacyServers(): LegacyNode[] {
     return this.options.servers.map((name, i) => ({ name, address: `${this.options.prefix}.${i + 1}` }));
   }
 
-  /** Starts the hand-made cluster; of ours there is nothing but its description. */
-  async begin(): Promise<void> {
+  private get legacyAddresses(): string[] {
+    return this.legacyServers.map(({ address }) => address);
+  }
+
+  private buildJoinConfig(servers: readonly string[]): Record<string, string> {
+    return toStackConfig({ "consul:migration": { ...this.options.migration, servers } });
+  }
+
+  /** Starts the legacy servers. The new cluster is only configured. */
+  async startLegacyServers(): Promise<void> {
     const { prefix, clients, server, client, consul, management } = this.options;
-    // The program and Consul itself; nothing is started yet.
+    // The first two steps run the program and find the Consul binary. They start no nodes.
     for (const step of this.cluster.steps().slice(0, 2)) await step.run(logToStderr);
-    const nodes: Pick<HandMadeOptions, "servers" | "clients"> = {
-      servers: this.oldServers,
-      clients: clients.map((name, i) => ({ name, address: `${prefix}.${21 + i}` })),
-    };
-    this.old = new HandMade({
-      ...{ ...nodes, server, client, directory: this.directory },
+
+    this.legacy = new LegacyCluster({
       consul: consul ? await consul() : this.cluster.consul,
+      directory: this.directory,
+      servers: this.legacyServers,
+      clients: clients.map((name, i) => ({ name, address: `${prefix}.${21 + i}` })),
+      server,
+      client,
     });
-    for (const { name } of this.old.servers) this.old.start(name);
-    await this.cluster.waitFor("the hand-made servers take no key", () =>
-      this.oldApi(0, management).put("kv/user/config/connections", "5"),
+    for (const { name } of this.legacy.servers) this.legacy.start(name);
+
+    const api = this.legacy.api(this.legacy.servers[0]?.name ?? "", management);
+    await this.cluster.waitFor("the legacy servers do not accept writes", () =>
+      api.put("kv/user/config/connections", "5"),
     );
   }
 
-  startClients(): void {
-    for (const { name } of this.old.clients) this.old.start(name);
+  startLegacyClients(): void {
+    for (const { name } of this.legacy.clients) this.legacy.start(name);
   }
 
-  oldApi(i = 0, token?: string): Api {
-    return this.old.api(this.old.servers[i]?.name ?? "", token);
-  }
-
-  /** An application at each of these addresses, which goes on from here. */
-  runs(name: string, addresses: readonly string[], token?: string): void {
+  /** Starts an instance of the application at each agent address. They run until `stop`. */
+  startApplications(name: string, addresses: readonly string[], token?: string): void {
     for (const address of addresses) this.applications.push(new Application(name, address, token));
   }
 
-  /** Ours, with the old management token where the hand-made cluster has one: there is no other before one of ours leads. */
+  /** A new server's API. Prefers the legacy management token, the only valid one until a new server leads. */
   get api(): Api {
     return this.cluster.api("server-1", this.options.management ?? this.cluster.managementToken);
   }
 
-  async voters(): Promise<string[]> {
+  async listVoters(): Promise<string[]> {
     type Peers = { Servers: { Node: string; Voter: boolean }[] };
     const { Servers } = await this.api.get<Peers>("operator/raft/configuration");
     return Servers.flatMap(({ Node, Voter }) => (Voter ? [Node] : [])).sort();
   }
 
-  /** Ours run without reaching the old servers. */
-  async waits(): Promise<void> {
-    const migration = this.options.migration;
-    await this.cluster.update(texts({ "consul:migration": { ...migration, servers: [`${this.options.prefix}.200`] } }));
-    for (const name of ours) this.cluster.start(name);
+  /** Runs the new servers with an unreachable join address, and asserts that they elect no leader. */
+  async assertNewServersDoNotBootstrap(): Promise<void> {
+    await this.cluster.update(this.buildJoinConfig([`${this.options.prefix}.200`]));
+    for (const name of newServers) this.cluster.start(name);
     await sleep(6000);
-    for (const name of ours) {
-      equal(await this.cluster.api(name, null).get("status/leader"), "", `${name} knows a leader`);
+
+    for (const name of newServers) {
+      equal(await this.cluster.api(name, null).get("status/leader"), "", `${name} has a leader`);
       await this.cluster.stopNode(name);
     }
-    await this.cluster.update(
-      texts({ "consul:migration": { ...migration, servers: this.oldServers.map((s) => s.address) } }),
-    );
+
+    await this.cluster.update(this.buildJoinConfig(this.legacyAddresses));
   }
 
-  /** The first `up`: our servers are made, and `up` waits until they are well. */
-  async join(): Promise<void> {
-    for (const name of ours) this.cluster.start(name);
-    await this.cluster.waitFor("not all are voters", async () =>
-      deepEqual(await this.voters(), [...this.options.servers, ...ours].sort()),
+  /** Simulates the first `pulumi up`, which creates the new servers and waits until they are healthy. */
+  async joinNewServers(): Promise<void> {
+    for (const name of newServers) this.cluster.start(name);
+    await this.cluster.waitFor("not all servers are voters", async () =>
+      deepEqual(await this.listVoters(), [...this.options.servers, ...newServers].sort()),
     );
+
     this.rollout = new SimulatedRollout(this.cluster);
     await this.up({});
   }
 
-  /** An instance whose process is killed is out of discovery once its check has run out. */
-  async forgetsTheDead(token?: string): Promise<void> {
-    const { address } = this.old.clients[0] ?? { address: "" };
+  /** Asserts that a killed instance disappears from service discovery once its TTL check expires. */
+  async assertDeadInstanceExpires(token?: string): Promise<void> {
+    const { address } = this.legacy.clients[0] ?? { address: "" };
     const shipping = new Application("shipping", address, token);
-    const instances = () =>
+    const listInstances = () =>
       new Api(`http://${address}:${ports.http}`, token).get<unknown[]>("health/service/shipping?passing");
-    await this.cluster.waitFor("shipping is not found", async () => equal((await instances()).length, 1));
+    await this.cluster.waitFor("shipping is not discoverable", async () => equal((await listInstances()).length, 1));
+
     await shipping.kill();
-    await this.cluster.waitFor("a dead instance is found", async () => equal((await instances()).length, 0));
+
+    await this.cluster.waitFor("the dead instance is still served", async () =>
+      equal((await listInstances()).length, 0),
+    );
   }
 
-  /** Every write that was acknowledged is there. */
-  async keptAll(): Promise<void> {
-    for (const one of this.applications) deepEqual(await one.lost(this.api), []);
+  async assertNoWritesLost(): Promise<void> {
+    for (const application of this.applications) deepEqual(await application.lost(this.api), []);
   }
 
-  /** What applications have met since the last time. */
-  met(what: "refused" | "missed" | "failed"): string[] {
-    return this.applications.flatMap((one) => one[what].splice(0));
+  /** Returns the requests that ACLs have denied since the last call. */
+  takeDeniedRequests(): string[] {
+    return this.applications.flatMap((application) => application.refused.splice(0));
   }
 
-  /** `consul leave` on one old server after another. */
-  async leave(): Promise<void> {
-    for (const { name } of this.old.servers) {
-      if (!this.old.runs(name)) continue;
-      await this.old.leave(name, this.options.management);
-      await this.cluster.waitFor(`${name} is still in raft`, async () => ok(!(await this.voters()).includes(name)));
-      await this.well();
+  /** Returns the DNS lookups that have found nothing since the last call. */
+  takeFailedLookups(): string[] {
+    return this.applications.flatMap((application) => application.missed.splice(0));
+  }
+
+  /** Runs `consul leave` on the legacy servers, one at a time. */
+  async removeLegacyServers(): Promise<void> {
+    for (const { name } of this.legacy.servers) {
+      if (!this.legacy.isRunning(name)) continue;
+
+      await this.legacy.leave(name, this.options.management);
+      await this.cluster.waitFor(`${name} is still a Raft peer`, async () =>
+        ok(!(await this.listVoters()).includes(name)),
+      );
+      await this.waitUntilHealthy();
     }
   }
 
-  well(): Promise<void> {
+  private waitUntilHealthy(): Promise<void> {
     return this.cluster.waitFor("not every server is a healthy voter", async () => {
       type Health = { Healthy: boolean; Servers: { Healthy: boolean; Voter: boolean }[] };
       const { Servers } = await this.api.get<Health>("operator/autopilot/health");
@@ -165,55 +183,67 @@ export class MovingIn {
     });
   }
 
-  /** The agent of a node is replaced by ours, with its data, as consul:agents.hostDataPath has it. */
-  async replace(i: number): Promise<void> {
-    const [client, node] = [this.old.clients[i], `agent-${i + 1}`];
-    if (!client) throw new Error(`there is no client ${i}`);
-    this.rest(client.address, true);
-    await this.old.end(client.name);
+  /** Replaces a legacy agent with a new one that keeps its data directory, as consul:agents.hostDataPath does. */
+  async replaceAgent(index: number): Promise<void> {
+    const client = this.legacy.clients[index];
+    if (!client) throw new Error(`no legacy client at index ${index}`);
+    const node = `agent-${index + 1}`;
+
+    this.setAgentRestarting(client.address, true);
+    await this.legacy.stopNode(client.name);
+
     mkdirSync(join(this.cluster.dir, node), { recursive: true });
-    renameSync(this.old.dataOf(client.name), join(this.cluster.dir, node, "data"));
+    renameSync(this.legacy.getDataDir(client.name), join(this.cluster.dir, node, "data"));
+
     this.cluster.start(node);
-    await this.back(client.address);
+    await this.waitForAgent(client.address);
   }
 
-  private rest(address: string, resting: boolean): void {
-    for (const one of this.applications) if (one.address === address) one.resting = resting;
+  /** Applications expect errors while their own agent restarts, and do not record them. */
+  private setAgentRestarting(address: string, isRestarting: boolean): void {
+    for (const application of this.applications) {
+      if (application.address === address) application.resting = isRestarting;
+    }
   }
 
-  private async back(address: string): Promise<void> {
-    const own = this.applications.filter((one) => !this.cutOff && one.address === address);
-    await this.cluster.waitFor(`the agent at ${address} is not back`, async () => {
-      ok(await new Api(`http://${address}:${ports.http}`).get<string>("status/leader"));
-      for (const name of new Set(own.map((one) => one.name))) {
-        const found = await new Api(`http://${address}:${ports.http}`).get<unknown[]>(`health/service/${name}?passing`);
-        deepEqual(found.length, this.applications.filter((one) => one.name === name).length, name);
+  /** Waits until the agent knows the leader and returns every instance of the services on its node. */
+  private async waitForAgent(address: string): Promise<void> {
+    const agent = new Api(`http://${address}:${ports.http}`);
+    const localApplications = this.applicationsLockedOut
+      ? []
+      : this.applications.filter((application) => application.address === address);
+
+    await this.cluster.waitFor(`the agent at ${address} has not recovered`, async () => {
+      ok(await agent.get<string>("status/leader"));
+      for (const name of new Set(localApplications.map((application) => application.name))) {
+        const found = await agent.get<unknown[]>(`health/service/${name}?passing`);
+        deepEqual(found.length, this.applications.filter((application) => application.name === name).length, name);
       }
     });
-    this.rest(address, false);
+    this.setAgentRestarting(address, false);
   }
 
-  /** `pulumi up` with other settings. */
-  async up(change: Readonly<Record<string, unknown>>): Promise<void> {
-    let last: string | undefined;
-    await this.rollout.up(texts(change), async (node) => {
-      if (last !== undefined) await this.back(last);
-      last = node.startsWith("agent") ? this.cluster.node(node).address : undefined;
-      if (last !== undefined) this.rest(last, true);
+  /** Simulates `pulumi up` with changed settings. */
+  async up(change: Config): Promise<void> {
+    let restartingAddress: string | undefined;
+    await this.rollout.up(toStackConfig(change), async (node) => {
+      if (restartingAddress !== undefined) await this.waitForAgent(restartingAddress);
+      restartingAddress = node.startsWith("agent") ? this.cluster.node(node).address : undefined;
+      if (restartingAddress !== undefined) this.setAgentRestarting(restartingAddress, true);
     });
-    if (last !== undefined) await this.back(last);
+    if (restartingAddress !== undefined) await this.waitForAgent(restartingAddress);
   }
 
-  async end(): Promise<void> {
-    await Promise.all(this.applications.map((one) => one.kill()));
-    await this.old.stop();
+  async stop(): Promise<void> {
+    await Promise.all(this.applications.map((application) => application.kill()));
+    await this.legacy.stop();
     await this.cluster.stop();
     rmSync(this.directory, { recursive: true, force: true });
   }
 }
 
-/** Settings as `pulumi up --config` would have them; undefined takes one away. */
-function texts(settings: Readonly<Record<string, unknown>>): Record<string, string> {
-  const text = (value: unknown) => (typeof value === "string" ? value : JSON.stringify(value));
-  return Object.fromEntries(Object.entries(settings).map(([key, value]) => [key, text(value)]));
+/** Serializes settings as for `pulumi up --config`. An undefined value removes the setting. */
+function toStackConfig(settings: Config): Record<string, string> {
+  const serialize = (value: unknown) => (typeof value === "string" ? value : JSON.stringify(value));
+  return Object.fromEntries(Object.entries(settings).map(([key, value]) => [key, serialize(value)]));
 }
