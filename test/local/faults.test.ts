@@ -5,66 +5,67 @@ import { join } from "path";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import * as drills from "../../hack/drills";
 
-/** A cluster and the drills done to it, one after another. */
-class Turns {
+/** Runs drills against one cluster, one at a time. */
+class DrillQueue {
   private last: Promise<unknown>;
 
   constructor(private readonly cluster: Promise<Cluster>) {
     this.last = cluster;
   }
 
-  next<T>(drill: (cluster: Cluster) => Promise<T>): Promise<T> {
+  add<T>(drill: (cluster: Cluster) => Promise<T>): Promise<T> {
     const outcome = this.last.then(async () => drill(await this.cluster));
-    this.last = outcome.catch(() => undefined); // whoever waits for the outcome is told; the next drill has its turn
+    // A failure reaches the test that awaits the outcome, and does not block the next drill.
+    this.last = outcome.catch(() => undefined);
     return outcome;
   }
 }
 
-/** What `npm run drill` shows. How long it takes, on a machine that has other things to do, is printed. */
-describe("faults", function () {
+/** The drills of `npm run drill`. Durations depend on the load of the host, so they are printed and not asserted. */
+describe("fault drills", function () {
   this.timeout(600_000);
   const directory = mkdtempSync(join(tmpdir(), "faults-"));
   const crashes: string[] = [];
-  const cluster = (prefix: string) =>
+  const startClusterAt = (prefix: string) =>
     startCluster({
       dir: join(directory, prefix),
       config: loopbackConfig(prefix),
       onCrash: (reason) => crashes.push(reason),
     });
   const clusters: Promise<Cluster>[] = [];
-  // Drills wait most of the time: two clusters are done in half of it.
-  let outcomes: ReturnType<typeof begin>;
+  // Drills mostly wait, so two clusters halve the total time.
+  let outcomes: ReturnType<typeof queueDrills>;
 
-  function begin() {
-    const started = cluster("127.34.0");
-    // The program runs once at a time in one process.
+  function queueDrills() {
+    const started = startClusterAt("127.34.0");
+    // A process can only run the program once at a time, so start the clusters in sequence.
     clusters.push(
       started,
-      started.then(() => cluster("127.33.0")),
+      started.then(() => startClusterAt("127.33.0")),
     );
-    const [one, other] = clusters.map((of) => new Turns(of)) as [Turns, Turns];
+    const [firstQueue, secondQueue] = clusters.map((cluster) => new DrillQueue(cluster)) as [DrillQueue, DrillQueue];
     return {
-      atServers: one.next((of) => drills.killBusiestServer(of, "server")),
-      atAgents: one.next((of) => drills.killBusiestServer(of, "agent")),
-      leader: one.next((of) => drills.killLeader(of, 4)),
-      paused: one.next((of) => drills.pauseLeader(of, 6)),
-      clients: one.next((of) => drills.tryUnauthorizedClients(of, 60)),
-      agents: other.next(restartAgents),
-      loss: other.next((of) => drills.wipeFollower(of)),
-      two: other.next((of) => drills.killTwoServers(of, 9)),
-      blackout: other.next((of) => drills.killAllNodes(of)),
+      atServers: firstQueue.add((cluster) => drills.killBusiestServer(cluster, "server")),
+      atAgents: firstQueue.add((cluster) => drills.killBusiestServer(cluster, "agent")),
+      leader: firstQueue.add((cluster) => drills.killLeader(cluster, 4)),
+      paused: firstQueue.add((cluster) => drills.pauseLeader(cluster, 6)),
+      clients: firstQueue.add((cluster) => drills.tryUnauthorizedClients(cluster, 60)),
+      agents: secondQueue.add(restartAgents),
+      loss: secondQueue.add((cluster) => drills.wipeFollower(cluster)),
+      two: secondQueue.add((cluster) => drills.killTwoServers(cluster, 9)),
+      blackout: secondQueue.add((cluster) => drills.killAllNodes(cluster)),
     };
   }
 
-  /** An agent that leaves may write itself into the catalog once more at once: then nobody sees it leave. Three tries. */
-  async function restartAgents(of: Cluster) {
-    let outcome = await drills.restartAgents(of, 2);
-    for (let tries = 1; outcome.leave === 0 && tries < 3; tries++) outcome = await drills.restartAgents(of, 2);
+  /** Tries up to three times: a leaving agent may re-register immediately, and then its leave is not observed. */
+  async function restartAgents(cluster: Cluster) {
+    let outcome = await drills.restartAgents(cluster, 2);
+    for (let tries = 1; outcome.leave === 0 && tries < 3; tries++) outcome = await drills.restartAgents(cluster, 2);
     return outcome;
   }
 
   before(() => {
-    outcomes = begin();
+    outcomes = queueDrills();
   });
 
   after(async () => {
@@ -73,26 +74,27 @@ describe("faults", function () {
   });
 
   /**
-   * None fails over DNS, for which an agent has a memory. One over HTTP goes to a server, and is answered when it is asked
-   * again. How many need that is a figure of the machine.
+   * No DNS lookup may fail, because the agent caches results. HTTP lookups go to a server and must succeed on retry.
+   * How many need a retry depends on the host.
    */
   function assertLookups({ DNS, HTTP }: drills.LookupResults) {
     deepEqual([DNS.failed, DNS.error, HTTP.unanswered], [0, "", ""]);
     ok(DNS.total > 10 && HTTP.total > 10, `only ${DNS.total} lookups over DNS, ${HTTP.total} over HTTP`);
-    say(`${HTTP.failed} of ${HTTP.total} lookups over HTTP were asked again`);
+    log(`${HTTP.failed} of ${HTTP.total} HTTP lookups were retried`);
   }
-  const say = (line: string) => console.log(`      ${line}`);
-  const inSeconds = (...values: readonly number[]) => `${values.map((value) => value.toFixed(1)).join(", ")} s`;
 
-  it("take services and lookups away where services are registered at the servers", async () => {
+  const log = (line: string) => console.log(`      ${line}`);
+  const formatSeconds = (...values: readonly number[]) => `${values.map((value) => value.toFixed(1)).join(", ")} s`;
+
+  it("killing a server loses services and fails lookups if services are registered on the servers", async () => {
     const { lookups, updates, lost, services } = await outcomes.atServers;
     equal(services, 151);
     equal(lost, drills.servicesPerNode[1]);
-    for (const way of drills.lookupProtocols) ok(lookups[way].failed > 0, way);
+    for (const protocol of drills.lookupProtocols) ok(lookups[protocol].failed > 0, protocol);
     ok(updates.failed > 0);
   });
 
-  it("take nothing away where they are registered at the agents", async () => {
+  it("killing a server loses nothing if services are registered on the agents", async () => {
     const { lookups, updates, lost, services } = await outcomes.atAgents;
     equal(services, 151);
     equal(lost, 0);
@@ -101,66 +103,67 @@ describe("faults", function () {
     ok(updates.total > 10);
   });
 
-  it("of the leader stop writes for seconds, and no lookup", async () => {
+  it("killing the leader pauses writes for seconds and fails no lookup", async () => {
     const { gaps, lookups } = await outcomes.leader;
     equal(gaps.length, 4);
-    say(`a write succeeded after ${inSeconds(...gaps)}`);
+    log(`a write succeeded after ${formatSeconds(...gaps)}`);
     assertLookups(lookups);
   });
 
-  it("of a frozen leader stop no lookup, and lose no key", async () => {
+  it("freezing the leader fails no lookup and loses no key", async () => {
     const { lookups, writeAfter, keysKept } = await outcomes.paused;
     assertLookups(lookups);
-    say(`a write succeeded after ${inSeconds(writeAfter)}`);
+    log(`a write succeeded after ${formatSeconds(writeAfter)}`);
     ok(keysKept);
   });
 
-  it("of two servers stop writes, but neither lookups nor stale reads, and lose no key", async () => {
+  it("killing two servers stops writes but not lookups or stale reads, and loses no key", async () => {
     const { lookups, staleReads, writes, firstLookup, returned, keysKept } = await outcomes.two;
     assertLookups(lookups);
     deepEqual(firstLookup, { DNS: "", HTTP: "" });
     ok(staleReads.failed < staleReads.total / 2, `${staleReads.failed} of ${staleReads.total}: ${staleReads.error}`);
     ok(writes.total > 0);
-    equal(writes.failed, writes.total, "one server accepts a write");
-    say(`three healthy voters after ${inSeconds(returned)}`);
+    equal(writes.failed, writes.total, "a server accepted a write without quorum");
+    log(`three healthy voters after ${formatSeconds(returned)}`);
     ok(keysKept);
   });
 
-  it("of a disk are mended by the other servers", async () => {
+  it("a server that lost its disk recovers from its peers", async () => {
     const { returned, keysKept } = await outcomes.loss;
-    say(`three healthy voters after ${inSeconds(returned)}`);
+    log(`three healthy voters after ${formatSeconds(returned)}`);
     ok(keysKept);
   });
 
-  it("of an agent are not seen where it is back in time, and it is never two nodes", async () => {
+  it("a quick agent restart goes unnoticed, and an agent never appears as two nodes", async () => {
     const { away, restart, leave, dataLoss } = await outcomes.agents;
-    // Gossip gives up a silent node after 5 s or so, and takes a moment to hear of one that is back.
-    if (away < 3.5) equal(restart, 0, `away for ${away} s, and missing for ${restart} s`);
-    // 6 to 8 s as a rule; less where the agent, still draining, writes itself into the catalog once more.
-    ok(leave > 0, "consul leave was not seen");
-    say(`an agent without its data registers after ${inSeconds(dataLoss.registered)}`);
+    // Gossip marks a silent node as failed after about 5 s, and takes a moment to notice its return.
+    if (away < 3.5) equal(restart, 0, `down for ${away} s, and missing from discovery for ${restart} s`);
+    // Usually 6 to 8 s. Less if the agent re-registers while it is still draining.
+    ok(leave > 0, "`consul leave` had no visible effect");
+    log(`an agent that lost its data registered after ${formatSeconds(dataLoss.registered)}`);
     deepEqual(dataLoss.nodes, ["agent-3"]);
     equal(dataLoss.instances, 1);
   });
 
-  it("of everything are over by themselves", async () => {
+  it("the cluster recovers on its own after all nodes are killed", async () => {
     const { complete, keysKept } = await outcomes.blackout;
-    say(`everything is back after ${inSeconds(complete)}`);
+    log(`fully recovered after ${formatSeconds(complete)}`);
     ok(keysKept);
   });
 
-  it("of clients are told to them, and nobody else knows them", async () => {
-    const refusals = await outcomes.clients;
-    equal(refusals.length, 7);
-    for (const { what, said, served, seen, gossips } of refusals) {
-      ok(said !== "", `${what}: is not refused`);
-      ok(!served, `${what}: is given the catalog, or a vote`);
-      // Gossip asks for its key and nothing else: who has that is seen, and can do nothing.
-      equal(seen, gossips, `${what}: ${seen ? "is" : "is not"} among the members`);
+  it("unauthorized clients are rejected with an error and gain no access", async () => {
+    const rejections = await outcomes.clients;
+    equal(rejections.length, 7);
+    for (const rejection of rejections) {
+      const client = rejection.what;
+      ok(rejection.said !== "", `${client} was not rejected`);
+      ok(!rejection.served, `${client} could read the catalog or became a voter`);
+      // Gossip only requires the encryption key. A client that has it is listed as a member, but can do nothing else.
+      equal(rejection.seen, rejection.gossips, `${client} ${rejection.seen ? "is" : "is not"} listed as a member`);
     }
   });
 
-  it("were no surprise: no process ended by itself", () => {
+  it("no process exited unexpectedly", () => {
     deepEqual(crashes, []);
   });
 });

@@ -10,150 +10,163 @@ import type { ConsulNode } from "../../lib/consul/node";
 import { testedConsul } from "../support/consul-binary";
 
 /**
- * A stack of agents that nobody updates, while its servers' stack goes through the three steps of a new gossip key: its
- * agents restart and are added all the time, and each of them has to get in, with what its own stack has.
+ * The servers' stack rotates the gossip key in three steps while a separate stack of agents lags behind.
+ * Its agents keep restarting and being added, and each must be able to join with the keys that its own stack has.
  */
-describe("a stack that is left behind in a rotation of the gossip key", function () {
+describe("gossip key rotation with an outdated agent stack", function () {
   this.timeout(300_000);
   const prefix = "127.48.0";
   let dir: string;
   let cluster: Cluster;
   let rollout: SimulatedRollout;
-  /** Nodes as the other stack describes them. */
+  /** The node configurations from the other stack's last update. */
   let otherStack: ReadonlyMap<string, ConsulNode>;
-  const said: string[] = [];
+  const logs: string[] = [];
   const { info, warn } = pulumi.log;
-  const say = (line: string) => Promise.resolve(void said.push(line));
-  before(() => Object.assign(pulumi.log, { info: say, warn: say }));
+  const recordLog = (line: string) => Promise.resolve(void logs.push(line));
+  before(() => Object.assign(pulumi.log, { info: recordLog, warn: recordLog }));
   after(() => Object.assign(pulumi.log, { info, warn }));
 
-  const others = ["agent-2", "agent-3"];
-  const gossip = (generation: number, ...alsoAccepted: number[]) => ({
+  const otherAgents = ["agent-2", "agent-3"];
+  const gossipSettings = (generation: number, ...alsoAccepted: number[]) => ({
     "consul:gossip": JSON.stringify({ generation, alsoAccepted }),
   });
   type Keyring = { Keys: Record<string, number>; PrimaryKeys: Record<string, number>; NumNodes: number };
-  const keyring = () =>
-    cluster.waitFor("a node does not say its keys", async () => {
+  const fetchKeyring = () =>
+    cluster.waitFor("not every node reports its keyring", async () => {
       const [lan] = await cluster.api("server-1").get<Keyring[]>("operator/keyring");
       ok(lan?.NumNodes === cluster.runningNodes.length, JSON.stringify(lan));
       return lan;
     });
-  const pids = () => ["server-1", "server-2", "server-3"].map((name) => cluster.pid(name));
-  /** The other stack's `up`: what it describes is what the program describes now. */
+  const getServerPids = () => ["server-1", "server-2", "server-3"].map((name) => cluster.pid(name));
+  /** Simulates `pulumi up` on the other stack, which then has the current configuration. */
   const updateOtherStack = () => (otherStack = new Map(cluster.nodes.map((node) => [node.name, node])));
 
   before(async function () {
-    this.timeout(1_800_000); // the first build of Consul
+    this.timeout(1_800_000); // the first run builds Consul
     dir = mkdtempSync(join(tmpdir(), "gossip-"));
     const binary = await testedConsul();
     cluster = await startCluster({ dir: join(dir, "run"), config: loopbackConfig(prefix), binary });
     rollout = new SimulatedRollout(cluster);
-    // Nodes of the other stack that autoscaling adds one by one.
+
+    // Declare the nodes that autoscaling adds to the other stack later, one at a time.
     const agents = loopbackConfig(prefix, 3, 7)["consul:agents"] ?? "";
     await cluster.update({ "consul:agents": agents });
     updateOtherStack();
-    rollout.otherStackAgents = [...others, "agent-4", "agent-5", "agent-6", "agent-7"];
+    rollout.otherStackAgents = [...otherAgents, "agent-4", "agent-5", "agent-6", "agent-7"];
   });
+
   after(async () => {
     await cluster.stop();
     rmSync(dir, { recursive: true });
   });
 
-  /** Starts a node with what the other stack has for it, and sees everybody through it. */
-  async function getsIn(name: string, stack = otherStack) {
+  /** Starts or restarts a node with its configuration from `stack`, and waits until it has joined all members. */
+  async function restartAndJoin(name: string, stack = otherStack) {
     await cluster.stopNode(name);
     cluster.start(name, stack.get(name));
+
     const all = cluster.runningNodes.map((node) => node.name).sort();
-    await cluster.waitFor(`${name} is alone`, async () => {
+    await cluster.waitFor(`${name} has not joined`, async () => {
       const members = await cluster.api(name).get<Member[]>("agent/members");
       deepEqual(members.flatMap(({ Name, Status }) => (Status === 1 ? [Name] : [])).sort(), all);
       const seen = await cluster.api("server-1").get<Member[]>("agent/members");
       equal(seen.find((member) => member.Name === name)?.Status, 1);
     });
   }
-  /** An agent of the other stack restarts, a server comes back after a crash, and autoscaling adds an agent. */
-  async function days(added: string) {
-    await getsIn("agent-3");
-    await getsIn("server-3", new Map(cluster.nodes.map((node) => [node.name, node])));
-    await getsIn(added);
-    others.push(added);
-    await getsIn("agent-2");
+
+  /** Agents of the other stack restart, a server recovers from a crash, and autoscaling adds an agent. */
+  async function simulateChurn(added: string) {
+    await restartAndJoin("agent-3");
+    await restartAndJoin("server-3", new Map(cluster.nodes.map((node) => [node.name, node])));
+    await restartAndJoin(added);
+    otherAgents.push(added);
+    await restartAndJoin("agent-2");
     await cluster.waitUntilReady();
     await cluster.waitForCatalogSync();
   }
-  async function blocked(step: Record<string, string>) {
-    const [before, started] = [await keyring(), pids()];
+
+  /** Asserts that the update fails, lists the outdated agents, and leaves the keyring and the servers untouched. */
+  async function assertBlocked(step: Record<string, string>) {
+    const before = await fetchKeyring();
+    const serverPids = getServerPids();
+
     rollout.waitMinutes = 0.2;
     try {
       await rejects(rollout.up(step), (error: Error) => {
-        const named = /do not start with the gossip keys for this step yet: ([^:]*): run `pulumi up`/.exec(
-          error.message,
-        );
-        deepEqual(named?.[1]?.split(", ").sort(), [...others].sort(), error.message);
+        const pattern = /are not configured with the gossip keys for this rotation step yet: ([^:]*): run `pulumi up`/;
+        deepEqual(pattern.exec(error.message)?.[1]?.split(", ").sort(), [...otherAgents].sort(), error.message);
         return true;
       });
     } finally {
       rollout.waitMinutes = 3;
     }
-    const now = await keyring();
+
+    const now = await fetchKeyring();
     deepEqual([now.PrimaryKeys, Object.keys(now.Keys).sort()], [before.PrimaryKeys, Object.keys(before.Keys).sort()]);
-    deepEqual(pids(), started);
+    deepEqual(getServerPids(), serverPids);
   }
-  /** The other stack's agents roll. */
-  async function roll() {
+
+  /** Updates the other stack and restarts its agents one at a time. */
+  async function rollOtherStack() {
     updateOtherStack();
-    for (const name of others) await getsIn(name);
+    for (const name of otherAgents) await restartAndJoin(name);
     await cluster.waitUntilReady();
     await cluster.waitForCatalogSync();
   }
-  let first = "";
-  let second = "";
 
-  it("gets in with the one key, while the next one is made known", async () => {
-    const started = pids();
-    first = Object.keys((await keyring()).Keys)[0] ?? "";
-    await rollout.up(gossip(1, 2));
-    const { Keys, PrimaryKeys } = await keyring();
-    second = Object.keys(Keys).find((key) => key !== first) ?? "";
-    deepEqual([Keys, PrimaryKeys], [{ [first]: 6, [second]: 6 }, { [first]: 6 }]);
-    deepEqual(pids(), started);
-    await days("agent-4");
+  let oldKey = "";
+  let newKey = "";
+
+  it("lets agents with only the old key join after the new key is installed", async () => {
+    const serverPids = getServerPids();
+    oldKey = Object.keys((await fetchKeyring()).Keys)[0] ?? "";
+    await rollout.up(gossipSettings(1, 2));
+
+    const { Keys, PrimaryKeys } = await fetchKeyring();
+    newKey = Object.keys(Keys).find((key) => key !== oldKey) ?? "";
+    deepEqual([Keys, PrimaryKeys], [{ [oldKey]: 6, [newKey]: 6 }, { [oldKey]: 6 }]);
+    deepEqual(getServerPids(), serverPids);
+    await simulateChurn("agent-4");
   });
 
-  it("is named before anybody switches, and nothing is switched", async () => {
-    await blocked(gossip(2, 1));
-    await rollout.up(gossip(1, 2));
+  it("blocks the switch of the primary key and lists the outdated agents", async () => {
+    await assertBlocked(gossipSettings(2, 1));
+    await rollout.up(gossipSettings(1, 2));
   });
 
-  it("gets in with the old key first, after everybody has switched", async () => {
-    await roll();
-    await rollout.up(gossip(2, 1));
-    const { Keys, PrimaryKeys } = await keyring();
-    deepEqual([Keys, PrimaryKeys], [{ [first]: 7, [second]: 7 }, { [second]: 7 }]);
-    await days("agent-5");
-    equal((await keyring()).PrimaryKeys[first], 3, "the three encrypt with the old key now");
+  it("lets agents whose primary key is the old one join after the switch", async () => {
+    await rollOtherStack();
+    await rollout.up(gossipSettings(2, 1));
+
+    const { Keys, PrimaryKeys } = await fetchKeyring();
+    deepEqual([Keys, PrimaryKeys], [{ [oldKey]: 7, [newKey]: 7 }, { [newKey]: 7 }]);
+    await simulateChurn("agent-5");
+    equal((await fetchKeyring()).PrimaryKeys[oldKey], 3, "the three restarted agents encrypt with the old key");
   });
 
-  it("is named before anybody drops the old key, and nothing is dropped", async () => {
-    await blocked(gossip(2));
-    await rollout.up(gossip(2, 1));
+  it("blocks the removal of the old key and lists the outdated agents", async () => {
+    await assertBlocked(gossipSettings(2));
+    await rollout.up(gossipSettings(2, 1));
   });
 
-  it("gets in with both keys, after its servers' stack has dropped the old one, which stays as long as it has it", async () => {
-    await roll();
-    said.length = 0;
-    await rollout.up(gossip(2));
-    const late = said.at(-1) ?? "";
-    for (const name of others) ok(late.includes(name), late);
-    ok(first in (await keyring()).Keys);
-    await days("agent-6");
+  it("keeps the old key after the servers' stack drops it, while agents are still configured with it", async () => {
+    await rollOtherStack();
+    logs.length = 0;
+    await rollout.up(gossipSettings(2));
+
+    const lastLog = logs.at(-1) ?? "";
+    for (const name of otherAgents) ok(lastLog.includes(name), lastLog);
+    ok(oldKey in (await fetchKeyring()).Keys);
+    await simulateChurn("agent-6");
   });
 
-  it("ends the rotation with its own update", async () => {
-    await roll();
+  it("completes the rotation once the agent stack is updated", async () => {
+    await rollOtherStack();
     await rollout.up({});
-    const { Keys, PrimaryKeys, NumNodes } = await keyring();
-    deepEqual([Keys, PrimaryKeys, NumNodes], [{ [second]: 9 }, { [second]: 9 }, 9]);
-    await days("agent-7");
+
+    const { Keys, PrimaryKeys, NumNodes } = await fetchKeyring();
+    deepEqual([Keys, PrimaryKeys, NumNodes], [{ [newKey]: 9 }, { [newKey]: 9 }, 9]);
+    await simulateChurn("agent-7");
   });
 });

@@ -8,8 +8,8 @@ import { setTimeout as sleep } from "timers/promises";
 import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
 
-/** Seconds that a task has to end, on a machine that has other work. A node that does not end is killed after 10. */
-const patience = 60;
+/** How long a command may take to exit on a busy host. A node that does not exit is killed after 10 s. */
+const exitTimeoutSeconds = 60;
 
 describe("Ctrl-C", function () {
   this.timeout(600_000);
@@ -17,92 +17,102 @@ describe("Ctrl-C", function () {
   beforeEach(() => (directory = mkdtempSync(join(tmpdir(), "interrupt-"))));
   afterEach(() => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
 
-  /** Starts a task as package.json has it. @param env more of its environment, which names all that it starts */
-  function run(task: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
-    const mark = { INTERRUPT_TEST: directory };
-    const child = spawn("npm", [...task.split(" "), "--silent", "--", ...args], {
+  /** Starts an npm script. INTERRUPT_TEST in its environment identifies every process that it spawns. */
+  function startScript(npmCommand: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
+    const child = spawn("npm", [...npmCommand.split(" "), "--silent", "--", ...args], {
       cwd: programDir,
-      env: { ...process.env, ...env, ...mark },
+      env: { ...process.env, ...env, INTERRUPT_TEST: directory },
       stdio: ["ignore", "pipe", "pipe"],
     });
-    let text = "";
-    for (const stream of [child.stdout, child.stderr]) stream.on("data", (data: Buffer) => (text += data.toString()));
-    const says = async (pattern: RegExp) => {
-      while (!pattern.test(text)) {
-        ok(child.exitCode === null, `it ended with ${child.exitCode ?? ""}: ${text}`);
+
+    let output = "";
+    for (const stream of [child.stdout, child.stderr]) stream.on("data", (data: Buffer) => (output += data.toString()));
+
+    const waitForOutput = async (pattern: RegExp) => {
+      while (!pattern.test(output)) {
+        ok(child.exitCode === null, `the command exited with ${child.exitCode ?? ""}: ${output}`);
         await sleep(50);
       }
     };
-    return { child, says, text: () => text };
+    return { child, waitForOutput, getOutput: () => output };
   }
 
-  /** The command lines of what a task has started and that still run: such processes have its environment. */
-  const left = () =>
+  /** Returns the PID and command line of each process that the script started and that is still running. */
+  const listSurvivors = () =>
     readdirSync("/proc").flatMap((pid) => {
       try {
-        const marked = readFileSync(`/proc/${pid}/environ`, "utf8").includes(`INTERRUPT_TEST=${directory}`);
-        if (!marked || readFileSync(`/proc/${pid}/stat`, "utf8").includes(") Z ")) return [];
+        const isOurs = readFileSync(`/proc/${pid}/environ`, "utf8").includes(`INTERRUPT_TEST=${directory}`);
+        if (!isOurs || readFileSync(`/proc/${pid}/stat`, "utf8").includes(") Z ")) return [];
         return [`${pid} ${readFileSync(`/proc/${pid}/cmdline`, "utf8").replaceAll("\0", " ")}`];
       } catch {
-        return []; // gone meanwhile, or no process
+        return []; // the process has exited, or the entry is not a PID
       }
     });
 
-  /** Sends the signal, and waits until nothing is left of the task. */
-  async function interrupt(child: ChildProcess, text: () => string): Promise<void> {
-    const began = Date.now();
-    const ended = once(child, "close");
+  /** Sends SIGINT, expects exit code 130, and waits until all of the script's processes have exited. */
+  async function interrupt(child: ChildProcess, getOutput: () => string): Promise<void> {
+    const interruptedAt = Date.now();
+    const closed = once(child, "close");
     child.kill("SIGINT");
-    const [status] = (await Promise.race([ended, sleep(patience * 1000, ["nothing", "yet"])])) as [number | string];
-    equal(status, 130, text());
-    for (let there = left(); there.length > 0; there = left()) {
-      ok(Date.now() < began + patience * 1000, `still there: ${there.join("\n")}`);
+
+    const timeout = sleep(exitTimeoutSeconds * 1000, ["still running"]);
+    const [status] = (await Promise.race([closed, timeout])) as [number | string];
+    equal(status, 130, getOutput());
+
+    for (let survivors = listSurvivors(); survivors.length > 0; survivors = listSurvivors()) {
+      ok(Date.now() < interruptedAt + exitTimeoutSeconds * 1000, `still running: ${survivors.join("\n")}`);
       await sleep(100);
     }
   }
 
   const config = Object.entries(loopbackConfig("127.95.0")).flatMap(([key, value]) => ["--config", `${key}=${value}`]);
 
-  it("ends npm start while the cluster is started", async () => {
-    const { child, says, text } = run("start", ["--dir", join(directory, "run"), ...config]);
-    await says(/\+ Start the servers/);
-    await interrupt(child, text);
+  it("stops `npm start` while the cluster is starting", async () => {
+    const { child, waitForOutput, getOutput } = startScript("start", ["--dir", join(directory, "run"), ...config]);
+    await waitForOutput(/\+ Start the servers/);
+    await interrupt(child, getOutput);
   });
 
-  it("ends a drill in its midst", async () => {
-    const { child, says, text } = run("run drill", ["leader"]);
-    await says(/1 of 20: a write after/);
-    await interrupt(child, text);
+  it("stops a running drill", async () => {
+    const { child, waitForOutput, getOutput } = startScript("run drill", ["leader"]);
+    await waitForOutput(/1 of 20: writes resumed after/);
+    await interrupt(child, getOutput);
   });
 
-  for (const [bench, begun] of [
+  for (const [bench, progressPattern] of [
     ["failover", /start 1 of 5, this program/],
     ["program", /1 of 3/],
   ] as const) {
-    it(`ends npm run bench -- ${bench} in its midst`, async () => {
-      const { child, says, text } = run("run bench", [bench]);
-      await says(begun);
-      await interrupt(child, text);
+    it(`stops a running ${bench} benchmark`, async () => {
+      const { child, waitForOutput, getOutput } = startScript("run bench", [bench]);
+      await waitForOutput(progressPattern);
+      await interrupt(child, getOutput);
     });
   }
 
-  it("ends the first build of Consul, which has said how long it takes and what is quicker", async () => {
+  it("stops the first build of Consul, which prints a time estimate and faster alternatives", async () => {
     const path = (process.env.PATH ?? "").split(":").filter((entry) => !entry.includes("consul"));
-    const nothingBuilt = {
+    const emptyCacheEnv = {
       PATH: path.join(":"),
       CONSUL_BIN: "",
       XDG_CACHE_HOME: join(directory, "cache"),
       GOCACHE: join(directory, "go"),
     };
-    const nowhere = ["--config", "downloadMirror=https://127.95.0.1:49151"];
-    const { child, says, text } = run("start", ["--dir", join(directory, "run"), ...config, ...nowhere], nothingBuilt);
-    await says(/building github.com\/hashicorp\/consul|not on PATH/);
-    await says(/\d+ of \d+ packages compiled for consul/);
-    match(text(), /no release from https:\/\/127\.95\.0\.1:49151\S* \(.*ECONNREFUSED/);
-    match(text(), /A release needs no build: npm start -- --config downloadMirror=URL .* CONSUL_BIN=FILE/);
-    match(text(), /only this once: about \d+ (s|min) on the \d+ cores of this machine/);
-    await interrupt(child, text);
+    const unreachableMirror = ["--config", "downloadMirror=https://127.95.0.1:49151"];
+    const { child, waitForOutput, getOutput } = startScript(
+      "start",
+      ["--dir", join(directory, "run"), ...config, ...unreachableMirror],
+      emptyCacheEnv,
+    );
+    await waitForOutput(/building github.com\/hashicorp\/consul|not found on PATH/);
+    await waitForOutput(/\d+ of \d+ packages compiled for consul/);
+
+    match(getOutput(), /cannot download Consul from https:\/\/127\.95\.0\.1:49151\S* \(.*ECONNREFUSED/);
+    match(getOutput(), /To skip the build, .* npm start -- --config downloadMirror=URL, .* CONSUL_BIN=FILE/);
+    match(getOutput(), /\(first run only\): about \d+ (s|min) on \d+ cores/);
+
+    await interrupt(child, getOutput);
     const tools = readdirSync(join(directory, "cache/consul-alicloud/tools"), { encoding: "utf8", recursive: true });
-    equal(tools.length, 1, `more than an empty directory is left: ${tools.join(", ")}`);
+    equal(tools.length, 1, `expected only an empty directory: ${tools.join(", ")}`);
   });
 });

@@ -11,34 +11,35 @@ import { mergeResults, parseResults, updateSummaryTable } from "../../hack/matri
 import { buildTool } from "../../hack/tools/build";
 import { testedConsul } from "../support/consul-binary";
 
-/** A representative handful of `npm run drill -- matrix`: each fault once, each outcome, and what takes seconds. */
-const handful: Readonly<Record<string, CellResult["outcome"] | "done or stopped">> = {
+/** A sample of `npm run drill -- matrix` that covers each fault and each outcome, using cells that take seconds. */
+const expectedOutcomes: Readonly<Record<string, CellResult["outcome"] | "done or stopped">> = {
   "setting/killed": "stopped",
   "setting/interrupted": "done",
   "certificates/expired": "done",
   "certificates/twice": "done",
   "tokens/behind": "done",
   "tokens/paused": "stopped",
-  // A leader whose disk is full loses the lead sooner or later.
+  // A leader whose disk is full eventually loses leadership.
   "snapshot/full": "done or stopped",
   "applications/partitioned": "done",
   "restore/wiped": "done",
   "image/missing": "stopped",
 };
 
-describe("operations with faults", function () {
+describe("the fault matrix", function () {
   this.timeout("30m");
   const directory = mkdtempSync(join(tmpdir(), "matrix-"));
   const matrix = new MatrixRunner(directory, "127.91", () => undefined);
   let cells: ReadonlyMap<string, CellResult>;
 
   before(async function () {
-    this.timeout("60m"); // the first build of Consul
+    this.timeout("60m"); // the first run builds Consul
     await testedConsul();
     await buildTool("porcupine");
-    const wanted = allCells.filter((place) => formatCellId(place) in handful);
-    const ran = await matrix.run(wanted, 3, () => undefined);
-    cells = new Map(ran.map((cell) => [formatCellId(cell), cell]));
+
+    const selected = allCells.filter((id) => formatCellId(id) in expectedOutcomes);
+    const results = await matrix.run(selected, 3, () => undefined);
+    cells = new Map(results.map((cell) => [formatCellId(cell), cell]));
   });
 
   after(async () => {
@@ -46,7 +47,7 @@ describe("operations with faults", function () {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  for (const [name, outcome] of Object.entries(handful)) {
+  for (const [name, outcome] of Object.entries(expectedOutcomes)) {
     it(`${name}: ${outcome}`, function () {
       const cell = cells.get(name);
       if (cell?.outcome === "not run") this.skip();
@@ -57,40 +58,53 @@ describe("operations with faults", function () {
   }
 });
 
-describe("what came of operations with faults", () => {
-  const records = readFileSync(join(programDir, "hack/matrix/results.md"), "utf8");
-  const manual = readFileSync(join(programDir, "docs/faults.md"), "utf8");
+describe("the recorded results of the fault matrix", () => {
+  const resultsDoc = readFileSync(join(programDir, "hack/matrix/results.md"), "utf8");
+  const faultsDoc = readFileSync(join(programDir, "docs/faults.md"), "utf8");
 
-  it("is in hack/matrix/results.md and docs/faults.md as the command would write it again", () => {
-    equal(mergeResults(records, []), records);
-    equal(updateSummaryTable(manual, records), manual);
+  it("are formatted in hack/matrix/results.md and docs/faults.md exactly as the command writes them", () => {
+    equal(mergeResults(resultsDoc, []), resultsDoc);
+    equal(updateSummaryTable(faultsDoc, resultsDoc), faultsDoc);
   });
 
-  it("names every fault as it is done", () => {
-    for (const { title, description: means } of Object.values(faults)) {
-      ok(manual.replace(/ +/g, " ").includes(`| ${title} | ${means} |`), title);
+  it("describe every fault as it is defined in the code", () => {
+    for (const { title, description } of Object.values(faults)) {
+      ok(faultsDoc.replace(/ +/g, " ").includes(`| ${title} | ${description} |`), title);
     }
   });
 
-  it("has a cell for each operation with each fault, and no failed one", () => {
+  it("have a cell for every operation and fault, and none has failed", () => {
     equal(allCells.length, Object.keys(operations).length * Object.keys(faults).length);
     deepEqual(
-      [...parseResults(records).values()].filter(({ outcome }) => outcome === "failed"),
+      [...parseResults(resultsDoc).values()].filter(({ outcome }) => outcome === "failed"),
       [],
     );
     for (const { operation, fault } of allCells) {
-      const section = records.split(`\n## ${operations[operation]?.title ?? ""}\n`)[1]?.split("\n## ")[0] ?? "";
+      const section = resultsDoc.split(`\n## ${operations[operation]?.title ?? ""}\n`)[1]?.split("\n## ")[0] ?? "";
       const row = section.split("\n").find((line) => line.startsWith(`| ${faults[fault]?.title ?? ""} `)) ?? "";
       match(row, /^\| [^|]+ \| (done|stopped|–|not run yet) +\|/, `${operation}/${fault}`);
     }
   });
 
-  it("keeps the other cells where some are written, and every figure of a cell", () => {
-    const place = { operation: "setting", fault: "killed" };
-    const cell: CellResult = { ...place, outcome: "stopped", said: "a | b", seconds: 12, writeGap: 1.25, history: 345, lookups: 67, lookupsFailed: 1 }; // prettier-ignore
-    const before = parseResults(records);
-    const after = parseResults(mergeResults(records, [cell]));
+  it("keep all other cells, and every field of the new one, when a result is merged", () => {
+    const cell: CellResult = {
+      operation: "setting",
+      fault: "killed",
+      outcome: "stopped",
+      said: "a | b",
+      seconds: 12,
+      writeGap: 1.25,
+      history: 345,
+      lookups: 67,
+      lookupsFailed: 1,
+    };
+    const before = parseResults(resultsDoc);
+
+    const after = parseResults(mergeResults(resultsDoc, [cell]));
+
     deepEqual(after.get("setting/killed"), cell);
-    for (const [name, one] of before) if (name !== "setting/killed") deepEqual(after.get(name), one);
+    for (const [name, original] of before) {
+      if (name !== "setting/killed") deepEqual(after.get(name), original);
+    }
   });
 });

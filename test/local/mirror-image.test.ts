@@ -18,7 +18,7 @@ describe("npm run mirror -- --image", function () {
   let directory: string;
   let registry: ChildProcessByStdio<null, null, Readable>;
   let address: string;
-  const run = async (...args: string[]) => (await promisify(execFile)(crane, args)).stdout.trim();
+  const runCrane = async (...args: string[]) => (await promisify(execFile)(crane, args)).stdout.trim();
 
   before(async () => {
     crane = await buildTool("crane", logToStderr);
@@ -30,30 +30,33 @@ describe("npm run mirror -- --image", function () {
       address = `127.0.0.1:${port}`;
       break;
     }
+
     writeFileSync(join(directory, "consul"), "not really");
     execFileSync("tar", ["-cf", join(directory, "layer.tar"), "-C", directory, "consul"]);
-    await run("append", "-f", join(directory, "layer.tar"), "-t", `${address}/hashicorp/consul:${pinnedVersion}`);
+    await runCrane("append", "-f", join(directory, "layer.tar"), "-t", `${address}/hashicorp/consul:${pinnedVersion}`);
   });
+
   after(async () => {
     if (registry.exitCode === null && registry.kill()) await once(registry, "exit");
     rmSync(directory, { recursive: true, force: true });
   });
 
-  it("copies the image into another registry, and names registry and digest for the settings", async () => {
+  it("copies the image to another registry and returns the registry and digest settings", async () => {
     const from = `${address}/hashicorp/consul`;
     const settings = await mirror({ image: `${address}/ops/`, imageFrom: from }, () => undefined);
-    const digest = await run("digest", `${from}:${pinnedVersion}`);
+
+    const digest = await runCrane("digest", `${from}:${pinnedVersion}`);
     match(digest, /^sha256:[0-9a-f]{64}$/);
     deepEqual(settings, [`consul:imageRegistry: ${address}/ops`, `consul:imageDigest: ${digest}`]);
-    equal(await run("digest", `${address}/ops/consul:${pinnedVersion}`), digest);
+    equal(await runCrane("digest", `${address}/ops/consul:${pinnedVersion}`), digest);
   });
 
-  it("says why where there is no such image", async () => {
+  it("reports why the copy failed if the source image does not exist", async () => {
     const from = `${address}/nobody/consul`;
     await rejects(
       mirror({ image: `${address}/ops2`, imageFrom: from }, () => undefined),
-      /^Error: cannot copy 127\.0\.0\.1:\d+\/nobody\/consul:\S+ to \S+: .*; does `docker login` know both registries\?$/,
+      /^Error: cannot copy 127\.0\.0\.1:\d+\/nobody\/consul:\S+ to \S+: .*\. Check `docker login` for both registries$/,
     );
-    await rejects(run("digest", `${address}/ops2/consul:${pinnedVersion}`));
+    await rejects(runCrane("digest", `${address}/ops2/consul:${pinnedVersion}`));
   });
 });
