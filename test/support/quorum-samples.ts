@@ -1,43 +1,50 @@
+// Fixtures for the quorum gate: what quorum.sh reports for three healthy servers, of which consul-3 is the leader.
+
 import { createHealthySamples, FakeServers, MutableSample } from "../../cli/mocks/fake-cloud";
 import { parseView } from "../../lib/consul/commands";
 import { Server } from "../../lib/consul/quorum";
 
-/** Three healthy servers as quorum.sh prints them; consul-3 leads. Tests break them. */
-export const names = ["consul-1", "consul-2", "consul-3"];
-export const leaderAddress = (name: string) => `10.0.0.${name.at(-1) ?? ""}:8300`;
-/** What servers that are well run. */
-export const wellVersion = "1.22.3";
-export const wellFakes = (leader = "consul-3"): FakeServers => ({ names, version: wellVersion, leader });
+export const serverNames = ["consul-1", "consul-2", "consul-3"];
 
-/** What certificate.sh prints, of seconds since 1970. */
-export function datesText(from: number, until: number, now: number): string {
-  const [begin, end] = [from, until].map((seconds) => new Date(seconds * 1000).toUTCString());
-  return `notBefore=${begin}\nnotAfter=${end}\n${now}\n`;
+/** The Consul version that the healthy servers run. */
+export const serverVersion = "1.22.3";
+
+/** Changes one sample in place, to simulate a fault. `reporter` is the server that took the sample. */
+export type SampleModifier = (sample: MutableSample, reporter: string, sampleIndex: number) => void;
+
+export function getRaftAddress(name: string): string {
+  return `10.0.0.${name.at(-1) ?? ""}:8300`;
 }
 
-/** One look by one server. */
-export function sample(name: string, leader?: string): MutableSample {
-  const [look] = samples(name, leader);
-  if (!look) throw new Error("there is no look");
-  return look;
+export function createFakeServers(leader = "consul-3"): FakeServers {
+  return { names: serverNames, version: serverVersion, leader };
 }
 
-export function samples(name: string, leader?: string): MutableSample[] {
-  return createHealthySamples(wellFakes(leader), name);
+/** The output of certificate.sh. All times are in seconds since the epoch. */
+export function formatCertificateDates(notBefore: number, notAfter: number, now: number): string {
+  const format = (seconds: number) => new Date(seconds * 1000).toUTCString();
+  return `notBefore=${format(notBefore)}\nnotAfter=${format(notAfter)}\n${now}\n`;
 }
 
-/** All servers, healthy. `change` gets each look of each server and may break the look. */
-export function wellServers(
-  change: (look: MutableSample, name: string, n: number) => void = () => undefined,
-): Server[] {
-  return names.map((name) => {
-    const looks = samples(name);
-    looks.forEach((look, n) => change(look, name, n));
-    const view = parseView(looks.map((look) => JSON.stringify(look)).join("\n"));
+/** The samples that one healthy server returns for a probe. */
+export function createSamples(name: string, leader?: string): MutableSample[] {
+  return createHealthySamples(createFakeServers(leader), name);
+}
+
+/** All servers with their probe results. They are healthy unless `modify` changes their samples. */
+export function createProbedServers(modify: SampleModifier = () => undefined): Server[] {
+  return serverNames.map((name) => {
+    const samples = createSamples(name);
+    samples.forEach((sample, index) => modify(sample, name, index));
+
     return {
       name,
       host: { id: `i-${name}`, status: "Running", restartCommand: `aliyun ecs RebootInstance --InstanceId i-${name}` },
-      view,
+      view: parseView(samples.map((sample) => JSON.stringify(sample)).join("\n")),
     };
   });
 }
+
+export { serverNames as names }; // ALIAS
+export { serverVersion as wellVersion }; // ALIAS
+export { createProbedServers as wellServers }; // ALIAS

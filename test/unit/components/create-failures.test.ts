@@ -1,88 +1,95 @@
 import { equal, match } from "assert/strict";
 import { formatCreateHint } from "../../../components/create-failures";
 
-describe("what a killed `up` left behind", () => {
-  const daemonSet = { metadata: { name: "consul-agent", namespace: "consul" } };
-  const instance = { instanceName: "consul-1", privateIp: "10.16.190.28" };
-  const cases: readonly (readonly [string, object, string, RegExp])[] = [
-    [
-      "kubernetes:apps/v1:DaemonSet",
-      daemonSet,
-      'daemonsets.apps "consul-agent" already exists',
-      /^DaemonSet consul\/consul-agent is there already[^]*names thing then[^]*`kubectl -n consul delete daemonset consul-agent`/,
-    ],
-    [
-      "kubernetes:rbac.authorization.k8s.io/v1:ClusterRoleBinding",
-      { metadata: { name: "consul-login" } },
-      'clusterrolebindings.rbac.authorization.k8s.io "consul-login" already exists',
-      /^ClusterRoleBinding consul-login is[^]*`kubectl delete clusterrolebinding consul-login`/,
-    ],
-    [
-      "kubernetes:core/v1:Namespace",
-      { metadata: { name: "consul" } },
-      'namespaces "consul" already exists',
-      /^Namespace consul is[^]*\n {4}Set consul:cluster\.createNamespace to false, and run `pulumi up` again/,
-    ],
-    [
-      "kubernetes:core/v1:PersistentVolumeClaim",
-      { metadata: { name: "consul-snapshots", namespace: "consul" } },
-      'persistentvolumeclaims "consul-snapshots" already exists',
-      /If it is as young[^]*holds nothing, take it away, `kubectl -n consul delete persistentvolumeclaim consul-snapshots`/,
-    ],
-    [
-      "kubernetes:core/v1:Service",
-      { metadata: { name: "consul-dns", namespace: "consul" } },
-      "failed to allocate IP 172.21.10.53: provided IP is already allocated",
-      /^Service consul\/consul-dns, or its address, is there already[^]*`kubectl -n consul delete service consul-dns`/,
-    ],
-    [
-      "alicloud:ecs/instance:Instance",
-      instance,
-      "ErrorCode: InvalidIPAddress.AlreadyUsed",
-      /^A machine with consul-1's address 10\.16\.190\.28 is[^]*unless a data disk[^]*DescribeInstances --InstanceName consul-1`[^]*DeleteInstance/,
-    ],
-    [
-      "alicloud:ram/role:Role",
-      {},
-      "EntityAlreadyExist.Role",
-      /^thing is there already[^]*Take it away in the cloud's console, and/,
-    ],
-  ];
-  for (const [type, inputs, error, said] of cases) {
-    it(`is named with the way to take it away: ${type}`, () => {
-      match(formatCreateHint(type, "thing", inputs as Record<string, unknown>, error) ?? "", said);
-    });
-  }
+const instanceResourceType = "alicloud:ecs/instance:Instance";
 
-  it("is not what another failure is taken for", () => {
-    equal(
-      formatCreateHint("kubernetes:apps/v1:DaemonSet", "thing", daemonSet, "timed out waiting for pods"),
-      undefined,
-    );
-    equal(formatCreateHint("alicloud:ram/role:Role", "thing", {}, "OperationDenied.NoStock"), undefined);
-  });
-});
+describe("formatCreateHint", () => {
+  describe("for a resource that an interrupted `pulumi up` orphaned", () => {
+    const daemonSet = { metadata: { name: "consul-agent", namespace: "consul" } };
+    const cases = [
+      {
+        type: "kubernetes:apps/v1:DaemonSet",
+        inputs: daemonSet,
+        error: 'daemonsets.apps "consul-agent" already exists',
+        expected:
+          /^DaemonSet consul\/consul-agent already exists[^]*lists thing, [^]*`kubectl -n consul delete daemonset consul-agent`/,
+      },
+      {
+        type: "kubernetes:rbac.authorization.k8s.io/v1:ClusterRoleBinding",
+        inputs: { metadata: { name: "consul-login" } },
+        error: 'clusterrolebindings.rbac.authorization.k8s.io "consul-login" already exists',
+        expected: /^ClusterRoleBinding consul-login already exists[^]*`kubectl delete clusterrolebinding consul-login`/,
+      },
+      {
+        type: "kubernetes:core/v1:Namespace",
+        inputs: { metadata: { name: "consul" } },
+        error: 'namespaces "consul" already exists',
+        expected:
+          /^Namespace consul already exists[^]*\n {4}Set consul:cluster\.createNamespace to false, then run `pulumi up` again/,
+      },
+      {
+        type: "kubernetes:core/v1:PersistentVolumeClaim",
+        inputs: { metadata: { name: "consul-snapshots", namespace: "consul" } },
+        error: 'persistentvolumeclaims "consul-snapshots" already exists',
+        expected:
+          /If that update created it and it holds no data, delete it with `kubectl -n consul delete persistentvolumeclaim consul-snapshots`/,
+      },
+      {
+        type: "kubernetes:core/v1:Service",
+        inputs: { metadata: { name: "consul-dns", namespace: "consul" } },
+        error: "failed to allocate IP 172.21.10.53: provided IP is already allocated",
+        expected:
+          /^Service consul\/consul-dns \(or another Service with its cluster IP\) already exists[^]*`kubectl -n consul delete service consul-dns`/,
+      },
+      {
+        type: instanceResourceType,
+        inputs: { instanceName: "consul-1", privateIp: "10.16.190.28" },
+        error: "ErrorCode: InvalidIPAddress.AlreadyUsed",
+        expected:
+          /^An instance with consul-1's IP address 10\.16\.190\.28 already exists[^]*DescribeInstances --InstanceName consul-1`\. Unless it has a data disk[^]*DeleteInstance/,
+      },
+      {
+        type: "alicloud:ram/role:Role",
+        inputs: {},
+        error: "EntityAlreadyExist.Role",
+        expected: /^thing already exists[^]*Delete it in the Alibaba Cloud console, then/,
+      },
+    ];
+    for (const { type, inputs, error, expected } of cases) {
+      it(`names the resource and the fix: ${type}`, () => {
+        match(formatCreateHint(type, "thing", inputs, error) ?? "", expected);
+      });
+    }
 
-describe("a machine that the cloud cannot make", () => {
-  const type = "alicloud:ecs/instance:Instance";
-  const inputs = {
-    instanceName: "consul-3",
-    imageId: "old.vhd",
-    instanceType: "ecs.g6.large",
-    availabilityZone: "cn-hangzhou-h",
-  };
-
-  for (const code of ["InvalidImageId.NotFound", "OperationDenied.NoStock", "Zone.NotOnSale"]) {
-    it(`gets an image or a type of its own: ${code}`, () => {
-      match(
-        formatCreateHint(type, "thing", inputs, `SDK.ServerError\nErrorCode: ${code}`) ?? "",
-        /no image old\.vhd, or no ecs\.g6\.large in cn-hangzhou-h, for consul-3\. Give consul-3 an imageId or instanceType/,
+    it("returns nothing for other errors", () => {
+      equal(
+        formatCreateHint("kubernetes:apps/v1:DaemonSet", "thing", daemonSet, "timed out waiting for pods"),
+        undefined,
       );
+      equal(formatCreateHint("alicloud:ram/role:Role", "thing", {}, "OperationDenied.NoStock"), undefined);
     });
-  }
+  });
 
-  it("is not what another failure is taken for", () => {
-    equal(formatCreateHint(type, "thing", inputs, "ErrorCode: QuotaExceed.ElasticQuota"), undefined);
-    equal(formatCreateHint("alicloud:ecs/ecsDisk:EcsDisk", "thing", inputs, "OperationDenied.NoStock"), undefined);
+  describe("for an instance whose image or instance type is unavailable", () => {
+    const inputs = {
+      instanceName: "consul-3",
+      imageId: "old.vhd",
+      instanceType: "ecs.g6.large",
+      availabilityZone: "cn-hangzhou-h",
+    };
+
+    for (const code of ["InvalidImageId.NotFound", "OperationDenied.NoStock", "Zone.NotOnSale"]) {
+      it(`suggests an override for that server: ${code}`, () => {
+        match(
+          formatCreateHint(instanceResourceType, "thing", inputs, `SDK.ServerError\nErrorCode: ${code}`) ?? "",
+          /Cannot create consul-3: image old\.vhd does not exist, or instance type ecs\.g6\.large is unavailable in cn-hangzhou-h\. Set another imageId or instanceType for consul-3/,
+        );
+      });
+    }
+
+    it("returns nothing for other errors and other resource types", () => {
+      equal(formatCreateHint(instanceResourceType, "thing", inputs, "ErrorCode: QuotaExceed.ElasticQuota"), undefined);
+      equal(formatCreateHint("alicloud:ecs/ecsDisk:EcsDisk", "thing", inputs, "OperationDenied.NoStock"), undefined);
+    });
   });
 });

@@ -1,86 +1,121 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import * as pulumi from "@pulumi/pulumi";
-import "../../../../cli/mocks/run-program"; // teaches the mock monitor about hooks
-import { getConfigTags } from "../../../../components/ecs/instance-diff";
-import { MustBeStoppedError } from "../../../../lib/alicloud/cloud";
-import { EcsRollout } from "../../../../components/ecs/rollout";
-import { Host, CommandResult, NonRetryableError } from "../../../../lib/transport/transport";
+import "../../../../cli/mocks/run-program"; // Adds support for hooks to the mock monitor.
 import {
-  isQuorumProbe,
-  FakeCloud,
-  MutableSample,
   createHealthySamples,
+  FakeCloud,
+  isQuorumProbe,
+  MutableSample,
   summarizeCommand,
 } from "../../../../cli/mocks/fake-cloud";
+import { getConfigTags } from "../../../../components/ecs/instance-diff";
+import { EcsRollout } from "../../../../components/ecs/rollout";
+import { assistantOfflineMessage, MustBeStoppedError } from "../../../../lib/alicloud/cloud";
 import { certificateDates, Command, renderInstanceCommand } from "../../../../lib/consul/commands";
-import { checkQuorum, sampling, Sample } from "../../../../lib/consul/quorum";
-import { datesText, names, samples, wellFakes } from "../../../support/quorum-samples";
+import { checkQuorum, Sample, sampling } from "../../../../lib/consul/quorum";
+import { CommandResult, Host, NonRetryableError } from "../../../../lib/transport/transport";
+import { createFakeServers, createSamples, formatCertificateDates, serverNames } from "../../../support/quorum-samples";
 
-/** Servers' machines that answer what `looks` says and record the commands that they get. */
-class BreakableCloud extends FakeCloud {
+const assistantOffline = { problem: assistantOfflineMessage };
+
+function toServerName(instanceId: string): string {
+  return instanceId.replace("i-", "");
+}
+
+/** A short description of a command, for comparison in tests. */
+function describeCommand(instanceIds: readonly string[], command: Command): string {
+  const summary = summarizeCommand(command);
+  const servers = instanceIds.map(toServerName).join(" ");
+
+  if (isQuorumProbe(command)) return `probe ${servers}`;
+  if (summary.startsWith("instance/transfer-leadership.sh")) {
+    return `transfer leadership to ${summary.replace(/.* id-of-/, "")}`;
+  }
+  if (summary.startsWith("scripts/outdated-nodes.sh")) return "find outdated nodes";
+  if (summary.startsWith("scripts/stale-credentials.sh")) return "find stale credentials";
+  if (summary.startsWith("instance/install.sh")) return `install ${summary.split(" ")[1] ?? ""} on ${servers}`;
+  if (summary.startsWith("instance/certificate.sh")) return `renew ${servers}`;
+  if (summary.startsWith("instance/apply.sh")) return `${summary.split(" ")[2] ?? ""} ${servers}`;
+  if (summary === "scripts/keyring.sh use") return "use key";
+  return summary.includes("acl.sh") ? "remove old secrets" : "?";
+}
+
+/** A fake cloud that records the commands that it receives, and into which tests can inject faults. */
+class FaultyCloud extends FakeCloud {
+  /** Every action, in order, except queries for certificate dates. */
   readonly log: string[] = [];
-  status: Record<string, string> = {};
-  looks: (name: string, pass: number) => readonly Sample[] | { problem: string } = (name) => samples(name, this.leader);
-  behind: string[] = [];
-  /** Seconds for which a server's certificate is valid yet; for long unless given. */
-  left: Record<string, number> = {};
-  /** Seconds since which a server's certificate is valid; for a day unless given. */
-  age: Record<string, number> = {};
-  /** Seconds by which a server's clock is ahead. */
-  ahead: Record<string, number> = {};
-  /** Why a server does not take its new certificate. */
-  renewing: Record<string, string> = {};
-  /** Machines that were asked for the dates of their certificates, a line for each time. */
-  dated: string[] = [];
-  /** What stale-credentials.sh finds. */
-  unwanted = "";
-  passes = 0;
-  /** Errors that the next calls throw, in this order. */
-  failures: Error[] = [];
+  /** Every command, with the instances that it ran on. */
+  readonly invocations: { readonly description: string; readonly ids: readonly string[] }[] = [];
+  /** For each query for certificate dates, the servers that it ran on. */
+  readonly dateQueries: string[] = [];
+  probeCount = 0;
+
   leader = "consul-3";
-  /** Whether the cloud refuses to store user data for machines that run. */
+  /** Instance status by server; "Running" by default. A "deleted" instance is not listed. */
+  status: Record<string, string> = {};
+  /** A server's response to a quorum probe. Probes are numbered from 1. */
+  probe: (name: string, probeCount: number) => readonly Sample[] | { problem: string } = (name) =>
+    createSamples(name, this.leader);
+
+  /** Seconds until a server's certificate expires; months by default. */
+  certificateTtl: Record<string, number> = {};
+  /** Seconds since a server's certificate became valid; one day by default. */
+  certificateAge: Record<string, number> = {};
+  /** Seconds by which a server's clock is ahead. */
+  clockOffset: Record<string, number> = {};
+  /** Why a server fails to load its new certificate. */
+  renewalErrors: Record<string, string> = {};
+
+  /** The nodes that outdated-nodes.sh reports. */
+  outdatedNodes: string[] = [];
+  /** The output of stale-credentials.sh. */
+  staleCredentials = "";
+  /** Errors for the next requests that list instances, in order. */
+  apiErrors: Error[] = [];
+  /** Whether ECS rejects new user data for running instances. */
   mustBeStopped = false;
-  installing: CommandResult = { output: "" };
-  /** What applying comes to, in this order; then it works. */
-  applying: CommandResult[] = [];
+  installResult: CommandResult = { output: "" };
+  /** Results for the next runs of apply.sh, in order. Later runs succeed. */
+  applyResults: CommandResult[] = [];
 
   constructor() {
-    super({ ...wellFakes(), configDigests: Object.fromEntries(names.map((name) => [name, "c2"])) });
+    super({ ...createFakeServers(), configDigests: Object.fromEntries(serverNames.map((name) => [name, "c2"])) });
+  }
+
+  /** The log without the steps that apply a configuration, which leaves the probes and leadership transfers. */
+  get gateLog(): string[] {
+    return this.log.filter((line) => !/^(install|store|restart|reload) /.test(line));
+  }
+
+  filterLog(prefix: string): string[] {
+    return this.log.filter((line) => line.startsWith(prefix));
+  }
+
+  clearLog(): void {
+    this.log.length = 0;
   }
 
   override machines(): Promise<Host[]> {
-    const failure = this.failures.shift();
-    if (failure) return Promise.reject(failure);
-    const listed = names.filter((name) => this.status[name] !== "gone");
+    const error = this.apiErrors.shift();
+    if (error) return Promise.reject(error);
+
+    const listed = serverNames.filter((name) => this.status[name] !== "deleted");
     return Promise.resolve(listed.map((name) => ({ id: `i-${name}`, name, status: this.status[name] ?? "Running" })));
   }
 
-  /** What machines were asked, each with their ids. */
-  readonly asked: (readonly [what: string, ids: readonly string[]])[] = [];
-
   override run(ids: readonly string[], command: Command) {
-    if (isQuorumProbe(command)) this.passes += 1;
-    this.asked.push([this.described(ids, command), ids]);
-    if (command === certificateDates) this.dated.push(ids.map((id) => id.replace("i-", "")).join(" "));
-    else this.log.push(this.described(ids, command));
+    if (isQuorumProbe(command)) this.probeCount += 1;
+
+    const description = describeCommand(ids, command);
+    this.invocations.push({ description, ids });
+    if (command === certificateDates) this.dateQueries.push(ids.map(toServerName).join(" "));
+    else this.log.push(description);
+
     return super.run(ids, command);
   }
 
-  private described(ids: readonly string[], command: Command): string {
-    const said = summarizeCommand(command);
-    if (isQuorumProbe(command)) return `ask ${ids.map((id) => id.replace("i-", "")).join(" ")}`;
-    if (said.startsWith("instance/transfer-leadership.sh")) return `hand over to ${said.replace(/.* id-of-/, "")}`;
-    if (said.startsWith("scripts/outdated-nodes.sh")) return "who is behind";
-    if (said.startsWith("scripts/stale-credentials.sh")) return "what is unwanted";
-    const who = ids.map((id) => id.replace("i-", "")).join(" ");
-    if (said.startsWith("instance/install.sh")) return `install ${said.split(" ")[1] ?? ""} on ${who}`;
-    if (said.startsWith("instance/certificate.sh")) return `certificate of ${who}`;
-    if (said.startsWith("instance/apply.sh")) return `${said.split(" ")[2] ?? ""} ${who}`;
-    return said === "scripts/keyring.sh use" ? "use key" : said.includes("acl.sh") ? "retire" : "?";
-  }
-
   override storeUserData(id: string, userData: string): Promise<void> {
-    this.log.push(`store on ${id.replace("i-", "")}`);
+    this.log.push(`store on ${toServerName(id)}`);
     if (this.mustBeStopped && !this.powerActions.includes(`stop ${id}`)) {
       return Promise.reject(new MustBeStoppedError("IncorrectInstanceStatus"));
     }
@@ -88,955 +123,1132 @@ class BreakableCloud extends FakeCloud {
   }
 
   override power(id: string, action: "reboot" | "stop" | "start"): Promise<void> {
-    this.log.push(`${action} ${id.replace("i-", "")}`);
-    this.status[id.replace("i-", "")] = action === "stop" ? "Stopped" : "Running";
+    this.log.push(`${action} ${toServerName(id)}`);
+    this.status[toServerName(id)] = action === "stop" ? "Stopped" : "Running";
     return super.power(id, action);
   }
 
-  /** Names the questions and hand-overs alone. */
-  get gated(): string[] {
-    return this.log.filter((line) => !/^(install|store|restart|reload) /.test(line));
+  protected override respond(name: string, command: Command): CommandResult {
+    if (command === certificateDates) return this.respondWithDates(name);
+    if (isQuorumProbe(command)) return this.respondToProbe(name);
+
+    const summary = summarizeCommand(command);
+    if (summary.startsWith("instance/install.sh")) return this.installResult;
+    if (summary.startsWith("instance/apply.sh")) return this.applyResults.shift() ?? super.respond(name, command);
+    if (summary.startsWith("scripts/stale-credentials.sh")) return { output: this.staleCredentials };
+    if (summary.startsWith("scripts/outdated-nodes.sh")) {
+      // The script also lists servers, which the rollout must ignore.
+      return { output: [...this.outdatedNodes, "consul-1", ""].join("\n") };
+    }
+
+    const problem = summary.startsWith("instance/certificate.sh renew") ? this.renewalErrors[name] : undefined;
+    if (problem !== undefined) return { problem, ran: true };
+
+    if (summary.startsWith("instance/transfer-leadership.sh")) this.leader = summary.replace(/.* id-of-/, "");
+    return { output: "" };
   }
 
-  protected override respond(name: string, command: Command): CommandResult {
-    const said = summarizeCommand(command);
-    if (command === certificateDates) {
-      if ("problem" in this.looks(name, this.passes)) return { problem: "its Cloud Assistant is not there" };
-      const now = Math.floor(Date.now() / 1000) + (this.ahead[name] ?? 0);
-      return { output: datesText(now - (this.age[name] ?? 86_400), now + (this.left[name] ?? 9_000_000), now) };
-    }
-    if (isQuorumProbe(command)) {
-      const looks = this.looks(name, this.passes);
-      if ("problem" in looks) return looks;
-      const runs = this.servers.configDigests?.[name] ?? "";
-      return { output: looks.map((look) => `${JSON.stringify({ ...look, runs: look.runs || runs })}\n`).join("") };
-    }
-    if (said.startsWith("instance/install.sh")) return this.installing;
-    if (said.startsWith("instance/apply.sh")) {
-      return this.applying.shift() ?? super.respond(name, command);
-    }
-    if (said.startsWith("scripts/stale-credentials.sh")) return { output: this.unwanted };
-    const problem = said.startsWith("instance/certificate.sh renew") ? this.renewing[name] : undefined;
-    if (problem !== undefined) return { problem, ran: true };
-    if (said.startsWith("instance/transfer-leadership.sh")) this.leader = said.replace(/.* id-of-/, "");
-    return { output: said.startsWith("scripts/outdated-nodes.sh") ? [...this.behind, "consul-1", ""].join("\n") : "" };
+  private respondWithDates(name: string): CommandResult {
+    if ("problem" in this.probe(name, this.probeCount)) return assistantOffline;
+
+    const now = Math.floor(Date.now() / 1000) + (this.clockOffset[name] ?? 0);
+    const notBefore = now - (this.certificateAge[name] ?? 86_400);
+    const notAfter = now + (this.certificateTtl[name] ?? 9_000_000);
+    return { output: formatCertificateDates(notBefore, notAfter, now) };
+  }
+
+  private respondToProbe(name: string): CommandResult {
+    const samples = this.probe(name, this.probeCount);
+    if ("problem" in samples) return samples;
+
+    const configDigest = this.servers.configDigests?.[name] ?? "";
+    const lines = samples.map((sample) => `${JSON.stringify({ ...sample, runs: sample.runs || configDigest })}\n`);
+    return { output: lines.join("") };
   }
 }
 
+const dayMs = 86_400_000;
 const gossipKeys = ["Zml4dHVyZSBnb3NzaXAga2V5IGZvciB0aGUgZ2F0ZSE=", "dGhlIG90aGVyIGZpeHR1cmUga2V5IG9mIHRoZSBnYXQ="];
-const day = 86_400_000;
-
 const managementToken = "11111111-2222-4333-8444-555555555555";
+const fiveServerNames = [...serverNames, "consul-4", "consul-5"];
 
-describe("the gate before a server goes down", () => {
-  let fake: BreakableCloud;
+const settings = {
+  version: "1.22.3",
+  downloadMirror: "https://mirror.example",
+  downloadSha256: "",
+  gossip: { generation: 1, alsoAccepted: [] as number[], lifetimeDays: 365 },
+  certificates: {
+    caGeneration: 1,
+    caAlsoTrusted: [] as number[],
+    caDays: 1,
+    serverDays: 1,
+    renewDays: 1,
+    warnDays: 1,
+  },
+  tokens: { agentGeneration: 1 },
+  gate: { waitMinutes: 1, skip: [] as string[] },
+};
+const newerVersion = { version: "1.22.5" };
+const secondCaSigns = { certificates: { ...settings.certificates, caGeneration: 2, caAlsoTrusted: [1] } };
+/** Makes the gate time out after its first check. */
+const noWait = { gate: { waitMinutes: 0, skip: [] } };
+
+const userData = {
+  text: "secret text",
+  config: "c2",
+  start: "s2",
+  files: "aaabbb",
+  paths: ["/a/consul.json", "/a/b"],
+};
+const desiredTags = {
+  "consul-datacenter": "dc1",
+  "consul-version": "1.22.3",
+  "consul-gossip": "1",
+  "consul-ca": "1",
+  ...getConfigTags(userData),
+};
+/** The tags of a server that needs a restart. */
+const outdatedTags = { ...desiredTags, "consul-config": "c1", "consul-start": "s1", "consul-files": "aaaccc" };
+
+/** The old inputs of an outdated server, with some tags overridden. */
+function withTags(overrides: Record<string, string>) {
+  return { tags: { ...outdatedTags, ...overrides } };
+}
+
+/** The old inputs of a server that needs only a reload. */
+const needsReload = withTags({ "consul-start": "s2" });
+
+/** Calls the hook as the engine does before it updates an instance. By default, the server needs a restart. */
+async function update(
+  rollout: EcsRollout,
+  server: string,
+  oldInputs: Record<string, unknown> = {},
+  newInputs: Record<string, unknown> = {},
+  desiredUserData: pulumi.Output<typeof userData> = pulumi.secret(userData),
+): Promise<void> {
+  const commonInputs = { instanceName: server, userData: pulumi.secret("first"), imageId: "m-1" };
+  await rollout.createUpdateHook(server, desiredUserData).callback({
+    urn: "",
+    id: `i-${server}`,
+    name: server,
+    type: "",
+    oldInputs: { ...commonInputs, tags: outdatedTags, ...oldInputs },
+    newInputs: { ...commonInputs, tags: desiredTags, ...newInputs },
+  });
+}
+
+function toPromise<T>(output: pulumi.Output<T>): Promise<T> {
+  return (output as unknown as { promise(): Promise<T> }).promise();
+}
+
+/** Runs the check at the end of `pulumi up`. @param upToDate by server; false if `--target` excluded it */
+function waitUntilReady(rollout: EcsRollout, upToDate: readonly boolean[] = [true, true, true]): Promise<void> {
+  return toPromise(
+    rollout.waitUntilReady(
+      upToDate.map((value) => pulumi.output(value)),
+      serverNames.map(() => pulumi.secret(userData)),
+    ),
+  );
+}
+
+function cleanUpOldSecrets(rollout: EcsRollout): Promise<void> {
+  return toPromise(rollout.cleanUpOldSecrets("done"));
+}
+
+function setMocks({ preview }: { preview: boolean }): Promise<void> {
+  const mocks: pulumi.runtime.Mocks = { newResource: ({ name }) => ({ id: name, state: {} }), call: () => ({}) };
+  return pulumi.runtime.setMocks(mocks, "p", "s", preview);
+}
+
+const restartSteps = (server: string) => [`store on ${server}`, `restart ${server}`];
+const reloadSteps = (server: string) => [`store on ${server}`, `reload ${server}`];
+const probeAll = "probe consul-1 consul-2 consul-3";
+
+describe("EcsRollout", () => {
+  let cloud: FaultyCloud;
+  /** When the servers' new certificates were issued, in milliseconds. */
+  let issuedAt: number;
+  /** The info and warning messages that the rollout logs. */
+  let messages: string[];
+
+  const { info, warn } = pulumi.log;
+  const record = (message: string) => Promise.resolve(void messages.push(message));
+  before(() => Object.assign(pulumi.log, { info: record, warn: record }));
+  after(() => Object.assign(pulumi.log, { info, warn }));
+
   beforeEach(async () => {
-    await pulumi.runtime.setMocks({ newResource: ({ name }) => ({ id: name, state: {} }), call: () => ({}) });
-    fake = new BreakableCloud();
+    await setMocks({ preview: false });
+    cloud = new FaultyCloud();
+    issuedAt = Date.now();
+    messages = [];
   });
 
-  // The messages that people see while the gate waits.
-  const said: string[] = [];
-  const { info, warn } = pulumi.log;
-  before(() => Object.assign(pulumi.log, { info: say, warn: say }));
-  after(() => Object.assign(pulumi.log, { info, warn }));
-  beforeEach(() => (said.length = 0));
-  const say = (line: string) => Promise.resolve(void said.push(line));
-
-  const settings = {
-    version: "1.22.3",
-    downloadMirror: "https://mirror.example",
-    downloadSha256: "",
-    gossip: { generation: 1, alsoAccepted: [] as number[], lifetimeDays: 365 },
-    certificates: { caGeneration: 1, caAlsoTrusted: [], caDays: 1, serverDays: 1, renewDays: 1, warnDays: 1 },
-    tokens: { agentGeneration: 1 },
-    gate: { waitMinutes: 1, skip: [] as string[] },
-  };
-  const secret = (text: string) => pulumi.secret(text);
-  /** When the servers' certificates were made, in milliseconds. */
-  let madeAt = Date.now();
-  beforeEach(() => (madeAt = Date.now()));
-  function gateOf(change: Partial<typeof settings> = {}, servers: readonly string[] = names): EcsRollout {
+  function createRollout(overrides: Partial<typeof settings> = {}, servers: readonly string[] = serverNames) {
     return new EcsRollout({
       name: "consul",
-      cloud: fake,
+      cloud,
       pollIntervalMs: 1,
       servers,
       vpcId: "vpc-1",
       tag: { key: "consul-datacenter", value: "dc1" },
-      settings: { ...settings, ...change },
+      settings: { ...settings, ...overrides },
       trust: {
-        servers: names.map((name) => ({
+        servers: serverNames.map((name) => ({
           name,
           cert: pulumi.output(`certificate of ${name}`),
-          key: secret(`key of ${name}`),
-          agentToken: secret("agent"),
+          key: pulumi.secret(`key of ${name}`),
+          agentToken: pulumi.secret("agent"),
           certValidFrom: pulumi.output(""),
           certExpires: pulumi.output(""),
         })),
-        certificatesValidFrom: pulumi.output(new Date(madeAt).toISOString()),
+        certificatesValidFrom: pulumi.output(new Date(issuedAt).toISOString()),
         caCertificate: pulumi.output("ca"),
         gossipKeys: pulumi.secret(gossipKeys),
-        agentToken: secret("agent"),
-        managementToken: secret(managementToken),
+        agentToken: pulumi.secret("agent"),
+        managementToken: pulumi.secret(managementToken),
       },
     });
   }
-  const userData = {
-    text: "secret text",
-    config: "c2",
-    start: "s2",
-    files: "aaabbb",
-    paths: ["/a/consul.json", "/a/b"],
-  };
-  const unchanged = {
-    "consul-datacenter": "dc1",
-    "consul-version": "1.22.3",
-    "consul-gossip": "1",
-    "consul-ca": "1",
-    ...getConfigTags(userData),
-  };
-  /** Of a server that takes a restart. */
-  const tags = { ...unchanged, "consul-config": "c1", "consul-start": "s1", "consul-files": "aaaccc" };
-  const reloads = { tags: { ...tags, "consul-start": "s2" } };
-  /** Calls the hook as the engine does before it updates a server. `old` and `wanted` are the inputs that differ. */
-  async function update(
-    gate: EcsRollout,
-    server: string,
-    old: Record<string, unknown> = {},
-    wanted: Record<string, unknown> = {},
-    data: pulumi.Output<typeof userData> = pulumi.secret(userData),
-  ) {
-    const same = { instanceName: server, userData: secret("first"), imageId: "m-1" };
-    const args = { urn: "", id: `i-${server}`, name: server, type: "" };
-    await gate.createUpdateHook(server, data).callback({
-      ...args,
-      oldInputs: { ...same, tags, ...old },
-      newInputs: { ...same, tags: unchanged, ...wanted },
-    });
-  }
-  const settle = (output: pulumi.Output<void>) => (output as unknown as { promise(): Promise<void> }).promise();
-  const bring = (server: string) => [`store on ${server}`, `restart ${server}`];
-  const later = { version: "1.22.5" };
-  /** Makes the deadline pass at once. */
-  const impatient = { gate: { waitMinutes: 0, skip: [] } };
 
-  it("asks the other servers, then installs another version, stores and applies", async () => {
-    await update(gateOf(), "consul-1");
-    deepEqual(fake.log, ["ask consul-2 consul-3", ...bring("consul-1")]);
-    equal(Buffer.from(fake.storedUserData.get("i-consul-1") ?? "", "base64").toString(), userData.text);
-    fake.log.length = 0;
-    await update(gateOf(later), "consul-2");
-    deepEqual(fake.log, ["ask consul-1 consul-3", "install 1.22.5 on consul-2", ...bring("consul-2")]);
-  });
-
-  it("reloads without asking anybody where nothing has to be restarted", async () => {
-    await update(gateOf(), "consul-1", reloads);
-    deepEqual(fake.log, ["store on consul-1", "reload consul-1"]);
-  });
-
-  it("asks the others after all where the machine says that a reload is not enough", async () => {
-    fake.applying = [{ output: "restart needed\n" }];
-    await update(gateOf(), "consul-1", reloads);
-    // What the machine runs is not what its tags say, so that its version may be another one too.
-    const restart = ["ask consul-2 consul-3", "install 1.22.3 on consul-1", ...bring("consul-1")];
-    deepEqual(fake.log, ["store on consul-1", "reload consul-1", ...restart]);
-  });
-
-  it("brings a machine of an earlier release over, gated: it has no such tags", async () => {
-    const isNew = (tag: string) => /^consul-(config|start|files)$/.test(tag);
-    const earlier = Object.fromEntries(Object.entries(tags).filter(([tag]) => !isNew(tag)));
-    await update(gateOf(), "consul-1", { tags: earlier });
-    deepEqual(fake.log, ["ask consul-2 consul-3", ...bring("consul-1")]);
-  });
-
-  it("applies also where the machine is stopped for something else, and where a refresh has filled old inputs", async () => {
-    await update(gateOf(), "consul-1", {}, { imageId: "m-2" });
-    deepEqual(fake.log, ["ask consul-2 consul-3", ...bring("consul-1")]);
-    fake.log.length = 0;
-    const refreshed = { autoRenewPeriod: 0, periodUnit: "", renewalStatus: "Normal", stoppedMode: "Not-applicable" };
-    await update(gateOf(), "consul-1", { ...reloads, ...refreshed });
-    deepEqual(fake.log, ["store on consul-1", "reload consul-1"]);
-  });
-
-  it("asks a Consul again that has just started and knows no token yet, and says to restart one that does not answer", async () => {
-    const failed = (problem: string) => ({ problem: `the command ended as Failed (1): ${problem}`, ran: true });
-    fake.applying = [failed("consul-converge: Consul refuses to reload: ACL not found 403")];
-    await update(gateOf(), "consul-1", reloads);
-    deepEqual(fake.log, ["store on consul-1", "reload consul-1", "reload consul-1"]);
-    fake.applying = [failed("consul-converge: Consul does not answer: curl: (28)")];
-    await rejects(
-      update(gateOf(), "consul-1", reloads),
-      /does not answer: curl: \(28\)\. Restart it \(`aliyun ecs RebootInstance --InstanceId i-consul-1`\), once the servers reach each other on ports 8300 and 8301 \(security group, routes\), and run `pulumi up` again/,
-    );
-  });
-
-  it("stores nothing where the version cannot be had, and says so", async () => {
-    fake.installing = { problem: "the command ended as Failed (1): consul-install: cannot fetch https://m", ran: true };
-    await rejects(
-      update(gateOf(later), "consul-1"),
-      /^Error: consul-1 \(i-consul-1\) is not updated: .*cannot fetch https:\/\/m\. Put that right and run `pulumi up` again/,
-    );
-    deepEqual(fake.log, ["ask consul-2 consul-3", "install 1.22.5 on consul-1"]);
-  });
-
-  it("says why Consul refuses a configuration, and asks again where the machine could not be asked", async () => {
-    fake.applying = [{ problem: "the command ended as Failed (1): Consul refuses the new configuration", ran: true }];
-    await rejects(update(gateOf(), "consul-1", reloads), /Consul refuses the new configuration\. Put that right/);
-    fake.log.length = 0;
-    fake.applying = [{ problem: "its Cloud Assistant is not there" }, { problem: "its answer did not come" }];
-    await update(gateOf(), "consul-1", reloads);
-    deepEqual(fake.log, ["store on consul-1", "reload consul-1", "reload consul-1", "reload consul-1"]);
-  });
-
-  it("reboots a machine that takes no commands only where gate.skip names its server", async () => {
-    fake.installing = { problem: "its Cloud Assistant is not there" };
-    await rejects(
-      update(gateOf({ ...later, ...impatient }), "consul-1"),
-      /its Cloud Assistant is not there\. Start or reboot it/,
-    );
-    fake.installing = { problem: "the command ended as Timeout: it takes longer than 120 s" };
-    await rejects(
-      update(gateOf({ ...later, ...impatient }), "consul-1"),
-      /120 s\. See that the servers reach each other on ports 8300 and 8301 .*\. Start or reboot it \(`aliyun/,
-    );
-    fake.applying = [{ problem: "its Cloud Assistant is not there" }];
-    fake.log.length = 0;
-    await update(gateOf({ gate: { waitMinutes: 0, skip: ["consul-1"] } }), "consul-1");
-    const asked = "ask consul-1 consul-2 consul-3";
-    deepEqual(fake.log, [asked, ...bring("consul-1"), "store on consul-1", "reboot consul-1"]);
-    match(said.at(-1) ?? "", /takes no commands, and consul:gate.skip names it: it is rebooted into its new user data/);
-  });
-
-  it("stops and starts the machine, gated, where the cloud stores nothing while it runs", async () => {
-    fake.mustBeStopped = true;
-    await update(gateOf(), "consul-1", reloads);
-    deepEqual(fake.log, [
-      "store on consul-1",
-      "ask consul-2 consul-3",
-      "stop consul-1",
-      "store on consul-1",
-      "start consul-1",
-    ]);
-    match(said.find((line) => line.includes("is stopped and started")) ?? "", /IncorrectInstanceStatus/);
-  });
-
-  it("asks a machine again that does not stop at once, and gives up with a remedy", async () => {
-    fake.mustBeStopped = true;
-    const power = fake.power.bind(fake);
-    let asked = 0;
-    fake.power = (id, action) => (++asked < 3 ? Promise.resolve() : power(id, action));
-    await update(gateOf(), "consul-1", reloads);
-    deepEqual(fake.powerActions, ["stop i-consul-1", "start i-consul-1"]);
-    fake.powerActions.length = 0;
-    fake.power = () => Promise.resolve();
-    await rejects(update(gateOf(impatient), "consul-2", reloads), /is Running, not Stopped.*StartInstance.*i-consul-2/);
-  });
-
-  it("says in a preview what happens to each server, and which files change", async () => {
-    await pulumi.runtime.setMocks(
-      { newResource: ({ name }) => ({ id: name, state: {} }), call: () => ({}) },
-      "p",
-      "s",
-      true,
-    );
-    await update(gateOf(), "consul-1");
-    await update(gateOf(), "consul-2", reloads);
-    await update(gateOf(), "consul-3", { tags: unchanged }, { imageId: "m-2" });
-    await update(gateOf(), "consul-1", {}, { tags: pulumi.unknown }, pulumi.secret(pulumi.unknown as never));
-    while (said.length < 4) await new Promise((resolve) => setTimeout(resolve, 10));
-    deepEqual([...said].sort(), [
-      "consul-1: Consul reloads or restarts: it depends on values that the update makes first",
-      "consul-1: Consul restarts, the machine runs on (b)",
-      "consul-2: Consul reloads (b)",
-      "consul-3: the machine stops and starts (imageId)",
-    ]);
-    deepEqual(fake.log, []);
-  });
-
-  it("asks nobody for an update that leaves the machine running", async () => {
-    for (const change of [
-      { tags: { ...unchanged, team: "b" } },
-      { instanceName: "b" },
-      { description: "b" },
-      { securityGroups: ["sg-2"] },
-      { httpTokens: "optional" },
-    ]) {
-      await update(gateOf(), "consul-1", { tags: unchanged }, { tags: unchanged, ...change });
-    }
-    deepEqual(fake.log, []);
-  });
-
-  it("asks for every change that stops the machine, and for any that it does not know", async () => {
-    for (const change of [
-      { imageId: "m-2" },
-      { instanceType: "b" },
-      { privateIp: "b" },
-      { vswitchId: "b" },
-      { hostName: "b" },
-      { keyName: "b" },
-      { somethingNew: 1 },
-    ]) {
-      fake.log.length = 0;
-      await update(gateOf(), "consul-1", { tags: unchanged }, change);
-      deepEqual(fake.log, ["ask consul-2 consul-3", ...bring("consul-1")], JSON.stringify(change));
-    }
-  });
-
-  it("hands the leadership over first, to the server updated just before, and looks again", async () => {
-    await update(gateOf(), "consul-3");
-    deepEqual(fake.gated, ["ask consul-1 consul-2", "hand over to consul-2", "ask consul-1 consul-2"]);
-    fake.leader = "consul-1";
-    fake.log.length = 0;
-    await update(gateOf(), "consul-1");
-    deepEqual(fake.gated, ["ask consul-2 consul-3", "hand over to consul-3", "ask consul-2 consul-3"]);
-  });
-
-  it("lets a leader go whose Consul cannot hand the leadership over: the others elect one", async () => {
-    fake.looks = (name) => {
-      const looks = samples(name, "consul-3");
-      for (const { health } of looks) for (const server of health?.Servers ?? []) server.Version = "1.14.11";
-      return looks;
+  /** Makes the servers report samples that `modify` has changed. */
+  function modifySamples(modify: (sample: MutableSample, reporter: string) => void, leader?: string): void {
+    cloud.probe = (name) => {
+      const samples = createSamples(name, leader);
+      for (const sample of samples) modify(sample, name);
+      return samples;
     };
-    const before = { tags: { ...tags, "consul-version": "1.14.11" } };
-    await update(gateOf({ version: "1.14.11" }), "consul-3", before);
-    deepEqual(fake.gated, ["ask consul-1 consul-2"]);
-  });
-
-  it("waits for a server that is coming back", async () => {
-    fake.looks = (name, pass) =>
-      name === "consul-2" && pass < 4 ? { problem: "its Cloud Assistant is not there" } : samples(name, "consul-3");
-    await update(gateOf(), "consul-1");
-    equal(fake.passes, 4);
-    match(said[0] ?? "", /^consul-1: waiting: consul-2 does not answer \(its Cloud Assistant is not there\)$/);
-    equal(said.at(-1), "consul-1: Consul runs with its new configuration");
-  });
-
-  const broken =
-    (change: (look: MutableSample) => void, who = "consul-2") =>
-    (name: string) => {
-      const looks = samples(name);
-      if (name === who) looks.forEach(change);
-      return looks;
-    };
-  const refusals: [string, () => void, RegExp][] = [
-    [
-      "one server is down",
-      () => (fake.looks = (name) => (name === "consul-2" ? { problem: "the command ended as Failed" } : samples(name))),
-      /consul-2 does not answer \(the command ended as Failed\).*RebootInstance --InstanceId i-consul-2/,
-    ],
-    [
-      "one is paused",
-      () =>
-        (fake.looks = broken((look) =>
-          Object.assign(look, { leader: null, health: null, raft: null, members: null, self: null }),
-        )),
-      /consul-2 runs, but its Consul does not answer/,
-    ],
-    [
-      "one is lagging",
-      () => (fake.looks = broken((look) => look.self && (look.self.applied_index = "7"))),
-      /consul-2 has yet to catch up/,
-    ],
-    [
-      "there is no leader",
-      () => (fake.looks = (name) => samples(name).map((look) => ({ ...look, leader: "" }))),
-      /\n {2}consul-2 sees no leader.*\n {2}consul-3 sees no leader/,
-    ],
-    [
-      "a peer answers nonsense",
-      () => (fake.looks = (name) => (name === "consul-2" ? ([{}] as Sample[]) : samples(name))),
-      /consul-2 runs, but its Consul does not answer/,
-    ],
-    [
-      "the API fails for good",
-      () => (fake.failures = Array<Error>(3).fill(new Error("the ECS API fails: Throttling.User"))),
-      /the ECS API fails: Throttling.User/,
-    ],
-  ];
-  for (const [what, arrange, said] of refusals) {
-    it(`refuses at its deadline where ${what}`, async () => {
-      arrange();
-      const failed = rejects(update(gateOf(impatient), "consul-1"), (error: Error) => {
-        ok(pulumi.RunError.isInstance(error));
-        match(
-          error.message,
-          /^consul-1 is not updated \(configuration\) after 0 minutes:\n( {2}.*\n)+.*run `pulumi up` again: it asks again, and goes on from there\.\nTo repair consul-1 itself whatever the others say, name it in consul:gate.skip\.$/,
-        );
-        match(error.message, said);
-        return true;
-      });
-      await failed;
-      ok(!fake.log.some((line) => line.startsWith("hand over")));
-    });
   }
 
-  it("does not wait for a machine that is stopped, one that goes included, and asks none", async () => {
-    for (const [stopped, goes] of [
-      ["consul-2", "consul-1"],
-      ["consul-1", "consul-1"],
-      ["consul-3", "consul-2"],
-    ] as const) {
-      fake.status = { [stopped]: "Stopped" };
-      await rejects(
-        update(gateOf(), goes),
-        new RegExp(
-          `^Error: ${goes} is not updated \\(configuration\\):\n  ${stopped} \\(i-${stopped}\\) is Stopped: start it: \`aliyun ecs StartInstance --InstanceId i-${stopped}\`\n`,
-        ),
-      );
-    }
-    fake.status = { "consul-2": "gone" };
-    await rejects(
-      update(gateOf(), "consul-1"),
-      /consul-2 has no machine: none of its name is tagged consul-datacenter dc1 in vpc-1/,
-    );
-    // A machine that is missing may never have existed. The other servers know.
-    deepEqual(fake.log, ["ask consul-3"]);
-  });
+  describe("updating a server", () => {
+    it("probes the peers, installs a new version if there is one, then stores and applies the user data", async () => {
+      await update(createRollout(), "consul-1");
+      deepEqual(cloud.log, ["probe consul-2 consul-3", ...restartSteps("consul-1")]);
+      equal(Buffer.from(cloud.storedUserData.get("i-consul-1") ?? "", "base64").toString(), userData.text);
 
-  it("lets three become five: those that are yet to be made are not waited for, nor given the leadership", async () => {
-    const gate = gateOf({}, [...names, "consul-4", "consul-5"]);
-    for (const name of names) {
-      fake.leader = name;
-      await update(gate, name);
-    }
-    deepEqual(
-      fake.log.filter((line) => line.startsWith("hand")),
-      ["hand over to consul-3", "hand over to consul-1", "hand over to consul-2"],
-    );
-    match(fake.log[0] ?? "", /^ask consul-2 consul-3$/);
-    const five = gateOf(impatient, [...names, "consul-4", "consul-5"]);
-    await rejects(
-      settle(five.waitUntilReady([], [])),
-      /the servers are not all well:\n {2}consul-4 has no machine: .*\n {2}consul-5 has no machine/,
-    );
-  });
-
-  it("begins with servers that have no machine, and with those that gate.skip names", async () => {
-    const order = (gate: EcsRollout) =>
-      (gate.getUpdateOrder() as unknown as { promise(): Promise<readonly string[]> }).promise();
-    deepEqual(await order(gateOf()), names);
-    fake.status = { "consul-3": "gone" };
-    deepEqual(await order(gateOf()), ["consul-3", "consul-1", "consul-2"]);
-    deepEqual(await order(gateOf({ gate: { waitMinutes: 0, skip: ["consul-2"] } })), [
-      "consul-2",
-      "consul-3",
-      "consul-1",
-    ]);
-    fake.failures = [new Error("the ECS API fails: 500")];
-    deepEqual(await order(gateOf()), names);
-  });
-
-  it("changes nothing while two machines have a server's name", async () => {
-    const machines = fake.machines.bind(fake);
-    fake.machines = async () => [...(await machines()), { id: "i-copy", name: "consul-2", status: "Running" }];
-    await rejects(
-      update(gateOf(impatient), "consul-1"),
-      /consul-2 has no machine: i-consul-2, i-copy have its name and tag/,
-    );
-  });
-
-  it("gives no hint to name a server as lost that is well, where another one has no machine", async () => {
-    fake.status = { "consul-3": "gone" };
-    await rejects(update(gateOf(), "consul-1"), ({ message }: Error) => {
-      match(message, /consul-3 has no machine: .*`pulumi up --refresh` makes one, before it changes any other server/);
-      match(message, /give consul-3 an imageId or instanceType of its own in consul:servers\.nodes first/);
-      ok(!message.includes("repair consul-1"), message);
-      return true;
+      cloud.clearLog();
+      await update(createRollout(newerVersion), "consul-2");
+      deepEqual(cloud.log, ["probe consul-1 consul-3", "install 1.22.5 on consul-2", ...restartSteps("consul-2")]);
     });
-  });
 
-  it("gives up at once where the cloud refuses", async () => {
-    fake.failures = Array<Error>(3).fill(new NonRetryableError("the cloud refuses: Forbidden.RAM"));
-    await rejects(
-      update(gateOf(), "consul-1"),
-      /^Error: consul-1 is not updated \(configuration\):\n {2}the cloud refuses: Forbidden.RAM/,
-    );
-  });
+    it("reloads without a quorum check if no restart is needed", async () => {
+      await update(createRollout(), "consul-1", needsReload);
 
-  it("asks again after a failure of the API", async () => {
-    fake.failures = Array<Error>(3).fill(new Error("the ECS API fails: 500"));
-    await update(gateOf(), "consul-1");
-    deepEqual(fake.gated, ["ask consul-2 consul-3"]);
-  });
-
-  it("lets a server that gate.skip names go, and only that one", async () => {
-    fake.status = { "consul-1": "Stopped" };
-    const gate = gateOf({ gate: { waitMinutes: 0, skip: ["consul-1"] } });
-    await rejects(
-      update(gate, "consul-2"),
-      /consul-2 cannot be spared while consul-1 is lost: 1 of 3 servers would be left\n[^]*\nOnce consul-1 is back, take it out of consul:gate\.skip\.$/,
-    );
-    fake.log.length = 0;
-    await update(gate, "consul-1");
-    deepEqual(fake.log, ["store on consul-1", "start consul-1"]);
-  });
-
-  describe("where gate.skip names a server that is healthy", () => {
-    const skipped = () => gateOf({ gate: { waitMinutes: 0, skip: ["consul-1"] } });
-    /** What the servers say once the leader has noticed that these are lost. */
-    const without = (...lost: string[]) => {
-      fake.looks = (name) => {
-        if (lost.includes(name)) return { problem: "its Cloud Assistant is not there" };
-        return samples(name, "consul-2").map((look) => {
-          for (const server of look.health?.Servers ?? []) if (lost.includes(server.Name)) server.Healthy = false;
-          return look;
-        });
-      };
-    };
-    const refusal =
-      /^Error: consul-1 is not updated \(\w+\).*:\n {2}consul-1 is healthy and cannot be spared: 1 of 3 servers would be left.*: take consul-1 out of consul:gate\.skip\nPut that right .*$/;
-
-    for (const status of ["gone", "Stopped", undefined]) {
-      it(`does not let it go while another one is lost, whose machine ${status ?? "runs"}`, async () => {
-        if (status !== undefined) fake.status = { "consul-3": status };
-        without("consul-3");
-        await rejects(update(skipped(), "consul-1"), refusal);
-        await rejects(update(skipped(), "consul-1", {}, { instanceType: "b" }), refusal);
-        deepEqual(fake.gated, Array(2).fill(`ask consul-1 consul-2${status === undefined ? " consul-3" : ""}`));
-        deepEqual(fake.powerActions, []);
-      });
-    }
-
-    it("lets it go while the others are a majority, and where it is lost itself or nobody leads", async () => {
-      await update(skipped(), "consul-1");
-      without("consul-1");
-      await update(skipped(), "consul-1");
-      without("consul-1", "consul-3");
-      await update(skipped(), "consul-1");
-      fake.looks = (name) => samples(name).map((look) => ({ ...look, leader: "", health: null }));
-      await update(skipped(), "consul-1");
-      equal(said.filter((line) => line.includes("whatever the other servers say")).length, 4);
+      deepEqual(cloud.log, reloadSteps("consul-1"));
     });
-  });
 
-  it("refuses a downgrade and a step too far, by the tags and by what the servers run", async () => {
-    const version = (v: string) => ({ tags: { ...tags, "consul-version": v } });
-    await rejects(
-      update(gateOf(), "consul-1", version("1.22.5")),
-      /consul-1 is not updated: Consul cannot go back from 1.22.5 to 1.22.3/,
-    );
-    await rejects(update(gateOf(), "consul-1", version("1.19.0")), /too far/);
-    deepEqual(fake.log, []);
-    // An interrupted update left one server at an old version.
-    fake.looks = (name) =>
-      samples(name).map((look) => {
-        for (const server of look.health?.Servers ?? []) if (server.Name === "consul-3") server.Version = "1.19.2";
-        return look;
-      });
-    await rejects(update(gateOf(), "consul-1", version("1.21.0")), /from 1.19.2 to 1.22.3 is too far/);
-    fake.looks = (name) => samples(name);
-    await update(gateOf(), "consul-1", version("1.21.0"));
-  });
+    it("checks quorum and restarts if the instance reports that a reload is not enough", async () => {
+      cloud.applyResults = [{ output: "restart needed\n" }];
 
-  it("refuses a step between authorities that somebody could not follow", async () => {
-    const ca = (text: string) => ({ tags: { ...tags, "consul-ca": text } });
-    const signs2 = { certificates: { ...settings.certificates, caGeneration: 2, caAlsoTrusted: [1] as never[] } };
-    await rejects(update(gateOf(signs2), "consul-1", ca("1")), /nobody trusts certificate authority 2 yet/);
-    fake.behind = ["node-7"];
-    await rejects(
-      update(gateOf({ ...signs2, ...impatient }), "consul-1", ca("1+2")),
-      /these nodes do not trust the new authority yet: node-7\n/,
-    );
-    fake.behind = [];
-    await update(gateOf(signs2), "consul-1", ca("1+2"));
-  });
+      await update(createRollout(), "consul-1", needsReload);
 
-  it("refuses a step in a preview as well, and asks nobody there", async () => {
-    await pulumi.runtime.setMocks(
-      { newResource: ({ name }) => ({ id: name, state: {} }), call: () => ({}) },
-      "p",
-      "s",
-      true,
-    );
-    await rejects(update(gateOf(), "consul-1", { tags: { ...tags, "consul-version": "1.22.5" } }), /cannot go back/);
-    deepEqual(fake.log, []);
-  });
+      // The instance has drifted from its tags, so it may also run a different version.
+      deepEqual(cloud.log, [
+        ...reloadSteps("consul-1"),
+        "probe consul-2 consul-3",
+        "install 1.22.3 on consul-1",
+        ...restartSteps("consul-1"),
+      ]);
+    });
 
-  describe("of gossip keys", () => {
-    const gossip = (generation: number, ...alsoAccepted: number[]) =>
-      gateOf({
-        gossip: { generation, alsoAccepted, lifetimeDays: 365 },
-        gate: { waitMinutes: fake.behind.length > 0 ? 0 : 1, skip: [] },
-      });
-    const from = (tag: string) => ({ tags: { ...tags, "consul-start": "s2", "consul-gossip": tag } });
+    it("checks quorum and restarts if the instance is from an earlier release and has no config tags", async () => {
+      const isConfigTag = (tag: string) => /^consul-(config|start|files)$/.test(tag);
+      const tags = Object.fromEntries(Object.entries(outdatedTags).filter(([tag]) => !isConfigTag(tag)));
 
-    it("makes the next one known to every member before the first server with it, and restarts nothing", async () => {
-      await update(gossip(1, 2), "consul-3", from("1"));
+      await update(createRollout(), "consul-1", { tags });
+
+      deepEqual(cloud.log, ["probe consul-2 consul-3", ...restartSteps("consul-1")]);
+    });
+
+    it("applies the configuration even if another change stops the instance", async () => {
+      await update(createRollout(), "consul-1", {}, { imageId: "m-2" });
+
+      deepEqual(cloud.log, ["probe consul-2 consul-3", ...restartSteps("consul-1")]);
+    });
+
+    it("ignores the defaults that a refresh adds to the old inputs", async () => {
+      const defaults = { autoRenewPeriod: 0, periodUnit: "", renewalStatus: "Normal", stoppedMode: "Not-applicable" };
+
+      await update(createRollout(), "consul-1", { ...needsReload, ...defaults });
+
+      deepEqual(cloud.log, reloadSteps("consul-1"));
+    });
+
+    it("runs no commands for a change that affects neither Consul nor the instance's power state", async () => {
+      for (const change of [
+        { tags: { ...desiredTags, team: "b" } },
+        { instanceName: "b" },
+        { description: "b" },
+        { securityGroups: ["sg-2"] },
+        { httpTokens: "optional" },
+      ]) {
+        await update(createRollout(), "consul-1", { tags: desiredTags }, { tags: desiredTags, ...change });
+      }
+
+      deepEqual(cloud.log, []);
+    });
+
+    it("checks quorum for every change that stops the instance, and for unknown inputs", async () => {
+      for (const change of [
+        { imageId: "m-2" },
+        { instanceType: "b" },
+        { privateIp: "b" },
+        { vswitchId: "b" },
+        { hostName: "b" },
+        { keyName: "b" },
+        { somethingNew: 1 },
+      ]) {
+        cloud.clearLog();
+        await update(createRollout(), "consul-1", { tags: desiredTags }, change);
+        deepEqual(cloud.log, ["probe consul-2 consul-3", ...restartSteps("consul-1")], JSON.stringify(change));
+      }
+    });
+
+    it("gives each server's hook a stable name, which the engine stores, and runs it in previews", () => {
+      const createHook = (server: string) => createRollout().createUpdateHook(server, pulumi.secret(userData));
+
       deepEqual(
-        fake.log,
-        // Nothing goes down: nobody is asked whether the others can do without this one, and the leader goes on leading.
-        ["use key", "store on consul-3", "reload consul-3"],
+        serverNames.map((server) => createHook(server).name),
+        serverNames.map((server) => `consul-${server}-quorum-gate`),
       );
-      // The cloud keeps each command: neither a key nor the token may be in a command.
-      for (const text of fake.commands.map(renderInstanceCommand)) {
-        for (const secret of [...gossipKeys, managementToken]) ok(!text.includes(secret));
-      }
-      await update(gossip(1, 2), "consul-1", from("1+2"));
-      equal(fake.log.filter((line) => line === "use key").length, 1);
+      equal(createHook("consul-1").opts?.onDryRun, true);
     });
 
-    it("switches, and drops the last one, once every node starts with what that takes", async () => {
-      for (const [wanted, tag] of [
-        [() => gossip(2, 1), "1+2"],
-        [() => gossip(2), "2+1"],
-      ] as const) {
-        fake.log.length = 0;
-        fake.behind = ["node-7"];
-        await rejects(
-          update(wanted(), "consul-1", from(tag)),
-          /consul-1 is not updated .*:\n {2}these nodes do not start with the gossip keys for this step yet: node-7: run `pulumi up` for the stack of these nodes, then here again/,
-        );
-        ok(!fake.log.includes("use key") && !fake.log.some((line) => line.startsWith("store")));
-        fake.behind = [];
-        await update(wanted(), "consul-1", from(tag));
-        ok(fake.log.indexOf("who is behind") < fake.log.indexOf("use key"));
-      }
-    });
+    it("updates servers first that have no instance or are listed in gate.skip", async () => {
+      const getOrder = (rollout: EcsRollout) => toPromise(rollout.getUpdateOrder());
+      deepEqual(await getOrder(createRollout()), serverNames);
 
-    it("takes a key away again whose first step was taken back", async () => {
-      const gate = gossip(1);
-      await update(gate, "consul-1", from("1+2"));
-      fake.log.length = 0;
-      fake.unwanted = "key\n";
-      await settle(gate.cleanUpOldSecrets("done"));
-      deepEqual(fake.log, ["what is unwanted", "who is behind", "retire"]);
-      equal(await (gate.cleanUpOldSecrets("done") as unknown as { isSecret: Promise<boolean> }).isSecret, false);
-    });
+      cloud.status = { "consul-3": "deleted" };
+      deepEqual(await getOrder(createRollout()), ["consul-3", "consul-1", "consul-2"]);
 
-    it("refuses to leave a step out", async () => {
-      await rejects(update(gossip(2), "consul-1", from("1")), /no node knows gossip key 2 yet/);
-      await rejects(update(gossip(2), "consul-1", from("1+2")), /the nodes still start with gossip key 1/);
-      deepEqual(fake.log, []);
+      const withSkip = createRollout({ gate: { waitMinutes: 0, skip: ["consul-2"] } });
+      deepEqual(await getOrder(withSkip), ["consul-2", "consul-3", "consul-1"]);
+
+      cloud.apiErrors = [new Error("ECS API request failed: 500")];
+      deepEqual(await getOrder(createRollout()), serverNames);
     });
   });
 
-  describe("where certificates have expired", () => {
-    beforeEach(() => (fake.left = { "consul-1": -100, "consul-2": -200_000, "consul-3": 80_000 }));
-    const renewed = names.map((name) => `certificate of ${name}`);
-    const certificates = () => fake.log.filter((line) => line.startsWith("certificate of"));
-
-    it("gives every server its new one where nothing else changes, unless this run left a server as it was", async () => {
-      const ready = (updated: boolean) =>
-        settle(
-          gateOf().waitUntilReady(
-            names.map((name) => pulumi.output(updated || name !== "consul-3")),
-            names.map(() => pulumi.secret(userData)),
-          ),
-        );
-      await ready(false);
-      deepEqual(certificates(), []);
-      await ready(true);
-      deepEqual(certificates(), renewed);
+  describe("if a command fails", () => {
+    const failWith = (details: string): CommandResult => ({
+      problem: `the command ended with status Failed (exit code 1): ${details}`,
+      ran: true,
     });
 
-    it("gives every server its new one first, whatever the change is, and looks once in an `up`", async () => {
-      const gate = gateOf();
-      await update(gate, "consul-1");
-      deepEqual(fake.log, [...renewed, "ask consul-2 consul-3", ...bring("consul-1")]);
-      match(said.join("\n"), /^consul-1: its certificate has expired today; it gets the new one before anything else/);
-      match(said.join("\n"), /consul-2: its certificate has expired 2 days ago.*\n.*consul-3: .* expires within a day/);
-      await update(gate, "consul-2", reloads);
-      equal(fake.log.filter((line) => renewed.includes(line)).length, 3);
-      fake.log.length = 0;
-      await update(gateOf(), "consul-2", reloads);
-      deepEqual(fake.log, [...renewed, "store on consul-2", "reload consul-2"]);
-      for (const text of fake.commands.map(renderInstanceCommand)) {
-        for (const name of names) ok(!text.includes(`key of ${name}`) && !text.includes(managementToken));
-      }
+    it("retries a reload if Consul has just started and has not loaded its tokens yet", async () => {
+      cloud.applyResults = [failWith("consul-converge: Consul failed to reload: ACL not found 403")];
+
+      await update(createRollout(), "consul-1", needsReload);
+
+      deepEqual(cloud.log, [...reloadSteps("consul-1"), "reload consul-1"]);
     });
 
-    it("leaves those alone that are valid for longer, and machines that do not run", async () => {
-      fake.left = { "consul-2": -200_000, "consul-3": -1 };
-      fake.status = { "consul-3": "Stopped" };
-      await update(gateOf(), "consul-1", reloads);
-      deepEqual(fake.log, ["certificate of consul-2", "store on consul-1", "reload consul-1"]);
-    });
+    it("suggests a network check and a reboot if Consul does not respond", async () => {
+      cloud.applyResults = [failWith("consul-converge: Consul does not answer: curl: (28)")];
 
-    it("goes on past a server that does not take it, and past one that gate.skip names without an error", async () => {
-      fake.renewing = { "consul-1": "exit 1: as played" };
       await rejects(
-        update(gateOf(), "consul-2", reloads),
-        /^Error: consul-1 \(i-consul-1\) has not got its new certificate: exit 1/,
+        update(createRollout(), "consul-1", needsReload),
+        /does not answer: curl: \(28\)\. Check that the servers can reach each other on ports 8300 and 8301 \(security group, routes\), reboot the instance \(`aliyun ecs RebootInstance --InstanceId i-consul-1`\), and run `pulumi up` again/,
       );
-      deepEqual(fake.log.slice(0, 3), renewed);
-      fake.log.length = 0;
-      await update(gateOf({ gate: { waitMinutes: 1, skip: ["consul-1"] } }), "consul-2", reloads);
-      deepEqual(fake.log.slice(0, 3), renewed);
+    });
+
+    it("reports a failed download and does not store the user data", async () => {
+      cloud.installResult = failWith("consul-install: cannot fetch https://m");
+
+      await rejects(
+        update(createRollout(newerVersion), "consul-1"),
+        /^Error: failed to update consul-1 \(i-consul-1\): .*cannot fetch https:\/\/m\. Fix this and run `pulumi up` again/,
+      );
+      deepEqual(cloud.log, ["probe consul-2 consul-3", "install 1.22.5 on consul-1"]);
+    });
+
+    it("reports an invalid configuration", async () => {
+      cloud.applyResults = [failWith("the new Consul configuration is invalid and was not applied")];
+
+      await rejects(
+        update(createRollout(), "consul-1", needsReload),
+        /the new Consul configuration is invalid and was not applied\. Fix this/,
+      );
+    });
+
+    it("retries while the instance is unreachable", async () => {
+      cloud.applyResults = [assistantOffline, { problem: "timed out waiting for the command's result" }];
+
+      await update(createRollout(), "consul-1", needsReload);
+
+      deepEqual(cloud.log, [...reloadSteps("consul-1"), "reload consul-1", "reload consul-1"]);
+    });
+
+    it("suggests a reboot if the instance stays unreachable", async () => {
+      cloud.installResult = assistantOffline;
+      await rejects(
+        update(createRollout({ ...newerVersion, ...noWait }), "consul-1"),
+        new RegExp(`${assistantOfflineMessage}\\. Start or reboot the instance`),
+      );
+
+      cloud.installResult = { problem: "the command ended with status Timeout: it takes longer than 120 s" };
+      await rejects(
+        update(createRollout({ ...newerVersion, ...noWait }), "consul-1"),
+        /120 s\. Check that the servers can reach each other on ports 8300 and 8301 .*\. Start or reboot the instance \(`aliyun/,
+      );
+      deepEqual(cloud.powerActions, []);
+    });
+
+    it("reboots an unreachable instance if gate.skip lists its server", async () => {
+      cloud.applyResults = [assistantOffline];
+
+      await update(createRollout({ gate: { waitMinutes: 0, skip: ["consul-1"] } }), "consul-1");
+
+      deepEqual(cloud.log, [probeAll, ...restartSteps("consul-1"), "store on consul-1", "reboot consul-1"]);
       match(
-        said.join("\n"),
-        /consul-1 \(i-consul-1\) has not got its new certificate: .*; consul:gate.skip names consul-1/,
+        messages.at(-1) ?? "",
+        /does not accept commands and is listed in consul:gate.skip: it will reboot with the new user data/,
       );
-    });
-
-    it("gives none out of its turn where another authority signs", async () => {
-      const ca = { tags: { ...tags, "consul-ca": "1+2" } };
-      const signs2 = { certificates: { ...settings.certificates, caGeneration: 2, caAlsoTrusted: [1] as never[] } };
-      await update(gateOf(signs2), "consul-1", ca);
-      ok(!fake.log.some((line) => line.startsWith("certificate")));
     });
   });
 
-  describe("where the clock that certificates are made by is ahead of a server's", () => {
-    beforeEach(() => (madeAt = Date.now() + day));
-    const ahead =
-      /^Error: the servers are not updated: .* a clock that is ahead: they are valid from 20\S+Z on, and by the clock of consul-\d \(i-consul-\d\) it is 20\S+Z\. By the clock here, .* it is 20\S+Z\. No server was given them\. Mend the clock .* another number of consul:certificates\.serverDays/;
+  describe("if ECS rejects user data for a running instance", () => {
+    beforeEach(() => (cloud.mustBeStopped = true));
 
-    it("does nothing to any server, and names both clocks and the remedy, whatever the change is", async () => {
-      await rejects(update(gateOf(), "consul-1", reloads), ahead);
-      await rejects(update(gateOf(), "consul-1"), ahead);
-      fake.left = { "consul-2": -1 };
-      const signs2 = { certificates: { ...settings.certificates, caGeneration: 2, caAlsoTrusted: [1] as never[] } };
-      await rejects(update(gateOf(signs2), "consul-1", { tags: { ...tags, "consul-ca": "1+2" } }), ahead);
-      deepEqual(fake.log, []);
+    it("checks quorum, then stops and starts the instance", async () => {
+      await update(createRollout(), "consul-1", needsReload);
+
+      deepEqual(cloud.log, [
+        "store on consul-1",
+        "probe consul-2 consul-3",
+        "stop consul-1",
+        "store on consul-1",
+        "start consul-1",
+      ]);
+      match(messages.find((line) => line.includes("stopping and starting")) ?? "", /IncorrectInstanceStatus/);
     });
 
-    it("looks at the clock of every server, but of none that gate.skip names", async () => {
-      madeAt = Date.now();
-      await update(gateOf(), "consul-1", reloads);
-      fake.ahead = { "consul-3": -86_400 };
-      await rejects(update(gateOf(), "consul-1", reloads), /by the clock of consul-3 \(i-consul-3\) it is/);
-      await update(gateOf({ gate: { waitMinutes: 1, skip: ["consul-3"] } }), "consul-1", reloads);
-    });
+    it("repeats a stop request that has no effect, and times out with a hint", async () => {
+      const power = cloud.power.bind(cloud);
+      let requests = 0;
+      cloud.power = (id, action) => (++requests < 3 ? Promise.resolve() : power(id, action));
+      await update(createRollout(), "consul-1", needsReload);
+      deepEqual(cloud.powerActions, ["stop i-consul-1", "start i-consul-1"]);
 
-    it("asks a machine that does not answer again, and no other", async () => {
-      madeAt = Date.now();
-      fake.looks = (name, pass) =>
-        name === "consul-2" && pass < 4 ? { problem: "its Cloud Assistant is not there" } : samples(name);
-      await update(gateOf(), "consul-1");
-      deepEqual(fake.dated.slice(0, 3), ["consul-1 consul-2 consul-3", "consul-2", "consul-2"]);
-      ok(fake.dated.slice(1).every((asked) => asked === "consul-2"));
-    });
-
-    it("gives nobody a certificate that is not valid yet, also where nothing else changes", async () => {
-      fake.left = { "consul-1": -100 };
-      await settle(
-        gateOf().waitUntilReady(
-          [],
-          names.map(() => pulumi.secret(userData)),
-        ),
-      );
-      deepEqual(
-        fake.log.filter((line) => line.startsWith("certificate of")),
-        [],
-      );
-    });
-
-    it("waits where it is ahead by little", async () => {
-      madeAt = Date.now() + 5500;
-      const began = Date.now();
-      await update(gateOf(), "consul-1", reloads);
-      ok(Date.now() - began > 1000, String(Date.now() - began));
-      match(said.join("\n"), /servers: waiting [1-6] s, a clock there is behind/);
-      deepEqual(fake.log, ["store on consul-1", "reload consul-1"]);
-    });
-
-    it("says so at the first start, and waits for nothing", async () => {
-      fake.looks = (name) => samples(name).map((look) => ({ ...look, leader: "" }));
+      cloud.powerActions.length = 0;
+      cloud.power = () => Promise.resolve();
       await rejects(
-        settle(
-          gateOf().waitUntilReady(
-            [],
-            names.map(() => pulumi.secret(userData)),
-          ),
-        ),
-        /^Error: the servers are not all well:\n {2}servers' certificates were made by a clock that is ahead/,
+        update(createRollout(noWait), "consul-2", needsReload),
+        /is Running instead of Stopped.*StartInstance.*i-consul-2/,
       );
-    });
-
-    it("renews what servers have that is not valid yet, before anything else", async () => {
-      madeAt = Date.now();
-      fake.age = { "consul-2": -7200 };
-      await update(gateOf(), "consul-1", reloads);
-      deepEqual(fake.log, ["certificate of consul-2", "store on consul-1", "reload consul-1"]);
-      match(said.join("\n"), /consul-2: its certificate is not valid yet; it gets the new one before anything else/);
     });
   });
 
-  it("has one name for each server, which the engine keeps", () => {
-    deepEqual(
-      names.map((name) => gateOf().createUpdateHook(name, pulumi.secret(userData)).name),
-      names.map((name) => `consul-${name}-quorum-gate`),
-    );
-    equal(gateOf().createUpdateHook("consul-1", pulumi.secret(userData)).opts?.onDryRun, true);
+  describe("in a preview", () => {
+    beforeEach(() => setMocks({ preview: true }));
+
+    it("logs the effect on each server and the files that change", async () => {
+      await update(createRollout(), "consul-1");
+      await update(createRollout(), "consul-2", needsReload);
+      await update(createRollout(), "consul-3", { tags: desiredTags }, { imageId: "m-2" });
+      await update(createRollout(), "consul-1", {}, { tags: pulumi.unknown }, pulumi.secret(pulumi.unknown as never));
+      while (messages.length < 4) await new Promise((resolve) => setTimeout(resolve, 10));
+
+      deepEqual([...messages].sort(), [
+        "consul-1: Consul will reload or restart, depending on values that are not known until the update",
+        "consul-1: Consul will restart, the instance keeps running (b)",
+        "consul-2: Consul will reload (b)",
+        "consul-3: the instance will stop and start (imageId)",
+      ]);
+      deepEqual(cloud.log, []);
+    });
+
+    it("rejects a downgrade without running any command", async () => {
+      await rejects(update(createRollout(), "consul-1", withTags({ "consul-version": "1.22.5" })), /cannot downgrade/);
+
+      deepEqual(cloud.log, []);
+    });
+
+    it("skips the final health check and the cleanup", async () => {
+      await waitUntilReady(createRollout());
+      await cleanUpOldSecrets(createRollout({ gossip: { generation: 2, alsoAccepted: [], lifetimeDays: 1 } }));
+
+      deepEqual(cloud.log, []);
+    });
   });
 
-  describe("when `up` ends", () => {
-    const current = names.map(() => pulumi.output(true));
-    const wanted = names.map(() => pulumi.secret(userData));
+  describe("stopping the leader", () => {
+    it("first transfers leadership to the most recently updated server, then probes again", async () => {
+      await update(createRollout(), "consul-3");
+      deepEqual(cloud.gateLog, [
+        "probe consul-1 consul-2",
+        "transfer leadership to consul-2",
+        "probe consul-1 consul-2",
+      ]);
 
-    it("asks all servers, waits until they are well, and asks again at the next", async () => {
-      fake.looks = (name, pass) => (pass < 3 ? { problem: "its Cloud Assistant is not there" } : samples(name));
-      await settle(gateOf().waitUntilReady(current, wanted));
-      await settle(gateOf().waitUntilReady(current, wanted));
-      deepEqual(fake.log, Array(4).fill("ask consul-1 consul-2 consul-3"));
+      cloud.leader = "consul-1";
+      cloud.clearLog();
+      await update(createRollout(), "consul-1");
+      deepEqual(cloud.gateLog, [
+        "probe consul-2 consul-3",
+        "transfer leadership to consul-3",
+        "probe consul-2 consul-3",
+      ]);
     });
 
-    it("takes one look of each, and several before a server goes down", async () => {
-      const looks = () => fake.commands.filter(isQuorumProbe).map(([call]) => Number(call?.args[0]));
-      await settle(gateOf().waitUntilReady(current, wanted));
-      await update(gateOf(), "consul-1");
-      deepEqual(looks(), [1, sampling.samples]);
+    it("transfers leadership to the previous server even if the list starts with uncreated servers", async () => {
+      await update(createRollout({}, ["consul-4", "consul-5", ...serverNames]), "consul-3");
+
+      ok(cloud.log.includes("transfer leadership to consul-2"), cloud.log.join());
     });
 
-    it("fails where one is not, or runs another version", async () => {
-      fake.status = { "consul-2": "Stopped" };
-      await rejects(
-        settle(gateOf().waitUntilReady(current, wanted)),
-        /^Error: the servers are not all well:\n {2}consul-2 \(i-consul-2\) is Stopped.*\n.*run `pulumi up` again: it asks again, and goes on from there\.\nA server that is lost for longer: name it in consul:gate.skip, and all that does not need it goes on\.$/,
-      );
-      fake.status = {};
-      await rejects(
-        settle(gateOf({ ...impatient, version: "1.22.5" }).waitUntilReady(current, wanted)),
-        /consul-1 runs Consul 1.22.3, not 1.22.5/,
-      );
-    });
-
-    it("brings a server that runs something else to what it is to run, whatever its tags say", async () => {
-      fake.looks = (name, pass) =>
-        samples(name).map((look) => ({ ...look, runs: name === "consul-2" && pass < 2 ? "c1" : "c2" }));
-      await settle(gateOf().waitUntilReady(current, wanted));
-      const all = "ask consul-1 consul-2 consul-3";
-      deepEqual(fake.log, [all, "store on consul-2", "reload consul-2", all]);
-      fake.log.length = 0;
-      fake.looks = (name) => samples(name).map((look) => ({ ...look, runs: name === "consul-2" ? "c1" : "c2" }));
-      await rejects(
-        settle(gateOf(impatient).waitUntilReady(current, wanted)),
-        /consul-2 does not run its new configuration/,
-      );
-    });
-
-    it("leaves a server alone whose update was not part of this run, and says so", async () => {
-      fake.looks = (name) => samples(name).map((look) => ({ ...look, runs: name === "consul-2" ? "c1" : "c2" }));
-      const untargeted = names.map((name) => pulumi.output(name !== "consul-2"));
-      await settle(gateOf(impatient).waitUntilReady(untargeted, wanted));
-      deepEqual(fake.log, ["ask consul-1 consul-2 consul-3"]);
-      equal(said.at(-1), "consul-2: not updated by this run; `pulumi up` without --target does it");
-    });
-
-    it("goes on without a server that is named as lost, and says so", async () => {
-      fake.status = { "consul-3": "Stopped" };
-      fake.leader = "consul-1";
-      fake.looks = (name) =>
-        samples(name, fake.leader).map((look) => {
-          for (const server of look.health?.Servers ?? []) if (server.Name === "consul-3") server.Healthy = false;
-          return {
-            ...look,
-            members: look.members?.map((m) => (m.Name === "consul-3" ? { ...m, Status: 4 } : m)) ?? null,
-          };
-        });
-      const named = { gate: { waitMinutes: 0, skip: ["consul-3"] } };
-      await settle(gateOf(named).waitUntilReady(current, wanted));
-      deepEqual(fake.log, ["ask consul-1 consul-2"]);
-      match(said.join("\n"), /nothing is expected of consul-3: consul:gate.skip names what is lost/);
-      // What needs no restart goes on with each of the others.
-      fake.log.length = 0;
-      await update(gateOf(named), "consul-1", reloads);
-      deepEqual(fake.log, ["store on consul-1", "reload consul-1"]);
-      // Nor does the update stop at the lost one.
-      fake.status = { "consul-3": "gone" };
-      await update(gateOf(named), "consul-3", reloads);
-      match(said.at(-1) ?? "", /consul-3 has no machine: .*; consul:gate.skip names consul-3, so the update goes on/);
-    });
-
-    it("tells autopilot how many servers there are, where autopilot thinks otherwise", async () => {
-      fake.looks = (name) => samples(name).map((look) => ({ ...look, minQuorum: 5 }));
-      await settle(gateOf().waitUntilReady(current, wanted));
-      deepEqual(fake.commands.map(summarizeCommand).at(-1), "instance/autopilot.sh 3");
-    });
-
-    it("spares one of five while another is lost, and none of three", () => {
-      const five = ["consul-1", "consul-2", "consul-3", "consul-4", "consul-5"];
-      const looks = createHealthySamples({ names: five, version: "1.22.3" }, "consul-1");
-      const servers = five.map((name) => ({
-        name,
-        host: { id: name, status: "Running" },
-        view: { samples: looks },
-      }));
-      ok(checkQuorum(servers, { candidate: "consul-2", lost: ["consul-5"] }).ok);
-      ok(!checkQuorum(servers, { candidate: "consul-2", lost: ["consul-4", "consul-5"] }).ok);
-    });
-
-    it("takes a raft peer without a name for the server that is lost, and for no other", () => {
-      // As a leader reports that was started after consul-5 had been lost.
-      const five = ["consul-1", "consul-2", "consul-3", "consul-4", "consul-5"];
-      const looks = createHealthySamples({ names: five, version: "1.22.3" }, "consul-1").map((look) => {
-        const rename = (Node: string) => (Node === "consul-5" ? "(unknown)" : Node);
-        for (const server of look.raft?.Servers ?? []) server.Node = rename(server.Node);
-        return { ...look, members: look.members?.filter(({ Name }) => Name !== "consul-5") ?? null };
+    it("relies on an election if the Consul version cannot transfer leadership", async () => {
+      modifySamples(({ health }) => {
+        for (const server of health?.Servers ?? []) server.Version = "1.14.11";
       });
-      const servers = five.map((name) => ({
-        name,
-        host: { id: name, status: "Running" },
-        view: { samples: looks },
-      }));
-      ok(checkQuorum(servers, { lost: ["consul-5"] }).ok);
-      ok(checkQuorum(servers, { candidate: "consul-2", lost: ["consul-5"] }).ok);
-      const four = servers.slice(0, 4);
-      const verdict = checkQuorum(four);
-      ok(!verdict.ok && JSON.stringify(verdict.reasons).includes("(unknown)"));
+
+      await update(createRollout({ version: "1.14.11" }), "consul-3", withTags({ "consul-version": "1.14.11" }));
+
+      deepEqual(cloud.gateLog, ["probe consul-1 consul-2"]);
     });
 
-    it("hands over to the server before, although the first ones of the list are yet to be made", async () => {
-      fake.leader = "consul-3";
-      fake.looks = (name) => samples(name, fake.leader);
-      await update(gateOf({}, ["consul-4", "consul-5", ...names]), "consul-3");
-      ok(fake.log.includes("hand over to consul-2"), fake.log.join());
-    });
+    it("rejects a malformed Raft ID that an instance reports, and quotes command arguments", async () => {
+      modifySamples(({ raft }) => {
+        for (const server of raft?.Servers ?? []) server.ID = "x'; touch /tmp/owned; echo '";
+      }, "consul-1");
 
-    it("puts nothing into a command that a machine says of itself, unless it has the form of a raft id", async () => {
-      fake.looks = (name) =>
-        samples(name, "consul-1").map((look) => {
-          for (const server of look.raft?.Servers ?? []) server.ID = "x'; touch /tmp/owned; echo '";
-          return look;
-        });
-      await rejects(update(gateOf(), "consul-1"), /consul-3 has an impossible raft id/);
-      ok(!fake.log.some((line) => line.startsWith("hand over")));
+      await rejects(update(createRollout(), "consul-1"), /consul-3 has an invalid Raft ID/);
+
+      deepEqual(cloud.filterLog("transfer leadership"), []);
       match(
         renderInstanceCommand([{ script: "instance/transfer-leadership.sh", args: ["a'b"] }]),
         /sh -s -- 'a'\\''b' <</,
       );
     });
+  });
 
-    it("asks nobody in a preview", async () => {
-      await pulumi.runtime.setMocks(
-        { newResource: ({ name }) => ({ id: name, state: {} }), call: () => ({}) },
-        "p",
-        "s",
-        true,
-      );
-      await settle(gateOf().waitUntilReady(current, wanted));
-      await settle(gateOf({ gossip: { generation: 2, alsoAccepted: [], lifetimeDays: 1 } }).cleanUpOldSecrets("done"));
-      deepEqual(fake.log, []);
+  describe("quorum gate", () => {
+    it("waits for a peer that is recovering", async () => {
+      cloud.probe = (name, count) => (name === "consul-2" && count < 4 ? assistantOffline : createSamples(name));
+
+      await update(createRollout(), "consul-1");
+
+      equal(cloud.probeCount, 4);
+      equal(messages[0], `consul-1: waiting: consul-2 is not responding (${assistantOfflineMessage})`);
+      equal(messages.at(-1), "consul-1: Consul restarted with the new configuration");
     });
 
-    it("asks no server that gate.skip names to take tokens away: its files may have an earlier one", async () => {
-      await settle(
-        gateOf({ tokens: { agentGeneration: 2 }, gate: { waitMinutes: 1, skip: ["consul-1"] } }).cleanUpOldSecrets(
-          "done",
-        ),
+    const faults: { condition: string; inject: () => void; expected: RegExp }[] = [
+      {
+        condition: "a peer is down",
+        inject: () => {
+          const problem = "the command ended with status Failed";
+          cloud.probe = (name) => (name === "consul-2" ? { problem } : createSamples(name));
+        },
+        expected:
+          /consul-2 is not responding \(the command ended with status Failed\).*RebootInstance --InstanceId i-consul-2/,
+      },
+      {
+        condition: "a peer is paused",
+        inject: () =>
+          modifySamples((sample, reporter) => {
+            if (reporter !== "consul-2") return;
+            Object.assign(sample, { leader: null, health: null, raft: null, members: null, self: null });
+          }),
+        expected: /consul-2 is running, but Consul is not responding/,
+      },
+      {
+        condition: "a peer is lagging",
+        inject: () =>
+          modifySamples(({ self }, reporter) => {
+            if (reporter === "consul-2" && self) self.applied_index = "7";
+          }),
+        expected: /consul-2 has not caught up with the leader/,
+      },
+      {
+        condition: "there is no leader",
+        inject: () => modifySamples((sample) => (sample.leader = "")),
+        expected: /\n {2}consul-2 sees no leader.*\n {2}consul-3 sees no leader/,
+      },
+      {
+        condition: "a peer returns a malformed sample",
+        inject: () => (cloud.probe = (name) => (name === "consul-2" ? ([{}] as Sample[]) : createSamples(name))),
+        expected: /consul-2 is running, but Consul is not responding/,
+      },
+      {
+        condition: "the ECS API keeps failing",
+        inject: () => (cloud.apiErrors = Array<Error>(3).fill(new Error("ECS API request failed: Throttling.User"))),
+        expected: /ECS API request failed: Throttling.User/,
+      },
+    ];
+    for (const { condition, inject, expected } of faults) {
+      it(`times out if ${condition}`, async () => {
+        inject();
+
+        await rejects(update(createRollout(noWait), "consul-1"), (error: Error) => {
+          ok(pulumi.RunError.isInstance(error));
+          match(
+            error.message,
+            /^cannot update consul-1 \(configuration\), timed out after 0 minutes:\n( {2}.*\n)+Fix this and run `pulumi up` again to resume\.\nIf this update is meant to repair consul-1, add it to consul:gate.skip to bypass the health checks\.$/,
+          );
+          match(error.message, expected);
+          return true;
+        });
+        deepEqual(cloud.filterLog("transfer leadership"), []);
+      });
+    }
+
+    it("fails immediately, without probing, if any instance is stopped, including the one to update", async () => {
+      for (const [stopped, candidate] of [
+        ["consul-2", "consul-1"],
+        ["consul-1", "consul-1"],
+        ["consul-3", "consul-2"],
+      ] as const) {
+        cloud.status = { [stopped]: "Stopped" };
+        await rejects(
+          update(createRollout(), candidate),
+          new RegExp(
+            `^Error: cannot update ${candidate} \\(configuration\\):\n  ${stopped} \\(i-${stopped}\\) is Stopped: start it: \`aliyun ecs StartInstance --InstanceId i-${stopped}\`\n`,
+          ),
+        );
+      }
+
+      deepEqual(cloud.log, []);
+    });
+
+    it("probes the remaining peers if an instance is missing: only they know whether it ever existed", async () => {
+      cloud.status = { "consul-2": "deleted" };
+
+      await rejects(
+        update(createRollout(), "consul-1"),
+        /consul-2 has no host: no instance with this name is tagged consul-datacenter=dc1 in vpc-1/,
       );
+      deepEqual(cloud.log, ["probe consul-3"]);
+    });
+
+    it("explains how to recreate a missing instance, and does not suggest skipping the healthy server", async () => {
+      cloud.status = { "consul-3": "deleted" };
+
+      await rejects(update(createRollout(), "consul-1"), ({ message }: Error) => {
+        match(message, /consul-3 has no host: .*`pulumi up --refresh` recreates it before changing any other server/);
+        match(message, /first set an imageId or instanceType for consul-3 in consul:servers\.nodes/);
+        ok(!message.includes("repair consul-1"), message);
+        return true;
+      });
+    });
+
+    it("blocks while two instances have the same server name", async () => {
+      const listInstances = cloud.machines.bind(cloud);
+      cloud.machines = async () => [...(await listInstances()), { id: "i-copy", name: "consul-2", status: "Running" }];
+
+      await rejects(
+        update(createRollout(noWait), "consul-1"),
+        /consul-2 has no host: several instances have this name and tag \(i-consul-2, i-copy\)/,
+      );
+    });
+
+    it("neither waits for uncreated servers nor makes them the leader when scaling from three to five", async () => {
+      const rollout = createRollout({}, fiveServerNames);
+      for (const name of serverNames) {
+        cloud.leader = name;
+        await update(rollout, name);
+      }
+
+      deepEqual(cloud.filterLog("transfer leadership"), [
+        "transfer leadership to consul-3",
+        "transfer leadership to consul-1",
+        "transfer leadership to consul-2",
+      ]);
+      equal(cloud.log[0], "probe consul-2 consul-3");
+
+      // The final health check does require them.
+      await rejects(
+        toPromise(createRollout(noWait, fiveServerNames).waitUntilReady([], [])),
+        /not all servers are healthy:\n {2}consul-4 has no host: .*\n {2}consul-5 has no host/,
+      );
+    });
+
+    it("fails immediately if ECS denies access", async () => {
+      cloud.apiErrors = Array<Error>(3).fill(new NonRetryableError("access denied: Forbidden.RAM"));
+
+      await rejects(
+        update(createRollout(), "consul-1"),
+        /^Error: cannot update consul-1 \(configuration\):\n {2}access denied: Forbidden.RAM/,
+      );
+    });
+
+    it("retries after a transient API error", async () => {
+      cloud.apiErrors = Array<Error>(3).fill(new Error("ECS API request failed: 500"));
+
+      await update(createRollout(), "consul-1");
+
+      deepEqual(cloud.gateLog, ["probe consul-2 consul-3"]);
+    });
+
+    it("is bypassed only for the server that gate.skip lists", async () => {
+      cloud.status = { "consul-1": "Stopped" };
+      const rollout = createRollout({ gate: { waitMinutes: 0, skip: ["consul-1"] } });
+
+      await rejects(
+        update(rollout, "consul-2"),
+        /consul-2 cannot be stopped without losing quorum while consul-1 is lost: only 1 of 3 servers would remain\n[^]*\nOnce consul-1 has recovered, remove it from consul:gate\.skip\.$/,
+      );
+
+      cloud.clearLog();
+      await update(rollout, "consul-1");
+      deepEqual(cloud.log, ["store on consul-1", "start consul-1"]);
+    });
+  });
+
+  describe("quorum gate with five servers", () => {
+    const createFiveSamples = () => createHealthySamples({ names: fiveServerNames, version: "1.22.3" }, "consul-1");
+    const createFiveServers = (samples: readonly Sample[]) =>
+      fiveServerNames.map((name) => ({ name, host: { id: name, status: "Running" }, view: { samples } }));
+
+    it("allows a stop while one server is lost, but not while two are", () => {
+      const servers = createFiveServers(createFiveSamples());
+
+      ok(checkQuorum(servers, { candidate: "consul-2", lost: ["consul-5"] }).ok);
+      ok(!checkQuorum(servers, { candidate: "consul-2", lost: ["consul-4", "consul-5"] }).ok);
+    });
+
+    it("accepts an unnamed Raft peer only in place of a lost server", () => {
+      // This is what a leader reports if it started after consul-5 was lost.
+      const samples = createFiveSamples().map((sample) => {
+        for (const server of sample.raft?.Servers ?? []) if (server.Node === "consul-5") server.Node = "(unknown)";
+        return { ...sample, members: sample.members?.filter(({ Name }) => Name !== "consul-5") ?? null };
+      });
+      const servers = createFiveServers(samples);
+
+      ok(checkQuorum(servers, { lost: ["consul-5"] }).ok);
+      ok(checkQuorum(servers, { candidate: "consul-2", lost: ["consul-5"] }).ok);
+
+      const result = checkQuorum(servers.slice(0, 4));
+      ok(!result.ok && JSON.stringify(result.reasons).includes("(unknown)"));
+    });
+  });
+
+  describe("if gate.skip lists a healthy server", () => {
+    const createSkippingRollout = () => createRollout({ gate: { waitMinutes: 0, skip: ["consul-1"] } });
+
+    /** Makes these servers unreachable, and the leader report them as unhealthy. */
+    function loseServers(...lost: string[]): void {
+      cloud.probe = (name) => {
+        if (lost.includes(name)) return assistantOffline;
+        return createSamples(name, "consul-2").map((sample) => {
+          for (const server of sample.health?.Servers ?? []) if (lost.includes(server.Name)) server.Healthy = false;
+          return sample;
+        });
+      };
+    }
+
+    const neededForQuorum =
+      /^Error: cannot update consul-1 \(\w+\).*:\n {2}consul-1 is healthy and needed for quorum: only 1 of 3 servers would remain.*: remove consul-1 from consul:gate\.skip\nFix this .*$/;
+
+    for (const status of ["deleted", "Stopped", "Running"]) {
+      it(`does not stop it while a peer is lost and that peer's instance is ${status}`, async () => {
+        cloud.status = { "consul-3": status };
+        loseServers("consul-3");
+
+        await rejects(update(createSkippingRollout(), "consul-1"), neededForQuorum);
+        await rejects(update(createSkippingRollout(), "consul-1", {}, { instanceType: "b" }), neededForQuorum);
+
+        const probe = status === "Running" ? probeAll : "probe consul-1 consul-2";
+        deepEqual(cloud.gateLog, [probe, probe]);
+        deepEqual(cloud.powerActions, []);
+      });
+    }
+
+    it("updates it if the peers are a majority, if it is unhealthy itself, or if there is no leader", async () => {
+      await update(createSkippingRollout(), "consul-1");
+
+      loseServers("consul-1");
+      await update(createSkippingRollout(), "consul-1");
+
+      loseServers("consul-1", "consul-3");
+      await update(createSkippingRollout(), "consul-1");
+
+      modifySamples((sample) => Object.assign(sample, { leader: "", health: null }));
+      await update(createSkippingRollout(), "consul-1");
+
+      equal(messages.filter((line) => line.includes("without the usual health checks")).length, 4);
+    });
+  });
+
+  describe("upgrades", () => {
+    const updateFrom = (version: string) =>
+      update(createRollout(), "consul-1", withTags({ "consul-version": version }));
+
+    it("rejects a downgrade and too large an upgrade, based on the tags", async () => {
+      await rejects(updateFrom("1.22.5"), /cannot update consul-1: cannot downgrade Consul from 1.22.5 to 1.22.3/);
+      await rejects(updateFrom("1.19.0"), /cannot upgrade Consul from 1.19.0 to 1.22.3 in one step/);
+
+      deepEqual(cloud.log, []);
+    });
+
+    it("rejects too large an upgrade, based on the versions that the servers run", async () => {
+      // An interrupted update left one server at an old version.
+      modifySamples(({ health }) => {
+        for (const server of health?.Servers ?? []) if (server.Name === "consul-3") server.Version = "1.19.2";
+      });
+      await rejects(updateFrom("1.21.0"), /cannot upgrade Consul from 1.19.2 to 1.22.3 in one step/);
+
+      cloud.probe = (name) => createSamples(name);
+      await updateFrom("1.21.0");
+    });
+  });
+
+  describe("CA rotation", () => {
+    it("switches to the new CA only once every node trusts it", async () => {
+      const trustsOld = withTags({ "consul-ca": "1" });
+      const trustsBoth = withTags({ "consul-ca": "1+2" });
+      await rejects(update(createRollout(secondCaSigns), "consul-1", trustsOld), /no node trusts CA generation 2 yet/);
+
+      cloud.outdatedNodes = ["node-7"];
+      await rejects(
+        update(createRollout({ ...secondCaSigns, ...noWait }), "consul-1", trustsBoth),
+        /these nodes do not trust the new CA yet: node-7\n/,
+      );
+
+      cloud.outdatedNodes = [];
+      await update(createRollout(secondCaSigns), "consul-1", trustsBoth);
+    });
+  });
+
+  describe("gossip key rotation", () => {
+    const rotateTo = (generation: number, ...alsoAccepted: number[]) =>
+      createRollout({
+        gossip: { generation, alsoAccepted, lifetimeDays: 365 },
+        gate: { waitMinutes: cloud.outdatedNodes.length > 0 ? 0 : 1, skip: [] },
+      });
+    const withGossipTag = (tag: string) => withTags({ "consul-start": "s2", "consul-gossip": tag });
+
+    it("installs the new key on every member before it updates the first server, and restarts nothing", async () => {
+      await update(rotateTo(1, 2), "consul-3", withGossipTag("1"));
+
+      // Nothing stops, so there is no quorum check and no leadership transfer.
+      deepEqual(cloud.log, ["use key", ...reloadSteps("consul-3")]);
+      // Cloud Assistant stores every command, so none may contain a key or the token.
+      for (const script of cloud.commands.map(renderInstanceCommand)) {
+        for (const secret of [...gossipKeys, managementToken]) ok(!script.includes(secret));
+      }
+
+      await update(rotateTo(1, 2), "consul-1", withGossipTag("1+2"));
+      equal(cloud.filterLog("use key").length, 1);
+    });
+
+    it("switches the primary key, and removes the old one, only once every node is configured for it", async () => {
+      for (const [createStep, currentTag] of [
+        [() => rotateTo(2, 1), "1+2"],
+        [() => rotateTo(2), "2+1"],
+      ] as const) {
+        cloud.clearLog();
+        cloud.outdatedNodes = ["node-7"];
+        await rejects(
+          update(createStep(), "consul-1", withGossipTag(currentTag)),
+          /cannot update consul-1 .*:\n {2}these nodes are not configured with the gossip keys for this rotation step yet: node-7: run `pulumi up` on the stack that manages them, then on this stack again/,
+        );
+        deepEqual(cloud.log, ["find outdated nodes"]);
+
+        cloud.clearLog();
+        cloud.outdatedNodes = [];
+        await update(createStep(), "consul-1", withGossipTag(currentTag));
+        deepEqual(cloud.log, ["find outdated nodes", "use key", ...reloadSteps("consul-1")]);
+      }
+    });
+
+    it("removes the new key if the first step is rolled back", async () => {
+      const rollout = rotateTo(1);
+      await update(rollout, "consul-1", withGossipTag("1+2"));
+      cloud.clearLog();
+      cloud.staleCredentials = "key\n";
+
+      await cleanUpOldSecrets(rollout);
+
+      deepEqual(cloud.log, ["find stale credentials", "find outdated nodes", "remove old secrets"]);
+      equal(await pulumi.isSecret(rollout.cleanUpOldSecrets("done")), false);
+    });
+
+    it("rejects a skipped step", async () => {
+      await rejects(
+        update(rotateTo(2), "consul-1", withGossipTag("1")),
+        /gossip key 2 is not installed on any node yet/,
+      );
+      await rejects(
+        update(rotateTo(2), "consul-1", withGossipTag("1+2")),
+        /gossip key 1 is still the nodes' primary key/,
+      );
+
+      deepEqual(cloud.log, []);
+    });
+  });
+
+  describe("if certificates have expired", () => {
+    beforeEach(() => (cloud.certificateTtl = { "consul-1": -100, "consul-2": -200_000, "consul-3": 80_000 }));
+    const renewAll = serverNames.map((name) => `renew ${name}`);
+
+    it("renews them even if nothing else changes, unless --target excluded a server", async () => {
+      await waitUntilReady(createRollout(), [true, true, false]);
+      deepEqual(cloud.filterLog("renew"), []);
+
+      await waitUntilReady(createRollout());
+      deepEqual(cloud.filterLog("renew"), renewAll);
+    });
+
+    it("renews all of them before any restart or reload, once per `pulumi up`", async () => {
+      const rollout = createRollout();
+      await update(rollout, "consul-1");
+      deepEqual(cloud.log, [...renewAll, "probe consul-2 consul-3", ...restartSteps("consul-1")]);
+      const output = messages.join("\n");
+      match(output, /^consul-1: its certificate expired today; renewing it before any other change/);
+      match(output, /consul-2: its certificate expired 2 days ago.*\n.*consul-3: .* expires within a day/);
+
+      await update(rollout, "consul-2", needsReload);
+      deepEqual(cloud.filterLog("renew"), renewAll);
+
+      cloud.clearLog();
+      await update(createRollout(), "consul-2", needsReload);
+      deepEqual(cloud.log, [...renewAll, ...reloadSteps("consul-2")]);
+
+      for (const script of cloud.commands.map(renderInstanceCommand)) {
+        for (const name of serverNames) ok(!script.includes(`key of ${name}`) && !script.includes(managementToken));
+      }
+    });
+
+    it("skips certificates that are still valid and instances that are not running", async () => {
+      cloud.certificateTtl = { "consul-2": -200_000, "consul-3": -1 };
+      cloud.status = { "consul-3": "Stopped" };
+
+      await update(createRollout(), "consul-1", needsReload);
+
+      deepEqual(cloud.log, ["renew consul-2", ...reloadSteps("consul-1")]);
+    });
+
+    it("renews the others if one server fails, and only warns if gate.skip lists that server", async () => {
+      cloud.renewalErrors = { "consul-1": "exit 1: simulated failure" };
+      await rejects(
+        update(createRollout(), "consul-2", needsReload),
+        /^Error: failed to install the new certificate on consul-1 \(i-consul-1\): exit 1/,
+      );
+      deepEqual(cloud.log.slice(0, 3), renewAll);
+
+      cloud.clearLog();
+      await update(createRollout({ gate: { waitMinutes: 1, skip: ["consul-1"] } }), "consul-2", needsReload);
+      deepEqual(cloud.log.slice(0, 3), renewAll);
+      match(
+        messages.join("\n"),
+        /failed to install the new certificate on consul-1 \(i-consul-1\): .*; continuing because consul-1 is listed in consul:gate.skip/,
+      );
+    });
+
+    it("does not renew them ahead of the rollout if the signing CA changes", async () => {
+      await update(createRollout(secondCaSigns), "consul-1", withTags({ "consul-ca": "1+2" }));
+
+      deepEqual(cloud.filterLog("renew"), []);
+    });
+  });
+
+  describe("if the clock that issued the certificates is ahead of a server's", () => {
+    beforeEach(() => (issuedAt = Date.now() + dayMs));
+    const clockSkewError =
+      /^Error: cannot update the servers: clock skew: the new server certificates are not valid until 20\S+Z, but the time on consul-\d \(i-consul-\d\) is 20\S+Z\. The local time, .* is 20\S+Z\. The certificates were not installed on any server\. Correct the wrong clock\. .* by changing consul:certificates\.serverDays/;
+
+    it("rejects every kind of update, and reports both clocks and the fix", async () => {
+      await rejects(update(createRollout(), "consul-1", needsReload), clockSkewError);
+      await rejects(update(createRollout(), "consul-1"), clockSkewError);
+
+      cloud.certificateTtl = { "consul-2": -1 };
+      await rejects(update(createRollout(secondCaSigns), "consul-1", withTags({ "consul-ca": "1+2" })), clockSkewError);
+
+      deepEqual(cloud.log, []);
+    });
+
+    it("checks the clock of every server that gate.skip does not list", async () => {
+      issuedAt = Date.now();
+      await update(createRollout(), "consul-1", needsReload);
+
+      cloud.clockOffset = { "consul-3": -86_400 };
+      await rejects(update(createRollout(), "consul-1", needsReload), /the time on consul-3 \(i-consul-3\) is/);
+
+      await update(createRollout({ gate: { waitMinutes: 1, skip: ["consul-3"] } }), "consul-1", needsReload);
+    });
+
+    it("repeats the query only for an instance that has not responded", async () => {
+      issuedAt = Date.now();
+      cloud.probe = (name, count) => (name === "consul-2" && count < 4 ? assistantOffline : createSamples(name));
+
+      await update(createRollout(), "consul-1");
+
+      deepEqual(cloud.dateQueries.slice(0, 3), ["consul-1 consul-2 consul-3", "consul-2", "consul-2"]);
+      ok(cloud.dateQueries.slice(1).every((servers) => servers === "consul-2"));
+    });
+
+    it("does not install a certificate that is not valid yet in a run without changes", async () => {
+      cloud.certificateTtl = { "consul-1": -100 };
+
+      await waitUntilReady(createRollout(), []);
+
+      deepEqual(cloud.filterLog("renew"), []);
+    });
+
+    it("waits out a small skew", async () => {
+      issuedAt = Date.now() + 5500;
+      const startedAt = Date.now();
+
+      await update(createRollout(), "consul-1", needsReload);
+
+      const elapsedMs = Date.now() - startedAt;
+      ok(elapsedMs > 1000, String(elapsedMs));
+      match(messages.join("\n"), /servers: waiting [1-6] s for the new certificates to become valid \(clock skew\)/);
+      deepEqual(cloud.log, reloadSteps("consul-1"));
+    });
+
+    it("fails immediately on the first deployment", async () => {
+      modifySamples((sample) => (sample.leader = ""));
+
+      await rejects(
+        waitUntilReady(createRollout(), []),
+        /^Error: not all servers are healthy:\n {2}clock skew: the new server certificates are not valid until/,
+      );
+    });
+
+    it("replaces an installed certificate that is not valid yet before any other change", async () => {
+      issuedAt = Date.now();
+      cloud.certificateAge = { "consul-2": -7200 };
+
+      await update(createRollout(), "consul-1", needsReload);
+
+      deepEqual(cloud.log, ["renew consul-2", ...reloadSteps("consul-1")]);
+      match(messages.join("\n"), /consul-2: its certificate is not valid yet; renewing it before any other change/);
+    });
+  });
+
+  describe("waitUntilReady", () => {
+    /** Makes consul-2 report an old configuration. */
+    const simulateDrift = () => modifySamples((sample, name) => (sample.runs = name === "consul-2" ? "c1" : "c2"));
+
+    it("probes all servers until they are healthy, in every `pulumi up`", async () => {
+      cloud.probe = (name, count) => (count < 3 ? assistantOffline : createSamples(name));
+
+      await waitUntilReady(createRollout());
+      await waitUntilReady(createRollout());
+
+      deepEqual(cloud.log, Array(4).fill(probeAll));
+    });
+
+    it("takes one sample per server, whereas the check before a stop takes several", async () => {
+      await waitUntilReady(createRollout());
+      await update(createRollout(), "consul-1");
+
+      const sampleCounts = cloud.commands.filter(isQuorumProbe).map(([call]) => Number(call?.args[0]));
+      deepEqual(sampleCounts, [1, sampling.samples]);
+    });
+
+    it("fails if a server is down or runs a different version", async () => {
+      cloud.status = { "consul-2": "Stopped" };
+      await rejects(
+        waitUntilReady(createRollout()),
+        /^Error: not all servers are healthy:\n {2}consul-2 \(i-consul-2\) is Stopped.*\nFix this and run `pulumi up` again to resume\.\nIf a server will be down for a long time, add it to consul:gate.skip to continue without it\.$/,
+      );
+
+      cloud.status = {};
+      await rejects(
+        waitUntilReady(createRollout({ ...noWait, ...newerVersion })),
+        /consul-1 runs Consul 1.22.3, not 1.22.5/,
+      );
+    });
+
+    it("repairs drift even though the tags are current, and fails if the drift persists", async () => {
+      cloud.probe = (name, count) =>
+        createSamples(name).map((sample) => ({ ...sample, runs: name === "consul-2" && count < 2 ? "c1" : "c2" }));
+      await waitUntilReady(createRollout());
+      deepEqual(cloud.log, [probeAll, ...reloadSteps("consul-2"), probeAll]);
+
+      simulateDrift();
+      await rejects(waitUntilReady(createRollout(noWait)), /consul-2 is not running its new configuration/);
+    });
+
+    it("warns about a server that --target excluded, and does not change it", async () => {
+      simulateDrift();
+
+      await waitUntilReady(createRollout(noWait), [true, false, true]);
+
+      deepEqual(cloud.log, [probeAll]);
+      equal(messages.at(-1), "consul-2: not updated by this run; run `pulumi up` without --target");
+    });
+
+    it("warns about a lost server that gate.skip lists, and continues without it", async () => {
+      cloud.status = { "consul-3": "Stopped" };
+      modifySamples(({ health, members }) => {
+        for (const server of health?.Servers ?? []) if (server.Name === "consul-3") server.Healthy = false;
+        for (const member of members ?? []) if (member.Name === "consul-3") member.Status = 4;
+      }, "consul-1");
+      const skipLost = { gate: { waitMinutes: 0, skip: ["consul-3"] } };
+
+      await waitUntilReady(createRollout(skipLost));
+      deepEqual(cloud.log, ["probe consul-1 consul-2"]);
+      match(messages.join("\n"), /skipping health checks for consul-3: listed as lost in consul:gate.skip/);
+
+      // The other servers still get changes that need no restart.
+      cloud.clearLog();
+      await update(createRollout(skipLost), "consul-1", needsReload);
+      deepEqual(cloud.log, reloadSteps("consul-1"));
+
+      // The lost server's own update does not fail the rollout.
+      cloud.status = { "consul-3": "deleted" };
+      await update(createRollout(skipLost), "consul-3", needsReload);
+      match(
+        messages.at(-1) ?? "",
+        /consul-3 has no host: .*; continuing because consul-3 is listed in consul:gate.skip/,
+      );
+    });
+
+    it("corrects autopilot's min_quorum if it differs from the number of servers", async () => {
+      modifySamples((sample) => (sample.minQuorum = 5));
+
+      await waitUntilReady(createRollout());
+
+      equal(cloud.commands.map(summarizeCommand).at(-1), "instance/autopilot.sh 3");
+    });
+  });
+
+  describe("cleanUpOldSecrets", () => {
+    const rotatedToken = { tokens: { agentGeneration: 2 } };
+
+    it("removes nothing if there are no stale credentials", async () => {
+      await cleanUpOldSecrets(createRollout());
+
+      deepEqual(cloud.log, ["find stale credentials"]);
+    });
+
+    it("removes stale credentials that it finds in the cluster", async () => {
+      cloud.staleCredentials = "key\n";
+
+      await cleanUpOldSecrets(createRollout());
+
+      deepEqual(cloud.log, ["find stale credentials", "find outdated nodes", "remove old secrets"]);
+    });
+
+    it("removes old credentials after a rotation without searching for them first", async () => {
+      await cleanUpOldSecrets(createRollout(rotatedToken));
+
+      deepEqual(cloud.log, ["find outdated nodes", "remove old secrets"]);
+    });
+
+    it("keeps old credentials and warns while a node still uses them", async () => {
+      cloud.outdatedNodes = ["node-7"];
+
+      await cleanUpOldSecrets(createRollout(rotatedToken));
+
+      deepEqual(cloud.log, Array(6).fill("find outdated nodes"));
+      match(
+        messages.at(-1) ?? "",
+        /^these nodes still use an old gossip key, token or CA: node-7\. The old keys and tokens were kept/,
+      );
+    });
+
+    it("does not revoke tokens on a server that gate.skip lists, since its files may hold an old token", async () => {
+      await cleanUpOldSecrets(createRollout({ ...rotatedToken, gate: { waitMinutes: 1, skip: ["consul-1"] } }));
+
+      const removals = cloud.invocations.filter(({ description }) => description === "remove old secrets");
       deepEqual(
-        fake.asked.filter(([line]) => line === "retire").map(([, ids]) => ids),
+        removals.map(({ ids }) => ids),
         [["i-consul-2"]],
       );
-    });
-
-    it("takes old keys and tokens away once no node needs them, and only if there were any", async () => {
-      await settle(gateOf().cleanUpOldSecrets("done"));
-      deepEqual(fake.log, ["what is unwanted"]);
-      fake.log.length = 0;
-      fake.unwanted = "key\n";
-      await settle(gateOf().cleanUpOldSecrets("done"));
-      deepEqual(fake.log, ["what is unwanted", "who is behind", "retire"]);
-      fake.log.length = 0;
-      await settle(gateOf({ tokens: { agentGeneration: 2 } }).cleanUpOldSecrets("done"));
-      deepEqual(fake.log, ["who is behind", "retire"]);
-      fake.log.length = 0;
-      fake.behind = ["node-7"];
-      await settle(gateOf({ tokens: { agentGeneration: 2 } }).cleanUpOldSecrets("done"));
-      deepEqual(fake.log, Array(6).fill("who is behind"));
-      match(said.at(-1) ?? "", /^with an earlier gossip key, token or authority: node-7\. What they need is kept/);
     });
   });
 });

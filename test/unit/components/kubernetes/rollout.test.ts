@@ -1,83 +1,115 @@
+// Tests the commands that `pulumi up` runs in server pods, against a fake transport. test/local/kube-*.test.ts covers
+// the same rollout with real servers.
+
 import { deepEqual, match, ok, rejects } from "assert/strict";
 import * as pulumi from "@pulumi/pulumi";
-import { describeMissingPod } from "../../../../lib/transport/pod-transport";
+import { createHealthySamples, isQuorumProbe, summarizeCommand } from "../../../../cli/mocks/fake-cloud";
+import "../../../../cli/mocks/run-program"; // Adds support for hooks to the mock monitor.
 import { PodRollout } from "../../../../components/kubernetes/rollout";
-import { Host, CommandResult, Transport } from "../../../../lib/transport/transport";
 import { resolveOutput } from "../../../../components/resolve-output";
-import { isQuorumProbe, createHealthySamples, summarizeCommand } from "../../../../cli/mocks/fake-cloud";
 import { aclOwners, buildPolicy } from "../../../../lib/consul/acl";
-import { Command, renderPlainCommand, podCertificateDates } from "../../../../lib/consul/commands";
+import { Command, podCertificateDates, renderPlainCommand } from "../../../../lib/consul/commands";
 import { listServerPods } from "../../../../lib/consul/pod/pod";
-import { datesText } from "../../../support/quorum-samples";
-import "../../../../cli/mocks/run-program"; // teaches the mock monitor about hooks
+import { describeMissingPod } from "../../../../lib/transport/pod-transport";
+import { CommandResult, Host, Transport } from "../../../../lib/transport/transport";
+import { formatCertificateDates } from "../../../support/quorum-samples";
 
-// What `up` asks and tells servers in pods. On real ones: test/local/kube-*.test.ts.
+const aclObjects = [buildPolicy("agents", "Agents", aclOwners.cluster, ['node "" {}'])];
 
-describe("the rollout of servers in pods", () => {
-  const podNames = (count: number) => listServerPods(count, "").map(({ name }) => name);
-  /** Pods that are there; each answers as a healthy voter, unless `problems` says something else. */
-  let there: readonly string[];
-  let problems: Readonly<Record<string, string>>;
-  let behind: string;
-  let unwanted: string;
+function listPodNames(count: number): string[] {
+  return listServerPods(count, "").map(({ name }) => name);
+}
+
+/** Server pods that respond as healthy voters, and record the commands that they receive. */
+class FakePods {
+  /** The names of the pods that exist. */
+  running: readonly string[] = listPodNames(3);
+  /** Why every command fails, by pod. */
+  problems: Readonly<Record<string, string>> = {};
+  /** The output of outdated-nodes.sh. */
+  outdatedNodes = "";
+  /** The output of stale-credentials.sh. */
+  staleCredentials = "";
   /** Seconds by which the nodes' clocks are behind. */
-  let late: number;
-  /** Seconds for which the servers' certificates are valid yet. */
-  let left: number;
-  /** What servers were told; looks are left out. */
-  let told: string[];
-  let commands: Command[];
+  clockLag = 0;
+  /** Seconds until the servers' certificates expire. */
+  certificateTtl = 9_000_000;
+
+  /** Every command except quorum probes and queries for certificate dates. */
+  readonly commands: Command[] = [];
+
+  /** Summaries of the commands, without patterns and digests. */
+  get log(): string[] {
+    return this.commands.map((command) => summarizeCommand(command).replace(/ \S*[^\w/.;\s-]\S*| \w{30,}/g, ""));
+  }
+
+  clearLog(): void {
+    this.commands.length = 0;
+  }
+
+  /** @param count the desired number of servers */
+  createTransport(count: number): Transport {
+    return {
+      names: listPodNames(count),
+      list: () => {
+        const names = [...new Set([...listPodNames(count), ...this.running])];
+        return Promise.resolve(names.map((name) => this.describePod(name)));
+      },
+      run: (pods, command) => Promise.resolve(new Map(pods.map((pod) => [pod.id, this.respond(pod, command)]))),
+    };
+  }
+
+  private describePod(name: string): Host {
+    return this.running.includes(name) ? { id: name, name, status: "Running" } : describeMissingPod(name);
+  }
+
+  private respond({ name }: Host, command: Command): CommandResult {
+    const problem = this.problems[name];
+    if (problem !== undefined) return { problem };
+
+    if (command === podCertificateDates) {
+      const now = Math.floor(Date.now() / 1000) - this.clockLag;
+      return { output: formatCertificateDates(now - 86_400, now + this.certificateTtl, now) };
+    }
+    if (isQuorumProbe(command)) {
+      const samples = createHealthySamples({ names: this.running, version: "1.22.3" }, name);
+      return { output: samples.map((sample) => `${JSON.stringify(sample)}\n`).join("") };
+    }
+
+    this.commands.push(command);
+    const summary = summarizeCommand(command);
+    if (summary.startsWith("scripts/outdated-nodes.sh")) return { output: this.outdatedNodes };
+    if (summary.startsWith("scripts/stale-credentials.sh")) return { output: this.staleCredentials };
+    return { output: "" };
+  }
+}
+
+describe("PodRollout", () => {
+  let pods: FakePods;
+  /** The info and warning messages that the rollout logs. */
+  let messages: string[];
+
+  const { info, warn } = pulumi.log;
+  const record = (message: string) => Promise.resolve(void messages.push(message));
+  before(() => Object.assign(pulumi.log, { info: record, warn: record }));
+  after(() => Object.assign(pulumi.log, { info, warn }));
 
   beforeEach(async () => {
     await pulumi.runtime.setMocks({ newResource: ({ name }) => ({ id: name, state: {} }), call: () => ({}) });
-    [there, problems, behind, unwanted, late, left, told, commands] = [podNames(3), {}, "", "", 0, 9_000_000, [], []];
+    pods = new FakePods();
+    messages = [];
   });
 
-  const { info, warn } = pulumi.log;
-  const said: string[] = [];
-  const say = (line: string) => Promise.resolve(void said.push(line));
-  before(() => Object.assign(pulumi.log, { info: say, warn: say }));
-  after(() => Object.assign(pulumi.log, { info, warn }));
-
-  function answer({ name }: Host, command: Command): CommandResult {
-    if (problems[name] !== undefined) return { problem: problems[name] };
-    if (command === podCertificateDates) {
-      const now = Math.floor(Date.now() / 1000) - late;
-      return { output: datesText(now - 86_400, now + left, now) };
-    }
-    if (isQuorumProbe(command)) {
-      const looks = createHealthySamples({ names: there, version: "1.22.3" }, name);
-      return { output: looks.map((look) => `${JSON.stringify(look)}\n`).join("") };
-    }
-    commands.push(command);
-    // Patterns and digests are left out.
-    const text = summarizeCommand(command).replace(/ \S*[^\w/.;\s-]\S*| \w{30,}/g, "");
-    told.push(text);
-    if (text.startsWith("scripts/outdated-nodes.sh")) return { output: behind };
-    return { output: text.startsWith("scripts/stale-credentials.sh") ? unwanted : "" };
-  }
-
-  const way = (count: number): Transport => ({
-    names: podNames(count),
-    list: () => {
-      const all = [...new Set([...podNames(count), ...there])];
-      const running = (name: string) => ({ id: name, name, status: "Running" });
-      return Promise.resolve(all.map((name) => (there.includes(name) ? running(name) : describeMissingPod(name))));
-    },
-    run: (pods, command) => Promise.resolve(new Map(pods.map((pod) => [pod.id, answer(pod, command)]))),
-  });
-
-  const acl = [buildPolicy("agents", "Agents", aclOwners.cluster, ['node "" {}'])];
-  function rollout({ count = 3, generation = 1, skip = [] as string[], waitMinutes = 0 } = {}): PodRollout {
+  function createRollout({ count = 3, gossipGeneration = 1, skip = [] as string[] } = {}): PodRollout {
     return new PodRollout({
-      transport: way(count),
+      transport: pods.createTransport(count),
       pollIntervalMs: 1,
       settings: {
         version: "1.22.3",
-        gossip: { generation, alsoAccepted: generation === 1 ? [] : [1], lifetimeDays: 1 },
+        gossip: { generation: gossipGeneration, alsoAccepted: gossipGeneration === 1 ? [] : [1], lifetimeDays: 1 },
         certificates: { caGeneration: 1, caAlsoTrusted: [], caDays: 1, serverDays: 1, renewDays: 1, warnDays: 1 },
         tokens: { agentGeneration: 1 },
-        gate: { waitMinutes, skip },
+        gate: { waitMinutes: 0, skip },
       },
       trust: {
         servers: [],
@@ -86,115 +118,133 @@ describe("the rollout of servers in pods", () => {
         gossipKeys: pulumi.secret(["Zml4dHVyZQ=="]),
         agentToken: pulumi.secret("agent"),
         managementToken: pulumi.secret("management"),
-        acl: pulumi.secret(acl),
+        acl: pulumi.secret(aclObjects),
       },
     });
   }
 
-  it("begins once every server is well, and tells autopilot how many there are to be", async () => {
-    await rollout().waitUntilSafeToRoll(rollout().target);
-    deepEqual(told, ["instance/autopilot.sh 3"]);
+  it("starts once every server is healthy, and sets autopilot's min_quorum to the desired count", async () => {
+    const rollout = createRollout();
+
+    await rollout.waitUntilSafeToRoll(rollout.target);
+
+    deepEqual(pods.log, ["instance/autopilot.sh 3"]);
   });
 
-  it("does not wait for servers that are yet to be made, and counts those that are to leave", async () => {
-    await rollout({ count: 5 }).waitUntilSafeToRoll({});
-    there = podNames(5);
-    await rollout({ count: 3 }).waitUntilSafeToRoll({});
-    deepEqual(told, ["instance/autopilot.sh 5", "instance/autopilot.sh 3"]);
+  it("does not wait for uncreated servers in a scale-up, and accepts the extra servers in a scale-down", async () => {
+    await createRollout({ count: 5 }).waitUntilSafeToRoll({});
+
+    pods.running = listPodNames(5);
+    await createRollout({ count: 3 }).waitUntilSafeToRoll({});
+
+    deepEqual(pods.log, ["instance/autopilot.sh 5", "instance/autopilot.sh 3"]);
   });
 
-  it("touches nothing while a server does not answer, and names the remedy", async () => {
-    problems = { "consul-server-1": "no answer within 60 s" };
+  it("changes nothing and explains why while a server is unresponsive or has no pod", async () => {
+    pods.problems = { "consul-server-1": "timed out after 60 s" };
     await rejects(
-      rollout().waitUntilSafeToRoll({}),
-      /^Error: the servers are not updated after 0 minutes:\n {2}consul-server-1 does not answer \(no answer within 60 s\)\nPut that right/,
+      createRollout().waitUntilSafeToRoll({}),
+      /^Error: cannot update the servers, timed out after 0 minutes:\n {2}consul-server-1 is not responding \(timed out after 60 s\)\nFix this/,
     );
-    there = podNames(2);
-    problems = {};
+
+    pods.problems = {};
+    pods.running = listPodNames(2);
     await rejects(
-      rollout().waitUntilSafeToRoll({}),
-      /consul-server-2 has no machine: the StatefulSet consul-server has no pod/,
+      createRollout().waitUntilSafeToRoll({}),
+      /consul-server-2 has no host: the pod does not exist in StatefulSet consul-server/,
     );
-    deepEqual(told, []);
+
+    deepEqual(pods.log, []);
   });
 
-  it("goes on without servers that gate.skip names, and whatever they say where it names all", async () => {
-    there = podNames(2);
-    await rollout({ skip: ["consul-server-2"] }).waitUntilSafeToRoll({});
-    deepEqual(told, ["instance/autopilot.sh 3"]);
-    there = [];
-    await rollout({ skip: podNames(3) }).waitUntilSafeToRoll({});
-    match(said.at(-1) ?? "", /have not been told their number and the gossip keys: there is no machine to ask/);
-  });
+  it("ignores servers that gate.skip lists, and bypasses the gate if it lists all of them", async () => {
+    pods.running = listPodNames(2);
+    await createRollout({ skip: ["consul-server-2"] }).waitUntilSafeToRoll({});
+    deepEqual(pods.log, ["instance/autopilot.sh 3"]);
 
-  it("waits for nodes that do not start with the new gossip key yet", async () => {
-    behind = "node-7\n";
-    const before = { "consul-gossip": "1+2" };
-    await rejects(
-      rollout({ generation: 2 }).waitUntilSafeToRoll(before),
-      /do not start with the gossip keys .* yet: node-7/,
+    pods.running = [];
+    await createRollout({ skip: listPodNames(3) }).waitUntilSafeToRoll({});
+    match(
+      messages.at(-1) ?? "",
+      /could not update autopilot's server count and the gossip keyring: no server is available to run the command/,
     );
-    behind = "";
-    told.length = 0;
-    await rollout({ generation: 2 }).waitUntilSafeToRoll(before);
-    deepEqual(told, ["scripts/outdated-nodes.sh", "scripts/keyring.sh use", "instance/autopilot.sh 3"]);
   });
 
-  it("changes nothing where certificates are not valid yet by the clock of a node", async () => {
-    late = 3600;
+  it("waits for nodes that are not configured with the new gossip key yet", async () => {
+    const deployed = { "consul-gossip": "1+2" };
+
+    pods.outdatedNodes = "node-7\n";
     await rejects(
-      rollout().waitUntilSafeToRoll({}),
-      /a clock that is ahead: they are valid from .* by the clock of consul-server-0/,
+      createRollout({ gossipGeneration: 2 }).waitUntilSafeToRoll(deployed),
+      /are not configured with the gossip keys .* yet: node-7/,
     );
-    deepEqual(told, []);
+
+    pods.outdatedNodes = "";
+    pods.clearLog();
+    await createRollout({ gossipGeneration: 2 }).waitUntilSafeToRoll(deployed);
+    deepEqual(pods.log, ["scripts/outdated-nodes.sh", "scripts/keyring.sh use", "instance/autopilot.sh 3"]);
   });
 
-  it("changes nothing where certificates have expired, unless gate.skip names the servers", async () => {
-    left = -1;
+  it("changes nothing if the new certificates are not valid yet by a node's clock", async () => {
+    pods.clockLag = 3600;
+
     await rejects(
-      rollout().waitUntilSafeToRoll({}),
+      createRollout().waitUntilSafeToRoll({}),
+      /clock skew: the new server certificates are not valid until .* the time on consul-server-0/,
+    );
+    deepEqual(pods.log, []);
+  });
+
+  it("changes nothing if the certificates have expired, unless gate.skip lists the servers", async () => {
+    pods.certificateTtl = -1;
+
+    await rejects(
+      createRollout().waitUntilSafeToRoll({}),
       /the certificates of consul-server-0, .* have expired, .* docs\/repair\.md/,
     );
-    deepEqual(told, []);
-    await rollout({ skip: podNames(3) }).waitUntilSafeToRoll({});
+    deepEqual(pods.log, []);
+
+    await createRollout({ skip: listPodNames(3) }).waitUntilSafeToRoll({});
   });
 
-  it("refuses a step that is too long, in the preview too, and asks nobody where no pod changes", async () => {
-    const hook = rollout({ generation: 2 }).createUpdateHook("consul-server-step");
-    const inputs = (annotations: object) => ({ metadata: { annotations }, spec: { replicas: 3 } });
-    const call = (before: object) =>
-      Promise.resolve(
-        hook.callback({
-          urn: "",
-          id: "",
-          name: "",
-          type: "",
-          oldInputs: inputs(before),
-          newInputs: inputs({}),
-        }),
-      );
-    await rejects(call({ "consul-gossip": "1" }), /the servers are not updated: no node knows gossip key 2 yet/);
-    await call({ "consul-gossip": "1+2" });
-    deepEqual(told, []);
+  it("rejects a skipped rotation step in the update hook, and runs no commands if no pod changes", async () => {
+    const hook = createRollout({ gossipGeneration: 2 }).createUpdateHook("consul-server-step");
+    const createInputs = (annotations: object) => ({ metadata: { annotations }, spec: { replicas: 3 } });
+    const updateFrom = async (annotations: object) => {
+      const resource = { urn: "", id: "", name: "", type: "" };
+      await hook.callback({ ...resource, oldInputs: createInputs(annotations), newInputs: createInputs({}) });
+    };
+
+    await rejects(
+      updateFrom({ "consul-gossip": "1" }),
+      /cannot update the servers: gossip key 2 is not installed on any node yet/,
+    );
+    await updateFrom({ "consul-gossip": "1+2" });
+
+    deepEqual(pods.log, []);
   });
 
-  it("puts policies and tokens in place by a pod's own shell", async () => {
-    await resolveOutput(rollout().applyAclObjects("done"));
-    deepEqual(told, ["scripts/acl.sh"]);
-    const text = renderPlainCommand(commands[0] ?? []);
-    ok(text.includes(acl[0]?.content ?? "none"));
-    match(text, /ACL_OWNER='consul-alicloud:servers' sh -s -- "\$secrets"/);
+  it("applies ACL policies and tokens through a shell in a server pod", async () => {
+    await resolveOutput(createRollout().applyAclObjects("done"));
+
+    deepEqual(pods.log, ["scripts/acl.sh"]);
+    const script = renderPlainCommand(pods.commands[0] ?? []);
+    ok(script.includes(aclObjects[0]?.content ?? "none"));
+    match(script, /ACL_OWNER='consul-alicloud:servers' sh -s -- "\$secrets"/);
   });
 
-  it("takes away what no node needs any more, and keeps what an agent still needs", async () => {
-    await resolveOutput(rollout().cleanUpOldSecrets("done"));
-    match(told.join(), /^scripts\/stale-credentials\.sh \S+$/);
-    told.length = 0;
-    unwanted = "key\n";
-    await resolveOutput(rollout().cleanUpOldSecrets("done"));
-    match(told.at(-1) ?? "", /^scripts\/acl\.sh; scripts\/keyring\.sh only$/);
-    behind = "node-7\n";
-    await resolveOutput(rollout().cleanUpOldSecrets("done"));
-    match(said.at(-1) ?? "", /earlier gossip key, token or authority: node-7\. What they need is kept/);
+  it("removes stale credentials, unless an agent still uses them", async () => {
+    const cleanUp = () => resolveOutput(createRollout().cleanUpOldSecrets("done"));
+
+    await cleanUp();
+    match(pods.log.join(), /^scripts\/stale-credentials\.sh \S+$/);
+
+    pods.staleCredentials = "key\n";
+    await cleanUp();
+    match(pods.log.at(-1) ?? "", /^scripts\/acl\.sh; scripts\/keyring\.sh only$/);
+
+    pods.outdatedNodes = "node-7\n";
+    await cleanUp();
+    match(messages.at(-1) ?? "", /old gossip key, token or CA: node-7\. The old keys and tokens were kept/);
   });
 });
