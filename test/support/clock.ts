@@ -1,7 +1,9 @@
 /**
- * The variables by which libfaketime moves the clock of this process, see `npm run test:ahead`. A test that starts a
- * program with an environment of its own puts them in, so that the program sees the time that the test sees.
+ * The environment variables with which libfaketime shifts this process's clock (see `npm run test:ahead`). A test that
+ * starts a program with a custom environment must include them, so that both see the same time.
  */
-export const clock: Readonly<Record<string, string | undefined>> = Object.fromEntries(
+export const faketimeEnvironment: Readonly<Record<string, string | undefined>> = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => /^(FAKETIME|LD_PRELOAD$)/.test(name)),
 );
+
+export { faketimeEnvironment as clock }; // ALIAS

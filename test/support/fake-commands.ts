@@ -2,27 +2,36 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 
-/** A directory for a script under test, with programs that stand in for those of the machine. */
-export interface StandIns {
+/** A temporary directory for a script under test, with fake commands that shadow the real ones. */
+export interface FakeCommands {
   readonly directory: string;
-  /** What the script is run with: the programs first on PATH, PLAY and TMPDIR for the directory, and a server with its token. */
+  /**
+   * The environment for the script. The fake commands come first on PATH, PLAY and TMPDIR point to the directory, and
+   * the Consul address and token are placeholders.
+   */
   readonly environment: Readonly<Record<string, string>>;
-  /** Writes a file there. @returns its path */
+  /** Writes a file in the directory and returns its path. */
   readonly file: (name: string, content: string) => string;
 }
 
-/** Gives `act` such a directory and removes it afterwards, once a promise of `act` has settled. @param programs by name, as text */
-export function withStandIns<T>(programs: Readonly<Record<string, string>>, act: (standIns: StandIns) => T): T {
-  const directory = mkdtempSync(join(tmpdir(), "consul-stand-ins-"));
+/**
+ * Runs `action` with fake commands, then removes their directory. If `action` returns a promise, waits for it first.
+ * @param scripts the text of each fake command, by name
+ */
+export function withFakeCommands<T>(scripts: Readonly<Record<string, string>>, action: (fakes: FakeCommands) => T): T {
+  const directory = mkdtempSync(join(tmpdir(), "consul-fake-commands-"));
   const file = (name: string, content: string) => {
-    writeFileSync(join(directory, name), content);
-    return join(directory, name);
+    const path = join(directory, name);
+    writeFileSync(path, content);
+    return path;
   };
-  const remove = () => rmSync(directory, { recursive: true });
-  let pending = false;
+  const cleanUp = () => rmSync(directory, { recursive: true });
+
+  let isAsync = false;
   try {
     mkdirSync(join(directory, "bin"));
-    for (const [name, text] of Object.entries(programs)) chmodSync(file(`bin/${name}`, text), 0o755);
+    for (const [name, text] of Object.entries(scripts)) chmodSync(file(`bin/${name}`, text), 0o755);
+
     const environment = {
       PATH: `${join(directory, "bin")}:${process.env.PATH ?? ""}`,
       PLAY: directory,
@@ -30,10 +39,13 @@ export function withStandIns<T>(programs: Readonly<Record<string, string>>, act:
       CONSUL_HTTP_ADDR: "https://server",
       CONSUL_HTTP_TOKEN_FILE: file("token", "secret"),
     };
-    const result = act({ directory, environment, file });
-    pending = result instanceof Promise;
-    return result instanceof Promise ? (result.finally(remove) as T) : result;
+    const result = action({ directory, environment, file });
+
+    isAsync = result instanceof Promise;
+    return result instanceof Promise ? (result.finally(cleanUp) as T) : result;
   } finally {
-    if (!pending) remove();
+    if (!isAsync) cleanUp();
   }
 }
+
+export { withFakeCommands as withStandIns }; // ALIAS

@@ -3,35 +3,41 @@ import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 
-type Translate = (code: string, file: string) => string;
+type Transpile = (code: string, file: string) => string;
+
 // lib/typescript-loader.js is plain JavaScript and has no types.
 const { remembering } = require("../../../lib/typescript-loader.js") as {
-  remembering: (transform: Translate, root: string, directory: string) => Translate;
+  remembering: (transpile: Transpile, root: string, directory: string) => Transpile;
 };
 
-describe("the translation of TypeScript", () => {
+describe("the cache of the TypeScript loader", () => {
   let directory: string;
   beforeEach(() => (directory = mkdtempSync(join(tmpdir(), "consul-typescript-"))));
   afterEach(() => rmSync(directory, { recursive: true }));
 
-  it("is done once for each content of a file, in whatever process, and not kept for files elsewhere", () => {
-    const translated: string[] = [];
-    const transform: Translate = (code) => {
-      translated.push(code);
-      return `translated ${code}`;
+  it("transpiles each version of a file once across processes, and does not cache files outside the root", () => {
+    const transpiled: string[] = [];
+    const transpile: Transpile = (code) => {
+      transpiled.push(code);
+      return `transpiled ${code}`;
     };
-    /** Another process remembers nothing but what the directory has. */
-    const inNewProcess = (code: string, file: string) =>
-      remembering(transform, "/program", join(directory, "cache"))(code, file).replace(/^\/\* \w+ \*\//, "");
+    // Like a new process, a new wrapper has no state except the cache directory.
+    const loadInNewProcess = (code: string, file: string) =>
+      remembering(transpile, "/program", join(directory, "cache"))(code, file).replace(/^\/\* \w+ \*\//, "");
+
     for (const code of ["one", "one", "two", "two"]) {
-      equal(inNewProcess(code, "/program/stacks/consul.ts"), `translated ${code}`);
+      equal(loadInNewProcess(code, "/program/stacks/consul.ts"), `transpiled ${code}`);
     }
-    deepEqual(translated, ["one", "two"]);
-    for (const path of ["/elsewhere/a.ts", "/elsewhere/a.ts"]) inNewProcess("three", path);
-    deepEqual(translated, ["one", "two", "three", "three"]);
+    deepEqual(transpiled, ["one", "two"]);
+
+    loadInNewProcess("three", "/elsewhere/a.ts");
+    loadInNewProcess("three", "/elsewhere/a.ts");
+    deepEqual(transpiled, ["one", "two", "three", "three"]);
   });
 
-  it("goes on where nothing can be kept", () => {
-    match(remembering((code) => code, "/program", "/dev/null/cache")("one", "/program/a.ts"), /one$/);
+  it("still transpiles if the cache directory is not writable", () => {
+    const transpile = remembering((code) => code, "/program", "/dev/null/cache");
+
+    match(transpile("one", "/program/a.ts"), /one$/);
   });
 });

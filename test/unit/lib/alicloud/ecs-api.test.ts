@@ -19,10 +19,13 @@ import { NonRetryableError } from "../../../../lib/transport/transport";
 import { Command, renderInstanceCommand } from "../../../../lib/consul/commands";
 import { loadCloudConfig } from "../../../../settings";
 
+/** The parameters of one API request. */
 type Call = Record<string, string>;
 
-const hello: Command = [{ script: "instance/transfer-leadership.sh", args: ["it's $HOME"] }];
-type Answer = readonly [status: number, body: object];
+/** A status of 0 closes the connection without a response. */
+type ApiResponse = readonly [status: number, body: object];
+
+const testCommand: Command = [{ script: "instance/transfer-leadership.sh", args: ["it's $HOME"] }];
 
 /** Restores in place. If process.env were replaced, os.homedir() would no longer see changes to HOME. */
 function restoreEnv(snapshot: NodeJS.ProcessEnv): void {
@@ -39,13 +42,14 @@ function temporaryCredentials(): string {
   return JSON.stringify({ ...credentials, CloudCredential: credentials });
 }
 
-/** The real SDK against an API on this machine. The SDK finds the API by the variables that the provider reads. */
-describe("commands through Cloud Assistant", () => {
+// Runs the real client against a fake API on loopback, configured through the environment variables of the provider.
+describe("ecsApi", () => {
   let server: Server;
   let directory: string;
   let calls: Call[];
-  let answers: Record<string, (call: Call, n: number) => Answer>;
-  const saved = { ...process.env };
+  /** By action. `n` is the number of earlier calls of that action. */
+  let handlers: Record<string, (call: Call, n: number) => ApiResponse>;
+  const initialEnv = { ...process.env };
 
   before(async () => {
     directory = mkdtempSync(join(tmpdir(), "consul-cloud-"));
@@ -72,12 +76,12 @@ describe("commands through Cloud Assistant", () => {
         const query = new URL(request.url ?? "", "https://simulated").searchParams;
         const call = Object.fromEntries([...query, ...new URLSearchParams(body)]);
         calls.push(call);
-        const earlier = calls.filter(({ Action }) => Action === call.Action).length - 1;
+        const earlierCalls = calls.filter(({ Action }) => Action === call.Action).length - 1;
         const version = call.Action?.startsWith("AssumeRole") ? "2015-04-01" : "2014-05-26";
-        const known = request.method === "POST" && call.Version === version ? answers[call.Action ?? ""] : undefined;
-        const [status, answer] = known?.(call, earlier) ?? [404, { Code: "InvalidAction" }];
+        const handler = request.method === "POST" && call.Version === version ? handlers[call.Action ?? ""] : undefined;
+        const [status, payload] = handler?.(call, earlierCalls) ?? [404, { Code: "InvalidAction" }];
         if (status === 0) return void request.socket.destroy();
-        response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(answer));
+        response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(payload));
       });
     });
     await new Promise<void>((listening) => server.listen(0, "127.0.0.1", listening));
@@ -92,7 +96,7 @@ describe("commands through Cloud Assistant", () => {
     });
   });
   after(() => {
-    restoreEnv(saved);
+    restoreEnv(initialEnv);
     server.closeAllConnections();
     server.close();
     rmSync(directory, { recursive: true });
@@ -100,24 +104,31 @@ describe("commands through Cloud Assistant", () => {
 
   beforeEach(() => {
     calls = [];
-    answers = {
-      DescribeCloudAssistantStatus: () => [200, agents("i-1", "i-2")],
+    handlers = {
+      DescribeCloudAssistantStatus: () => [200, agentStatuses("i-1", "i-2")],
       RunCommand: () => [200, { InvokeId: "t-1" }],
-      DescribeInvocationResults: () => [200, results(done("i-1", "one\n"), done("i-2", "two\n"))],
+      DescribeInvocationResults: () => [200, invocationResults(invocation("i-1", "one\n"), invocation("i-2", "two\n"))],
     };
   });
 
-  function agents(...ready: string[]) {
-    const of = (id: string) => ({ InstanceId: id, CloudAssistantStatus: String(ready.includes(id)) });
-    return { InstanceCloudAssistantStatusSet: { InstanceCloudAssistantStatus: ["i-1", "i-2"].map(of) } };
+  function agentStatuses(...online: string[]) {
+    const toStatus = (id: string) => ({ InstanceId: id, CloudAssistantStatus: String(online.includes(id)) });
+    return { InstanceCloudAssistantStatusSet: { InstanceCloudAssistantStatus: ["i-1", "i-2"].map(toStatus) } };
   }
-  function done(InstanceId: string, output: string, InvocationStatus = "Success", more: object = { ExitCode: 0 }) {
-    return { InstanceId, InvocationStatus, Output: Buffer.from(output).toString("base64"), ...more };
+  function invocation(
+    InstanceId: string,
+    output: string,
+    InvocationStatus = "Success",
+    details: object = { ExitCode: 0 },
+  ) {
+    return { InstanceId, InvocationStatus, Output: Buffer.from(output).toString("base64"), ...details };
   }
-  const results = (...of: object[]) => ({ Invocation: { InvocationResults: { InvocationResult: of } } });
-  const actions = () => calls.map(({ Action }) => Action);
+  const invocationResults = (...InvocationResult: object[]) => ({
+    Invocation: { InvocationResults: { InvocationResult } },
+  });
+  const listActions = () => calls.map(({ Action }) => Action);
 
-  function connect(): Cloud {
+  function createClient(): Cloud {
     pulumi.runtime.setAllConfig({ "alicloud:region": "cn-hangzhou" });
     return ecsApi(loadCloudConfig());
   }
@@ -156,14 +167,14 @@ describe("commands through Cloud Assistant", () => {
     });
 
     it("sends every API request through the proxy, without patching httpx", async () => {
-      await connect().run(["i-1", "i-2"], hello);
+      await createClient().run(["i-1", "i-2"], testCommand);
       deepEqual(tunnels, [apiHost, apiHost, apiHost]);
       equal(httpx.request, originalRequest);
     });
 
     it("connects directly to a host in NO_PROXY", async () => {
       process.env.NO_PROXY = "localhost";
-      await connect().run(["i-1", "i-2"], hello);
+      await createClient().run(["i-1", "i-2"], testCommand);
       equal(calls.length, 3);
       deepEqual(tunnels, []);
     });
@@ -173,7 +184,7 @@ describe("commands through Cloud Assistant", () => {
       delete process.env.ALICLOUD_ACCESS_KEY;
       delete process.env.ALICLOUD_SECRET_KEY;
       Object.assign(process.env, source);
-      await connect().run(["i-1", "i-2"], hello);
+      await createClient().run(["i-1", "i-2"], testCommand);
       equal(calls[0]?.AccessKeyId, "temporary-key");
       equal(tunnels.length, calls.length + 1);
       equal(httpx.request, originalRequest);
@@ -200,20 +211,21 @@ describe("commands through Cloud Assistant", () => {
   });
 
   it("signs the parameters that the API receives", async () => {
-    await connect().run(["i-1", "i-2"], hello);
+    await createClient().run(["i-1", "i-2"], testCommand);
     equal(calls.length, 3);
     for (const { Signature, ...signed } of calls) {
       equal(Signature, OpenApiUtil.getRPCSignature(signed, "POST", "key-secret"));
     }
   });
 
-  it("sends a command to the machines whose agents are there and fetches what it printed", async () => {
-    const outcomes = await connect().run(["i-1", "i-2"], hello);
-    deepEqual(Object.fromEntries(outcomes), { "i-1": { output: "one\n" }, "i-2": { output: "two\n" } });
-    deepEqual(actions(), ["DescribeCloudAssistantStatus", "RunCommand", "DescribeInvocationResults"]);
+  it("runs a command on the instances whose Cloud Assistant agent is online, and fetches the output", async () => {
+    const results = await createClient().run(["i-1", "i-2"], testCommand);
+
+    deepEqual(Object.fromEntries(results), { "i-1": { output: "one\n" }, "i-2": { output: "two\n" } });
+    deepEqual(listActions(), ["DescribeCloudAssistantStatus", "RunCommand", "DescribeInvocationResults"]);
     const [status, command, result] = calls;
     deepEqual([status?.["InstanceId.1"], status?.["InstanceId.2"]], ["i-1", "i-2"]);
-    equal(Buffer.from(command?.CommandContent ?? "", "base64").toString(), renderInstanceCommand(hello));
+    equal(Buffer.from(command?.CommandContent ?? "", "base64").toString(), renderInstanceCommand(testCommand));
     deepEqual(
       [command?.Type, command?.ContentEncoding, command?.["InstanceId.2"], command?.RegionId, command?.AccessKeyId],
       ["RunShellScript", "Base64", "i-2", "cn-hangzhou", "key-id"],
@@ -221,104 +233,117 @@ describe("commands through Cloud Assistant", () => {
     equal(result?.InvokeId, "t-1");
   });
 
-  it("waits while it runs", async () => {
-    answers.DescribeInvocationResults = (_, n) => [
+  it("polls until the command has finished", async () => {
+    handlers.DescribeInvocationResults = (_, n) => [
       200,
-      results(done("i-1", "one\n"), n < 2 ? done("i-2", "", "Running") : done("i-2", "two\n")),
+      invocationResults(
+        invocation("i-1", "one\n"),
+        n < 2 ? invocation("i-2", "", "Running") : invocation("i-2", "two\n"),
+      ),
     ];
-    const outcomes = await connect().run(["i-1", "i-2"], hello);
-    deepEqual(outcomes.get("i-2"), { output: "two\n" });
-    equal(actions().filter((action) => action === "DescribeInvocationResults").length, 3);
+
+    const results = await createClient().run(["i-1", "i-2"], testCommand);
+
+    deepEqual(results.get("i-2"), { output: "two\n" });
+    equal(listActions().filter((action) => action === "DescribeInvocationResults").length, 3);
   });
 
-  it("says which machine's agent is not there, and asks the others", async () => {
-    answers.DescribeCloudAssistantStatus = () => [200, agents("i-2")];
-    answers.DescribeInvocationResults = () => [200, results(done("i-2", "two\n"))];
-    const outcomes = await connect().run(["i-1", "i-2"], hello);
-    deepEqual(outcomes.get("i-1"), { problem: "the Cloud Assistant agent is not online" });
-    deepEqual(outcomes.get("i-2"), { output: "two\n" });
+  it("reports an offline agent, and runs the command on the other instances", async () => {
+    handlers.DescribeCloudAssistantStatus = () => [200, agentStatuses("i-2")];
+    handlers.DescribeInvocationResults = () => [200, invocationResults(invocation("i-2", "two\n"))];
+
+    const results = await createClient().run(["i-1", "i-2"], testCommand);
+
+    deepEqual(results.get("i-1"), { problem: "the Cloud Assistant agent is not online" });
+    deepEqual(results.get("i-2"), { output: "two\n" });
     equal(calls[1]?.["InstanceId.2"], undefined);
-    answers.DescribeCloudAssistantStatus = () => [200, agents()];
+
+    handlers.DescribeCloudAssistantStatus = () => [200, agentStatuses()];
     calls.length = 0;
-    equal((await connect().run(["i-1"], hello)).size, 1);
-    deepEqual(actions(), ["DescribeCloudAssistantStatus"]);
+    equal((await createClient().run(["i-1"], testCommand)).size, 1);
+    deepEqual(listActions(), ["DescribeCloudAssistantStatus"]);
   });
 
-  it("says what helps where no server of a deployment takes commands", async () => {
-    const way = createEcsTransport({
-      cloud: connect(),
+  it("suggests a fix if the agents of all servers are offline", async () => {
+    const transport = createEcsTransport({
+      cloud: createClient(),
       servers: ["one", "two"],
       vpcId: "vpc-1",
       tag: { key: "a", value: "b" },
     });
-    const machines = ["i-1", "i-2"].map((id) => ({ id, name: id, status: "Running" }));
-    const problems = async () =>
-      [...(await way.run(machines, hello)).values()].map((outcome) => ("problem" in outcome ? outcome.problem : ""));
-    answers.DescribeCloudAssistantStatus = () => [200, agents()];
-    const [first = "", second] = await problems();
+    const instances = ["i-1", "i-2"].map((id) => ({ id, name: id, status: "Running" }));
+    const listProblems = async () =>
+      [...(await transport.run(instances, testCommand)).values()].map((result) =>
+        "problem" in result ? result.problem : "",
+      );
+    handlers.DescribeCloudAssistantStatus = () => [200, agentStatuses()];
+    const [first = "", second] = await listProblems();
     match(first, /^the Cloud Assistant agent is not online; .* set consul:servers\.metadataTokens to optional$/);
     equal(second, "the Cloud Assistant agent is not online");
-    answers.DescribeCloudAssistantStatus = () => [200, agents("i-2")];
-    answers.DescribeInvocationResults = () => [200, results(done("i-2", "two\n"))];
-    deepEqual(await problems(), ["the Cloud Assistant agent is not online", ""]);
+
+    handlers.DescribeCloudAssistantStatus = () => [200, agentStatuses("i-2")];
+    handlers.DescribeInvocationResults = () => [200, invocationResults(invocation("i-2", "two\n"))];
+    deepEqual(await listProblems(), ["the Cloud Assistant agent is not online", ""]);
   });
 
-  it("says why a command failed", async () => {
-    answers.DescribeInvocationResults = () => [
+  it("reports why a command failed", async () => {
+    handlers.DescribeInvocationResults = () => [
       200,
-      results(
-        done("i-1", "first\nkeyring: no\n", "Failed", { ExitCode: 1 }),
-        done("i-2", "", "Timeout", { ErrorCode: "ClientNotResponse", ErrorInfo: "no answer" }),
+      invocationResults(
+        invocation("i-1", "first\nkeyring: no\n", "Failed", { ExitCode: 1 }),
+        invocation("i-2", "", "Timeout", { ErrorCode: "ClientNotResponse", ErrorInfo: "no answer" }),
       ),
     ];
-    const outcomes = await connect().run(["i-1", "i-2"], hello);
-    deepEqual(Object.fromEntries(outcomes), {
+
+    const results = await createClient().run(["i-1", "i-2"], testCommand);
+
+    deepEqual(Object.fromEntries(results), {
       "i-1": { problem: "the command ended with status Failed (exit code 1): keyring: no", ran: true },
       "i-2": { problem: "the command ended with status Timeout: ClientNotResponse, no answer" },
     });
   });
 
-  it("tries again what is throttled or does not come through, and gives up in the end", async () => {
-    answers.RunCommand = (_, n) =>
-      n === 0
-        ? [400, { Code: "Throttling.User", Message: "Request was denied due to user flow control." }]
-        : n === 1
-          ? [503, { Code: "ServiceUnavailable", Message: "busy" }]
-          : n === 2
-            ? [0, {}]
-            : [200, { InvokeId: "t-1" }];
-    equal((await connect().run(["i-1", "i-2"], hello)).size, 2);
-    const tries = calls.filter(({ Action }) => Action === "RunCommand");
-    equal(tries.length, 4);
-    const tokens = new Set(tries.map(({ ClientToken }) => ClientToken));
-    ok(tokens.size === 1 && !tokens.has(undefined), "a command whose answer was lost would run twice");
-    await connect().run(["i-1", "i-2"], hello);
+  it("retries throttled and failed requests with the same client token", async () => {
+    const failures: ApiResponse[] = [
+      [400, { Code: "Throttling.User", Message: "Request was denied due to user flow control." }],
+      [503, { Code: "ServiceUnavailable", Message: "busy" }],
+      [0, {}],
+    ];
+    handlers.RunCommand = (_, n) => failures[n] ?? [200, { InvokeId: "t-1" }];
+    equal((await createClient().run(["i-1", "i-2"], testCommand)).size, 2);
+    const attempts = calls.filter(({ Action }) => Action === "RunCommand");
+    equal(attempts.length, 4);
+    const tokens = new Set(attempts.map(({ ClientToken }) => ClientToken));
+    ok(tokens.size === 1 && !tokens.has(undefined), "otherwise a command whose response was lost would run twice");
+
+    await createClient().run(["i-1", "i-2"], testCommand);
     ok(
       !tokens.has(calls.findLast(({ Action }) => Action === "RunCommand")?.ClientToken),
-      "another command has its own",
+      "each command has its own token",
     );
   });
 
   for (const code of ["IncorrectInstanceStatus.Initializing", "InvalidOperation.Conflict"]) {
-    it(`asks a machine again that answers ${code}`, async () => {
-      const answer = (_: Call, n: number): Answer => (n < 1 ? [403, { Code: code, Message: "not now" }] : [200, {}]);
-      Object.assign(answers, { StartInstance: answer, StopInstance: answer, RebootInstance: answer });
-      const cloud = connect();
+    it(`retries a power action that fails with ${code}`, async () => {
+      const failOnce = (_: Call, n: number): ApiResponse =>
+        n < 1 ? [403, { Code: code, Message: "not now" }] : [200, {}];
+      Object.assign(handlers, { StartInstance: failOnce, StopInstance: failOnce, RebootInstance: failOnce });
+      const cloud = createClient();
       for (const action of ["stop", "start", "reboot"] as const) await cloud.power("i-1", action);
       for (const action of ["StopInstance", "StartInstance", "RebootInstance"]) {
-        equal(actions().filter((other) => other === action).length, 2, action);
+        equal(listActions().filter((other) => other === action).length, 2, action);
       }
     });
   }
 
-  it("is content with a machine that has stopped already, and not with one that cannot be rebooted", async () => {
-    const refused = [403, { Code: "IncorrectInstanceStatus", Message: "not now" }] as const;
-    Object.assign(answers, { StopInstance: () => refused, RebootInstance: () => refused });
-    await connect().power("i-1", "stop");
-    await rejects(connect().power("i-1", "reboot"), /IncorrectInstanceStatus .*not now/);
+  it("treats IncorrectInstanceStatus as already stopped for a stop, and as an error for a reboot", async () => {
+    const wrongStatus = [403, { Code: "IncorrectInstanceStatus", Message: "not now" }] as const;
+    Object.assign(handlers, { StopInstance: () => wrongStatus, RebootInstance: () => wrongStatus });
+    await createClient().power("i-1", "stop");
+    await rejects(createClient().power("i-1", "reboot"), /IncorrectInstanceStatus .*not now/);
   });
 
-  it("tries for minutes what is busy, for a minute what did not come through, and not what is refused for good", () => {
+  it("retries conflicts for five minutes, transient failures for one minute, and permanent errors not at all", () => {
     const minutes = (code: string, statusCode?: number) => getRetryWindowMs({ code, statusCode, message: "" }) / 60_000;
     for (const code of ["InvalidOperation.Conflict", "OperationConflict", "LastTokenProcessing", "InstanceNotReady"]) {
       equal(minutes(code, 403), 5, code);
@@ -329,9 +354,9 @@ describe("commands through Cloud Assistant", () => {
     }
   });
 
-  it("does not repeat what is wrong for good, and says which permissions it needs", async () => {
-    answers.RunCommand = () => [403, { Code: "Forbidden.RAM", Message: "not authorized" }];
-    await rejects(connect().run(["i-1"], hello), (error) => {
+  it("does not retry permanent errors, and lists the required permissions if access is denied", async () => {
+    handlers.RunCommand = () => [403, { Code: "Forbidden.RAM", Message: "not authorized" }];
+    await rejects(createClient().run(["i-1"], testCommand), (error) => {
       ok(error instanceof NonRetryableError);
       match(
         error.message,
@@ -339,34 +364,41 @@ describe("commands through Cloud Assistant", () => {
       );
       return true;
     });
-    answers.RunCommand = () => [404, { Code: "InvalidInstance.NotFound", Message: "gone" }];
-    await rejects(connect().run(["i-1"], hello), /^Error: ECS API request failed: InvalidInstance.NotFound .*gone/);
-    answers.RunCommand = () => [403, { Code: "InstanceLockedForSecurity", Message: "locked" }];
-    await rejects(connect().run(["i-1"], hello), /^Error: ECS API request failed: InstanceLockedForSecurity .*locked/);
-    equal(actions().filter((action) => action === "RunCommand").length, 3);
+    handlers.RunCommand = () => [404, { Code: "InvalidInstance.NotFound", Message: "gone" }];
+    await rejects(
+      createClient().run(["i-1"], testCommand),
+      /^Error: ECS API request failed: InvalidInstance.NotFound .*gone/,
+    );
+
+    handlers.RunCommand = () => [403, { Code: "InstanceLockedForSecurity", Message: "locked" }];
+    await rejects(
+      createClient().run(["i-1"], testCommand),
+      /^Error: ECS API request failed: InstanceLockedForSecurity .*locked/,
+    );
+    equal(listActions().filter((action) => action === "RunCommand").length, 3);
   });
 
-  describe("has the credentials that the provider has", () => {
+  describe("resolves credentials like the provider", () => {
     const role = "acs:ram::1:role/ci";
     const ops = { name: "ops", mode: "AK", access_key_id: "of-ops", access_key_secret: "secret", region_id: "r" };
     const roleOps = { ...ops, name: "role-ops", mode: "RamRoleArn", ram_role_arn: role };
-    const chained = { name: "chained", mode: "External", process_command: "cat external.json" };
-    let before: NodeJS.ProcessEnv;
+    const externalProfile = { name: "chained", mode: "External", process_command: "cat external.json" };
+    let originalEnv: NodeJS.ProcessEnv;
 
     beforeEach(() => {
-      before = { ...process.env };
+      originalEnv = { ...process.env };
       const file = (name: string, content: object) => writeFileSync(join(directory, name), JSON.stringify(content));
       mkdirSync(join(directory, ".aliyun"), { recursive: true });
       file(".aliyun/config.json", { current: "other", profiles: [ops, roleOps] });
       const external = { mode: "AK", access_key_id: "of-program", access_key_secret: "secret" };
       file("external.json", external);
-      chained.process_command = `cat ${join(directory, "external.json")}`;
-      file("shared.json", { profiles: [{ ...ops, access_key_id: "of-shared" }, chained] });
+      externalProfile.process_command = `cat ${join(directory, "external.json")}`;
+      file("shared.json", { profiles: [{ ...ops, access_key_id: "of-shared" }, externalProfile] });
       writeFileSync(join(directory, "token"), "id-token");
       process.env.HOME = directory;
       delete process.env.ALICLOUD_ACCESS_KEY;
       delete process.env.ALICLOUD_SECRET_KEY;
-      answers.AssumeRole = answers.AssumeRoleWithOIDC = () => [
+      handlers.AssumeRole = handlers.AssumeRoleWithOIDC = () => [
         200,
         {
           Credentials: {
@@ -379,80 +411,86 @@ describe("commands through Cloud Assistant", () => {
       ];
     });
     afterEach(() => {
-      restoreEnv(before);
+      restoreEnv(originalEnv);
     });
 
-    /** What RunCommand, and the call for a role before, are signed with. */
-    async function used(config: Record<string, string>, environment: Record<string, string> = {}) {
+    /** Runs a command. Returns the access key ID and security token that signed it, and the AssumeRole call, if any. */
+    async function runWithCredentials(config: Record<string, string>, environment: Record<string, string> = {}) {
       Object.assign(process.env, environment);
       const endpoint = String(process.env.ALIBABA_CLOUD_ENDPOINT_ECS);
       const all = Object.entries({ endpoints: JSON.stringify([{ ecs: endpoint, sts: endpoint }]), ...config });
       pulumi.runtime.setAllConfig(Object.fromEntries(all.map(([key, value]) => [`alicloud:${key}`, value])));
-      await ecsApi(loadCloudConfig()).run(["i-1"], hello);
+      await ecsApi(loadCloudConfig()).run(["i-1"], testCommand);
       const { AccessKeyId, SecurityToken } = calls.find(({ Action }) => Action === "RunCommand") ?? {};
       return [AccessKeyId, SecurityToken, calls.find(({ Action }) => Action?.startsWith("AssumeRole"))] as const;
     }
     const keys = { ALICLOUD_ACCESS_KEY: "key-id", ALICLOUD_SECRET_KEY: "key-secret" };
 
-    it("of a profile, in the CLI's file or in another", async () => {
-      equal((await used({ profile: "ops" }))[0], "of-ops");
+    it("from a profile in the CLI's config file or in a custom file", async () => {
+      equal((await runWithCredentials({ profile: "ops" }))[0], "of-ops");
       calls = [];
-      equal((await used({ profile: "ops", sharedCredentialsFile: join(directory, "shared.json") }))[0], "of-shared");
+      equal(
+        (await runWithCredentials({ profile: "ops", sharedCredentialsFile: join(directory, "shared.json") }))[0],
+        "of-shared",
+      );
     });
 
-    it("of a profile that runs a program for them", async () => {
+    it("from a profile that runs an external process", async () => {
       const file = { ALIBABA_CLOUD_CREDENTIALS_FILE: join(directory, "shared.json"), ALICLOUD_PROFILE: "chained" };
-      equal((await used({}, file))[0], "of-program");
+      equal((await runWithCredentials({}, file))[0], "of-program");
     });
 
-    it("of a role that is taken with keys, or with a profile", async () => {
+    it("from a role that is assumed with access keys or with a profile", async () => {
       const assumeRole = JSON.stringify({ roleArn: role, externalId: "partner", sessionExpiration: 900 });
-      for (const [config, environment, own] of [
+      for (const [config, environment, sourceKeyId] of [
         [{}, keys, "key-id"],
         [{ profile: "ops" }, {}, "of-ops"],
       ] as const) {
         calls = [];
-        const [id, token, call] = await used({ ...config, assumeRole }, environment);
-        deepEqual([id, token, call?.AccessKeyId], ["of-role", "session", own]);
+        const [id, token, call] = await runWithCredentials({ ...config, assumeRole }, environment);
+        deepEqual([id, token, call?.AccessKeyId], ["of-role", "session", sourceKeyId]);
         deepEqual([call?.RoleArn, call?.ExternalId, call?.DurationSeconds], [role, "partner", "900"]);
         delete process.env.ALICLOUD_ACCESS_KEY;
       }
     });
 
-    it("of a role that a profile names, or the environment", async () => {
-      equal((await used({ profile: "role-ops" }))[2]?.RoleArn, role);
+    it("from a role that is set in a profile or in the environment", async () => {
+      equal((await runWithCredentials({ profile: "role-ops" }))[2]?.RoleArn, role);
       calls = [];
-      const [id, , call] = await used({ assumeRole: "{}" }, { ...keys, ALIBABA_CLOUD_ROLE_ARN: "acs:ram::1:role/env" });
+      const [id, , call] = await runWithCredentials(
+        { assumeRole: "{}" },
+        { ...keys, ALIBABA_CLOUD_ROLE_ARN: "acs:ram::1:role/env" },
+      );
       deepEqual([id, call?.RoleArn], ["of-role", "acs:ram::1:role/env"]);
     });
 
-    it("of a role that a token of an identity provider gives", async () => {
+    it("from a role that is assumed with an OIDC token", async () => {
       const oidc = { roleArn: role, oidcProviderArn: "acs:ram::1:oidc-provider/ci" };
       const file = { ALIBABA_CLOUD_OIDC_TOKEN_FILE: join(directory, "token") };
-      const [id, , call] = await used({ assumeRoleWithOidc: JSON.stringify(oidc) }, file);
+      const [id, , call] = await runWithCredentials({ assumeRoleWithOidc: JSON.stringify(oidc) }, file);
       deepEqual([id, call?.RoleArn, call?.OIDCToken, call?.AccessKeyId], ["of-role", role, "id-token", undefined]);
       calls = [];
       const given = JSON.stringify({ ...oidc, oidcToken: "given" });
-      equal((await used({ assumeRoleWithOidc: given }))[2]?.OIDCToken, "given");
+      equal((await runWithCredentials({ assumeRoleWithOidc: given }))[2]?.OIDCToken, "given");
     });
 
-    it("of a URL", async () => {
-      const answer = { Code: "Success", AccessKeyId: "of-url", AccessKeySecret: "secret", SecurityToken: "session" };
+    it("from a credentials URI", async () => {
+      const body = { Code: "Success", AccessKeyId: "of-url", AccessKeySecret: "secret", SecurityToken: "session" };
       const Expiration = new Date(Date.now() + 3_600_000).toISOString();
-      const plain = createHttpServer((_, response) => response.end(JSON.stringify({ ...answer, Expiration })));
+      const plain = createHttpServer((_, response) => response.end(JSON.stringify({ ...body, Expiration })));
       await new Promise<void>((listening) => plain.listen(0, "127.0.0.1", listening));
       try {
         const url = `http://127.0.0.1:${(plain.address() as AddressInfo).port}/`;
-        deepEqual((await used({}, { ALICLOUD_CREDENTIALS_URI: url })).slice(0, 2), ["of-url", "session"]);
+        deepEqual((await runWithCredentials({}, { ALICLOUD_CREDENTIALS_URI: url })).slice(0, 2), ["of-url", "session"]);
       } finally {
         plain.closeAllConnections();
         plain.close();
       }
     });
 
-    it("or says which role the cloud gives none for", async () => {
-      answers.AssumeRole = () => [403, { Code: "NoPermission", Message: "not authorized" }];
-      await rejects(used({ assumeRole: JSON.stringify({ roleArn: role }) }, keys), (error: Error) => {
+    it("and names the role if it cannot be assumed", async () => {
+      handlers.AssumeRole = () => [403, { Code: "NoPermission", Message: "not authorized" }];
+      await rejects(runWithCredentials({ assumeRole: JSON.stringify({ roleArn: role }) }, keys), (error: Error) => {
         ok(error instanceof NonRetryableError);
         match(error.message, /^failed to assume role acs:ram::1:role\/ci: NoPermission/);
         return true;
@@ -460,21 +498,22 @@ describe("commands through Cloud Assistant", () => {
     });
   });
 
-  it("stores user data of a machine that runs, and says where it has to be stopped for that", async () => {
-    answers.ModifyInstanceAttribute = (_, n) =>
+  it("stores user data for a running instance, and reports if ECS requires it to be stopped", async () => {
+    handlers.ModifyInstanceAttribute = (_, n) =>
       n === 0 ? [200, {}] : [403, { Code: "IncorrectInstanceStatus", Message: "not in this status" }];
-    await connect().storeUserData("i-1", "dGV4dA==");
+    await createClient().storeUserData("i-1", "dGV4dA==");
     deepEqual([calls[0]?.InstanceId, calls[0]?.UserData], ["i-1", "dGV4dA=="]);
-    await rejects(connect().storeUserData("i-1", "dGV4dA=="), MustBeStoppedError);
-    answers.StopInstance = () => [200, {}];
-    await connect().power("i-1", "stop");
+    await rejects(createClient().storeUserData("i-1", "dGV4dA=="), MustBeStoppedError);
+
+    handlers.StopInstance = () => [200, {}];
+    await createClient().power("i-1", "stop");
     deepEqual([calls.at(-1)?.InstanceId, calls.at(-1)?.StoppedMode], ["i-1", "KeepCharging"]);
   });
 
-  it("finds machines by VPC and tag", async () => {
+  it("finds instances by VPC and tag", async () => {
     const Instance = [{ InstanceId: "i-1", InstanceName: "consul-1", Status: "Stopped", VpcAttributes: {} }];
-    answers.DescribeInstances = () => [200, { Instances: { Instance } }];
-    deepEqual(await connect().machines("vpc-1", { key: "consul-datacenter", value: "dc1" }), [
+    handlers.DescribeInstances = () => [200, { Instances: { Instance } }];
+    deepEqual(await createClient().machines("vpc-1", { key: "consul-datacenter", value: "dc1" }), [
       { id: "i-1", name: "consul-1", status: "Stopped" },
     ]);
     deepEqual(
@@ -483,14 +522,14 @@ describe("commands through Cloud Assistant", () => {
     );
   });
 
-  it("finds the machines of every page", async () => {
+  it("follows pagination when listing instances", async () => {
     const pages = ["i-1", "i-2", "i-3"];
-    answers.DescribeInstances = ({ NextToken = "0" }) => {
+    handlers.DescribeInstances = ({ NextToken = "0" }) => {
       const page = Number(NextToken);
       const Instance = [{ InstanceId: pages[page], InstanceName: "consul", Status: "Running" }];
       return [200, { Instances: { Instance }, NextToken: page + 1 < pages.length ? String(page + 1) : "" }];
     };
-    const found = await connect().machines("vpc-1", { key: "consul-datacenter", value: "dc1" });
+    const found = await createClient().machines("vpc-1", { key: "consul-datacenter", value: "dc1" });
     deepEqual(
       found.map(({ id }) => id),
       pages,
@@ -502,21 +541,21 @@ describe("commands through Cloud Assistant", () => {
   });
 });
 
-describe("where the cloud is found", () => {
-  it("is the region's own host, and an older one for some regions", () => {
+describe("the ECS endpoint and region", () => {
+  it("use the regional host name, or the legacy host name in some regions", () => {
     deepEqual(["cn-beijing", "cn-hangzhou"].map(getEcsEndpoint), [
       "ecs.cn-beijing.aliyuncs.com",
       "ecs-cn-hangzhou.aliyuncs.com",
     ]);
   });
 
-  const saved = { ...process.env };
+  const initialEnv = { ...process.env };
   afterEach(() => {
-    restoreEnv(saved);
+    restoreEnv(initialEnv);
     pulumi.runtime.setAllConfig({});
   });
 
-  it("is the provider's configuration first, then its variables", () => {
+  it("come from the provider's configuration first, then from its environment variables", () => {
     Object.assign(process.env, {
       ALICLOUD_REGION: "cn-shanghai",
       ALIBABA_CLOUD_ACCESS_KEY_ID: "from env",

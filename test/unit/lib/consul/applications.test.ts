@@ -4,15 +4,16 @@ import { buildAppRules, buildGrantObjects, getGrantOwner } from "../../../../lib
 import { parseSettings, SettingsError } from "../../../../settings";
 
 const prodStack = { project: "consul", stack: "prod" };
-const name = "app_59bf7e7e3a24831b_orders";
+const policyName = "app_59bf7e7e3a24831b_orders";
 
-describe("what an application may do", () => {
-  it("is its own services, its own keys, and finding every other service", () => {
+describe("buildAppRules", () => {
+  it("grants an application its own services and keys, and discovery of all other services", () => {
     const rules = buildAppRules({
       services: ["orders", "orders-*"],
       kv: { read: ["config/application/", "config/orders/"], write: ["state/orders/"] },
       policy: 'query_prefix "" { policy = "read" }\n',
     });
+
     deepEqual(rules, [
       'service "orders" { policy = "write" }',
       'service_prefix "orders-" { policy = "write" }',
@@ -25,7 +26,7 @@ describe("what an application may do", () => {
     ]);
   });
 
-  it("names no prefix twice: writing includes reading", () => {
+  it("emits one rule per prefix, since write access includes read access", () => {
     const rules = buildAppRules({ services: [], kv: { read: ["a/"], write: ["a/"] } });
     deepEqual(
       rules.filter((rule) => rule.startsWith("key_prefix")),
@@ -33,30 +34,33 @@ describe("what an application may do", () => {
     );
   });
 
-  it("may write below a prefix that it writes, whatever it reads there", () => {
+  it("omits a read rule below a writable prefix, where it would take write access away", () => {
     const kv = { read: ["config/", "state/orders/today/"], write: ["state/"] };
     deepEqual(
       buildAppRules({ services: [], kv }).filter((rule) => rule.startsWith("key_prefix")),
       ['key_prefix "config/" { policy = "read" }', 'key_prefix "state/" { policy = "write" }'],
     );
   });
+});
 
-  it("is a policy and one token for each valid secret, each with the mark of the stack that keeps them", () => {
+describe("buildGrantObjects", () => {
+  it("returns a policy and one token per valid secret, each labelled with the owning stack", () => {
     const secrets = ["f1c70e5a-0000-4000-8000-000000000001", "f1c70e5a-0000-4000-8000-000000000002"];
     const objects = buildGrantObjects(prodStack, [{ name: "orders", rules: ['node_prefix "" {}'], secrets }]);
     deepEqual(
       objects.map(({ file }) => file),
-      [`policy.${name}.json`, ...secrets.map((secret) => `token.${deriveAccessorId(secret)}.json`)],
+      [`policy.${policyName}.json`, ...secrets.map((secret) => `token.${deriveAccessorId(secret)}.json`)],
     );
+
     const [policy, ...tokens] = objects.map(({ content }) => JSON.parse(content) as Record<string, unknown>);
     const description = "orders, stack prod, project consul [consul-alicloud:apps:59bf7e7e3a24831b]";
-    deepEqual([policy?.Name, policy?.Description], [name, description]);
+    deepEqual([policy?.Name, policy?.Description], [policyName, description]);
     for (const { Description, Policies } of tokens) {
-      deepEqual([Description, Policies], [description, [{ Name: name }]]);
+      deepEqual([Description, Policies], [description, [{ Name: policyName }]]);
     }
   });
 
-  it("is kept apart from what other stacks and projects keep, whatever they are called", () => {
+  it("uses distinct policy names and owner labels for stacks and projects with similar names", () => {
     const stacks = [
       ["consul", "prod"],
       ["platform", "prod"],
@@ -69,13 +73,15 @@ describe("what an application may do", () => {
     const policies = stacks.map(
       (stackName) => buildGrantObjects(stackName, [{ name: "orders", rules: [], secrets: [] }])[0]?.file,
     );
+
     equal(new Set(policies).size, stacks.length);
     equal(new Set(stacks.map(getGrantOwner)).size, stacks.length);
-    for (const file of policies) match(file ?? "", /^policy\.[A-Za-z0-9\-_]{1,128}\.json$/, "a name that Consul takes");
+    for (const file of policies)
+      match(file ?? "", /^policy\.[A-Za-z0-9\-_]{1,128}\.json$/, "a valid Consul policy name");
   });
 });
 
-const prod = {
+const prodSettings = {
   environment: "prod",
   cluster: { context: "prod" },
   agents: {},
@@ -93,9 +99,9 @@ const prod = {
   },
 };
 
-function mistakes(change: Record<string, unknown>): string[] {
+function getValidationErrors(overrides: Record<string, unknown>): string[] {
   try {
-    parseSettings({ ...prod, ...change });
+    parseSettings({ ...prodSettings, ...overrides });
   } catch (error) {
     if (error instanceof SettingsError) return error.message.split("\n").slice(1);
     throw error;
@@ -106,8 +112,8 @@ function mistakes(change: Record<string, unknown>): string[] {
 describe("settings for applications, backups and monitoring", () => {
   const app = { name: "orders", namespace: "shop" };
 
-  it("have defaults for everything but a name and a namespace", () => {
-    const { apps, backups, monitoring } = parseSettings({ ...prod, apps: [app], backups: {}, monitoring: {} });
+  it("have defaults for everything except an application's name and namespace", () => {
+    const { apps, backups, monitoring } = parseSettings({ ...prodSettings, apps: [app], backups: {}, monitoring: {} });
     deepEqual(apps?.[0], {
       ...app,
       services: [],
@@ -117,31 +123,35 @@ describe("settings for applications, backups and monitoring", () => {
     });
     deepEqual(backups, { everyHours: 6, keep: 28, prefix: "consul/", bucketDays: 90, volumeSize: "20Gi" });
     deepEqual(monitoring, { scrape: true, rules: true, dashboard: true, labels: {} });
-    equal(parseSettings(prod).apps, undefined, "no list is not an empty list: nothing of it is in the cluster");
+    equal(parseSettings(prodSettings).apps, undefined, "unlike an empty list, an unset list deploys nothing");
   });
 
-  for (const [what, change, expected] of [
+  for (const [description, overrides, expected] of [
+    ["a service named consul", { apps: [{ ...app, services: ["consul"] }] }, /apps\[0\]\.services\[0\]: "consul" - .*/],
     [
-      "a service called consul",
-      { apps: [{ ...app, services: ["consul"] }] },
-      /apps\[0\]\.services\[0\]: "consul" - .*/,
-    ],
-    [
-      "a prefix that holds consul",
+      "a service prefix that matches consul",
       { apps: [{ ...app, services: ["con*"] }] },
-      /services\[0\]: "con\*" - .*not consul itself/,
+      /services\[0\]: "con\*" - .*does not match the reserved services consul and/,
     ],
-    ["all services", { apps: [{ ...app, services: ["*"] }] }, /services\[0\]: "\*" - /],
-    ["rules in a service's name", { apps: [{ ...app, services: ['a" { policy'] }] }, /services\[0\]: .*a prefix with/],
-    ["all keys", { apps: [{ ...app, kv: { read: [""] } }] }, /kv\.read\[0\]: "" - a prefix of keys/],
-    ["a slash before a key", { apps: [{ ...app, kv: { write: ["/a/"] } }] }, /kv\.write\[0\]: "\/a\/" - /],
-    ["a quote in a key", { apps: [{ ...app, kv: { write: ['a" {}'] } }] }, /kv\.write\[0\]: /],
-    ["a typo", { apps: [{ ...app, service: ["orders"] }] }, /apps\[0\]\.service: .* no such setting/],
-    ["two of a name", { apps: [app, app] }, /apps\[1\]\.name: "orders" - another name: apps\[0\]\.name/],
+    ["a wildcard for all services", { apps: [{ ...app, services: ["*"] }] }, /services\[0\]: "\*" - /],
     [
-      "a name of ours",
+      "ACL rules injected through a service name",
+      { apps: [{ ...app, services: ['a" { policy'] }] },
+      /services\[0\]: .*must be a service name or a prefix ending in/,
+    ],
+    ["an empty KV prefix", { apps: [{ ...app, kv: { read: [""] } }] }, /kv\.read\[0\]: "" - must be a KV prefix/],
+    ["a KV prefix with a leading slash", { apps: [{ ...app, kv: { write: ["/a/"] } }] }, /kv\.write\[0\]: "\/a\/" - /],
+    ["a quote in a KV prefix", { apps: [{ ...app, kv: { write: ['a" {}'] } }] }, /kv\.write\[0\]: /],
+    ["a misspelled setting", { apps: [{ ...app, service: ["orders"] }] }, /apps\[0\]\.service: .* unknown setting/],
+    [
+      "a duplicate application name",
+      { apps: [app, app] },
+      /apps\[1\]\.name: "orders" - must be unique: already used by apps\[0\]\.name/,
+    ],
+    [
+      "a reserved application name",
       { apps: [{ ...app, name: "consul-metrics" }] },
-      /apps\[0\]\.name: .*does not begin with consul-/,
+      /apps\[0\]\.name: .*must not .* start with "consul-"/,
     ],
     [
       "applications without a cluster",
@@ -153,19 +163,28 @@ describe("settings for applications, backups and monitoring", () => {
       { monitoring: {}, cluster: undefined, agents: undefined },
       /monitoring: .*cluster/,
     ],
-    ["a wrong interval", { backups: { everyHours: 5 } }, /backups\.everyHours: 5 - one of 1, 2, 3/],
-    ["a wrong bucket", { backups: { bucket: "My_Bucket" } }, /backups\.bucket: "My_Bucket" - /],
-    ["a prefix without end", { backups: { prefix: "consul" } }, /backups\.prefix: "consul" - .*slash/],
+    [
+      "an unsupported backup interval",
+      { backups: { everyHours: 5 } },
+      /backups\.everyHours: 5 - must be one of 1, 2, 3/,
+    ],
+    ["an invalid bucket name", { backups: { bucket: "My_Bucket" } }, /backups\.bucket: "My_Bucket" - /],
+    [
+      "a backup prefix without a trailing slash",
+      { backups: { prefix: "consul" } },
+      /backups\.prefix: "consul" - .*slash/,
+    ],
     [
       "backups without servers",
       { backups: {}, servers: undefined, serversStack: "o/consul/prod" },
       /backups: .*servers/,
     ],
   ] as const) {
-    it(`refuse ${what}`, () => {
-      const found = mistakes(change);
-      equal(found.length, 1, found.join("\n"));
-      match(found[0] ?? "", expected);
+    it(`reject ${description}`, () => {
+      const errors = getValidationErrors(overrides);
+
+      equal(errors.length, 1, errors.join("\n"));
+      match(errors[0] ?? "", expected);
     });
   }
 });

@@ -43,35 +43,35 @@ const agent = buildAgentNode(
 
 const isTree = (value: unknown): value is Tree => value !== null && typeof value === "object" && !Array.isArray(value);
 
-/** Every configuration file of a node, in one. */
-function written(node: ConsulNode): Tree[] {
+/** Parses every JSON configuration file of a node. */
+function parseConfigFiles(node: ConsulNode): Tree[] {
   return node.files.filter(({ path }) => path.endsWith(".json")).map(({ content }) => JSON.parse(content) as Tree);
 }
 
-/** The paths of all values, and of all maps. */
-function paths(tree: Tree, above = ""): { leaves: string[]; maps: string[] } {
-  const found = { leaves: [] as string[], maps: [] as string[] };
+/** Lists the dotted paths of all leaf values and of all maps. */
+function listPaths(tree: Tree, prefix = ""): { leaves: string[]; maps: string[] } {
+  const paths = { leaves: [] as string[], maps: [] as string[] };
   for (const [key, value] of Object.entries(tree)) {
     if (!isTree(value)) {
-      found.leaves.push(`${above}${key}`);
+      paths.leaves.push(`${prefix}${key}`);
       continue;
     }
-    const inner = paths(value, `${above}${key}.`);
-    found.leaves.push(...inner.leaves);
-    found.maps.push(`${above}${key}`, ...inner.maps);
+    const inner = listPaths(value, `${prefix}${key}.`);
+    paths.leaves.push(...inner.leaves);
+    paths.maps.push(`${prefix}${key}`, ...inner.maps);
   }
-  return found;
+  return paths;
 }
 
-/** A tree with one value in it. */
-const at = (path: string, value: unknown): Tree =>
+/** Builds a configuration with a single value, at a dotted path. */
+const withValueAt = (path: string, value: unknown): Tree =>
   path.split(".").reduceRight<unknown>((inner, key) => ({ [key]: inner }), value) as Tree;
 
-const refused = (extra: Tree, role: "server" | "agent" = "server") =>
+const validate = (extra: Tree, role: "server" | "agent" = "server") =>
   validateExtraConfig(extra, role).map(({ path, reason }) => `${path.join(".")}: ${reason}`);
 
-/** What this program writes and whoever runs it may change: nothing else here counts on it. */
-const open = [
+/** Keys that the stack sets and that users may override, because nothing in the stack depends on their values. */
+const overridableKeys = [
   "disable_update_check",
   "discovery_max_stale",
   "dns_config.allow_stale",
@@ -89,82 +89,86 @@ const open = [
   "use_streaming_backend",
 ];
 
-describe("extra configuration", () => {
+describe("extraConfig", () => {
   for (const [role, node] of [
     ["server", server],
     ["agent", agent],
   ] as const) {
-    it(`of a ${role} may not have what this program writes, but for a few keys that nothing here counts on`, () => {
-      const leaves = written(node).flatMap((tree) => paths(tree).leaves);
+    it(`cannot override the ${role} keys that the stack sets, except a few that nothing depends on`, () => {
+      const leaves = parseConfigFiles(node).flatMap((tree) => listPaths(tree).leaves);
       ok(leaves.length > 30);
-      const allowed = leaves.filter((path) => refused(at(path, "x"), role).length === 0);
+      const allowed = leaves.filter((path) => validate(withValueAt(path, "x"), role).length === 0);
       deepEqual(
-        allowed.filter((path) => !open.includes(path)),
+        allowed.filter((path) => !overridableKeys.includes(path)),
         [],
       );
       ok(allowed.length > 5);
     });
 
-    it(`of a ${role} never takes the place of a map that has keys of this program`, () => {
-      for (const path of written(node).flatMap((tree) => paths(tree).maps)) {
+    it(`cannot replace a map in which the stack sets ${role} keys`, () => {
+      for (const path of parseConfigFiles(node).flatMap((tree) => listPaths(tree).maps)) {
         for (const value of [null, [], [{}], 5]) {
-          ok(refused(at(path, value), role).length > 0, `${path}: ${JSON.stringify(value)}`);
+          ok(validate(withValueAt(path, value), role).length > 0, `${path}: ${JSON.stringify(value)}`);
         }
       }
     });
   }
 
-  it("is refused with what to set instead, in whatever case, at whatever depth", () => {
-    deepEqual(refused({ datacenter: "x", Ports: {}, tls: { defaults: { verify_incoming: false } } }), [
-      "datacenter: consul:datacenter instead: this key is the program's",
-      "Ports: nothing: security groups, probes, Services and certificates count on what this program sets",
-      "tls: consul:certificates instead: this key is the program's",
+  it("rejects reserved keys in any letter case and at any depth, and names the alternative", () => {
+    deepEqual(validate({ datacenter: "x", Ports: {}, tls: { defaults: { verify_incoming: false } } }), [
+      "datacenter: this key is managed by the stack; use consul:datacenter instead",
+      "Ports: this key cannot be overridden because security groups, probes, Services and certificates depend on " +
+        "these addresses and ports",
+      "tls: this key is managed by the stack; use consul:certificates instead",
     ]);
     match(
-      refused({ telemetry: { Prometheus_Retention_Time: "1h" } }).join(),
-      /telemetry\.Prom.*: consul:telemetryRetention/,
+      validate({ telemetry: { Prometheus_Retention_Time: "1h" } }).join(),
+      /telemetry\.Prom.*: .*use consul:telemetryRetention/,
     );
-    match(refused({ node_meta: { rack: "a", trust: "x" } }).join(), /^node_meta\.trust: another name/);
-    match(refused({ recursors: ["10.0.0.2"] }, "agent").join(), /consul:agents\.recursors/);
-    deepEqual(refused({ recursors: ["10.0.0.2"] }, "server"), []);
-    match(refused({ enable_local_script_checks: true }).join(), /could run commands/);
-    match(refused({ autopilot: { min_quorum: 1 } }).join(), /consul operator autopilot set-config/);
+    match(validate({ node_meta: { rack: "a", trust: "x" } }).join(), /^node_meta\.trust: .*use another metadata key/);
+    match(validate({ recursors: ["10.0.0.2"] }, "agent").join(), /consul:agents\.recursors/);
+    deepEqual(validate({ recursors: ["10.0.0.2"] }, "server"), []);
+    match(validate({ enable_local_script_checks: true }).join(), /run commands on the host/);
+    match(validate({ autopilot: { min_quorum: 1 } }).join(), /consul operator autopilot set-config/);
   });
 
-  it("may have no secret, and no null", () => {
-    match(refused({ telemetry: { circonus_api_token: "x" } }).join(), /^telemetry\.circonus_api_token: nothing secret/);
-    match(refused({ cloud: { client_secret: "x" } }).join(), /nothing secret/);
+  it("rejects secrets and null values", () => {
     match(
-      refused({ gossip_lan: { gossip_nodes: null } }).join(),
-      /^gossip_lan\.gossip_nodes: a value; leave the key out/,
+      validate({ telemetry: { circonus_api_token: "x" } }).join(),
+      /^telemetry\.circonus_api_token: secrets are not allowed/,
+    );
+    match(validate({ cloud: { client_secret: "x" } }).join(), /secrets are not allowed/);
+    match(
+      validate({ gossip_lan: { gossip_nodes: null } }).join(),
+      /^gossip_lan\.gossip_nodes: must not be null; omit the key/,
     );
   });
 
-  it("may have any other key, also one that only a later Consul has", () => {
+  it("accepts any other key, including keys of future Consul versions", () => {
     const extra = { gossip_lan: { gossip_interval: "300ms" }, telemetry: { statsd_address: "10.0.0.1:8125" } };
-    deepEqual(refused({ ...extra, key_of_a_later_consul: { Any: 1 } }), []);
+    deepEqual(validate({ ...extra, key_of_a_later_consul: { Any: 1 } }), []);
   });
 
-  it("is refused by the settings of each platform that has it", () => {
-    const said = [...servers.options, ...agents.options].flatMap(({ shape }) => {
+  it("is validated by the settings of every platform that supports it", () => {
+    const messages = [...servers.options, ...agents.options].flatMap(({ shape }) => {
       if (!("extraConfig" in shape)) return [];
       const { error } = shape.extraConfig.safeParse({ acl: {} });
       return error?.issues.map(({ path, message }) => `${path.join(".")}: ${message}`).join("\n");
     });
-    equal(said.length, 5);
-    for (const message of said) match(message ?? "", /^acl: consul:apps/);
+    equal(messages.length, 5);
+    for (const message of messages) match(message ?? "", /^acl: this key is managed by the stack; use consul:apps/);
   });
 
-  it("takes a restart but for what Consul reloads", () => {
-    const [config = {}] = written(server);
-    const start = (extra: Tree) => JSON.stringify(selectRestartConfig({ ...config, ...extra }));
-    const now = start({});
+  it("requires a restart, except for keys that Consul can reload", () => {
+    const [config = {}] = parseConfigFiles(server);
+    const getRestartConfig = (extra: Tree) => JSON.stringify(selectRestartConfig({ ...config, ...extra }));
+    const baseline = getRestartConfig({});
     for (const path of reloadableKeys.filter((path) => !((path.split(".")[0] ?? "") in config))) {
-      equal(start(at(path, 5)), now, path);
+      equal(getRestartConfig(withValueAt(path, 5)), baseline, path);
     }
-    equal(start({ limits: { http_max_conns_per_client: 500, rpc_rate: 1 } }), now);
-    ok(start({ limits: { http_max_conns_per_client: 400, kv_max_value_size: 1 } }) !== now);
-    ok(start({ gossip_lan: { gossip_interval: "300ms" } }) !== now);
-    ok(start({ raft_prevote_disabled: true }) !== now);
+    equal(getRestartConfig({ limits: { http_max_conns_per_client: 500, rpc_rate: 1 } }), baseline);
+    ok(getRestartConfig({ limits: { http_max_conns_per_client: 400, kv_max_value_size: 1 } }) !== baseline);
+    ok(getRestartConfig({ gossip_lan: { gossip_interval: "300ms" } }) !== baseline);
+    ok(getRestartConfig({ raft_prevote_disabled: true }) !== baseline);
   });
 });

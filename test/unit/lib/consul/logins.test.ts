@@ -5,44 +5,44 @@ import { pinnedVersion } from "../../../../lib/consul/releases";
 import { parseSettings, SettingsError } from "../../../../settings";
 
 const stackName = { project: "consul", stack: "prod" };
-const mark = `[${getGrantOwner(stackName)}]`;
+const ownerLabel = `[${getGrantOwner(stackName)}]`;
 const method = "kubernetes-59bf7e7e3a24831b";
 const reviewer = { apiServer: "https://10.16.0.10:6443", caCertificate: "PEM\n", token: "secret" };
 const kv = { read: ["config/shop/"], write: [] };
 
-const objectsOf = (...logins: Login[]) =>
+const buildObjects = (...logins: Login[]) =>
   buildLoginObjects(stackName, logins, reviewer).map(({ file, content }): Record<string, string> => ({
     file,
     ...(JSON.parse(content) as Record<string, string>),
   }));
-const rulesOf = (...logins: Login[]) => objectsOf(...logins).filter(({ file }) => file?.startsWith("rule."));
+const buildBindingRules = (...logins: Login[]) =>
+  buildObjects(...logins).filter(({ file }) => file?.startsWith("rule."));
 
-describe("what lets a service account log in", () => {
-  it("is an auth method that asks the cluster's API server, with the mark of the stack that keeps it", () => {
-    const found = objectsOf({ namespace: "shop", serviceAccounts: [], kv }).find(({ Type }) => Type !== undefined);
-    deepEqual(found, {
+describe("buildLoginObjects", () => {
+  it("creates an auth method for the cluster's API server, labelled with the owning stack", () => {
+    const authMethod = buildObjects({ namespace: "shop", serviceAccounts: [], kv }).find(
+      ({ Type }) => Type !== undefined,
+    );
+    deepEqual(authMethod, {
       file: `method.${method}.json`,
       Name: method,
       Type: "kubernetes",
-      Description: `logins, stack prod, project consul ${mark}`,
+      Description: `logins, stack prod, project consul ${ownerLabel}`,
       TokenLocality: "local",
       Config: { Host: "https://10.16.0.10:6443", CACert: "PEM\n", ServiceAccountJWT: "secret" },
     });
     equal(getAuthMethodName(stackName), method);
-    ok(
-      getAuthMethodName({ ...stackName, stack: "prod-cluster-b" }) !== method,
-      "each cluster has an API server of its own",
-    );
+    ok(getAuthMethodName({ ...stackName, stack: "prod-cluster-b" }) !== method, "each cluster has its own API server");
   });
 
-  it("is nothing where nobody may: then the script takes the method away, and every token that it gave", () => {
+  it("returns nothing without logins, so that acl.sh deletes the auth method and all of its tokens", () => {
     deepEqual(buildLoginObjects(stackName, [], reviewer), []);
   });
 
-  it("of all in a namespace is a policy that they share, and by a second rule the service of each one's own name", () => {
-    const objects = objectsOf({ namespace: "shop", serviceAccounts: [], kv });
+  it("binds a whole namespace to a shared policy, and each service account to the service of the same name", () => {
+    const objects = buildObjects({ namespace: "shop", serviceAccounts: [], kv });
     const name = "login_59bf7e7e3a24831b_shop";
-    const [policy, shared, own] = objects;
+    const [policy, policyRule, serviceRule] = objects;
     deepEqual(
       objects.map(({ file }) => file),
       [`policy.${name}.json`, "rule.shop.json", "rule.shop__own.json", `method.${method}.json`],
@@ -52,11 +52,11 @@ describe("what lets a service account log in", () => {
       'service_prefix "" { policy = "read" }\nnode_prefix "" { policy = "read" }\nkey_prefix "config/shop/" { policy = "read" }\n',
     );
     deepEqual(
-      [shared?.Selector, shared?.BindType, shared?.BindName],
+      [policyRule?.Selector, policyRule?.BindType, policyRule?.BindName],
       ['serviceaccount.namespace=="shop"', "policy", name],
     );
     deepEqual(
-      [own?.Selector, own?.BindType, own?.BindName],
+      [serviceRule?.Selector, serviceRule?.BindType, serviceRule?.BindName],
       [
         'serviceaccount.namespace=="shop" and serviceaccount.name not matches "(?i)^(consul|consul-members)$"',
         "service",
@@ -64,37 +64,37 @@ describe("what lets a service account log in", () => {
       ],
     );
     equal(
-      own?.Description,
-      `shop__own, stack prod, project consul ${mark}`,
-      "the script finds a rule by its name there",
+      serviceRule?.Description,
+      `shop__own, stack prod, project consul ${ownerLabel}`,
+      "acl.sh identifies a binding rule by the name in its description",
     );
   });
 
-  it("of all in a namespace, with services given, is these for each and none of its own name", () => {
-    const rules = rulesOf({ namespace: "shop", serviceAccounts: [], services: ["shop-*"], kv });
+  it("omits the binding to the service of the same name if the namespace lists its services", () => {
+    const rules = buildBindingRules({ namespace: "shop", serviceAccounts: [], services: ["shop-*"], kv });
     deepEqual(
       rules.map(({ BindType }) => BindType),
       ["policy"],
     );
   });
 
-  it("of those that are listed is a policy each, so that one of them can be taken away with its tokens", () => {
-    const objects = objectsOf({ namespace: "pay", serviceAccounts: ["billing", "ledger"], kv });
+  it("creates one policy per listed service account, so that each can be revoked with its tokens", () => {
+    const objects = buildObjects({ namespace: "pay", serviceAccounts: ["billing", "ledger"], kv });
     const policies = objects.filter(({ file }) => file?.startsWith("policy."));
     deepEqual(
       policies.map(({ Name }) => Name),
       ["login_59bf7e7e3a24831b_pay_billing", "login_59bf7e7e3a24831b_pay_ledger"],
     );
     match(policies[0]?.Rules ?? "", /^service "billing" \{ policy = "write" \}/);
-    equal(policies[0]?.Description, `logins of pay/billing, stack prod, project consul ${mark}`);
+    equal(policies[0]?.Description, `logins of pay/billing, stack prod, project consul ${ownerLabel}`);
     deepEqual(
-      rulesOf({ namespace: "pay", serviceAccounts: ["billing"], kv }).map(({ Selector }) => Selector),
+      buildBindingRules({ namespace: "pay", serviceAccounts: ["billing"], kv }).map(({ Selector }) => Selector),
       ['serviceaccount.namespace=="pay" and serviceaccount.name=="billing"'],
     );
   });
 });
 
-const prod = {
+const prodSettings = {
   environment: "prod",
   version: pinnedVersion,
   cluster: { context: "prod" },
@@ -115,10 +115,10 @@ const prod = {
 const apiServer = "https://10.16.0.10:6443";
 const shop = { namespace: "shop" };
 
-/** What is wrong with these logins, a line each. */
-function mistakes(logins: unknown, change: object = {}): string[] {
+/** Returns the validation errors for these logins. */
+function getValidationErrors(logins: unknown, overrides: object = {}): string[] {
   try {
-    parseSettings({ ...prod, logins, ...change });
+    parseSettings({ ...prodSettings, logins, ...overrides });
   } catch (error) {
     if (error instanceof SettingsError) return error.message.split("\n").slice(1);
     throw error;
@@ -127,92 +127,113 @@ function mistakes(logins: unknown, change: object = {}): string[] {
 }
 const withEntries = (...namespaces: object[]) => ({ apiServer, namespaces });
 
-describe("settings for logins", () => {
-  it("have defaults for everything but the API server's address and a namespace", () => {
-    const { logins } = parseSettings({ ...prod, logins: withEntries(shop) });
+describe("login settings", () => {
+  it("have defaults for everything except the API server address and the namespace", () => {
+    const { logins } = parseSettings({ ...prodSettings, logins: withEntries(shop) });
     deepEqual(logins, withEntries({ ...shop, serviceAccounts: [], kv: { read: [], write: [] } }));
-    equal(parseSettings(prod).logins, undefined, "no block is not an empty list: nothing of it is in the cluster");
-    deepEqual(parseSettings({ ...prod, logins: withEntries() }).logins, withEntries());
+    equal(parseSettings(prodSettings).logins, undefined, "unlike an empty list, an unset block deploys nothing");
+    deepEqual(parseSettings({ ...prodSettings, logins: withEntries() }).logins, withEntries());
   });
 
-  it("need no address where the servers are in the cluster", () => {
-    deepEqual(mistakes({ namespaces: [shop] }, { servers: { platform: "kubernetes" } }), []);
+  it("do not require the API server address if the servers run on Kubernetes", () => {
+    deepEqual(getValidationErrors({ namespaces: [shop] }, { servers: { platform: "kubernetes" } }), []);
   });
 
-  it("take one entry for all of a namespace beside some for service accounts of it", () => {
-    const some = { namespace: "shop", serviceAccounts: ["orders"], kv: { write: ["state/orders/"] } };
-    deepEqual(mistakes(withEntries(shop, some)), []);
+  it("accept an entry for a whole namespace alongside entries for its service accounts", () => {
+    const orders = { namespace: "shop", serviceAccounts: ["orders"], kv: { write: ["state/orders/"] } };
+    deepEqual(getValidationErrors(withEntries(shop, orders)), []);
   });
 
-  const long = "a".repeat(63);
-  for (const [what, logins, expected, change] of [
+  const longName = "a".repeat(63);
+  for (const [description, logins, expected, overrides] of [
     [
-      "no address of the API server",
+      "a missing API server address",
       { namespaces: [shop] },
-      /logins\.apiServer: not set - https:\/\/<address>:<port> of the cluster's API server, as the Consul servers reach it/,
+      /logins\.apiServer: not set - required .* the URL at which the Consul servers reach the Kubernetes API server \(https:\/\/<address>:<port>\)/,
     ],
     [
-      "no address where another stack has the servers",
+      "a missing API server address if another stack manages the servers",
       { namespaces: [shop] },
-      /logins\.apiServer: not set - https/,
+      /logins\.apiServer: not set - required .*https/,
       { servers: undefined, serversStack: "o/consul/prod" },
     ],
     ["an address without TLS", { ...withEntries(shop), apiServer: "http://10.16.0.10:6443" }, /apiServer: .*https:/],
     ["an address with a path", { ...withEntries(shop), apiServer: "https://10.16.0.10/k8s" }, /apiServer: .*https:/],
-    ["no list of namespaces", { apiServer }, /logins\.namespaces: not set - missing: a list of namespaces/],
-    ["no namespace", withEntries({}), /logins\.namespaces\[0\]\.namespace: not set - missing: lower-case letters/],
-    ["a namespace that is none", withEntries({ namespace: "Shop" }), /namespaces\[0\]\.namespace: "Shop" - lower-case/],
+    [
+      "a missing list of namespaces",
+      { apiServer },
+      /logins\.namespaces: not set - required; must be a list of namespaces/,
+    ],
+    [
+      "an entry without a namespace",
+      withEntries({}),
+      /logins\.namespaces\[0\]\.namespace: not set - required; must be a DNS label/,
+    ],
+    [
+      "an invalid namespace",
+      withEntries({ namespace: "Shop" }),
+      /namespaces\[0\]\.namespace: "Shop" - must be a DNS label/,
+    ],
     [
       "a quote in a service account",
       withEntries({ ...shop, serviceAccounts: ['a" or "1"=="1'] }),
-      /serviceAccounts\[0\]: .* - lower-case letters/,
+      /serviceAccounts\[0\]: .* - must be a DNS label/,
     ],
     [
-      "a service account twice in an entry",
+      "a duplicate service account in one entry",
       withEntries({ ...shop, serviceAccounts: ["a", "a"] }),
-      /namespaces\[0\]\.serviceAccounts\[1\]: "a" - another service account: serviceAccounts\[0\] has this one already/,
+      /namespaces\[0\]\.serviceAccounts\[1\]: "a" - must be unique: already used by serviceAccounts\[0\]/,
     ],
     [
       "a service account in two entries",
       withEntries({ ...shop, serviceAccounts: ["a"] }, { ...shop, serviceAccounts: ["b", "a"] }),
-      /namespaces\[1\]\.namespace: "shop" - one entry for the service account a of a namespace/,
+      /namespaces\[1\]\.namespace: "shop" - duplicate entry for the service account a in this namespace/,
     ],
     [
-      "two entries for all of a namespace",
+      "two entries for a whole namespace",
       withEntries(shop, shop),
-      /namespaces\[1\]\.namespace: "shop" - one entry for all service accounts of a namespace/,
+      /namespaces\[1\]\.namespace: "shop" - duplicate entry for all service accounts in this namespace/,
     ],
     [
-      "a service account that would register as the servers do",
+      "a service account that could register the consul service",
       withEntries({ ...shop, serviceAccounts: ["consul"] }),
-      /serviceAccounts\[0\]: "consul" - services beside it: without them it would register a service of Consul itself/,
+      /serviceAccounts\[0\]: "consul" - requires `services`: by default this account could register the reserved service/,
     ],
     [
-      "names that are too long for a policy's",
-      withEntries({ namespace: long, serviceAccounts: [long] }),
-      /serviceAccounts\[0\]: "a{63}" - a name with at most 104 characters together with its namespace's/,
+      "names that are too long for a policy name",
+      withEntries({ namespace: longName, serviceAccounts: [longName] }),
+      /serviceAccounts\[0\]: "a{63}" - the namespace and service account names must total at most 104 characters/,
     ],
-    ["the servers' service", withEntries({ ...shop, services: ["consul"] }), /services\[0\]: "consul" - .*not consul/],
-    ["a prefix that covers it", withEntries({ ...shop, services: ["con*"] }), /services\[0\]: "con\*" - /],
-    ["all keys", withEntries({ ...shop, kv: { read: [""] } }), /kv\.read\[0\]: "" - a prefix of keys/],
     [
-      "this program's keys",
+      "a service named consul",
+      withEntries({ ...shop, services: ["consul"] }),
+      /services\[0\]: "consul" - .*does not match the reserved services/,
+    ],
+    ["a service prefix that matches consul", withEntries({ ...shop, services: ["con*"] }), /services\[0\]: "con\*" - /],
+    ["an empty KV prefix", withEntries({ ...shop, kv: { read: [""] } }), /kv\.read\[0\]: "" - must be a KV prefix/],
+    [
+      "a KV prefix that covers reserved keys",
       withEntries({ ...shop, kv: { write: ["consul-s"] } }),
       /kv\.write\[0\]: .*consul-snapshot\//,
     ],
-    ["blank rules", withEntries({ ...shop, policy: " " }), /policy: " " - rules in Consul's policy language/],
-    ["a typo", withEntries({ ...shop, serviceAccount: "a" }), /namespaces\[0\]\.serviceAccount: .* no such setting/],
+    ["blank ACL rules", withEntries({ ...shop, policy: " " }), /policy: " " - must be a string of Consul ACL rules/],
+    [
+      "a misspelled setting",
+      withEntries({ ...shop, serviceAccount: "a" }),
+      /namespaces\[0\]\.serviceAccount: .* unknown setting/,
+    ],
     [
       "logins without a cluster",
       withEntries(shop),
-      /logins: .*consul:cluster beside it: the service accounts that log in are in Kubernetes/,
+      /logins: .*requires consul:cluster: logins use Kubernetes service accounts/,
       { cluster: undefined, agents: undefined },
     ],
   ] as const) {
-    it(`refuse ${what}`, () => {
-      const found = mistakes(logins, change);
-      equal(found.length, 1, found.join("\n"));
-      match(found[0] ?? "", expected);
+    it(`reject ${description}`, () => {
+      const errors = getValidationErrors(logins, overrides);
+
+      equal(errors.length, 1, errors.join("\n"));
+      match(errors[0] ?? "", expected);
     });
   }
 });

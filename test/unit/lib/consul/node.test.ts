@@ -43,9 +43,9 @@ const secrets = {
   agentToken: "AGENT",
 };
 const placement = { name: "consul-1", address: "10.0.0.1" };
-const server = (more = {}) =>
-  buildServerNode({ ...serverConfig, ...more }, "CA", secrets, placement, getInstanceLayout("1.22.6"));
-const agent = (extra: Record<string, unknown> = {}, version = datacenter.version) =>
+const buildServer = (overrides = {}) =>
+  buildServerNode({ ...serverConfig, ...overrides }, "CA", secrets, placement, getInstanceLayout("1.22.6"));
+const buildAgent = (extra: Record<string, unknown> = {}, version = datacenter.version) =>
   buildAgentNode(
     { ...agentConfig, version, extraConfig: extra },
     "CA",
@@ -53,22 +53,22 @@ const agent = (extra: Record<string, unknown> = {}, version = datacenter.version
     { name: "$(NODE_NAME)", address: "$(HOST_IP)" },
     podLayout,
   );
-const content = (node: ReturnType<typeof server>, name: string) =>
+const readJsonFile = (node: ConsulNode, name: string) =>
   JSON.parse(node.files.find(({ path }) => path.endsWith(name))?.content ?? "null") as Record<string, unknown>;
 
-describe("addresses", () => {
-  it("are told from what is none", () => {
-    for (const good of ["0.0.0.0", "10.16.190.28", "255.255.255.255"]) ok(ipv4.safeParse(good).success, good);
-    for (const bad of ["", "1.2.3", "1.2.3.256", "01.2.3.4", "1.2.3.4.5", "a.b.c.d", "1.2.3.-4"]) {
-      ok(!ipv4.safeParse(bad).success, bad);
+describe("IPv4 addresses and CIDR blocks", () => {
+  it("are validated", () => {
+    for (const valid of ["0.0.0.0", "10.16.190.28", "255.255.255.255"]) ok(ipv4.safeParse(valid).success, valid);
+    for (const invalid of ["", "1.2.3", "1.2.3.256", "01.2.3.4", "1.2.3.4.5", "a.b.c.d", "1.2.3.-4"]) {
+      ok(!ipv4.safeParse(invalid).success, invalid);
     }
-    for (const good of ["10.0.0.0/8", "10.16.190.28/32", "0.0.0.0/0"]) ok(isCidr(good), good);
-    for (const bad of ["10.0.0.1/8", "10.0.0.0", "10.0.0.0/33", "10.0.0.0/-1", "/8", "10.0.0.0/8/8"]) {
-      ok(!isCidr(bad), bad);
+    for (const valid of ["10.0.0.0/8", "10.16.190.28/32", "0.0.0.0/0"]) ok(isCidr(valid), valid);
+    for (const invalid of ["10.0.0.1/8", "10.0.0.0", "10.0.0.0/33", "10.0.0.0/-1", "/8", "10.0.0.0/8/8"]) {
+      ok(!isCidr(invalid), invalid);
     }
   });
 
-  it("are in a network or not", () => {
+  it("support range and containment checks", () => {
     deepEqual(getAddressRange("10.0.1.0/24"), [167772416, 167772671]);
     ok(cidrContains("128.0.0.0/1", "255.255.255.255"));
     ok(!cidrContains("10.0.1.0/24", "10.0.2.0"));
@@ -76,14 +76,14 @@ describe("addresses", () => {
 });
 
 describe("secrets", () => {
-  it("become a 32-byte key and a version 4 UUID", () => {
+  it("are encoded as a 32-byte gossip key or a version 4 UUID", () => {
     equal(Buffer.from(encodeGossipKey("ab".repeat(32)), "base64").length, 32);
     for (const digit of "0123456789abcdef") {
       match(formatTokenUuid(digit.repeat(32)), /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/);
     }
   });
 
-  it("have a public id that does not give them away and follows them", () => {
+  it("have a deterministic accessor ID that does not reveal them", () => {
     const secret = formatTokenUuid("0123456789abcdef".repeat(2));
     match(deriveAccessorId(secret), /^[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-8[0-9a-f]{3}-[0-9a-f]{12}$/);
     equal(deriveAccessorId(secret), deriveAccessorId(secret));
@@ -91,24 +91,25 @@ describe("secrets", () => {
     ok(!deriveAccessorId(secret).includes(secret.slice(0, 8)));
   });
 
-  it("know when a version 7 UUID was made", () => {
+  it("expose the creation time of a version 7 UUID", () => {
     equal(parseUuid7Time("019aa4b5-3c00-7000-8000-000000000000").toISOString(), "2025-11-21T04:38:52.160Z");
   });
 });
 
-describe("a node's configuration", () => {
-  it("is the same bytes for the same values, whatever the order of keys", () => {
+describe("node configuration", () => {
+  it("is byte-stable regardless of key order", () => {
     equal(stableJson({ b: 1, a: { d: 1, c: [2, 1] } }), stableJson({ a: { c: [2, 1], d: 1 }, b: 1 }));
     ok(stableJson({}).endsWith("\n"));
   });
 
-  it("of a server is TLS both ways, ACLs that deny, and a quorum of all servers", () => {
-    const config = content(server(), "consul.json") as {
+  it("gives a server mutual TLS, default-deny ACLs, and a min_quorum equal to the server count", () => {
+    const config = readJsonFile(buildServer(), "consul.json") as {
       tls: { defaults: Record<string, unknown>; internal_rpc: unknown };
       acl: Record<string, unknown>;
       autopilot: Record<string, unknown>;
       ports: Record<string, number>;
     } & Record<string, unknown>;
+
     equal(config.tls.defaults.verify_incoming, true);
     equal(config.tls.defaults.verify_outgoing, true);
     deepEqual(config.tls.internal_rpc, { verify_server_hostname: true });
@@ -123,60 +124,61 @@ describe("a node's configuration", () => {
     ok(!("grpc" in config.tls));
   });
 
-  it("of an agent asks the servers for its certificate and keeps its services over a restart", () => {
-    const config = content(agent(), "consul.json");
+  it("makes an agent use auto_encrypt and keep its services across a restart", () => {
+    const config = readJsonFile(buildAgent(), "consul.json");
     deepEqual(config.auto_encrypt, { tls: true });
     equal(config.leave_on_terminate, false);
     equal(config.rejoin_after_leave, true);
     equal(config.advertise_reconnect_timeout, "15m");
     equal((config.services as { name: string }[])[0]?.name, "consul-members");
-    equal((config as { performance?: unknown }).performance, undefined, "raft timing is the servers' business");
+    equal((config as { performance?: unknown }).performance, undefined, "Raft timing applies only to servers");
   });
 
-  it("has no key that the Consul which reads it does not know", () => {
-    const sets = (node: ConsulNode, ...path: string[]) =>
+  it("omits keys that the Consul version does not support", () => {
+    const setsKey = (node: ConsulNode, ...path: string[]) =>
       node.files.some(({ path: file, content }) => {
         let inner: unknown = file.endsWith(".json") ? JSON.parse(content) : undefined;
         for (const key of path) inner = (inner as Record<string, unknown> | undefined)?.[key];
         return inner !== undefined;
       });
-    const known = (version: string) => {
-      const [oneServer, oneAgent] = [server({ version }), agent({}, version)];
+    const getKeysSet = (version: string) => {
+      const [serverNode, agentNode] = [buildServer({ version }), buildAgent({}, version)];
       return [
-        sets(oneServer, "ports", "grpc_tls") && sets(oneAgent, "ports", "grpc_tls"),
-        sets(oneAgent, "acl", "tokens", "config_file_service_registration"),
-        sets(oneServer, "server_rejoin_age_max"),
+        setsKey(serverNode, "ports", "grpc_tls") && setsKey(agentNode, "ports", "grpc_tls"),
+        setsKey(agentNode, "acl", "tokens", "config_file_service_registration"),
+        setsKey(serverNode, "server_rejoin_age_max"),
       ];
     };
-    deepEqual(known("1.13.9"), [false, false, false]);
-    deepEqual(known("1.14.0"), [true, false, false]);
-    deepEqual(known("1.15.2"), [true, true, false]);
-    deepEqual(known("1.15.3"), [true, true, true]);
-    deepEqual(known("2.0.0"), [true, true, true]);
+
+    deepEqual(getKeysSet("1.13.9"), [false, false, false]);
+    deepEqual(getKeysSet("1.14.0"), [true, false, false]);
+    deepEqual(getKeysSet("1.15.2"), [true, true, false]);
+    deepEqual(getKeysSet("1.15.3"), [true, true, true]);
+    deepEqual(getKeysSet("2.0.0"), [true, true, true]);
   });
 
-  it("of an agent before 1.15 registers each service and check with a token of its own, in the secret file", () => {
+  it("gives each service and check its own token, in the secret file, on agents before 1.15", () => {
     const extra = { check: { name: "disk", ttl: "30s" }, checks: [{ name: "load", ttl: "30s", token: "MINE" }] };
-    const old = agent(extra, "1.14.11");
-    const { services, check, checks } = content(old, "secrets.json");
+    const oldAgent = buildAgent(extra, "1.14.11");
+    const { services, check, checks } = readJsonFile(oldAgent, "secrets.json");
     deepEqual(
       (services as Record<string, unknown>[]).map(({ name, token }) => [name, token]),
       [["consul-members", "AGENT"]],
     );
     deepEqual([check, checks], [{ ...extra.check, token: "AGENT" }, extra.checks]);
-    ok(!["services", "check", "checks"].some((key) => key in content(old, "consul.json")));
-    deepEqual(content(agent(extra), "consul.json").check, extra.check);
+    ok(!["services", "check", "checks"].some((key) => key in readJsonFile(oldAgent, "consul.json")));
+    deepEqual(readJsonFile(buildAgent(extra), "consul.json").check, extra.check);
   });
 
-  it("has a keyring in Consul's own form for each start, the key that encrypts first", () => {
-    const keyring = (node: ConsulNode, path: string) => node.files.find((file) => file.path === path);
+  it("installs a keyring in Consul's format at every start, primary key first", () => {
+    const findFile = (node: ConsulNode, path: string) => node.files.find((file) => file.path === path);
     for (const file of [
-      keyring(server(), "/etc/consul.d/gossip.keyring"),
-      keyring(agent(), "/consul/secrets/gossip.keyring"),
+      findFile(buildServer(), "/etc/consul.d/gossip.keyring"),
+      findFile(buildAgent(), "/consul/secrets/gossip.keyring"),
     ]) {
       deepEqual([file?.secret, file?.mode, file?.content], [true, "0640", '["GOSSIP","NEXT"]\n']);
     }
-    equal(content(server(), "secrets.json").encrypt, "GOSSIP");
+    equal(readJsonFile(buildServer(), "secrets.json").encrypt, "GOSSIP");
     deepEqual(buildPodCommand({ command: ["consul", "agent"], files: [] }), [
       "/bin/sh",
       "-c",
@@ -186,20 +188,14 @@ describe("a node's configuration", () => {
     ]);
   });
 
-  it("takes extra settings last, merged into what is there", () => {
+  it("merges extraConfig over the generated configuration", () => {
     const extra = { limits: { rpc_rate: 50 }, dns_config: { service_ttl: { orders: "30s" } }, retry_interval: "5s" };
-    const described = buildServerNode(
-      { ...serverConfig, extraConfig: extra },
-      "CA",
-      secrets,
-      placement,
-      getInstanceLayout("1.22.6"),
-    );
-    for (const [node, without] of [
-      [agent(extra), agent()],
-      [described, server()],
+
+    for (const [node, baseNode] of [
+      [buildAgent(extra), buildAgent()],
+      [buildServer({ extraConfig: extra }), buildServer()],
     ] as const) {
-      const [config, base] = [content(node, "consul.json"), content(without, "consul.json")];
+      const [config, base] = [readJsonFile(node, "consul.json"), readJsonFile(baseNode, "consul.json")];
       deepEqual(config.limits, { http_max_conns_per_client: 400, rpc_rate: 50 });
       const dns = base.dns_config as object;
       deepEqual(config.dns_config, { ...dns, service_ttl: { "*": "5s", orders: "30s" } });
@@ -209,29 +205,35 @@ describe("a node's configuration", () => {
     }
   });
 
-  it("lets an agent answer at further addresses of its node", () => {
-    const placed = { name: "$(NODE_NAME)", address: "$(HOST_IP)" };
-    const { command } = buildAgentNode({ ...agentConfig, listen: ["127.0.0.1"] }, "CA", secrets, placed, podLayout);
+  it("lets an agent listen on additional addresses of its node", () => {
+    const podPlacement = { name: "$(NODE_NAME)", address: "$(HOST_IP)" };
+    const { command } = buildAgentNode(
+      { ...agentConfig, listen: ["127.0.0.1"] },
+      "CA",
+      secrets,
+      podPlacement,
+      podLayout,
+    );
     ok(command.includes("-client=$(HOST_IP) 127.0.0.1"));
     ok(command.includes("-bind=$(HOST_IP)"));
-    ok(agent().command.includes("-client=$(HOST_IP)"));
+    ok(buildAgent().command.includes("-client=$(HOST_IP)"));
   });
 
-  it("has secrets in secret files only, and none in the command", () => {
-    const all = Object.values(secrets).flat();
-    for (const node of [server(), agent()]) {
+  it("keeps secrets in secret files and out of the command line", () => {
+    const secretValues = Object.values(secrets).flat();
+    for (const node of [buildServer(), buildAgent()]) {
       for (const file of node.files) {
-        const found = all.filter((secret) => file.content.includes(secret));
+        const found = secretValues.filter((secret) => file.content.includes(secret));
         if (!file.secret) deepEqual(found, [], file.path);
         ok(["0640", "0644"].includes(file.mode));
         if (file.secret) equal(file.mode, "0640");
       }
-      for (const word of node.command) ok(!all.includes(word));
+      for (const word of node.command) ok(!secretValues.includes(word));
     }
   });
 });
 
-describe("access rules", () => {
+describe("ACL policies and tokens", () => {
   const objects = buildServerAclObjects({
     datacenter: "dc1",
     version: "1.22.6",
@@ -240,31 +242,31 @@ describe("access rules", () => {
   });
   const bodies = objects.map(({ content }) => JSON.parse(content) as Record<string, unknown>);
 
-  it("let agents write nodes, but never a server's", () => {
+  it("let agents write any node except the servers", () => {
     const rules = String(bodies.find(({ Name }) => Name === "agents")?.Rules);
     match(rules, /node_prefix "" \{ policy = "write" \}/);
     match(rules, /node "consul-1" \{ policy = "read" \}/);
     ok(!/(acl|operator|keyring|key_prefix)/.test(rules));
   });
 
-  it("let agents read feature gates where there are any: from 2.1 on", () => {
-    const rulesAt = (version: string) =>
+  it("let agents read feature gates from Consul 2.1, which introduces them", () => {
+    const getAgentPolicy = (version: string) =>
       buildServerAclObjects({ datacenter: "dc1", version, servers: [], agents: [] }).find(({ file }) =>
         file.startsWith("policy.agents"),
       )?.content ?? "";
     const operator = /operator = \\"(\w+)\\"/;
-    for (const version of ["1.22.6", "2.0.0", "2.0.12"]) equal(operator.exec(rulesAt(version)), null, version);
-    for (const version of ["2.1.0", "2.10.0"]) equal(operator.exec(rulesAt(version))?.[1], "read", version);
+    for (const version of ["1.22.6", "2.0.0", "2.0.12"]) equal(operator.exec(getAgentPolicy(version)), null, version);
+    for (const version of ["2.1.0", "2.10.0"]) equal(operator.exec(getAgentPolicy(version))?.[1], "read", version);
   });
 
-  it("give a server its own node and nothing else", () => {
+  it("give a server only its own node identity", () => {
     const token = bodies.find(({ Description }) => Description === "Server consul-1 [consul-alicloud:servers]");
     ok(token);
     deepEqual(token.NodeIdentities, [{ NodeName: "consul-1", Datacenter: "dc1" }]);
     equal(token.Policies, undefined);
   });
 
-  it("let requests without a token discover, and no more", () => {
+  it("limit anonymous requests to service discovery", () => {
     const rules = String(bodies.find(({ Name }) => Name === "discovery")?.Rules);
     ok(!rules.includes("write"));
     deepEqual(bodies.find(({ AccessorID }) => AccessorID === anonymousAccessor)?.Policies, [{ Name: "discovery" }]);
@@ -272,14 +274,8 @@ describe("access rules", () => {
 });
 
 describe("user data", () => {
-  const machine = (extra = "") => ({
-    node: buildServerNode(
-      { ...serverConfig, logLevel: `info${extra}` },
-      "CA",
-      secrets,
-      placement,
-      getInstanceLayout("1.22.6"),
-    ),
+  const createArgs = (padding = "") => ({
+    node: buildServer({ logLevel: `info${padding}` }),
     version: "1.22.6",
     downloadMirror: "https://mirror.example",
     downloadSha256: "",
@@ -288,23 +284,23 @@ describe("user data", () => {
     acl: buildServerAclObjects({ datacenter: "dc1", version: "1.22.6", servers: [], agents: [] }),
   });
 
-  it("is a boothook, which cloud-init runs at every boot, and well below the cloud's limit", () => {
-    const { text } = renderUserData(machine());
+  it("is a boothook, which cloud-init runs at every boot, and stays under half of the ECS size limit", () => {
+    const { text } = renderUserData(createArgs());
     ok(text.startsWith("#cloud-boothook\n#!/bin/sh\n"));
     ok(Buffer.byteLength(text) < userDataLimit / 2, String(Buffer.byteLength(text)));
-    const readable = decompressUserData(text);
-    match(readable, /disk\.sh bp1abc \/opt\/consul\n/);
-    match(readable, /systemctl start --no-block \$units\n/);
+    const script = decompressUserData(text);
+    match(script, /disk\.sh bp1abc \/opt\/consul\n/);
+    match(script, /systemctl start --no-block \$units\n/);
   });
 
-  it("is refused over the limit, with its size", () => {
+  it("is rejected with its size if it exceeds the limit", () => {
     throws(
-      () => renderUserData(machine(randomBytes(userDataLimit).toString("base64"))),
-      /the user data of consul-1 has \d{5} bytes, the cloud takes 32768/,
+      () => renderUserData(createArgs(randomBytes(userDataLimit).toString("base64"))),
+      /user data for consul-1 is \d{5} bytes, which exceeds the ECS limit of 32768/,
     );
   });
 
-  it("cannot be broken out of by a file's content", () => {
+  it("is rejected if a file's content would end its heredoc", () => {
     const node = buildServerNode(
       serverConfig,
       "CA\nEND_OF_FILE\nreboot\n",
@@ -312,6 +308,9 @@ describe("user data", () => {
       placement,
       getInstanceLayout("1.22.6"),
     );
-    throws(() => renderUserData({ ...machine(), node }), /ca\.pem has a line END_OF_FILE/);
+    throws(
+      () => renderUserData({ ...createArgs(), node }),
+      /ca\.pem cannot be embedded in user data: it contains the heredoc delimiter END_OF_FILE/,
+    );
   });
 });

@@ -10,26 +10,26 @@ import { Item, Json, toKeyValue, Value } from "../../../../lib/contents/model";
 import { loadStack } from "../../../support/contents-project";
 import { Files, writeFiles } from "../../../support/files";
 
-describe("the folder of contents", () => {
+describe("the contents folder", () => {
   let folder = "";
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), "contents-"));
   });
   afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-  const put = (files: Files): void => writeFiles(folder, files);
+  const addFiles = (files: Files): void => writeFiles(folder, files);
   const readValues = (): Record<string, Value> => {
     const { items, errors } = readFolder(folder);
     deepEqual(errors, []);
     return Object.fromEntries(items.map(({ name, value }) => [name, value]));
   };
-  const keysOf = (files: Files): Record<string, Value> => {
+  const readKeys = (files: Files): Record<string, Value> => {
     writeFiles(join(folder, "kv"), files);
     return readValues();
   };
 
-  it("has a file for each key, and what editors and git leave beside is none", () => {
-    const leftovers = [
+  it("maps each file to a key, and ignores the files that editors, git and operating systems create", () => {
+    const junkFiles = [
       ".DS_Store",
       "._x",
       "Thumbs.db",
@@ -42,61 +42,61 @@ describe("the folder of contents", () => {
       "~$x.doc",
     ];
     deepEqual(
-      keysOf({
+      readKeys({
         "config/orders/application.yml": "a: 1\nb: 2\n",
         "config/orders/limit": "5\n",
         "config/.env": "A=1",
         empty: "",
-        ...Object.fromEntries(leftovers.map((name) => [`config/${name}`, "?"])),
+        ...Object.fromEntries(junkFiles.map((name) => [`config/${name}`, "?"])),
       }),
       { "config/.env": "A=1", "config/orders/application.yml": "a: 1\nb: 2\n", "config/orders/limit": "5", empty: "" },
     );
   });
 
-  it("says the same however an editor or Windows has saved it", () => {
+  it("reads the same text regardless of encoding and line endings", () => {
     const text = "greeting: Grüße\nlimit: 5\n";
     const utf16 = Buffer.from(`\ufeff${text}`, "utf16le");
     const windows = text.replaceAll("\n", "\r\n");
     const saved = {
       plain: text,
-      mark: `\ufeff${text}`,
+      bom: `\ufeff${text}`,
       crlf: windows,
       mac: text.replaceAll("\n", "\r"),
       notepad: `\ufeff${windows}`,
       utf16,
       utf16be: Buffer.from(utf16).swap16(),
     };
-    deepEqual(keysOf(saved), Object.fromEntries(Object.keys(saved).map((name) => [name, text])));
-    deepEqual(keysOf({ "a b/Grüße": "x" })["a b/Grüße"], "x");
-    deepEqual(keysOf({ [`decomposed/Gru\u0308ße`]: "x" })["decomposed/Grüße"], "x");
+    deepEqual(readKeys(saved), Object.fromEntries(Object.keys(saved).map((name) => [name, text])));
+    deepEqual(readKeys({ "a b/Grüße": "x" })["a b/Grüße"], "x");
+    deepEqual(readKeys({ [`decomposed/Gru\u0308ße`]: "x" })["decomposed/Grüße"], "x");
   });
 
-  it("drops the new line at the end of a single line alone", () => {
-    deepEqual(keysOf({ a: "5432", b: "5432\n", c: "5432\r\n", d: "1\n2\n", e: "1\n2", f: "\n", g: "5432\n\n" }), {
+  it("strips the trailing newline only from single-line values", () => {
+    deepEqual(readKeys({ a: "5432", b: "5432\n", c: "5432\r\n", d: "1\n2\n", e: "1\n2", f: "\n", g: "5432\n\n" }), {
       ...{ a: "5432", b: "5432", c: "5432", d: "1\n2\n", e: "1\n2", f: "" },
       g: "5432\n",
     });
   });
 
-  it("keeps what is no text byte for byte, and text too where the name ends with %bytes", () => {
+  it("preserves binary files byte for byte, and text files whose name ends with %bytes", () => {
     const binary = Buffer.from([0, 13, 10, 255, 10]);
-    const marked = Buffer.from("\ufeffa\r\nb\r\n");
-    deepEqual(keysOf({ logo: binary, "script%bytes": marked, "old%bytes": Buffer.from("Grüße\n", "latin1") }), {
+    const withBom = Buffer.from("\ufeffa\r\nb\r\n");
+    deepEqual(readKeys({ logo: binary, "script%bytes": withBom, "old%bytes": Buffer.from("Grüße\n", "latin1") }), {
       logo: { base64: binary.toString("base64") },
       old: { base64: Buffer.from("Grüße\n", "latin1").toString("base64") },
       script: "\ufeffa\r\nb\r\n",
     });
   });
 
-  it("names a key that is a folder too, and characters that no file system takes", () => {
+  it("supports a key that is also a prefix, and characters that file systems reject", () => {
     deepEqual(
-      keysOf({ "orders%value": "1", "orders/x": "2", "dir/%value": "", "a%3Ab": "3", "100%": "4", "50%25": "5" }),
+      readKeys({ "orders%value": "1", "orders/x": "2", "dir/%value": "", "a%3Ab": "3", "100%": "4", "50%25": "5" }),
       { "100%": "4", "50%": "5", "a:b": "3", "dir/": "", orders: "1", "orders/x": "2" },
     );
   });
 
-  it("tells all mistakes at once, each with its file and what to do", () => {
-    put({
+  it("reports all validation errors at once, each with its file and a fix", () => {
+    addFiles({
       "kv/big": Buffer.alloc(512 * 1024 + 1, "x"),
       "kv/most": Buffer.alloc(512 * 1024, "x"),
       "kv/latin": Buffer.from("a: 1\nb: Grüße\n", "latin1"),
@@ -117,7 +117,8 @@ describe("the folder of contents", () => {
       "services/db.json": '{"Node": "rds", "Service": {"Port": 3306}}',
     });
     symlinkSync("/etc/hostname", join(folder, "kv/link"));
-    const mistakes = readFolder(folder).errors;
+
+    const { errors } = readFolder(folder);
     const expected = [
       /^keys: only kv\/, entries\/, queries\/, services\/ are read\. Keys belong in kv\/$/,
       /^orders\.yml: only/,
@@ -141,15 +142,15 @@ describe("the folder of contents", () => {
       /^services\/db\.json: Address: /,
       /^services\/db\.json: Service\.Service: /,
     ];
-    for (const [i, pattern] of expected.entries()) match(mistakes[i] ?? "nothing", pattern);
-    equal(mistakes.length, expected.length, mistakes.join("\n"));
+    for (const [i, pattern] of expected.entries()) match(errors[i] ?? "nothing", pattern);
+    equal(errors.length, expected.length, errors.join("\n"));
     throws(
       () => loadStack(folder, "prod", { contents: "nowhere" }),
       /nowhere\): 1 error:\n {2}there is no such folder/,
     );
   });
 
-  it("reads back any keys that it wrote, under names that no file system confuses", () => {
+  it("round-trips arbitrary keys, with file names that do not collide on any file system", () => {
     const namePieces =
       "a|A|b|config|Config|ü|u\u0308|Ü|%|%41|%value|%bytes|:|\\|..|.| |~|#|.DS_Store|CON|nul.txt|配置|😀|\n|*|.git|/.consulignore|x.yml|/|/|/|/|\u0001";
     const textPieces = ["a", "\n", "\r\n", "\r", "ü", "\ufeff", "\t", "\0", "😀", "\u001b", " ", "Сʱ", "<<<<<<< "];
@@ -179,7 +180,7 @@ describe("the folder of contents", () => {
 
   it("keeps the spelling of any number in a string field, in YAML, JSON and HCL", () => {
     const property = fc.property(fc.stringMatching(/^-?[1-9]\d{0,3}(\.\d{1,20}0?)?$/), (number) => {
-      put({
+      addFiles({
         "entries/a.yml": `Kind: service-defaults\nName: a\nMeta: {v: ${number}, t: "x 1.10"}\nMaxInboundConnections: 1.0`,
         "entries/b.json": `{"Kind": "service-defaults", "Name": "b", "Meta": {"v": ${number}, "t": "x 1.10"}, "MaxInboundConnections": 1.0}`,
         "entries/c.hcl": `Kind = "service-defaults" # "1.0\nName = "c"\nMeta { v = ${number} t = "x 1.10" }\nMaxInboundConnections = 1.0`,
@@ -191,30 +192,30 @@ describe("the folder of contents", () => {
   });
 
   it("keeps YAML's other unquoted scalars as text", () => {
-    put({ "entries/a.yml": "Kind: mesh\nMeta: {a: 007, b: 0x1F, c: True, 1.10: &d 2.50, e: *d}" });
+    addFiles({ "entries/a.yml": "Kind: mesh\nMeta: {a: 007, b: 0x1F, c: True, 1.10: &d 2.50, e: *d}" });
     deepEqual((readValues()["mesh/mesh"] as Json).Meta, { a: "007", b: "0x1F", c: "True", "1.10": "2.50", e: "2.50" });
   });
 
   it("rejects GBK that is also valid UTF-8, but not words of other languages", () => {
     for (const text of ["小时", "да", "café", "25 °C", "5 µs", "Hawaiʻi", "10kΩ", "5μs", "مرحبا", "nơi", "a ÷ b"]) {
-      equal(keysOf({ word: text }).word, text);
+      equal(readKeys({ word: text }).word, text);
     }
     // 小时, 状态, 系统 and 模式
     for (const hex of ["d0a1cab1", "d7b4ccac", "cfb5cdb3", "c4a3cabd"]) {
-      put({ "kv/word": Buffer.concat([Buffer.from("unit: 1"), Buffer.from(hex, "hex")]) });
+      addFiles({ "kv/word": Buffer.concat([Buffer.from("unit: 1"), Buffer.from(hex, "hex")]) });
       match(readFolder(folder).errors.join(), /looks like GBK/);
     }
   });
 
   it("warns about a misspelled secret reference", () => {
-    put({ "kv/a": "${pulumi_secret:db}" });
+    addFiles({ "kv/a": "${pulumi_secret:db}" });
     match(loadStack(folder, "prod", { contents: "." }).warnings.join(), /kv\/a: has a misspelled reference,/);
   });
 
   it("rejects a field that is set twice, such as a second entry in an HCL file", () => {
     const intention = (name: string): string =>
       `Kind = "service-intentions"\nName = "${name}"\nSources = [{ Name = "a", Action = "allow" }]\n`;
-    put({
+    addFiles({
       "entries/two.hcl": intention("db") + intention("cache"),
       "services/db.json": '{"Node": "a", "Address": "a",\n"Service": {"Service": "a", "Port": 1, "Port": 2}}',
     });
@@ -225,7 +226,7 @@ describe("the folder of contents", () => {
   });
 
   it("accepts a field's name again in other blocks, comments and strings", () => {
-    put({
+    addFiles({
       "entries/db.hcl": `
         Kind = "service-intentions" # Kind = "mesh" }
         Name = "db"
@@ -238,7 +239,7 @@ describe("the folder of contents", () => {
   });
 
   it("rejects a Git LFS pointer and a nested ignore file", () => {
-    put({
+    addFiles({
       "kv/app/.consulignore": "last-run\n",
       "kv/logo": `version https://git-lfs.github.com/spec/v1\r\noid sha256:${"0".repeat(64)}\r\nsize 5\r\n`,
     });
@@ -258,7 +259,7 @@ describe("the folder of contents", () => {
     const listKeys = (checkout: string): string[] =>
       loadStack(join(folder, checkout), "prod", { contents: "prod" }).items.map(({ name }) => name);
 
-    beforeEach(() => put({ "origin/prod/kv/a/limit": "1", "origin/prod/kv/b/limit": "2" }));
+    beforeEach(() => addFiles({ "origin/prod/kv/a/limit": "1", "origin/prod/kv/b/limit": "2" }));
 
     it("rejects a submodule that is not checked out, unless it is ignored", () => {
       commitAll("origin/prod/kv/b");
@@ -267,7 +268,7 @@ describe("the folder of contents", () => {
 
       deepEqual(listKeys("origin"), ["a/limit", "b/limit"]);
       throws(() => listKeys("clone"), /kv\/b: a git submodule that is not checked out/);
-      put({ "clone/prod/.consulignore": "kv/b/" });
+      addFiles({ "clone/prod/.consulignore": "kv/b/" });
       deepEqual(listKeys("clone"), ["a/limit"]);
     });
 
@@ -280,7 +281,7 @@ describe("the folder of contents", () => {
 
     it("rejects a sparse checkout, but not a deleted file", () => {
       commitAll("origin");
-      put({ "origin/prod/kv/b": null });
+      addFiles({ "origin/prod/kv/b": null });
       deepEqual(listKeys("origin"), ["a/limit"]);
 
       git("origin", "checkout", ".");
@@ -290,12 +291,14 @@ describe("the folder of contents", () => {
   });
 
   it("rejects services that disagree about their node", () => {
-    put({ "services/db.json": ["a", "b"].map((name) => ({ Node: "db", Address: name, Service: { Service: name } })) });
+    addFiles({
+      "services/db.json": ["a", "b"].map((name) => ({ Node: "db", Address: name, Service: { Service: name } })),
+    });
     match(readFolder(folder).errors.join(), /Address: differs from/);
   });
 
   it("does not overwrite a file that declares other items, and reports names that are too long", () => {
-    put({ "entries/all.yaml": "Kind: mesh\n---\nKind: proxy-defaults\n", "queries/near.json": '{"Name": "far"}' });
+    addFiles({ "entries/all.yaml": "Kind: mesh\n---\nKind: proxy-defaults\n", "queries/near.json": '{"Name": "far"}' });
     const long = `a/${"x".repeat(300)}`;
     const items: Item[] = [
       { kind: "keys", name: long, value: "1" },

@@ -1,35 +1,40 @@
 import { deepEqual, rejects } from "assert/strict";
 import { createPodTransport } from "../../../../lib/transport/pod-transport";
 import { NonRetryableError } from "../../../../lib/transport/transport";
-import { withStandIns } from "../../../support/fake-commands";
+import { withFakeCommands } from "../../../support/fake-commands";
 
-describe("the way to servers in pods", () => {
-  const way = createPodTransport(3, () => Promise.resolve({ namespace: "consul", context: "test" }));
-  /** Calls the way with a kubectl that answers so. */
-  const withKubectl = <T>(script: string, call: () => Promise<T>): Promise<T> =>
-    withStandIns({ kubectl: `#!/bin/sh\n${script}\n` }, async ({ environment }) => {
-      const { PATH } = process.env;
-      process.env.PATH = environment.PATH;
-      try {
-        return await call();
-      } finally {
-        process.env.PATH = PATH;
-      }
-    });
+/** Runs `action` with a fake kubectl that executes this shell script. */
+function withFakeKubectl<T>(script: string, action: () => Promise<T>): Promise<T> {
+  return withFakeCommands({ kubectl: `#!/bin/sh\n${script}\n` }, async ({ environment }) => {
+    const { PATH } = process.env;
+    process.env.PATH = environment.PATH;
+    try {
+      return await action();
+    } finally {
+      process.env.PATH = PATH;
+    }
+  });
+}
 
-  it("lists each wanted pod with what it is, and those that are too many", async () => {
-    const pod = (name: string, state: object) => ({
+describe("createPodTransport", () => {
+  const transport = createPodTransport(3, () => Promise.resolve({ namespace: "consul", context: "test" }));
+  const host = { id: "consul-server-0", name: "consul-server-0", status: "Running" };
+
+  it("lists the desired pods with their status, followed by any extra pods", async () => {
+    const createPod = (name: string, state: object) => ({
       metadata: { name },
       status: { phase: "Running", containerStatuses: [{ state }] },
     });
     const items = [
-      pod("consul-server-3", {}),
-      pod("consul-server-0", {}),
-      pod("consul-server-1", { waiting: { reason: "CrashLoopBackOff" } }),
+      createPod("consul-server-3", {}),
+      createPod("consul-server-0", {}),
+      createPod("consul-server-1", { waiting: { reason: "CrashLoopBackOff" } }),
     ];
-    const listed = await withKubectl(`echo '${JSON.stringify({ items })}'`, () => way.list());
+
+    const hosts = await withFakeKubectl(`echo '${JSON.stringify({ items })}'`, () => transport.list());
+
     deepEqual(
-      listed.map(({ name, status }) => `${name} ${status}`),
+      hosts.map(({ name, status }) => `${name} ${status}`),
       [
         "consul-server-0 Running",
         "consul-server-1 CrashLoopBackOff",
@@ -39,18 +44,18 @@ describe("the way to servers in pods", () => {
     );
   });
 
-  it("says which rights are needed where the cluster refuses, and does not try again", async () => {
-    const refused = `echo 'Error from server (Forbidden): pods "consul-server-0" is forbidden' >&2; exit 1`;
-    const pod = { id: "consul-server-0", name: "consul-server-0", status: "Running" };
+  it("throws a non-retryable error that lists the required permissions if access is denied", async () => {
+    const forbidden = `echo 'Error from server (Forbidden): pods "consul-server-0" is forbidden' >&2; exit 1`;
+
     await rejects(
-      withKubectl(refused, () => way.run([pod], [])),
+      withFakeKubectl(forbidden, () => transport.run([host], [])),
       (error: Error) => error instanceof NonRetryableError && /Forbidden.* create pods\/exec/.test(error.message),
     );
   });
 
-  it("takes another failure for an outcome: the next pod can be asked", async () => {
-    const pod = { id: "consul-server-0", name: "consul-server-0", status: "Running" };
-    const outcomes = await withKubectl("echo 'as played' >&2; exit 1", () => way.run([pod], []));
-    deepEqual([...outcomes.values()], [{ problem: "kubectl exec: as played" }]);
+  it("returns any other failure as the pod's result, so that the caller can try the next pod", async () => {
+    const results = await withFakeKubectl("echo 'simulated failure' >&2; exit 1", () => transport.run([host], []));
+
+    deepEqual([...results.values()], [{ problem: "kubectl exec: simulated failure" }]);
   });
 });

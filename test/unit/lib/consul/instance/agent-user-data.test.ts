@@ -4,7 +4,7 @@ import { renderAgentUserData } from "../../../../../lib/consul/instance/agent-us
 import { decompressUserData, userDataLimit } from "../../../../../lib/consul/instance/boothook";
 import { pinnedVersion } from "../../../../../lib/consul/releases";
 
-const machine: Parameters<typeof renderAgentUserData>[0] = {
+const args: Parameters<typeof renderAgentUserData>[0] = {
   config: {
     datacenter: "dc1",
     retryJoin: ["10.16.190.28", "10.16.190.40"],
@@ -27,27 +27,30 @@ const machine: Parameters<typeof renderAgentUserData>[0] = {
   dns: true,
 };
 
-describe("user data of machines with an agent", () => {
-  const text = renderAgentUserData(machine);
-  const readable = decompressUserData(text);
+describe("renderAgentUserData", () => {
+  const text = renderAgentUserData(args);
+  const decompressed = decompressUserData(text);
 
-  it("is a boothook and a shell script, well within what the cloud takes", () => {
+  it("renders a boothook that is a valid shell script and stays under half of the ECS size limit", () => {
     match(text, /^#cloud-boothook\n#!\/bin\/sh\n/);
     ok(Buffer.byteLength(text) < userDataLimit / 2);
-    for (const shell of [text, readable]) equal(spawnSync("sh", ["-n"], { input: shell }).status, 0);
+    for (const shell of [text, decompressed]) equal(spawnSync("sh", ["-n"], { input: shell }).status, 0);
   });
 
-  it("names no machine: name and address are found when the agent starts", () => {
+  it("is not specific to one instance: the agent's name and address are resolved at startup", () => {
     match(
-      readable,
+      decompressed,
       /^ExecStart=.* -node=\$\{NODE_NAME\} -bind=\$\{HOST_IP\} .* "-client=\$\{HOST_IP\} 127\.0\.0\.1"$/m,
     );
-    match(readable, /^ExecStartPre=\+\/usr\/local\/lib\/consul\/identity\.sh 10\.16\.190\.28 \/opt\/consul\/data$/m);
+    match(
+      decompressed,
+      /^ExecStartPre=\+\/usr\/local\/lib\/consul\/identity\.sh 10\.16\.190\.28 \/opt\/consul\/data$/m,
+    );
   });
 
-  it("keeps secrets in files that the agent alone reads, and out of commands", () => {
-    const [files, rest] = readable.split("# In the text that the machine gets, what follows is packed.\n");
-    for (const secret of [machine.secrets.agentToken, machine.secrets.gossipKeys[0] ?? ""]) {
+  it("keeps secrets in files that only the agent can read, and out of commands", () => {
+    const [files, rest] = decompressed.split("# In the text that the machine gets, what follows is packed.\n");
+    for (const secret of [args.secrets.agentToken, args.secrets.gossipKeys[0] ?? ""]) {
       ok(files?.includes(secret));
       ok(!rest?.includes(secret));
     }
@@ -57,16 +60,16 @@ describe("user data of machines with an agent", () => {
     );
   });
 
-  it("has names below .consul for the machine's programs by choice", () => {
-    match(readable, /^DNS=127\.0\.0\.1:8600\nDomains=~consul$/m);
-    ok(!decompressUserData(renderAgentUserData({ ...machine, dns: false })).includes("[Resolve]"));
+  it("forwards DNS queries for .consul to the agent only if enabled", () => {
+    match(decompressed, /^DNS=127\.0\.0\.1:8600\nDomains=~consul$/m);
+    ok(!decompressUserData(renderAgentUserData({ ...args, dns: false })).includes("[Resolve]"));
   });
 
-  it("is refused where servers have names in a cluster", () => {
+  it("rejects servers that have in-cluster DNS names", () => {
     const retryJoin = ["consul-server-0.consul-server.consul.svc"];
     throws(
-      () => renderAgentUserData({ ...machine, config: { ...machine.config, retryJoin } }),
-      /consul:machines: machines need servers with addresses, on ECS; these are names in the cluster: consul-server-0/,
+      () => renderAgentUserData({ ...args, config: { ...args.config, retryJoin } }),
+      /consul:machines: agents on VMs require servers with IP addresses, .* in-cluster DNS names: consul-server-0/,
     );
   });
 });

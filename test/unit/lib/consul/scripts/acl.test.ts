@@ -3,14 +3,14 @@ import { spawnSync } from "child_process";
 import { existsSync, mkdirSync, readFileSync } from "fs";
 import { join } from "path";
 import { readApiScript } from "../../../../../lib/consul/scripts";
-import { withStandIns } from "../../../../support/fake-commands";
+import { withFakeCommands } from "../../../../support/fake-commands";
 
 // acl.sh against a fake curl. For real servers, see test/local/access.test.ts.
 
 const curl = `#!/bin/sh
 for word in "$@"; do
-  case $before in -X) method=$word ;; esac
-  before=$word
+  case $previous in -X) method=$word ;; esac
+  previous=$word
 done
 path=\${word#*/v1/} path=\${path%%\\?*}
 echo "$method $path" >>"$PLAY/requests"
@@ -60,7 +60,7 @@ function run({ responses = {}, tokens = [], files = {}, environment = {}, progra
     sleep: `#!/bin/sh\necho >"$PLAY/slept"\n`,
     date: `#!/bin/sh\n[ ! -e "$PLAY/slept" ] || printf 9\necho 100\n`,
   };
-  return withStandIns({ ...fakes, ...programs }, ({ directory, environment: baseEnvironment, file }) => {
+  return withFakeCommands({ ...fakes, ...programs }, ({ directory, environment: baseEnvironment, file }) => {
     const objects = join(directory, "objects");
     mkdirSync(objects);
     for (const [name, content] of Object.entries(files)) file(`objects/${name}`, JSON.stringify(content));
@@ -110,7 +110,7 @@ describe("acl.sh", () => {
   }
 
   it("updates existing objects of every kind by ID, and creates the rest", () => {
-    const mark = `, stack prod [${owner}]`;
+    const ownerSuffix = `, stack prod [${owner}]`;
     const { changes } = run({
       tokens: [ownedToken(1)],
       files: {
@@ -129,7 +129,7 @@ describe("acl.sh", () => {
         "GET acl/auth-methods": list([{ Name: "kubernetes", Type: "kubernetes" }]),
         "GET acl/binding-rules": list([
           { ID: "r1", Description: "shop_orders, stack prod [consul-alicloud:apps:another]" },
-          { ID: "r2", Description: `shop_orders${mark}` },
+          { ID: "r2", Description: `shop_orders${ownerSuffix}` },
         ]),
       },
     });

@@ -4,15 +4,15 @@ import { createHash } from "crypto";
 import { existsSync, readFileSync } from "fs";
 import { dirname, join } from "path";
 import { readApiScript } from "../../../../../lib/consul/scripts";
-import { withStandIns } from "../../../../support/fake-commands";
+import { withFakeCommands } from "../../../../support/fake-commands";
 
 // keyring.sh against a fake curl. For a real cluster, see test/local/gossip.test.ts.
 
 /** Returns the next response for each GET and repeats the last. An empty response simulates a timeout (exit 28). */
 const curl = `#!/bin/sh
 for word in "$@"; do
-  case $before in -X) method=$word ;; --max-time) seconds=$word ;; esac
-  before=$word
+  case $previous in -X) method=$word ;; --max-time) seconds=$word ;; esac
+  previous=$word
 done
 case $word in */status/leader) [ -z "$FROZEN" ] || exit 28; printf '"%s" 200' "$LEADER" && exit 0 ;; esac
 echo "$method" >>"$PLAY/requests"
@@ -32,7 +32,7 @@ const unreachable = "";
 
 /** Runs the script. `changes` lists the methods of its requests other than GET. */
 function run(responses: readonly string[], args: (directory: string) => readonly string[], environment = {}) {
-  return withStandIns({ curl, sleep: "#!/bin/sh\n" }, ({ directory, environment: baseEnvironment, file }) => {
+  return withFakeCommands({ curl, sleep: "#!/bin/sh\n" }, ({ directory, environment: baseEnvironment, file }) => {
     file("responses", responses.map((line) => `${line}\n`).join(""));
     const { status, stderr } = spawnSync(
       "sh",

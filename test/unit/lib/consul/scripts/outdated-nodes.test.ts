@@ -1,7 +1,7 @@
 import { deepEqual } from "assert/strict";
 import { spawnSync } from "child_process";
 import { readApiScript } from "../../../../../lib/consul/scripts";
-import { withStandIns } from "../../../../support/fake-commands";
+import { withFakeCommands } from "../../../../support/fake-commands";
 
 // outdated-nodes.sh against a fake curl. For real servers, see test/local/operations-gossip and catalog-sync.
 
@@ -10,7 +10,7 @@ const node = (Node: string, Meta: object) => ({ ID: "0", Node, TaggedAddresses: 
 
 /** Returns the script's exit code and output for this catalog response. */
 function runScript(response: string) {
-  return withStandIns({ curl: '#!/bin/sh\ncat "$PLAY/nodes"\n' }, ({ environment, file }) => {
+  return withFakeCommands({ curl: '#!/bin/sh\ncat "$PLAY/nodes"\n' }, ({ environment, file }) => {
     file("nodes", response);
     const script = file("outdated-nodes.sh", readApiScript("scripts/outdated-nodes.sh"));
     const { status, stdout } = spawnSync("sh", [script, fingerprint], { encoding: "utf8", env: environment });

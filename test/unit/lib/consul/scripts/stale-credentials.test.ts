@@ -3,7 +3,7 @@ import { spawnSync } from "child_process";
 import { aclOwners, appendOwner, deriveAccessorId } from "../../../../../lib/consul/acl";
 import { findStaleCredentials } from "../../../../../lib/consul/commands";
 import { readApiScript } from "../../../../../lib/consul/scripts";
-import { withStandIns } from "../../../../support/fake-commands";
+import { withFakeCommands } from "../../../../support/fake-commands";
 
 // stale-credentials.sh against a fake curl. For real servers, see test/local/operations-gossip and operations-tokens.
 
@@ -26,29 +26,32 @@ const token = (secret: string, description: string) => ({
   Policies: [{ ID: "0", Name: "agents" }],
 });
 const agentToken = (secret: string) => token(secret, appendOwner("Agents", aclOwners.agents));
-const others = [
+const unrelatedTokens = [
   token("server", appendOwner("Server consul-1", aclOwners.servers)),
   token("orders", appendOwner("orders", "0123456789abcdef")),
   token("by hand", "made by hand, not [consul-alicloud:agents] at all"),
   token("bootstrap", "Bootstrap Token (Global Management)"),
 ];
-const keyring = (...keys: string[]) =>
-  `${JSON.stringify([{ WAN: false, Datacenter: "dc", Segment: "", Keys: Object.fromEntries(keys.map((key) => [key, 3])), PrimaryKeys: { [keys[0] ?? ""]: 3 }, NumNodes: 3 }])} 200`;
-const tokens = (...all: object[]) => `${JSON.stringify([...all, ...others])} 200`;
+const keyring = (...keys: string[]) => {
+  const Keys = Object.fromEntries(keys.map((key) => [key, 3]));
+  const PrimaryKeys = { [keys[0] ?? ""]: 3 };
+  return `${JSON.stringify([{ WAN: false, Datacenter: "dc", Segment: "", Keys, PrimaryKeys, NumNodes: 3 }])} 200`;
+};
+const tokens = (...all: object[]) => `${JSON.stringify([...all, ...unrelatedTokens])} 200`;
 
 /**
  * Returns what the script prints if `keys` and the agent token "now" are current.
  * @param responses for `keyring`, `tokens` and, once, `keyring.first`. An empty response simulates a timeout.
- * @param patience how long to retry the keyring request, in seconds
+ * @param retrySeconds how long to retry the keyring request, in seconds
  */
-function runScript(responses: Readonly<Record<string, string>>, keys = ["a+/=", "b"], patience = 0): string[] {
-  return withStandIns({ curl }, ({ environment, file }) => {
+function runScript(responses: Readonly<Record<string, string>>, keys = ["a+/=", "b"], retrySeconds = 0): string[] {
+  return withFakeCommands({ curl }, ({ environment, file }) => {
     for (const [name, content] of Object.entries(responses)) file(name, content);
     const args = findStaleCredentials(keys, "now").flatMap((call) => call.args);
     const script = file("stale-credentials.sh", readApiScript("scripts/stale-credentials.sh"));
     const { status, stdout } = spawnSync("sh", [script, ...args], {
       encoding: "utf8",
-      env: { ...environment, KEYRING_PATIENCE: String(patience) },
+      env: { ...environment, KEYRING_PATIENCE: String(retrySeconds) },
     });
     if (status !== 0) throw new Error(`the script exited with ${status ?? "a signal"}`);
     return stdout.split("\n").filter((word) => word !== "");

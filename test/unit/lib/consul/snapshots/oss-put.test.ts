@@ -6,8 +6,8 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { buildRrsaTrustStatement } from "../../../../../components/snapshots/bucket";
 import { readScript } from "../../../../../lib/consul/scripts";
-import { clock } from "../../../../support/clock";
-import { FakeStorage, ossAuthorization } from "../../../../support/fake-storage";
+import { faketimeEnvironment } from "../../../../support/clock";
+import { FakeStorage, signOssRequest } from "../../../../support/fake-storage";
 
 const providerArn = "acs:ram::1234567890123456:oidc-provider/ack-rrsa-c1111111111111111111111111111111";
 const issuerUrl = "https://oidc-ack-cn-hangzhou.oss-cn-hangzhou.aliyuncs.com/c1111111111111111111111111111111";
@@ -18,7 +18,7 @@ const name = "20261121T090000Z-consul-snapshot-1.snap";
 const which = (program: string) => spawnSync("which", [program], { encoding: "utf8" }).stdout.trim();
 
 /** A projected service account token, as the API server issues it. */
-function token(key: KeyObject, claims: object = {}): string {
+function issueToken(key: KeyObject, claims: object = {}): string {
   const payload = {
     iss: issuerUrl,
     sub: "system:serviceaccount:consul:consul-snapshot",
@@ -55,7 +55,7 @@ describe("oss-put.sh", () => {
 
   beforeEach(() => {
     cloud.reset();
-    writeFileSync(join(directory, "token"), token(issuer.privateKey));
+    writeFileSync(join(directory, "token"), issueToken(issuer.privateKey));
   });
 
   after(() => {
@@ -63,9 +63,9 @@ describe("oss-put.sh", () => {
     rmSync(directory, { recursive: true });
   });
 
-  function put(overrides: Record<string, string> = {}, prefix = "dev/"): Promise<{ code: number; error: string }> {
+  function upload(overrides: Record<string, string> = {}, prefix = "dev/"): Promise<{ code: number; error: string }> {
     const env = {
-      ...clock,
+      ...faketimeEnvironment,
       PATH: process.env.PATH,
       ALIBABA_CLOUD_ROLE_ARN: roleArn,
       ALIBABA_CLOUD_OIDC_PROVIDER_ARN: providerArn,
@@ -91,13 +91,13 @@ describe("oss-put.sh", () => {
   });
 
   it("uploads from an instance with its RAM role", async () => {
-    deepEqual(await put(instanceEnvironment()), { code: 0, error: "" });
+    deepEqual(await upload(instanceEnvironment()), { code: 0, error: "" });
     ok(cloud.stored.get(`dev/${name}`)?.equals(content));
-    equal(cloud.asked.sts, 0);
+    equal(cloud.requestCounts.sts, 0);
   });
 
   it("reports the cause if the instance has no role", async () => {
-    const { code, error } = await put({ ...instanceEnvironment(), METADATA_URL: `https://${cloud.host}/latest` });
+    const { code, error } = await upload({ ...instanceEnvironment(), METADATA_URL: `https://${cloud.host}/latest` });
     equal(code, 1);
     match(error, /^consul-snapshot: cannot upload \S+\.snap to bucket ops-backups: metadata: status 40\d : \n$/);
   });
@@ -116,14 +116,14 @@ esac
     writeFileSync(join(bin, "curl"), curl, { mode: 0o755 });
     const PATH = `${bin}:${process.env.PATH ?? ""}`;
     for (const variables of [instanceEnvironment(), {}].map((base) => ({ ...base, OSS_ENDPOINT: "" }))) {
-      deepEqual(await put({ ...variables, PATH }), { code: 0, error: "" });
+      deepEqual(await upload({ ...variables, PATH }), { code: 0, error: "" });
       const last = readFileSync(join(bin, "urls"), "utf8").trim().split("\n").at(-1);
       equal(last, `https://ops-backups.oss-cn-hangzhou-internal.aliyuncs.com/dev/${name}`);
     }
   });
 
   it("uploads from a pod with its service account's role, over TLS and bypassing any proxy", async () => {
-    deepEqual(await put(), { code: 0, error: "" });
+    deepEqual(await upload(), { code: 0, error: "" });
     deepEqual([...cloud.stored.keys()], [`dev/${name}`]);
     ok(cloud.stored.get(`dev/${name}`)?.equals(content));
   });
@@ -136,38 +136,40 @@ esac
     "an expired token": { exp: Math.floor(Date.now() / 1000) - 60 },
   };
   it("is denied with any other identity", async () => {
-    const tries = Object.entries(invalidClaims).map(async ([who, claims], i) => {
+    const attempts = Object.entries(invalidClaims).map(async ([identity, claims], i) => {
       const file = join(directory, `token-${i}`);
-      writeFileSync(file, token(issuer.privateKey, claims));
-      const { code, error } = await put({ ALIBABA_CLOUD_OIDC_TOKEN_FILE: file });
-      equal(code, 1, who);
+      writeFileSync(file, issueToken(issuer.privateKey, claims));
+      const { code, error } = await upload({ ALIBABA_CLOUD_OIDC_TOKEN_FILE: file });
+      equal(code, 1, identity);
       match(
         error,
         /^consul-snapshot: cannot upload \S+\.snap to bucket ops-backups: 127\S+: status 400 Auth\S+: \w.*\n$/,
-        who,
+        identity,
       );
       ok(!error.includes("eyJ"), "the token is not printed");
     });
-    await Promise.all(tries);
+    await Promise.all(attempts);
     equal(cloud.stored.size, 0);
-    deepEqual(cloud.asked, { sts: 3 * tries.length, oss: 0 });
+    deepEqual(cloud.requestCounts, { sts: 3 * attempts.length, oss: 0 });
   });
 
   it("is denied outside the prefix", async () => {
-    const { code, error } = await put({}, "prod/");
+    const { code, error } = await upload({}, "prod/");
     equal(code, 1);
     match(error, /: status 403 AccessDenied: no\n$/);
   });
 
   it("retries with new credentials after a transient STS or OSS error", async () => {
-    cloud.refuse = (asked, times) => (times === 1 ? [503, `<Code>Busy</Code><Message>${asked}</Message>`] : undefined);
-    equal((await put()).code, 0);
-    deepEqual(cloud.asked, { sts: 3, oss: 2 });
+    cloud.injectFailure = (service, count) =>
+      count === 1 ? [503, `<Code>Busy</Code><Message>${service}</Message>`] : undefined;
+    equal((await upload()).code, 0);
+    deepEqual(cloud.requestCounts, { sts: 3, oss: 2 });
   });
 
   it("reports the host and its error on one line, without credentials", async () => {
-    cloud.refuse = (asked) => (asked === "oss" ? [403, "<Error>\n  <Code>AccessDenied</Code>\n</Error>"] : undefined);
-    const { code, error } = await put();
+    cloud.injectFailure = (service) =>
+      service === "oss" ? [403, "<Error>\n  <Code>AccessDenied</Code>\n</Error>"] : undefined;
+    const { code, error } = await upload();
     equal(code, 1);
     match(error, /: 127\.0\.0\.1:\d+: status 403 AccessDenied: \n$/);
     for (const secret of Object.values(FakeStorage.credentials)) ok(!error.includes(secret), error);
@@ -175,9 +177,9 @@ esac
 
   it("reports an unreachable host, an untrusted certificate and a missing token", async () => {
     const [noHost, untrusted, noToken] = await Promise.all([
-      put({ OSS_ENDPOINT: "127.0.0.1:1" }),
-      put({ CURL_CA_BUNDLE: "/etc/hostname" }),
-      put({ ALIBABA_CLOUD_OIDC_TOKEN_FILE: "/nowhere" }),
+      upload({ OSS_ENDPOINT: "127.0.0.1:1" }),
+      upload({ CURL_CA_BUNDLE: "/etc/hostname" }),
+      upload({ ALIBABA_CLOUD_OIDC_TOKEN_FILE: "/nowhere" }),
     ]);
     match(noHost.error, /: 127\.0\.0\.1:1: curl: \(7\) .*\n$/);
     match(untrusted.error, /: curl: \((60|77)\) .*\n$/);
@@ -199,7 +201,7 @@ esac
       });
     }
     for (const program of ["curl", "jq"]) symlinkSync(which(program), join(bin, program));
-    deepEqual(await put({ PATH: bin }), { code: 0, error: "" });
+    deepEqual(await upload({ PATH: bin }), { code: 0, error: "" });
     ok(cloud.stored.get(`dev/${name}`)?.equals(content));
   });
 
@@ -213,7 +215,7 @@ esac
       writeFileSync(join(directory, program), recorder, { mode: 0o755 });
     }
     const PATH = `${directory}:${process.env.PATH ?? ""}`;
-    for (const variables of [{}, instanceEnvironment()]) equal((await put({ ...variables, PATH })).code, 0);
+    for (const variables of [{}, instanceEnvironment()]) equal((await upload({ ...variables, PATH })).code, 0);
     const seen = readFileSync(log, "utf8");
     match(seen, /^curl .*-T \S+\/a\.snap/m);
     for (const secret of [...Object.values(FakeStorage.credentials), "eyJ"]) ok(!seen.includes(secret), secret);
@@ -231,7 +233,7 @@ describe("the reference signature of these tests", () => {
     };
     const keys = { AccessKeyId: "STS.exampleid", AccessKeySecret: "examplesecret" };
     const path = "/consul/20261121T090000Z-consul-1.snap";
-    const authorization = ossAuthorization({ method: "PUT", path, headers }, "ops-backups", "cn-hangzhou", keys);
+    const authorization = signOssRequest({ method: "PUT", path, headers }, "ops-backups", "cn-hangzhou", keys);
     // alibabacloud-oss-v2 1.4.1 produced this signature for the same request and timestamp.
     match(authorization, /Signature=7ba5d77bfc84658c7a9684e0efcc315a0ead9818763c7f8695ea48f4d28e5e3d$/);
   });

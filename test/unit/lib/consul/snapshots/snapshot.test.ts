@@ -1,4 +1,4 @@
-import { deepEqual, equal, match, ok } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
 import { spawnSync } from "child_process";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
@@ -57,6 +57,8 @@ function buildUserData(servers: number, snapshots: Parameters<typeof renderUserD
 const upload = { bucket: "ops-consul-backups-cn-hangzhou", prefix: "consul/prod/" };
 
 describe("snapshots on an instance", () => {
+  const installsTimer = /^put \S+\/consul-snapshot\.timer /m;
+
   it("fit into the user data of three and of five servers, including the upload to OSS", () => {
     for (const servers of [3, 5]) {
       const text = buildUserData(servers, { everyHours: 6, keep: 28, ...upload });
@@ -66,6 +68,7 @@ describe("snapshots on an instance", () => {
 
   it("start a timer, whose script runs only on the leader", () => {
     const text = decompressUserData(buildUserData(3, { everyHours: 6, keep: 28, prefix: "consul/" }));
+    match(text, installsTimer);
     match(text, /^units="[^"]*consul-snapshot\.timer"$/m);
     match(text, /OnCalendar=\*-\*-\* 00\/6:17:00 UTC/);
     match(text, /ExecStart=\S+\/snapshot\.sh \/opt\/consul\/snapshots 28 6\n/);
@@ -75,7 +78,7 @@ describe("snapshots on an instance", () => {
 
   it("are removed when disabled", () => {
     const text = decompressUserData(buildUserData(3, undefined));
-    ok(!text.includes("consul-snapshot.timer\n[Unit]"));
+    doesNotMatch(text, installsTimer);
     match(text, /^install_staged_files .*\/etc\/systemd\/system\/consul-snapshot\.\*$/m);
     match(text, /^units="consul\.service consul-acl\.service consul-grow\.timer"$/m);
   });
@@ -170,7 +173,7 @@ describe("snapshot.sh", () => {
 
   for (const [what, curl] of [
     ["knows no leader", `echo '""'`],
-    ["does not answer", "exit 7"],
+    ["does not respond", "exit 7"],
   ] as const) {
     it(`fails if the server ${what}, because no server may be taking a snapshot`, () => {
       const { status, stderr } = run({ curl });
