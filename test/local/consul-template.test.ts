@@ -394,8 +394,9 @@ describe("examples/consul-template", function () {
       .replace('splay = "10s"', 'splay = "1s"');
     writeFileSync(file, changed);
 
-    for (const [name, value] of Object.entries({ "db-host": specialValue, pool: "5" }))
+    for (const [name, value] of Object.entries({ "db-host": specialValue, pool: "5" })) {
       await putConfig(`orders/${name}`, value);
+    }
     const grant = { name: "edge", rules: buildAppRules({ services: [], kv: { read: ["config/orders/"], write: [] } }) };
     await cluster.applyAcl(
       buildGrantObjects({ project: "consul", stack: "test" }, [{ ...grant, secrets: [tokens.environment] }]),
