@@ -2,9 +2,9 @@ import { chmodSync, writeFileSync } from "fs";
 import { join } from "path";
 
 /**
- * Puts a `pulumi` into a directory that is on PATH: it prints the settings of a stack and its outputs, as the real one
- * does with --show-secrets.
- * @param script what it does before
+ * Writes a fake `pulumi` executable into a directory on PATH. It prints a stack's config, outputs and state, as the real
+ * one does with --show-secrets.
+ * @param script shell commands to run first
  */
 export function fakePulumi(
   directory: string,
@@ -26,13 +26,14 @@ export function fakePulumi(
       },
     }),
   );
-  const answer = (call: string, file: string) => `"${call}") cat '${join(directory, file)}' ;;`;
-  const answers = [
-    answer("config --json", "config.json"),
-    answer("stack output", "outputs.json"),
-    answer("stack export", "export.json"),
+
+  const formatCase = (call: string, file: string) => `"${call}") cat '${join(directory, file)}' ;;`;
+  const branches = [
+    formatCase("config --json", "config.json"),
+    formatCase("stack output", "outputs.json"),
+    formatCase("stack export", "export.json"),
   ];
-  const cases = `case "$1 $2" in ${answers.join(" ")} esac`;
+  const cases = `case "$1 $2" in ${branches.join(" ")} esac`;
   write("pulumi", `#!/bin/sh\n${script}\n${cases}\n`);
   chmodSync(join(directory, "pulumi"), 0o755);
 }

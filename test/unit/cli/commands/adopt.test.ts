@@ -4,19 +4,19 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { parseApiUrl, readToken } from "../../../../cli/commands/adopt/connection";
 import type { Cluster, Member } from "../../../../cli/commands/adopt/inspect";
-import { planAdoption } from "../../../../cli/commands/adopt/plan";
+import { AdoptionPlan, planAdoption } from "../../../../cli/commands/adopt/plan";
 import { renderStackFile } from "../../../../cli/commands/adopt/render-stack-file";
 import { escapeLine, formatAdoptionReport, formatEscapedJson } from "../../../../cli/commands/adopt/report";
 import { planUpgrade } from "../../../../cli/commands/adopt/upgrade-path";
 import { parseGoYaml } from "../../../../cli/project/go-yaml";
 import { mistakesIn } from "../../../support/settings-errors";
 
-const member = (name: string, more: Partial<Member> = {}): Member => ({
+const member = (name: string, overrides: Partial<Member> = {}): Member => ({
   ...{ name, address: "10.16.190.28", server: true, alive: true, version: "1.14.11", enterprise: false, tls: false },
-  ...more,
+  ...overrides,
 });
 
-const cluster = (more: Partial<Cluster> = {}): Cluster => ({
+const cluster = (overrides: Partial<Cluster> = {}): Cluster => ({
   address: "http://10.16.190.28:8500",
   leader: "10.16.190.28:8300",
   datacenter: "aly-consul",
@@ -33,87 +33,93 @@ const cluster = (more: Partial<Cluster> = {}): Cluster => ({
   open: ["billing", "orders"],
   policies: [],
   unseen: [],
-  ...more,
+  ...overrides,
 });
 
-const [takeover, stay] = [0, 1].map((i) => (given: Cluster) => {
-  const way = planAdoption(given, "prod")[i];
-  ok(way);
-  return way;
-}) as [(given: Cluster) => ReturnType<typeof planAdoption>[0], (given: Cluster) => ReturnType<typeof planAdoption>[0]];
+function findPlan(existing: Cluster, way: AdoptionPlan["way"]): AdoptionPlan {
+  const plan = planAdoption(existing, "prod").find((candidate) => candidate.way === way);
+  ok(plan);
+  return plan;
+}
 
-describe("the way of old servers to a later version", () => {
-  const passed = (from: string, to: string) => planUpgrade(from, to).map((step) => step.to);
-  it("passes the versions that HashiCorp names, then two lines at a time", () => {
-    deepEqual(passed("0.7.5", "1.12"), ["1.2.4", "1.6.10", "1.8.19", "1.10.12", "1.12"]);
-    deepEqual(passed("1.6.2", "1.14.11"), ["1.6.10", "1.8.19", "1.10.12", "1.12", "1.14.11"]);
-    deepEqual(passed("1.13.9", "1.20.6"), ["1.15", "1.17", "1.19", "1.20.6"]);
-    deepEqual(passed("1.21.5", "2.0.1"), ["2.0.1"]);
+const planTakeover = (existing: Cluster) => findPlan(existing, "takeover");
+const planAgentsOnly = (existing: Cluster) => findPlan(existing, "stay");
+
+describe("planUpgrade", () => {
+  const listVersions = (from: string, to: string) => planUpgrade(from, to).map((step) => step.to);
+  it("stops at the versions that HashiCorp requires, then at every second minor version", () => {
+    deepEqual(listVersions("0.7.5", "1.12"), ["1.2.4", "1.6.10", "1.8.19", "1.10.12", "1.12"]);
+    deepEqual(listVersions("1.6.2", "1.14.11"), ["1.6.10", "1.8.19", "1.10.12", "1.12", "1.14.11"]);
+    deepEqual(listVersions("1.13.9", "1.20.6"), ["1.15", "1.17", "1.19", "1.20.6"]);
+    deepEqual(listVersions("1.21.5", "2.0.1"), ["2.0.1"]);
     for (const [from, to] of [
       ["1.14.11", "1.14.11"],
       ["1.14.0", "1.14.11"],
       ["1.20.6", "1.14.11"],
     ] as const) {
-      deepEqual(passed(from, to), [], from);
+      deepEqual(listVersions(from, to), [], from);
     }
   });
 
-  it("says what is lost where, and nothing where the version was passed before", () => {
-    const lost = (from: string, to: string) =>
+  it("lists the known issues of each step, except for versions already passed", () => {
+    const listIssues = (from: string, to: string) =>
       planUpgrade(from, to).flatMap((step) => step.knownIssues.map(({ source }) => `${step.to}: ${source}`));
-    deepEqual(lost("1.5.3", "1.6.10"), ["1.6.10: hashicorp/consul#9329"]);
-    deepEqual(lost("1.6.0", "1.8.19"), []);
-    deepEqual(lost("1.11.2", "1.13"), ["1.13: hashicorp/consul#14107"]);
-    deepEqual(lost("1.12.9", "1.14.11"), []);
+    deepEqual(listIssues("1.5.3", "1.6.10"), ["1.6.10: hashicorp/consul#9329"]);
+    deepEqual(listIssues("1.6.0", "1.8.19"), []);
+    deepEqual(listIssues("1.11.2", "1.13"), ["1.13: hashicorp/consul#14107"]);
+    deepEqual(listIssues("1.12.9", "1.14.11"), []);
   });
 });
 
-describe("a cluster that somebody has", () => {
-  it("comes by two ways, each with steps and with what is asked of applications", () => {
-    for (const way of planAdoption(cluster(), "prod")) {
-      deepEqual(way.obstacles, []);
-      equal(way.version, "1.14.11");
-      for (const { what, applications } of way.steps) ok(what !== "" && applications !== "");
+describe("planAdoption", () => {
+  it("offers two plans, with the application impact of each step", () => {
+    for (const plan of planAdoption(cluster(), "prod")) {
+      deepEqual(plan.obstacles, []);
+      equal(plan.version, "1.14.11");
+      for (const { what, applications } of plan.steps) ok(what !== "" && applications !== "");
     }
-    ok(takeover(cluster()).steps.some(({ applications }) => applications.startsWith("2 services register")));
+    ok(planTakeover(cluster()).steps.some(({ applications }) => applications.startsWith("2 services must register")));
   });
 
-  it("is brought to a version first that ours can join", () => {
+  it("first upgrades legacy servers to a version that the new ones can join", () => {
     const old = cluster({ members: [member("one", { version: "1.5.1" }), member("two", { version: "1.5.1" })] });
-    const text = takeover(old).steps.map(({ what }) => what);
-    match(text[1] ?? "", /from 1\.5\.1 to 1\.6\.10, one after another.*hashicorp\/consul#9329/);
-    equal(text.filter((what) => what.startsWith("Bring your servers")).length, 4);
-    equal(stay(old).steps.filter(({ what }) => what.startsWith("Bring your servers")).length, 5);
-    equal(takeover(old).version, "1.14.11");
+    const steps = planTakeover(old).steps.map(({ what }) => what);
+    match(steps[1] ?? "", /from 1\.5\.1 to 1\.6\.10 one at a time.*hashicorp\/consul#9329/);
+    equal(steps.filter((what) => what.startsWith("Upgrade your servers")).length, 4);
+    equal(planAgentsOnly(old).steps.filter(({ what }) => what.startsWith("Upgrade your servers")).length, 5);
+    equal(planTakeover(old).version, "1.14.11");
   });
 
-  const obstacles: Readonly<Record<string, readonly [Partial<Cluster>, RegExp, takeoverAlone?: boolean]>> = {
-    "no leader": [{ leader: "" }, /^no server leads/],
-    "a server that is down": [{ members: [member("one"), member("two", { alive: false })] }, /^1 of 2 servers do not/],
-    "an upgrade that is half done": [
-      { members: [member("one"), member("two", { version: "1.13.1" })] },
-      /^the servers run different versions, 1\.14\.11 and 1\.13\.1/,
+  const blockers: Readonly<Record<string, readonly [Partial<Cluster>, RegExp, takeoverOnly?: boolean]>> = {
+    "no leader": [{ leader: "" }, /^no cluster leader/],
+    "a server that is down": [
+      { members: [member("one"), member("two", { alive: false })] },
+      /^1 of 2 servers are not alive/,
     ],
-    "a datacenter that is no DNS label": [{ datacenter: "aly_consul" }, /^the datacenter's name is none that/],
-    "IPv6 addresses": [{ servers: ["[fd00::1]"] }, /^servers have IPv6 addresses/],
-    "raft protocol 2": [{ raftProtocols: ["2", "3"] }, /^servers speak raft protocol 2/],
+    "an unfinished upgrade": [
+      { members: [member("one"), member("two", { version: "1.13.1" })] },
+      /^the servers run different versions \(1\.14\.11 and 1\.13\.1\)/,
+    ],
+    "a datacenter that is not a DNS label": [{ datacenter: "aly_consul" }, /^the datacenter name is not supported/],
+    "IPv6 addresses": [{ servers: ["[fd00::1]"] }, /^the servers have IPv6 addresses/],
+    "Raft protocol 2": [{ raftProtocols: ["2", "3"] }, /^the servers use Raft protocol 2/],
     "several datacenters": [{ datacenters: ["aly-consul", "two"] }, /^there are 2 datacenters/, true],
     "Consul Enterprise": [
       { members: [member("one", { enterprise: true })] },
-      /^the servers are Consul Enterprise/,
+      /^the servers run Consul Enterprise/,
       true,
     ],
   };
-  for (const [what, [more, said, takeoverAlone]] of Object.entries(obstacles)) {
-    it(`is told what stands in the way: ${what}`, () => {
-      match(takeover(cluster(more)).obstacles.join("\n"), said);
-      equal(stay(cluster(more)).obstacles.length, takeoverAlone ? 0 : 1);
+  for (const [description, [overrides, expected, takeoverOnly]] of Object.entries(blockers)) {
+    it(`reports a blocker for ${description}`, () => {
+      match(planTakeover(cluster(overrides)).obstacles.join("\n"), expected);
+      equal(planAgentsOnly(cluster(overrides)).obstacles.length, takeoverOnly ? 0 : 1);
     });
   }
 });
 
-/** The settings of a stack file, as Pulumi would read them. */
-function settingsOf(text: string): Record<string, unknown> {
+/** Parses the `consul:` settings of a stack file as Pulumi would. */
+function parseStackSettings(text: string): Record<string, unknown> {
   const plain = JSON.parse(
     JSON.stringify(parseGoYaml(Buffer.from(text)), (_, value: unknown) =>
       value instanceof Map ? (Object.fromEntries(value) as unknown) : value,
@@ -124,48 +130,50 @@ function settingsOf(text: string): Record<string, unknown> {
   );
 }
 
-describe("the stack file to begin with", () => {
-  const fileOf = (given: Cluster, way = stay, ca?: string) => settingsOf(renderStackFile(given, way(given), ca));
+describe("renderStackFile", () => {
+  const renderSettings = (existing: Cluster, plan = planAgentsOnly, ca?: string) =>
+    parseStackSettings(renderStackFile(existing, plan(existing), ca));
 
-  it("is right as it stands for servers that stay and have nothing closed", () => {
-    const open = cluster({ config: { ...cluster().config, encrypted: false } as Cluster["config"] });
-    equal(mistakesIn(fileOf(open)), "");
+  it("is valid as generated for existing servers without encryption or ACLs", () => {
+    const insecure = cluster({ config: { ...cluster().config, encrypted: false } as Cluster["config"] });
+    equal(mistakesIn(renderSettings(insecure)), "");
   });
 
-  it("is refused until every blank is filled in, with what belongs there", () => {
-    const closed = cluster({ acls: true, members: [member("one", { tls: true })] });
-    const said = mistakesIn(fileOf(closed)).split("\n");
-    deepEqual(said.map((line) => line.split(":")[0]).sort(), [
+  it("fails validation until every placeholder is replaced", () => {
+    const secured = cluster({ acls: true, members: [member("one", { tls: true })] });
+    const errors = mistakesIn(renderSettings(secured)).split("\n");
+    deepEqual(errors.map((line) => line.split(":")[0]).sort(), [
       "servers.caCertificate",
       "servers.gossipKey",
       "servers.managementToken",
     ]);
-    match(mistakesIn(fileOf(cluster(), takeover)), /^gossip\.existingKey: .*\n(.*\n)*servers\.vpcId: /);
+    match(mistakesIn(renderSettings(cluster(), planTakeover)), /^gossip\.existingKey: .*\n(.*\n)*servers\.vpcId: /);
   });
 
-  it("says what the old servers refuse, so that the new ones refuse no more", () => {
-    const aclOf = (more: Partial<Cluster>) => (fileOf(cluster(more), takeover).migration as { acl: string }).acl;
+  it("copies the legacy servers' ACL policy, so that the new ones are not stricter", () => {
+    const renderAcl = (overrides: Partial<Cluster>) =>
+      (renderSettings(cluster(overrides), planTakeover).migration as { acl: string }).acl;
     const policy = (defaultPolicy: string) => ({ acls: true, config: { ...cluster().config, defaultPolicy } });
-    equal(aclOf({ acls: false }), "none");
-    for (const known of ["allow", "deny"]) equal(aclOf(policy(known) as Partial<Cluster>), known);
-    match(aclOf({ acls: undefined, config: undefined }), /^<none without ACLs/);
+    equal(renderAcl({ acls: false }), "none");
+    for (const known of ["allow", "deny"]) equal(renderAcl(policy(known) as Partial<Cluster>), known);
+    match(renderAcl({ acls: undefined, config: undefined }), /^<default_policy of the legacy servers, or none/);
   });
 
-  it("takes nothing of a cluster's text for YAML", () => {
+  it("never interprets values from the cluster as YAML", () => {
     for (const datacenter of ["no", "1e3", "2026-01-02", "0x10"]) {
-      equal(fileOf(cluster({ datacenter })).datacenter, datacenter);
+      equal(renderSettings(cluster({ datacenter })).datacenter, datacenter);
     }
     for (const datacenter of ['"\nconsul:environment: dev', "a_b", "x: {y"]) {
-      equal(fileOf(cluster({ datacenter })).datacenter, "<name of the datacenter>");
+      equal(renderSettings(cluster({ datacenter })).datacenter, "<name of the datacenter>");
     }
   });
 
-  it("names no new server as an old one, and makes five where there are five", () => {
+  it("keeps the number of servers, and does not reuse their names", () => {
     const five = cluster({
       servers: [1, 2, 3, 4, 5].map((n) => `10.0.0.${n}`),
       members: [member("Consul-1"), member("consul-3")],
     });
-    const { servers } = fileOf(five, takeover) as { servers: { nodes: { name: string }[] } };
+    const { servers } = renderSettings(five, planTakeover) as { servers: { nodes: { name: string }[] } };
     deepEqual(
       servers.nodes.map(({ name }) => name),
       ["consul-2", "consul-4", "consul-5", "consul-6", "consul-7"],
@@ -173,21 +181,21 @@ describe("the stack file to begin with", () => {
   });
 });
 
-describe("text of somebody's cluster", () => {
+describe("untrusted text from a cluster", () => {
   const hostile = "or\u001b[2Jders\u009b1m\u202egnp\u2028\u{e0001}\n";
-  it("does nothing in a terminal, as text and as JSON", () => {
+  it("has its control characters escaped in the report and in JSON", () => {
     const control = /(?!\n)[\p{C}\p{Zl}\p{Zp}]/u;
     equal(control.test(escapeLine(hostile)), false);
-    const given = cluster({ services: [hostile], open: [hostile], unseen: [{ what: "x", why: hostile }] });
-    equal(control.test(formatAdoptionReport(given, [])), false);
-    const json = formatEscapedJson(given);
+    const existing = cluster({ services: [hostile], open: [hostile], unseen: [{ what: "x", why: hostile }] });
+    equal(control.test(formatAdoptionReport(existing, [])), false);
+    const json = formatEscapedJson(existing);
     equal(control.test(json), false);
     deepEqual((JSON.parse(json) as Cluster).services, [hostile]);
   });
 });
 
-describe("what adopt is given", () => {
-  it("may be an address in any of the forms that people have", () => {
+describe("the connection options of adopt", () => {
+  it("accept an address in any common form", () => {
     const forms = {
       "http://10.0.0.1:8500": "http://10.0.0.1:8500",
       "10.0.0.1:8500": "http://10.0.0.1:8500",
@@ -197,13 +205,17 @@ describe("what adopt is given", () => {
       "http://10.0.0.1:80": "http://10.0.0.1:80",
       "http://[fd00::1]:8500/": "http://[fd00::1]:8500",
     };
-    for (const [given, url] of Object.entries(forms)) equal(parseApiUrl(given), url);
-    for (const wrong of ["unix:///run/consul", "http://", "http://me:secret@10.0.0.1", ""]) {
-      throws(() => parseApiUrl(wrong), /is wanted|no password/, wrong);
+    for (const [address, url] of Object.entries(forms)) equal(parseApiUrl(address), url);
+    for (const invalid of ["unix:///run/consul", "http://", "http://me:secret@10.0.0.1", ""]) {
+      throws(
+        () => parseApiUrl(invalid),
+        /expected the address of a server's HTTP API|must not contain credentials/,
+        invalid,
+      );
     }
   });
 
-  it("has its token as the consul command finds it", () => {
+  it("find the token as the consul CLI does", () => {
     const file = join(mkdtempSync(join(tmpdir(), "adopt-")), "token");
     writeFileSync(file, "\ufefffrom-file\r\n");
     const environment = { CONSUL_HTTP_TOKEN: "from-variable", CONSUL_HTTP_TOKEN_FILE: file };
@@ -211,8 +223,8 @@ describe("what adopt is given", () => {
     equal(readToken(undefined, { CONSUL_HTTP_TOKEN: "from-variable" }), "from-variable");
     equal(readToken(file, {}), "from-file");
     equal(readToken(undefined, {}), "");
-    throws(() => readToken(`${file}.not`, {}), /cannot be read \(ENOENT\)/);
+    throws(() => readToken(`${file}.not`, {}), /cannot read the token file .* \(ENOENT\)/);
     writeFileSync(file, "one\ntwo\n");
-    throws(() => readToken(file, {}), /a token alone is wanted/);
+    throws(() => readToken(file, {}), /expected only a token/);
   });
 });

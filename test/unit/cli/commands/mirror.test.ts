@@ -20,10 +20,10 @@ const secrets = { id: "LTAI-example", secret: "examplesecret" };
 
 interface Signer {
   readonly key: SigningKey;
-  signed(text: Uint8Array): Promise<Uint8Array>;
+  sign(text: Uint8Array): Promise<Uint8Array>;
 }
 
-async function signer(): Promise<Signer> {
+async function createSigner(): Promise<Signer> {
   const { publicKey, privateKey } = await generateKey({
     userIDs: [{ name: "A maker of releases" }],
     format: "armored",
@@ -32,42 +32,42 @@ async function signer(): Promise<Signer> {
   const signingKeys = await readPrivateKey({ armoredKey: privateKey });
   return {
     key: { armored: publicKey, fingerprint },
-    signed: async (text) => {
+    sign: async (text) => {
       const message = await createMessage({ binary: text });
       return (await sign({ message, signingKeys, detached: true, format: "binary" })) as Uint8Array;
     },
   };
 }
 
-/** A version 4 signature of OSS for a request whose body is not signed, written independently of the library. */
-function signatureOf(request: IncomingMessage, bucket: string, region: string): string {
+/** Computes the OSS V4 signature of a request with an unsigned payload, independently of the SDK. */
+function computeOssSignature(request: IncomingMessage, bucket: string, region: string): string {
   const { headers, method = "", url = "" } = request;
-  const moment = String(headers["x-oss-date"]);
+  const timestamp = String(headers["x-oss-date"]);
   const names = Object.keys(headers).filter((name) => /^(content-type|content-md5|x-oss-.*)$/.test(name));
   const lines = names.sort().map((name) => `${name}:${String(headers[name]).trim()}\n`);
   const path = url.startsWith(`/${bucket}/`) ? url : `/${bucket}${url}`;
   const canonical = [method, path, "", lines.join(""), "", "UNSIGNED-PAYLOAD"].join("\n");
-  const scope = `${moment.slice(0, 8)}/${region}/oss/aliyun_v4_request`;
-  const text = ["OSS4-HMAC-SHA256", moment, scope, createHash("sha256").update(canonical).digest("hex")].join("\n");
+  const scope = `${timestamp.slice(0, 8)}/${region}/oss/aliyun_v4_request`;
+  const text = ["OSS4-HMAC-SHA256", timestamp, scope, createHash("sha256").update(canonical).digest("hex")].join("\n");
   const hmac = (key: string | Buffer, value: string) => createHmac("sha256", key).update(value).digest();
   return hmac(scope.split("/").reduce<string | Buffer>(hmac, `aliyun_v4${secrets.secret}`), text).toString("hex");
 }
 
-describe("npm run mirror", function () {
+describe("the mirror command", function () {
   this.timeout(60_000);
-  let maker: Signer;
+  let publisher: Signer;
   let directory: string;
   let servers: Server[];
-  let said: string[];
+  let messages: string[];
   const zip = zipSync({ consul: Buffer.from("not really"), "LICENSE.txt": Buffer.from("words") });
   const sum = createHash("sha256").update(zip).digest("hex");
   const sums = Buffer.from(`${"0".repeat(64)}  consul_${version}_linux_arm64.zip\n${sum}  ${zipName}\n`);
 
-  before(async () => (maker = await signer()));
+  before(async () => (publisher = await createSigner()));
   beforeEach(() => {
     directory = mkdtempSync(join(tmpdir(), "mirror-"));
     servers = [];
-    said = [];
+    messages = [];
   });
   afterEach(() => {
     for (const server of servers) server.close().closeAllConnections();
@@ -80,13 +80,13 @@ describe("npm run mirror", function () {
     return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   }
 
-  /** A server of releases; undefined files are not there. */
-  async function releases(changed: Readonly<Record<string, Uint8Array | undefined>> = {}): Promise<string> {
+  /** Starts a fake release server and returns its URL. A file overridden with undefined is missing. */
+  async function serveRelease(overrides: Readonly<Record<string, Uint8Array | undefined>> = {}): Promise<string> {
     const files: Record<string, Uint8Array | undefined> = {
       [zipName]: zip,
       [sumsName]: sums,
-      [`${sumsName}.sig`]: await maker.signed(sums),
-      ...changed,
+      [`${sumsName}.sig`]: await publisher.sign(sums),
+      ...overrides,
     };
     const prefix = `/consul/${version}/`;
     const server = createServer(({ url = "" }, response) => {
@@ -97,79 +97,82 @@ describe("npm run mirror", function () {
     return `${await listen(server)}/consul`;
   }
 
-  const run = (wanted: Parameters<typeof mirror>[0]) => mirror(wanted, (line) => said.push(line), maker.key);
+  const run = (options: Parameters<typeof mirror>[0]) => mirror(options, (line) => messages.push(line), publisher.key);
 
-  it("puts a signed release where downloadMirror finds it, and says which settings go with it", async () => {
+  it("copies a signed release to a directory, and returns the settings that use it", async () => {
     const to = join(directory, "new", "consul");
-    deepEqual(await run({ to, from: await releases() }), [
+    deepEqual(await run({ to, from: await serveRelease() }), [
       "consul:downloadMirror: https://<where you serve that directory>",
       `consul:downloadSha256: ${sum}`,
     ]);
     deepEqual(readdirSync(join(to, version)).sort(), [sumsName, `${sumsName}.sig`, zipName].sort());
     ok(readFileSync(join(to, version, zipName)).equals(zip));
-    ok(said.some((line) => line.endsWith(`has a good signature of ${maker.key.fingerprint}`)));
+    ok(messages.some((line) => line.endsWith(`has a valid signature from ${publisher.key.fingerprint}`)));
   });
 
-  describe("refuses, and writes nothing,", () => {
-    const refused = async (why: RegExp, changed: Readonly<Record<string, Uint8Array | undefined>>) => {
+  describe("writes nothing and rejects", () => {
+    const assertRejected = async (
+      expectedError: RegExp,
+      overrides: Readonly<Record<string, Uint8Array | undefined>>,
+    ) => {
       const to = join(directory, "consul");
-      await rejects(run({ to, from: await releases(changed) }), why);
+      await rejects(run({ to, from: await serveRelease(overrides) }), expectedError);
       ok(!existsSync(to));
     };
 
-    it("a signature of somebody else", async () => {
-      const other = await (await signer()).signed(sums);
-      await refused(/^Error: refused: .*SHA256SUMS has no signature of HashiCorp's key \(.*\); nothing was written$/, {
+    it("a signature from another key", async () => {
+      const other = await (await createSigner()).sign(sums);
+      await assertRejected(/^Error: .*SHA256SUMS is not signed by HashiCorp's key \(.*\)\. Nothing was written$/, {
         [`${sumsName}.sig`]: other,
       });
     });
 
-    it("checksums that were changed after they were signed, with a zip that goes with them", async () => {
-      const evil = zipSync({ consul: Buffer.from("something else") });
-      const evilSum = createHash("sha256").update(evil).digest("hex");
-      await refused(/refused: .*no signature of HashiCorp's key/, {
-        [zipName]: evil,
-        [sumsName]: Buffer.from(`${evilSum}  ${zipName}\n`),
+    it("checksums that were modified after signing, even with a matching archive", async () => {
+      const tampered = zipSync({ consul: Buffer.from("something else") });
+      const tamperedSum = createHash("sha256").update(tampered).digest("hex");
+      await assertRejected(/is not signed by HashiCorp's key/, {
+        [zipName]: tampered,
+        [sumsName]: Buffer.from(`${tamperedSum}  ${zipName}\n`),
       });
     });
 
-    it("a zip that is not the signed one", () =>
-      refused(
-        /refused: .*linux_amd64\.zip has the checksum [0-9a-f]{64}, signed is [0-9a-f]{64}; nothing was written$/,
+    it("an archive with another checksum", () =>
+      assertRejected(
+        /checksum mismatch for .*linux_amd64\.zip: expected [0-9a-f]{64}, got [0-9a-f]{64}\. Nothing was written$/,
         {
           [zipName]: zipSync({ consul: Buffer.from("something else") }),
         },
       ));
 
-    it("what is no signature", () =>
-      refused(/no signature of HashiCorp's key \(what should be a signature is none/, {
+    it("a malformed signature", () =>
+      assertRejected(/not signed by HashiCorp's key \(the signature file is not a valid PGP signature/, {
         [`${sumsName}.sig`]: Buffer.from("<html>captive portal</html>"),
       }));
 
-    it("a release without a signature, or that is not there", async () => {
-      await refused(/cannot fetch .*SHA256SUMS\.sig \(HTTP status 404\): check --version and --from$/, {
+    it("a missing signature or archive", async () => {
+      await assertRejected(/cannot download .*SHA256SUMS\.sig \(HTTP status 404\)\. Check --version and --from$/, {
         [`${sumsName}.sig`]: undefined,
       });
-      await refused(/cannot fetch .*linux_amd64\.zip \(HTTP status 404\)/, { [zipName]: undefined });
+      await assertRejected(/cannot download .*linux_amd64\.zip \(HTTP status 404\)/, { [zipName]: undefined });
     });
 
-    it("an architecture that was not signed for", async () => {
-      const only = Buffer.from(`${sum}  ${zipName}\n`);
-      const from = await releases({ [sumsName]: only, [`${sumsName}.sig`]: await maker.signed(only) });
-      await rejects(run({ to: directory, from, arch: "arm64" }), /has no line for .*arm64\.zip: check --arch/);
+    it("an architecture that the checksums do not list", async () => {
+      const amd64Sums = Buffer.from(`${sum}  ${zipName}\n`);
+      const from = await serveRelease({ [sumsName]: amd64Sums, [`${sumsName}.sig`]: await publisher.sign(amd64Sums) });
+      await rejects(run({ to: directory, from, arch: "arm64" }), /does not list .*arm64\.zip\. Check --arch/);
       deepEqual(readdirSync(directory), []);
     });
 
-    it("a key that is not the one of the fingerprint", async () => {
-      const signature = await maker.signed(sums);
-      const swapped = { armored: maker.key.armored, fingerprint: hashicorpKey.fingerprint };
+    it("a key that does not match the fingerprint", async () => {
+      const signature = await publisher.sign(sums);
+      const swapped = { armored: publisher.key.armored, fingerprint: hashicorpKey.fingerprint };
       await rejects(
         verifySignature(sums, signature, swapped),
-        /the committed key has the fingerprint [0-9a-f]{40}, not c874/,
+        /the bundled signing key has fingerprint [0-9a-f]{40}, expected c874/,
       );
     });
 
-    it("a signature that was made after the committed copy of the key ran out, with the place of the newer copy", async () => {
+    it("a signature made after the bundled key expired, and says where to get the renewed key", async () => {
       const [date, userIDs] = [new Date("2026-01-01T00:00:00Z"), [{ name: "A maker of releases" }]];
       const { privateKey } = await generateKey({ userIDs, date, format: "object" });
       const copy = await reformatKey({ privateKey, userIDs, date, keyExpirationTime: 86_400, format: "armored" });
@@ -178,51 +181,57 @@ describe("npm run mirror", function () {
       const key = { armored: copy.publicKey, fingerprint: privateKey.getFingerprint() };
       await rejects(
         verifySignature(sums, (await signing) as Uint8Array, key),
-        /[^;]+; the committed key ran out on 2026-01-02: take its newer copy, docs\/facts\/consul\.md#versions$/,
+        /[^;]+; the bundled signing key expired on 2026-01-02: replace it with the renewed key, see docs\/facts\/consul\.md#versions$/,
       );
     });
   });
 
-  it("has HashiCorp's key for releases", async () => {
+  it("bundles HashiCorp's release signing key", async () => {
     const key = await readKey({ armoredKey: hashicorpKey.armored });
     equal(key.getFingerprint(), hashicorpKey.fingerprint.replace(/ /g, "").toLowerCase());
     match(key.getUserIDs()[0] ?? "", /^HashiCorp Security \(hashicorp\.com\/security\)/);
-    await rejects(verifySignature(sums, await maker.signed(sums), hashicorpKey), /./);
+    await rejects(verifySignature(sums, await publisher.sign(sums), hashicorpKey), /./);
   });
 
   describe("to a bucket", () => {
     const stored = new Map<string, Buffer>();
-    let environment: NodeJS.ProcessEnv;
+    const credentials = { ALIBABA_CLOUD_ACCESS_KEY_ID: secrets.id, ALIBABA_CLOUD_ACCESS_KEY_SECRET: secrets.secret };
+    let originalEnv: NodeJS.ProcessEnv;
     let endpoint: string;
-    let refuse: string | undefined;
+    let forcedErrorCode: string | undefined;
+
     before(() => {
-      environment = process.env;
-      const { id, secret } = secrets;
-      process.env = { ...environment, ALIBABA_CLOUD_ACCESS_KEY_ID: id, ALIBABA_CLOUD_ACCESS_KEY_SECRET: secret };
+      originalEnv = { ...process.env };
+      Object.assign(process.env, credentials);
     });
-    after(() => (process.env = environment));
+    after(() => {
+      for (const name of Object.keys(credentials)) Reflect.deleteProperty(process.env, name);
+      Object.assign(process.env, originalEnv);
+    });
     beforeEach(async () => {
       stored.clear();
-      refuse = undefined;
+      forcedErrorCode = undefined;
       const server = createServer((request, response) => {
-        const pieces: Buffer[] = [];
-        request.on("data", (piece: Buffer) => pieces.push(piece));
+        const chunks: Buffer[] = [];
+        request.on("data", (chunk: Buffer) => chunks.push(chunk));
         request.on("end", () => {
-          const signature = signatureOf(request, "example-mirror", "cn-hangzhou");
-          const good = String(request.headers.authorization).endsWith(`Signature=${signature}`);
-          const code = refuse ?? (good ? "" : "SignatureDoesNotMatch");
+          const signature = computeOssSignature(request, "example-mirror", "cn-hangzhou");
+          const isValid = String(request.headers.authorization).endsWith(`Signature=${signature}`);
+          const code = forcedErrorCode ?? (isValid ? "" : "SignatureDoesNotMatch");
           if (code === "") {
-            stored.set(request.url ?? "", Buffer.concat(pieces));
+            stored.set(request.url ?? "", Buffer.concat(chunks));
             response.writeHead(200).end();
-          } else response.writeHead(403).end(`<Error><Code>${code}</Code><Message>no</Message></Error>`);
+          } else {
+            response.writeHead(403).end(`<Error><Code>${code}</Code><Message>no</Message></Error>`);
+          }
         });
       });
       endpoint = await listen(server);
     });
-    const toBucket = async (changed = {}) =>
-      run({ to: "oss://example-mirror/consul/", region: "cn-hangzhou", endpoint, from: await releases(changed) });
+    const toBucket = async (overrides = {}) =>
+      run({ to: "oss://example-mirror/consul/", region: "cn-hangzhou", endpoint, from: await serveRelease(overrides) });
 
-    it("puts zip, checksums and signature there, and names the internal endpoint", async () => {
+    it("uploads the archive, checksums and signature, and returns the internal endpoint", async () => {
       deepEqual(await toBucket(), [
         "consul:downloadMirror: https://example-mirror.oss-cn-hangzhou-internal.aliyuncs.com/consul",
         `consul:downloadSha256: ${sum}`,
@@ -232,21 +241,21 @@ describe("npm run mirror", function () {
       ok(stored.get(keys[0] ?? "")?.equals(zip));
     });
 
-    it("puts nothing there where the signature is wrong", async () => {
-      await rejects(toBucket({ [`${sumsName}.sig`]: Buffer.from("no") }), /refused: /);
+    it("uploads nothing if the signature is invalid", async () => {
+      await rejects(toBucket({ [`${sumsName}.sig`]: Buffer.from("no") }), /is not signed by HashiCorp's key/);
       equal(stored.size, 0);
     });
 
-    it("says what the credentials lack", async () => {
-      refuse = "AccessDenied";
+    it("reports the missing permission", async () => {
+      forcedErrorCode = "AccessDenied";
       await rejects(
         toBucket(),
-        /cannot write oss:\/\/example-mirror\/consul\/.*\.zip: AccessDenied(Error)? no; the credentials need oss:PutObject there/,
+        /cannot write oss:\/\/example-mirror\/consul\/.*\.zip: AccessDenied(Error)? no; check that the credentials have the oss:PutObject permission/,
       );
     });
 
-    it("says from where an account that is new may write", async () => {
-      refuse = "PublicEndpointForbidden";
+    it("suggests the internal endpoint if the account cannot use the public one", async () => {
+      forcedErrorCode = "PublicEndpointForbidden";
       await rejects(
         toBucket(),
         /PublicEndpointForbidden.*--endpoint https:\/\/oss-cn-hangzhou-internal\.aliyuncs\.com, or/,
@@ -254,7 +263,7 @@ describe("npm run mirror", function () {
     });
   });
 
-  it("takes a bucket with or without a prefix, and nothing else for one", () => {
+  it("parses a bucket URL with or without a prefix, and rejects anything else", () => {
     deepEqual(parseOssUrl("oss://a-mirror"), { bucket: "a-mirror", prefix: "" });
     deepEqual(parseOssUrl("oss://a-mirror/x/y/"), { bucket: "a-mirror", prefix: "x/y" });
     for (const text of ["oss://", "oss://A", "oss://a-mirror//x", "oss://a-mirror/x?y", "s3://a-mirror"]) {
@@ -262,17 +271,17 @@ describe("npm run mirror", function () {
     }
   });
 
-  it("says in one line what is wrong with the command", async () => {
-    for (const [wanted, why] of [
-      [{}, /^Error: --to or --image is needed; --help has more$/],
-      [{ to: "oss://a_b" }, /^Error: --to oss:\/\/a_b: no bucket of that form/],
-      [{ to: "oss://a-mirror" }, /^Error: --region is needed for oss:\/\/a-mirror/],
-      [{ to: directory, version: "1.22.4" }, /^Error: --version 1\.22\.4: HashiCorp took 1\.22\.4 back/],
-      [{ to: directory, version: "latest" }, /^Error: --version latest: a version such as/],
-      [{ to: directory, arch: "mips" }, /^Error: --arch mips: amd64 or arm64$/],
+  it("reports invalid options as one-line usage errors", async () => {
+    for (const [options, expectedError] of [
+      [{}, /^Error: nothing to copy\. Pass --to, --image or both$/],
+      [{ to: "oss://a_b" }, /^Error: --to oss:\/\/a_b: expected a bucket such as/],
+      [{ to: "oss://a-mirror" }, /^Error: --region is required for oss:\/\/a-mirror/],
+      [{ to: directory, version: "1.22.4" }, /^Error: --version 1\.22\.4: Consul 1\.22\.4 was withdrawn by HashiCorp/],
+      [{ to: directory, version: "latest" }, /^Error: --version latest: expected a version such as/],
+      [{ to: directory, arch: "mips" }, /^Error: --arch mips: expected amd64 or arm64$/],
     ] as const) {
-      await rejects(run(wanted), why);
-      await rejects(run(wanted), UsageError);
+      await rejects(run(options), expectedError);
+      await rejects(run(options), UsageError);
     }
   });
 });

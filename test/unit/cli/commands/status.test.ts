@@ -1,7 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
-import { deepEqual, equal, match, ok, rejects } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, match, ok, rejects, throws } from "assert/strict";
 import { spawnSync } from "child_process";
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "fs";
+import { mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { delimiter, join } from "path";
 import { createStatusCommand } from "../../../../cli/commands/status/command";
@@ -29,8 +29,8 @@ import { runCommand } from "../../../support/run-command";
 const now = new Date("2026-11-29T12:00:00Z");
 const inDays = (days: number, hours = 0) => new Date(now.getTime() + (days * 24 + hours) * 3_600_000);
 
-/** An authority that was made so many days ago and is valid for ten years. */
-async function authority(generation: number, daysAgo: number): Promise<string> {
+/** Returns a CA certificate that was issued `daysAgo` and is valid for ten years. */
+async function createCa(generation: number, daysAgo: number): Promise<string> {
   const key = generatePrivateKey({ algorithm: "ECDSA", ecdsaCurve: "P256" });
   const inputs = {
     privateKeyPem: key.outputs.privateKeyPem,
@@ -42,13 +42,13 @@ async function authority(generation: number, daysAgo: number): Promise<string> {
   return String((await issueSelfSignedCert(inputs, inDays(-daysAgo))).outputs.certPem);
 }
 
-/** Settings of prod, with the version that the servers of these tests run. */
+/** The prod stack's config, with the version that the fake servers run. */
 const prodConfig = () => ({ ...stackConfig("prod"), "consul:version": wellVersion });
 
-describe("the status of a deployment", () => {
+describe("evaluating the status of a deployment", () => {
   let stack: Stack;
 
-  /** The stack prod with settings of its own. */
+  /** Returns the prod stack with edited settings. */
   const withSettings = (change: (config: Record<string, string>) => void = () => undefined): Stack => {
     const config = prodConfig();
     change(config);
@@ -65,7 +65,7 @@ describe("the status of a deployment", () => {
       cloud: { region: "cn-hangzhou" },
       directory: undefined,
       outputs: {
-        caCertificate: await authority(1, 100),
+        caCertificate: await createCa(1, 100),
         gossipKeys: ["key"],
         agentToken: "agent",
         managementToken: "management",
@@ -75,7 +75,7 @@ describe("the status of a deployment", () => {
   });
   after(() => pulumi.runtime.setAllConfig({}));
 
-  const wellFacts: ServerFacts = {
+  const healthyFacts: ServerFacts = {
     version: wellVersion,
     certificateExpires: inDays(200),
     disk: { size: 100, free: 50 },
@@ -83,7 +83,7 @@ describe("the status of a deployment", () => {
     snapshotTaken: inDays(0, -1),
     snapshot: { at: inDays(0, -1), everyHours: 6, bytes: 4096 },
   };
-  const wellAgents: AgentSummary = {
+  const healthyAgents: AgentSummary = {
     members: 11,
     failed: [],
     otherVersion: [],
@@ -92,25 +92,25 @@ describe("the status of a deployment", () => {
     abandoned: [],
   };
 
-  interface Changes {
-    readonly look?: (look: MutableSample, name: string) => void;
+  interface Overrides {
+    readonly sample?: (sample: MutableSample, name: string) => void;
     readonly server?: (server: QueriedServer) => Partial<QueriedServer>;
     readonly facts?: (name: string) => Partial<ServerFacts>;
     readonly agents?: Partial<AgentSummary> | { readonly problem: string };
   }
-  const answers = ({ look, server, facts, agents }: Changes = {}): QueryResults => ({
-    servers: wellServers(look).map(({ name, view }) => {
-      const own: QueriedServer = {
+  const buildResults = ({ sample, server, facts, agents }: Overrides = {}): QueryResults => ({
+    servers: wellServers(sample).map(({ name, view }) => {
+      const healthy: QueriedServer = {
         name,
         view,
         host: { id: `i-${name}`, name, status: "Running" },
-        facts: { ...wellFacts, ...facts?.(name) },
+        facts: { ...healthyFacts, ...facts?.(name) },
       };
-      return { ...own, ...server?.(own) };
+      return { ...healthy, ...server?.(healthy) };
     }),
-    agents: agents && "problem" in agents ? agents : { ...wellAgents, ...agents },
+    agents: agents && "problem" in agents ? agents : { ...healthyAgents, ...agents },
   });
-  const stopped = (name: string) => (server: QueriedServer) =>
+  const stopServer = (name: string) => (server: QueriedServer) =>
     server.name === name
       ? {
           host: {
@@ -123,8 +123,9 @@ describe("the status of a deployment", () => {
         }
       : {};
 
-  it("is well where all is well, with figures of everything", () => {
-    const status = evaluateStatus(stack, answers(), now);
+  it("reports a healthy deployment with its roles, versions, expiry dates and last snapshot", () => {
+    const status = evaluateStatus(stack, buildResults(), now);
+
     deepEqual(status.problems, []);
     ok(status.ok);
     deepEqual([status.leader, status.voters], ["consul-3", 3]);
@@ -151,159 +152,169 @@ describe("the status of a deployment", () => {
     deepEqual([status.snapshots?.ageHours, status.snapshots?.copy], [1, "example-consul-prod/prod/"]);
   });
 
-  const wrong: [what: string, changes: Changes, named: RegExp | RegExp[]][] = [
+  const faults: [description: string, overrides: Overrides, expected: RegExp | RegExp[]][] = [
     [
-      "a machine that is stopped",
-      { server: stopped("consul-2") },
+      "a stopped instance",
+      { server: stopServer("consul-2") },
       /^consul-2 \(i-consul-2\) is Stopped: start it: `aliyun ecs StartInstance --InstanceId i-consul-2`$/,
     ],
     [
-      "a Consul that does not answer",
+      "an unresponsive server",
       { server: ({ name }) => (name === "consul-1" ? { view: { problem: "it timed out" } } : {}) },
-      /^consul-1 does not answer \(it timed out\)/,
+      /^consul-1 is not responding \(it timed out\)/,
     ],
     [
-      "a server without a vote",
+      "a non-voter",
       {
-        look: (look) =>
-          look.raft?.Servers.filter(({ Node }) => Node === "consul-2").forEach((peer) => (peer.Voter = false)),
+        sample: (sample) =>
+          sample.raft?.Servers.filter(({ Node }) => Node === "consul-2").forEach((peer) => (peer.Voter = false)),
       },
       /^consul-2 is not a voter/,
     ],
-    ["no leader", { look: (look) => (look.leader = "") }, [/^consul-1 sees no leader/, /^consul-2/, /^consul-3/]],
     [
-      "a server of another version",
+      "a missing leader",
+      { sample: (sample) => (sample.leader = "") },
+      [/^consul-1 sees no leader/, /^consul-2/, /^consul-3/],
+    ],
+    [
+      "a server with another version",
       { facts: (name) => (name === "consul-2" ? { version: "1.21.5" } : {}) },
-      /^consul-2 runs Consul 1\.21\.5, not 1\.22\.3: run `pulumi up`$/,
+      /^consul-2 runs Consul 1\.21\.5, expected 1\.22\.3: run `pulumi up`$/,
     ],
     [
-      "a certificate that runs out",
+      "a certificate that expires soon",
       { facts: (name) => (name === "consul-3" ? { certificateExpires: inDays(29, 23) } : {}) },
-      /^the certificate of consul-3 has 29 days left: `pulumi up` makes a new one$/,
+      /^the certificate of consul-3 expires in 29 days: run `pulumi up` to renew it$/,
     ],
     [
-      "a certificate that has run out",
+      "an expired certificate",
       { facts: (name) => (name === "consul-3" ? { certificateExpires: inDays(-1) } : {}) },
-      /^the certificate of consul-3 ran out on 2026-11-28T/,
+      /^the certificate of consul-3 expired on 2026-11-28T/,
     ],
     [
       "a server without a certificate",
       { facts: (name) => (name === "consul-3" ? { certificateExpires: undefined } : {}) },
-      /^consul-3 presents no certificate on its HTTPS port$/,
+      /^consul-3 does not present a TLS certificate on its HTTPS port$/,
     ],
     [
-      "a disk that is nearly full",
+      "a nearly full disk",
       { facts: (name) => (name === "consul-1" ? { disk: { size: 1000, free: 80 } } : {}) },
-      /^the data disk of consul-1 has 8 % free/,
+      /^consul-1 is low on disk space \(8% free\)/,
     ],
     [
-      "a unit that has failed",
+      "a failed systemd unit",
       { facts: (name) => (name === "consul-1" ? { failedUnits: ["consul-snapshot.service"] } : {}) },
-      /^consul-snapshot\.service of consul-1 has failed: `journalctl -u consul-snapshot\.service` there$/,
+      /^systemd unit consul-snapshot\.service failed on consul-1: check `journalctl -u consul-snapshot\.service` on that server$/,
     ],
-    ["autopilot that counts otherwise", { look: (look) => (look.minQuorum = 5) }, /^autopilot counts 5 servers, not 3/],
     [
-      "a snapshot that is old",
+      "a min_quorum that differs from the server count",
+      { sample: (sample) => (sample.minQuorum = 5) },
+      /^Autopilot's min_quorum is 5, but the stack has 3 servers/,
+    ],
+    [
+      "an old snapshot",
       { facts: () => ({ snapshotTaken: inDays(0, -16), snapshot: { at: inDays(0, -16), everyHours: 6, bytes: 1 } }) },
-      /^the last snapshot is 16 hours old, one is to be taken every 6 hours/,
+      /^the last snapshot is 16 hours old \(expected every 6 hours\)/,
     ],
     [
-      "no snapshot at all",
+      "a missing snapshot",
       { facts: () => ({ snapshotTaken: undefined, snapshot: undefined }) },
-      /^no snapshot was ever taken, one is to be taken every 6 hours/,
+      /^no snapshot has been taken yet \(expected every 6 hours\)/,
     ],
     [
-      "a copy that did not arrive",
+      "a snapshot that was not uploaded",
       { facts: () => ({ snapshotTaken: inDays(0, -1), snapshot: { at: inDays(0, -7), everyHours: 6, bytes: 1 } }) },
-      /^the snapshot of 2026-11-29T11:00:00\.000Z is on a server's disk, and its copy in example-consul-prod\/prod\/ did not/,
+      /^the snapshot taken at 2026-11-29T11:00:00\.000Z is on a server's disk but was not uploaded to example-consul-prod\/prod\/: /,
     ],
-    ["an agent that is gone", { agents: { failed: ["node-7"] } }, /^agents that do not answer: node-7$/],
+    ["an unreachable agent", { agents: { failed: ["node-7"] } }, /^agents are unreachable: node-7$/],
     [
-      "agents of another version",
+      "agents with another version",
       { agents: { otherVersion: [{ name: "node-1", version: "1.21.5" }] } },
-      /^agents that run another version than 1\.22\.3: node-1 \(1\.21\.5\); run/,
+      /^agents are not running Consul 1\.22\.3: node-1 \(1\.21\.5\); run/,
     ],
     [
-      "agents with earlier keys",
+      "agents with outdated credentials",
       { agents: { earlierTrust: ["node-1", "node-2"] } },
-      /^agents with an earlier gossip key, token or authority: node-1, node-2; run/,
+      /^agents use an outdated gossip key, token or CA: node-1, node-2; run/,
     ],
-    ["nobody who knows the agents", { agents: { problem: "403" } }, /^nobody says how the agents are: 403$/],
+    ["a failed query for the agents", { agents: { problem: "403" } }, /^cannot get the status of the agents: 403$/],
   ];
-  for (const [what, changes, named] of wrong) {
-    it(`names ${what}, and nothing else`, () => {
-      const { problems, ok: well } = evaluateStatus(stack, answers(changes), now);
-      const patterns = [named].flat();
+  for (const [description, overrides, expected] of faults) {
+    it(`reports ${description}, and nothing else`, () => {
+      const { problems, ok: isHealthy } = evaluateStatus(stack, buildResults(overrides), now);
+
+      const patterns = [expected].flat();
       equal(problems.length, patterns.length, problems.join("\n"));
       patterns.forEach((pattern, i) => match(problems[i] ?? "", pattern));
-      equal(well, false);
+      equal(isHealthy, false);
     });
   }
 
-  it("names an authority and a gossip key that run out", async () => {
-    const old = { ...stack.outputs, caCertificate: (await authority(1, 3640)) + (await authority(2, 1)) };
+  it("reports an expiring CA and a gossip key that is due for rotation", async () => {
+    const old = { ...stack.outputs, caCertificate: (await createCa(1, 3640)) + (await createCa(2, 1)) };
     const outputs = { ...old, expiry: { ...old.expiry, gossipKey: inDays(-3).toISOString() } };
-    deepEqual(evaluateStatus({ ...stack, outputs }, answers(), now).problems, [
-      "the certificate authority 1 has 10 days left: introduce the next one (docs/change.md)",
-      "the gossip key was due on 2026-11-26T12:00:00.000Z: introduce the next one (docs/change.md)",
+    deepEqual(evaluateStatus({ ...stack, outputs }, buildResults(), now).problems, [
+      "the certificate authority 1 expires in 10 days: rotate it (docs/change.md)",
+      "the gossip key was due for rotation on 2026-11-26T12:00:00.000Z: rotate it (docs/change.md)",
     ]);
   });
 
-  it("gives the gate's word for each server", () => {
-    const { servers } = evaluateStatus(stack, answers({ server: stopped("consul-2") }), now);
+  it("reports that no server is safe to stop while one is down", () => {
+    const { servers } = evaluateStatus(stack, buildResults({ server: stopServer("consul-2") }), now);
     for (const { mayGoDown } of servers) {
       equal(mayGoDown.ok, false);
       match(mayGoDown.reasons.join(), /^consul-2 \(i-consul-2\) is Stopped/);
     }
   });
 
-  it("expects nothing of a server that is named as lost, and says so once it is back", () => {
+  it("ignores a server in gate.skip while it is down, and reports it once it has recovered", () => {
     const lost = withSettings((config) => (config["consul:gate"] = JSON.stringify({ skip: ["consul-2"] })));
-    deepEqual(evaluateStatus(lost, answers({ server: stopped("consul-2") }), now).problems, []);
-    deepEqual(evaluateStatus(lost, answers(), now).problems, [
-      "consul-2 is back: take it out of consul:gate.skip and run `pulumi up`",
+    deepEqual(evaluateStatus(lost, buildResults({ server: stopServer("consul-2") }), now).problems, []);
+    deepEqual(evaluateStatus(lost, buildResults(), now).problems, [
+      "consul-2 has recovered: remove it from consul:gate.skip and run `pulumi up`",
     ]);
   });
 
-  it("asks for no snapshot in the first hours, and for none where none are wanted", async () => {
-    const none = answers({ facts: () => ({ snapshotTaken: undefined, snapshot: undefined }) });
-    const fresh = { ...stack, outputs: { ...stack.outputs, caCertificate: await authority(1, 0.5) } };
-    deepEqual(evaluateStatus(fresh, none, now).problems, []);
-    const without = withSettings((config) => delete config["consul:backups"]);
-    const status = evaluateStatus(without, none, now);
+  it("expects no snapshot in the first hours, or if backups are not configured", async () => {
+    const noSnapshots = buildResults({ facts: () => ({ snapshotTaken: undefined, snapshot: undefined }) });
+    const fresh = { ...stack, outputs: { ...stack.outputs, caCertificate: await createCa(1, 0.5) } };
+    deepEqual(evaluateStatus(fresh, noSnapshots, now).problems, []);
+
+    const withoutBackups = withSettings((config) => delete config["consul:backups"]);
+    const status = evaluateStatus(withoutBackups, noSnapshots, now);
     deepEqual([status.problems, status.snapshots], [[], undefined]);
   });
 
-  it("has no word of machines of the cloud where servers are pods", () => {
+  it("gives no ECS hints if the servers are pods", () => {
     const pods = withSettings((config) => {
       config["consul:servers"] = JSON.stringify({ platform: "kubernetes" });
       delete config["consul:backups"];
     });
-    const silent = answers({ server: ({ name }) => (name === "consul-1" ? { view: { problem: "no" } } : {}) });
-    deepEqual(evaluateStatus(pods, silent, now).problems, ["consul-1 does not answer (no)"]);
+    const unresponsive = buildResults({
+      server: ({ name }) => (name === "consul-1" ? { view: { problem: "no" } } : {}),
+    });
+    deepEqual(evaluateStatus(pods, unresponsive, now).problems, ["consul-1 is not responding (no)"]);
   });
 
-  it("is printed with the verdict first and last, and with colours only where they are asked for", () => {
-    const text = formatStatus(evaluateStatus(stack, answers({ server: stopped("consul-2") }), now));
+  it("prints the summary first and last, and uses colours only on request", () => {
+    const text = formatStatus(evaluateStatus(stack, buildResults({ server: stopServer("consul-2") }), now));
     const lines = text.trim().split("\n");
-    equal(lines[0], "prod (datacenter aly-consul): NOT WELL, 1 thing is wrong");
+
+    equal(lines[0], "prod (datacenter aly-consul): UNHEALTHY, 1 problem");
     equal(lines.at(-1), lines[0]);
-    match(text, /^consul-2 +i-consul-2 +Stopped +voter +1\.22\.3 +\? +\? +is down$/m);
-    match(text, /^consul-1 may not go down: consul-2 /m);
-    ok(!text.includes("consul-2 may not go down"));
-    match(text, /^Voters +3 of 3, 1 of them down$/m);
-    match(
-      text,
-      /^Snapshot +2026-11-29T11:00:00.000Z, 1 hours ago, 4 KiB, with its copy in example-consul-prod\/prod\/$/m,
-    );
+    match(text, /^consul-2 +i-consul-2 +Stopped +voter +1\.22\.3 +\? +\? +already down$/m);
+    match(text, /^consul-1 is not safe to stop: consul-2 /m);
+    ok(!text.includes("consul-2 is not safe to stop"));
+    match(text, /^Voters +3 of 3 \(1 down\)$/m);
+    match(text, /^Snapshot +2026-11-29T11:00:00.000Z, 1 hours ago, 4 KiB, uploaded to example-consul-prod\/prod\/$/m);
     ok(!text.includes("\u001b"));
     match(
-      formatStatus(evaluateStatus(stack, answers(), now), true),
-      /^\u001b\[32mprod \(datacenter aly-consul\): all is well\u001b/,
+      formatStatus(evaluateStatus(stack, buildResults(), now), true),
+      /^\u001b\[32mprod \(datacenter aly-consul\): healthy\u001b/,
     );
   });
 
-  it("is read from what the scripts print", () => {
+  it("parses the output of the scripts", () => {
     const metrics =
       "# TYPE consul_snapshot_last_success_timestamp_seconds gaugeconsul_snapshot_last_success_timestamp_seconds 1796000000# " +
       "HELP xconsul_snapshot_interval_seconds 21600consul_snapshot_size_bytes 10240";
@@ -325,8 +336,8 @@ describe("the status of a deployment", () => {
         snapshot: { at: new Date(1796000000_000), everyHours: 6, bytes: 10240 },
       },
     );
-    const nothing = parseServerFacts([]);
-    deepEqual(nothing, {
+
+    deepEqual(parseServerFacts([]), {
       version: undefined,
       certificateExpires: undefined,
       disk: undefined,
@@ -334,6 +345,7 @@ describe("the status of a deployment", () => {
       snapshotTaken: undefined,
       snapshot: undefined,
     });
+
     deepEqual(parseAgentSummary("failed a\nversion b 1.21.0\nmembers 9\nconsul-1\nc\n", names), {
       members: 9,
       failed: ["a"],
@@ -344,168 +356,204 @@ describe("the status of a deployment", () => {
     });
   });
 
-  it("names what no token may deregister, with the command that does, and is well all the same", () => {
+  it("lists orphaned service instances with commands that deregister them, and stays healthy", () => {
     const { abandoned } = parseAgentSummary('abandoned node-1 orders-1\nabandoned node-2 it\'s \\"2\\"\n', []);
-    const status = evaluateStatus(stack, answers({ agents: { abandoned } }), now);
+    const status = evaluateStatus(stack, buildResults({ agents: { abandoned } }), now);
     equal(status.ok, true);
+    match(formatStatus(status), /Orphaned service instances/);
+
     const commands = [...formatStatus(status).matchAll(/^- .*? on node-\d: (.*)$/gm)].map(
       ([, command = ""]) => command,
     );
-    const sent = commands.map((command) => {
+    const requestBodies = commands.map((command) => {
       const { stdout } = spawnSync("sh", ["-c", `curl() { printf %s "$6"; }; ${command}`], { encoding: "utf8" });
       return JSON.parse(stdout) as unknown;
     });
-    deepEqual(sent, [
+    deepEqual(requestBodies, [
       { Node: "node-1", ServiceID: "orders-1" },
       { Node: "node-2", ServiceID: 'it\'s "2"' },
     ]);
   });
 
-  it("names who needs a token while a hand-made cluster is moved here, and is well all the same", () => {
+  it("lists the services that need a token during a migration, and stays healthy", () => {
     const agents = parseAgentSummary(
       'without-token billing\nwithout-token a \\"b\\"\nabandoned node-1 billing-1\n',
       [],
     );
-    const moving = (migration: object) => ({ ...stack, settings: { ...stack.settings, ...migration } });
+    const withOverrides = (overrides: object) => ({ ...stack, settings: { ...stack.settings, ...overrides } });
+
     const status = evaluateStatus(
-      moving({ migration: { servers: [], acl: "deny", tls: "use" } }),
-      answers({ agents }),
+      withOverrides({ migration: { servers: [], acl: "deny", tls: "use" } }),
+      buildResults({ agents }),
       now,
     );
+
     equal(status.ok, true);
-    match(status.toDo.join(), /^without a token of their own: billing, a "b"\. Give each one by consul:apps before /);
-    match(formatStatus(status), /\nTo do\n- without a token of their own: billing, a "b"\. /);
-    ok(!formatStatus(status).includes("no token may deregister"));
-    deepEqual(evaluateStatus(stack, answers({ agents }), now).toDo, []);
+    match(status.toDo.join(), /^services without an ACL token: billing, a "b"\. Add each to consul:apps before /);
+    match(formatStatus(status), /\nTo do\n- services without an ACL token: billing, a "b"\. /);
+    ok(!formatStatus(status).includes("Orphaned service instances"));
+    deepEqual(evaluateStatus(stack, buildResults({ agents }), now).toDo, []);
   });
 
-  it("is of another stack where the servers are another stack's", () => {
+  it("refers to the servers' stack if this one has only agents", () => {
     pulumi.runtime.setAllConfig(stackConfig("prod-agents"));
-    const agents = { ...stack, name: "prod-agents", settings: loadSettings() };
-    try {
-      createServerTransport(agents);
-      ok(false);
-    } catch (error) {
-      match((error as Error).message, /^its servers are in another stack: ask organization\/consul\/prod-servers/);
-    }
+    const agentsStack = { ...stack, name: "prod-agents", settings: loadSettings() };
+
+    throws(() => createServerTransport(agentsStack), {
+      message: /^the servers are managed by another stack: run this command on organization\/consul\/prod-servers/,
+    });
   });
 });
 
-/** Machines whose servers are well, and that answer the questions of this command too. */
-class AnsweringCloud extends FakeCloud {
+/** Healthy servers that also respond to the scripts that `status` runs. */
+class StatusCloud extends FakeCloud {
   override respond(server: string, command: Command) {
     const quorum = super.respond(server, probeQuorum());
-    const script = command.map(({ script }) => script).join(" ");
-    if (script === "instance/quorum.sh diagnostics/status.sh" && "output" in quorum) {
+    const scripts = command.map(({ script }) => script).join(" ");
+
+    if (scripts === "instance/quorum.sh diagnostics/status.sh" && "output" in quorum) {
       return { output: `${quorum.output}version ${wellVersion}\ncertificate Nov 29 13:40:08 2027 GMT\n` };
     }
-    if (script === "diagnostics/agents.sh scripts/outdated-nodes.sh scripts/without-token.sh") {
+    if (scripts === "diagnostics/agents.sh scripts/outdated-nodes.sh scripts/without-token.sh") {
       return { output: "members 2\nconsul-1\nconsul-2\nconsul-3\n" };
     }
     return quorum;
   }
 }
 
-describe("npm run status", () => {
-  const path = process.env.PATH;
-  let directory: string;
+class CloudWithStoppedServer extends StatusCloud {
+  override async machines() {
+    const hosts = await super.machines();
+    return hosts.map((host) => (host.name === "consul-2" ? { ...host, status: "Stopped" } : host));
+  }
+}
 
-  const run = async (args: string[], cloud?: AnsweringCloud) => {
-    let [out, error] = ["", ""];
+describe("the status command", () => {
+  const originalPath = process.env.PATH;
+  const fakeServers = { names, version: wellVersion };
+  let directory: string;
+  let outputs: Record<string, unknown>;
+
+  async function runStatus(args: string[], cloud = new StatusCloud(fakeServers)) {
+    let [stdout, stderr] = ["", ""];
     const code = await runCommand(
       createStatusCommand(cloud, () => now),
       args,
-      (text) => (out += text),
-      (text) => (error += text),
+      (text) => (stdout += text),
+      (text) => (stderr += text),
     );
-    return { code, out, error };
-  };
-  let outputs: Record<string, unknown>;
+    return { code, stdout, stderr };
+  }
 
   before(async () => {
     directory = mkdtempSync(join(tmpdir(), "consul-status-"));
-    process.env.PATH = `${directory}${delimiter}${path ?? ""}`;
     outputs = {
       outputsVersion: 1,
-      caCertificate: await authority(1, 0),
+      caCertificate: await createCa(1, 0),
       gossipKeys: ["key"],
       agentToken: "token",
       managementToken: "management",
       expiry: { ca: "", serverCertificate: "", gossipKey: inDays(200).toISOString() },
     };
   });
+  beforeEach(() => {
+    process.env.PATH = `${directory}${delimiter}${originalPath ?? ""}`;
+    fakePulumi(directory, prodConfig(), outputs);
+  });
   after(() => {
-    process.env.PATH = path;
+    process.env.PATH = originalPath;
     rmSync(directory, { recursive: true });
     pulumi.runtime.setAllConfig({});
   });
 
-  it("reads settings and outputs by Pulumi's CLI, asks the machines, and ends with 0, or with 1", async () => {
-    fakePulumi(directory, prodConfig(), outputs);
-    const fakes = { names, version: wellVersion };
-    const well = await run(["prod", "--json"], new AnsweringCloud(fakes));
-    equal(well.error, "");
-    const status = JSON.parse(well.out) as { ok: boolean; problems: string[]; agents: { members: number } };
-    deepEqual([status.problems, status.agents.members, well.code], [[], 2, 0]);
-    const other = await run(["prod"], new AnsweringCloud({ ...fakes, leader: "consul-2" }));
-    equal(other.code, 0, other.out);
-    class OneStopped extends AnsweringCloud {
-      override async machines() {
-        return (await super.machines()).map((one) => (one.name === "consul-2" ? { ...one, status: "Stopped" } : one));
+  it("reads the stack with the Pulumi CLI, queries the servers, and exits with 0 if they are healthy", async () => {
+    const json = await runStatus(["prod", "--json"]);
+    equal(json.stderr, "");
+    const status = JSON.parse(json.stdout) as { problems: string[]; agents: { members: number } };
+    deepEqual([status.problems, status.agents.members, json.code], [[], 2, 0]);
+
+    const text = await runStatus(["prod"], new StatusCloud({ ...fakeServers, leader: "consul-2" }));
+    equal(text.code, 0, text.stdout);
+  });
+
+  it("exits with 1 if a server is stopped", async () => {
+    const { code, stdout } = await runStatus(["prod"], new CloudWithStoppedServer(fakeServers));
+
+    equal(code, 1);
+    match(stdout, /^- consul-2 \(i-consul-2\) is Stopped: start it/m);
+  });
+
+  it("neither prints a secret nor sends one to the servers", async () => {
+    const secrets = { managementToken: "s3cret-1", agentToken: "s3cret-2", gossipKeys: ["s3cret-3"] };
+    fakePulumi(directory, prodConfig(), { ...outputs, ...secrets });
+
+    for (const args of [["prod"], ["prod", "--json"]]) {
+      for (const [cloud, expectedCode] of [
+        [new StatusCloud(fakeServers), 0],
+        [new CloudWithStoppedServer(fakeServers), 1],
+      ] as const) {
+        const { code, stdout, stderr } = await runStatus(args, cloud);
+
+        // A command that failed early would print no secret either.
+        equal(code, expectedCode, stderr);
+        match(stdout, /i-consul-3/);
+        doesNotMatch(stdout + stderr, /s3cret/);
+        // Cloud Assistant keeps the arguments of a command in its history.
+        ok(cloud.commands.length > 0);
+        doesNotMatch(JSON.stringify(cloud.commands), /s3cret/);
       }
     }
-    const stopped = await run(["prod"], new OneStopped(fakes));
-    equal(stopped.code, 1);
-    match(stopped.out, /^- consul-2 \(i-consul-2\) is Stopped: start it/m);
   });
 
-  it("shows no secret", async () => {
-    fakePulumi(directory, prodConfig(), {
-      ...outputs,
-      managementToken: "s3cret-1",
-      agentToken: "s3cret-2",
-      gossipKeys: ["s3cret-3"],
+  describe("exits with 2 and prints why", () => {
+    async function assertFails(args: string[], expectedError: RegExp): Promise<void> {
+      const { code, stdout, stderr } = await runStatus(args);
+      deepEqual([code, stdout], [2, ""]);
+      match(stderr, expectedError);
+    }
+
+    it("if no stack is given or selected", async () => {
+      await assertFails([], /^status: no stack selected\. Pass --stack NAME, or run `pulumi stack select NAME`\n$/);
     });
-    for (const args of [["prod"], ["prod", "--json"]]) {
-      const { out, error } = await run(args, new AnsweringCloud({ names, version: wellVersion }));
-      ok(!`${out}${error}`.includes("s3cret"));
-    }
-  });
 
-  it("ends with 2 and the reason where nobody could be asked", async () => {
-    const refused = async (args: string[], said: RegExp) => {
-      const { code, out, error } = await run(args);
-      deepEqual([code, out], [2, ""]);
-      match(error, said);
-    };
-    await refused([], /^status: one stack is needed, such as: npm run status -- prod\n$/);
-    await refused(["nope"], /^status: there is no Pulumi\.nope\.yaml; stacks with a file are dev, local, /);
-    fakePulumi(directory, prodConfig(), {}, 'echo "error: no stack named prod found" >&2; exit 255');
-    await refused(["prod"], /^status: pulumi config --json: error: no stack named prod found\n$/);
-    fakePulumi(directory, prodConfig(), {});
-    await refused(["prod"], /^status: nothing is deployed: run `pulumi up -s prod` first\n$/);
-    fakePulumi(directory, prodConfig(), { ...outputs, outputsVersion: 2 });
-    await refused(["prod"], /was deployed by another release/);
-    fakePulumi(directory, stackConfig("dev"), outputs);
-    writeFileSync(
-      join(directory, "kubectl"),
-      '#!/bin/sh\necho "error: context \\"dev\\" does not exist" >&2; exit 1\n',
-    );
-    chmodSync(join(directory, "kubectl"), 0o755);
-    await refused(["dev"], /^status: kubectl get: error: context "dev" does not exist\n$/);
-    await refused(
-      ["local", "--dir", directory],
-      /^status: no cluster was started in .*: npm start -- --stack local\n$/,
-    );
-    process.env.PATH = "";
-    try {
-      await refused(
-        ["prod"],
-        /^status: pulumi is not on PATH: settings and outputs of a deployed stack are read with it/,
+    it("if the stack file does not exist", async () => {
+      await assertFails(["nope"], /^status: stack file Pulumi\.nope\.yaml not found; available stacks: dev, local, /);
+      await rejects(readStack("nope"), /stack file Pulumi\.nope\.yaml not found/);
+    });
+
+    it("if the Pulumi CLI fails", async () => {
+      fakePulumi(directory, prodConfig(), {}, 'echo "error: no stack named prod found" >&2; exit 255');
+      await assertFails(["prod"], /^status: pulumi config --json: error: no stack named prod found\n$/);
+    });
+
+    it("if the Pulumi CLI is not installed", async () => {
+      process.env.PATH = "";
+      await assertFails(["prod"], /^status: pulumi is not on PATH: install the Pulumi CLI to read a deployed stack/);
+    });
+
+    it("if the stack is not deployed", async () => {
+      fakePulumi(directory, prodConfig(), {});
+      await assertFails(["prod"], /^status: the stack is not deployed: run `pulumi up -s prod` first\n$/);
+    });
+
+    it("if a release with other outputs deployed the stack", async () => {
+      fakePulumi(directory, prodConfig(), { ...outputs, outputsVersion: 2 });
+      await assertFails(["prod"], /was deployed by a different release/);
+    });
+
+    it("if kubectl fails", async () => {
+      fakePulumi(directory, stackConfig("dev"), outputs);
+      const script = '#!/bin/sh\necho "error: context \\"dev\\" does not exist" >&2; exit 1\n';
+      writeFileSync(join(directory, "kubectl"), script, { mode: 0o755 });
+
+      await assertFails(["dev"], /^status: kubectl get: error: context "dev" does not exist\n$/);
+    });
+
+    it("if no local cluster was started", async () => {
+      await assertFails(
+        ["local", "--dir", directory],
+        /^status: no local cluster found in .*: start one with npm start -- --stack local\n$/,
       );
-    } finally {
-      process.env.PATH = `${directory}${delimiter}${path ?? ""}`;
-    }
-    await rejects(readStack("nope"), /there is no Pulumi\.nope\.yaml/);
+    });
   });
 });

@@ -1,7 +1,7 @@
 import { deepEqual } from "assert/strict";
 import { findClusterComponents, getStackOutputs, parseState } from "../../../../cli/deployment/state";
 
-/** A secret as Pulumi's CLI exports it with --show-secrets. */
+/** A secret as `pulumi stack export --show-secrets` prints it. */
 const secret = (value: unknown) => ({
   "4dabf18193072939515e22adb298388d": "1b47061264138c4ac30d75fd1eb44270",
   plaintext: JSON.stringify(value),
@@ -9,43 +9,49 @@ const secret = (value: unknown) => ({
 const urn = (type: string, name: string) => `urn:pulumi:prod::mine::${type}::${name}`;
 const component = "consul:index:ConsulCluster";
 
-/** A stack whose cluster has a resource with a provider. */
-const state = (provider: string, inputs: object) => {
+/** Returns reading exported Pulumi state whose ConsulCluster has a resource that uses the given provider. */
+const buildState = (providerName: string, inputs: object) => {
   const cluster = {
     urn: urn(`mine:index:Platform$${component}`, "a"),
     type: component,
     outputs: { token: secret("t") },
   };
   const servers = { urn: urn("x", "servers"), type: "consul:index:EcsServers", parent: cluster.urn };
-  const made = { urn: urn("pulumi:providers:alicloud", provider), type: "pulumi:providers:alicloud", id: "1", inputs };
+  const provider = {
+    urn: urn("pulumi:providers:alicloud", providerName),
+    type: "pulumi:providers:alicloud",
+    id: "1",
+    inputs,
+  };
   const group = { urn: urn("y", "group"), type: "alicloud:ecs/securityGroup:SecurityGroup", parent: servers.urn };
   const stack = { urn: urn("pulumi:pulumi:Stack", "mine-prod"), type: "pulumi:pulumi:Stack", outputs: { n: 1 } };
-  const resources = [stack, made, cluster, servers, { ...group, provider: `${made.urn}::1` }];
+  const resources = [stack, provider, cluster, servers, { ...group, provider: `${provider.urn}::1` }];
   return parseState(JSON.stringify({ version: 3, deployment: { resources } }));
 };
 
-describe("the state of a stack", () => {
-  it("gives the outputs of the stack and of each ConsulCluster, with secrets inside secrets", () => {
-    deepEqual(getStackOutputs(state("default", {})), { n: 1 });
-    deepEqual(findClusterComponents(state("default_3_108_0", {})), [
+describe("reading exported Pulumi state", () => {
+  it("returns the outputs of the stack and of each ConsulCluster, and unwraps nested secrets", () => {
+    deepEqual(getStackOutputs(buildState("default", {})), { n: 1 });
+    deepEqual(findClusterComponents(buildState("default_3_108_0", {})), [
       { name: "a", outputs: { token: "t" }, cloud: undefined },
     ]);
+
     const text = JSON.stringify({
       deployment: { resources: [{ urn: "a::b", type: component, outputs: secret([secret(1)]) }] },
     });
     deepEqual(findClusterComponents(parseState(text))[0]?.outputs, [1]);
   });
 
-  it("has the configuration of the provider that a program gave to its cluster", () => {
+  it("returns the configuration of a cluster's explicit provider", () => {
     const inputs = { region: "cn-beijing", secretKey: secret("s"), assumeRole: { roleArn: "r" }, version: "3.108.0" };
-    deepEqual(findClusterComponents(state("beijing", inputs))[0]?.cloud, {
+    deepEqual(findClusterComponents(buildState("beijing", inputs))[0]?.cloud, {
       "alicloud:region": "cn-beijing",
       "alicloud:secretKey": "s",
       "alicloud:assumeRole": '{"roleArn":"r"}',
     });
   });
 
-  it("is empty where nothing was deployed", () => {
+  it("returns nothing for a stack that is not deployed", () => {
     for (const text of ['{"version":3,"deployment":{}}', '{"version":3,"deployment":null}', "{}"]) {
       deepEqual([getStackOutputs(parseState(text)), findClusterComponents(parseState(text))], [{}, []]);
     }

@@ -41,11 +41,12 @@ describe("requests to Consul's HTTP API", () => {
       message: `GET ${address}/v1/silent: no response`,
       cause: new Error("timed out after 0.05 s"),
     });
-    const other = createServer().listen(0, "127.0.0.1");
-    await once(other, "listening");
-    const { port } = other.address() as AddressInfo;
-    other.close();
-    await once(other, "close");
+
+    const closedServer = createServer().listen(0, "127.0.0.1");
+    await once(closedServer, "listening");
+    const { port } = closedServer.address() as AddressInfo;
+    closedServer.close();
+    await once(closedServer, "close");
     await rejects(new Api(`http://127.0.0.1:${port}`).get("kv/a"), (error: unknown) => {
       return ((error as Error).cause as NodeJS.ErrnoException).code === "ECONNREFUSED";
     });

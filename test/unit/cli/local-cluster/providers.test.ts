@@ -26,13 +26,13 @@ describe("local providers", () => {
   });
   afterEach(() => rmSync(dir, { recursive: true }));
 
-  const make = async (providers: LocalProviders, type: string, name: string, inputs: Record<string, unknown>) =>
+  const create = async (providers: LocalProviders, type: string, name: string, inputs: Record<string, unknown>) =>
     (await providers.resource({ type, name, inputs })).state as Record<string, string>;
 
-  /** A CA and a server's certificate signed by the CA, requested as components/trust.ts requests them. */
-  async function trust(providers: LocalProviders, addresses = ["127.0.0.1", "10.0.0.1"]) {
-    const caKey = (await make(providers, types.key, "ca-key", p256)).privateKeyPem;
-    const ca = await make(providers, types.selfSigned, "ca", {
+  /** Creates a CA and a server certificate with the same inputs as components/trust.ts. */
+  async function createPki(providers: LocalProviders, addresses = ["127.0.0.1", "10.0.0.1"]) {
+    const caKey = (await create(providers, types.key, "ca-key", p256)).privateKeyPem;
+    const ca = await create(providers, types.selfSigned, "ca", {
       privateKeyPem: caKey,
       isCaCertificate: true,
       setSubjectKeyId: true,
@@ -40,14 +40,14 @@ describe("local providers", () => {
       allowedUses: ["cert_signing", "crl_signing", "digital_signature"],
       validityPeriodHours: 3650 * 24,
     });
-    const key = (await make(providers, types.key, "server-key", p256)).privateKeyPem;
-    const request = await make(providers, types.request, "request", {
+    const key = (await create(providers, types.key, "server-key", p256)).privateKeyPem;
+    const request = await create(providers, types.request, "request", {
       privateKeyPem: key,
       subject: { commonName: "server.dc1.consul" },
       dnsNames: ["server.dc1.consul", "localhost"],
       ipAddresses: addresses,
     });
-    const cert = await make(providers, types.signed, "cert", {
+    const cert = await create(providers, types.signed, "cert", {
       certRequestPem: request.certRequestPem,
       caPrivateKeyPem: caKey,
       caCertPem: ca.certPem,
@@ -55,31 +55,31 @@ describe("local providers", () => {
       validityPeriodHours: 365 * 24,
       earlyRenewalHours: 60 * 24,
     });
-    return { ca, cert, key: key ?? "", parsedCa: parsed(ca), parsedCert: parsed(cert) };
+    return { ca, cert, key: key ?? "", parsedCa: parseCertificate(ca), parsedCert: parseCertificate(cert) };
   }
-  const parsed = ({ certPem }: Record<string, string>) => new X509Certificate(certPem ?? "");
+  const parseCertificate = ({ certPem }: Record<string, string>) => new X509Certificate(certPem ?? "");
 
-  it("makes passwords of the length and the characters that are asked for", async () => {
+  it("generates passwords with the requested length and characters", async () => {
     const providers = new LocalProviders(file);
     const hexOnly = { special: true, overrideSpecial: "0123456789abcdef", lower: false, upper: false, numeric: false };
-    const { result } = await make(providers, types.password, "a", { ...hexOnly, length: 64 });
+    const { result } = await create(providers, types.password, "a", { ...hexOnly, length: 64 });
     match(result ?? "", /^[0-9a-f]{64}$/);
-    const other = await make(providers, types.password, "b", { ...hexOnly, length: 64 });
+    const other = await create(providers, types.password, "b", { ...hexOnly, length: 64 });
     notEqual(other.result, result);
-    const letters = await make(providers, types.password, "c", { length: 200, special: false, numeric: false });
+    const letters = await create(providers, types.password, "c", { length: 200, special: false, numeric: false });
     match(letters.result ?? "", /^[A-Za-z]{200}$/);
   });
 
-  it("makes version 7 UUIDs that hold the time", async () => {
+  it("generates version 7 UUIDs that encode the current time", async () => {
     const now = new Date("2026-11-21T08:00:00.123Z");
-    const { result = "" } = await make(new LocalProviders(file, () => now), types.uuid7, "since", {});
+    const { result = "" } = await create(new LocalProviders(file, () => now), types.uuid7, "since", {});
     match(result, /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/);
     equal(parseUuid7Time(result).getTime(), now.getTime());
   });
 
-  it("makes a CA that may sign, and a server's certificate that it has signed, with its names and uses", async () => {
+  it("issues a CA and a server certificate signed by it, with the requested names and key usages", async () => {
     const now = new Date("2026-11-21T08:00:00.900Z");
-    const { ca, cert, key, parsedCa, parsedCert } = await trust(new LocalProviders(file, () => now));
+    const { ca, cert, key, parsedCa, parsedCert } = await createPki(new LocalProviders(file, () => now));
     ok(parsedCa.ca);
     ok(parsedCa.verify(parsedCa.publicKey));
     ok(parsedCa.subject.includes("CN=Consul CA 1 dc1") && parsedCa.subject.includes("O=Consul"), parsedCa.subject);
@@ -106,59 +106,65 @@ describe("local providers", () => {
     notEqual(parsedCa.serialNumber, parsedCert.serialNumber);
   });
 
-  it("gives the same again for the same inputs, at the next start too, and something new for others", async () => {
+  it("keeps resources across restarts, and replaces those whose inputs change", async () => {
     const first = new LocalProviders(file);
-    const before = await trust(first);
+    const before = await createPki(first);
     first.save();
+
     const second = new LocalProviders(file);
-    const after = await trust(second);
+    const after = await createPki(second);
     equal(second.id, first.id);
     deepEqual([after.ca, after.cert, after.key], [before.ca, before.cert, before.key]);
-    const moved = await trust(second, ["127.0.0.1", "10.0.0.9"]);
+
+    const moved = await createPki(second, ["127.0.0.1", "10.0.0.9"]);
     equal(moved.key, before.key);
     equal(moved.ca.certPem, before.ca.certPem);
     match(moved.parsedCert.subjectAltName ?? "", /10\.0\.0\.9/);
     notEqual(new LocalProviders(join(dir, "other.json")).id, first.id);
   });
 
-  it("renews a certificate inside its early renewal, and the CA's with all that it has signed once it has ended", async () => {
+  it("renews a certificate in its early renewal period, and an expired CA with its certificates", async () => {
     let now = new Date("2026-01-01T00:00:00Z");
     const providers = new LocalProviders(file, () => now);
-    const first = await trust(providers);
+    const first = await createPki(providers);
+
     now = new Date(now.getTime() + (365 - 60) * day - 1000);
-    equal((await trust(providers)).cert.certPem, first.cert.certPem, "a second before");
+    equal((await createPki(providers)).cert.certPem, first.cert.certPem, "one second before the renewal period");
+
     now = new Date(now.getTime() + 1000);
-    const renewed = await trust(providers);
+    const renewed = await createPki(providers);
     notEqual(renewed.cert.certPem, first.cert.certPem);
     equal(renewed.key, first.key);
     equal(renewed.ca.certPem, first.ca.certPem);
     ok(renewed.parsedCert.verify(first.parsedCa.publicKey));
+
     now = new Date(Date.parse(first.parsedCa.validTo));
-    const later = await trust(providers);
+    const later = await createPki(providers);
     notEqual(later.ca.certPem, first.ca.certPem);
     ok(later.parsedCert.checkIssued(later.parsedCa));
   });
 
-  it("keeps the file to its owner, and leaves no half-written one", async () => {
+  it("saves the state with mode 0600, and rejects a truncated state file", async () => {
     const providers = new LocalProviders(file);
-    await trust(providers);
+    await createPki(providers);
     providers.save();
     equal(statSync(file).mode & 0o777, 0o600);
+
     writeFileSync(file, readFileSync(file, "utf8").slice(0, 100));
     throws(() => new LocalProviders(file), /state\.json cannot be read \(.*--reset/);
   });
 
-  it("refuses what it cannot answer for", async () => {
+  it("rejects unsupported resources, inputs and functions", async () => {
     const providers = new LocalProviders(file);
     await rejects(
-      make(providers, "random:index/randomPet:RandomPet", "pet", {}),
+      create(providers, "random:index/randomPet:RandomPet", "pet", {}),
       /^Error: pet: .* RandomPet|randomPet/,
     );
-    await rejects(make(providers, types.key, "rsa", { algorithm: "RSA" }), /ECDSA keys on P256, not .*RSA/);
-    await rejects(make(providers, types.password, "p", { length: 8, minUpper: 3 }), /minUpper/);
+    await rejects(create(providers, types.key, "rsa", { algorithm: "RSA" }), /only ECDSA P256 keys, got .*RSA/);
+    await rejects(create(providers, types.password, "p", { length: 8, minUpper: 3 }), /minUpper/);
     throws(() => providers.call({ token: "tls:index/getCertificate:getCertificate", inputs: {} }), /getCertificate/);
-    const key = (await make(providers, types.key, "k", p256)).privateKeyPem;
+    const key = (await create(providers, types.key, "k", p256)).privateKeyPem;
     const cert = { privateKeyPem: key, subject: { commonName: "x" }, validityPeriodHours: 1, allowedUses: ["any"] };
-    await rejects(make(providers, types.selfSigned, "c", cert), /allowedUses .* any/);
+    await rejects(create(providers, types.selfSigned, "c", cert), /allowedUses: any/);
   });
 });

@@ -1,5 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, match, throws } from "assert/strict";
+import fc from "fast-check";
 import { mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
@@ -7,32 +8,73 @@ import { listStackNames, parseConfigValue, readStackFile, stackConfig } from "..
 import { loadSettings } from "../../../../settings";
 import { refusedFiles, spellings } from "../../../support/yaml-spellings";
 
-describe("a stack file", () => {
+type Value = string | number | boolean | null | Value[] | { [key: string]: Value };
+
+/** Strings that mean something else in YAML if they are not quoted. */
+const ambiguousString = fc.constantFrom(
+  ...["010", "yes", "null", "2026-12-01", "a: b", "x #y", "<<", "-", "", " é\n", "'", '"', "\\", "{", "1_0"],
+);
+
+const yamlScalar = fc.oneof(
+  ambiguousString,
+  fc.integer({ min: -(2 ** 30), max: 2 ** 30 }),
+  fc.nat(999).map((eighths) => eighths / 8),
+  fc.constantFrom(true, false, null),
+);
+const yamlKey = ambiguousString.map((text) => `${text}k`);
+
+const { value: yamlValue } = fc.letrec<{ value: Value }>((tie) => ({
+  value: fc.oneof(
+    { maxDepth: 4 },
+    yamlScalar,
+    fc.array(tie("value"), { maxLength: 4 }),
+    fc.dictionary(yamlKey, tie("value"), { maxKeys: 4, noNullPrototype: true }),
+  ),
+}));
+
+const yamlStyle = fc.record({ flow: fc.boolean(), anchor: fc.boolean(), comment: fc.boolean() });
+type YamlStyle = Readonly<Record<"flow" | "anchor" | "comment", boolean>>;
+
+/** Renders a value with quoted strings. Each node takes the next style. */
+function renderYaml(value: Value, indent: string, styles: Iterator<YamlStyle>): string {
+  const { flow, anchor, comment } = styles.next().value as YamlStyle;
+  if (value === null || typeof value !== "object") return `${JSON.stringify(value)}${comment ? " # c" : ""}`;
+
+  const entries = Object.entries(value);
+  if (flow || entries.length === 0) return `${anchor ? "&a " : ""}${JSON.stringify(value)}`;
+
+  const renderKey = (key: string) => (Array.isArray(value) ? "-" : `${JSON.stringify(key)}:`);
+  return entries
+    .map(([key, entry]) => `\n${indent}${renderKey(key)} ${renderYaml(entry, `${indent}  `, styles)}`)
+    .join("");
+}
+
+describe("reading a stack file", () => {
   let directory: string;
-  const project = (more = "") =>
-    writeFileSync(join(directory, "Pulumi.yaml"), `name: consul\nruntime: nodejs\n${more}`);
+  const writeProject = (extra = "") =>
+    writeFileSync(join(directory, "Pulumi.yaml"), `name: consul\nruntime: nodejs\n${extra}`);
   const read = (file: string | Buffer) => {
     writeFileSync(join(directory, "Pulumi.mine.yaml"), file);
     return readStackFile("mine", directory);
   };
   beforeEach(() => {
     directory = mkdtempSync(join(tmpdir(), "consul-stack-"));
-    project();
+    writeProject();
   });
   afterEach(() => rmSync(directory, { recursive: true }));
 
-  for (const [typed, handed] of spellings) {
-    it(`with ${JSON.stringify(typed)} gives the program ${JSON.stringify(handed)}`, () => {
-      deepEqual(read(`config:\n  consul:key: ${typed}\n`).config, { "consul:key": handed });
+  for (const [yaml, expected] of spellings) {
+    it(`passes ${JSON.stringify(yaml)} to the program as ${JSON.stringify(expected)}`, () => {
+      deepEqual(read(`config:\n  consul:key: ${yaml}\n`).config, { "consul:key": expected });
     });
   }
 
-  for (const [file, said] of refusedFiles) {
-    it(`is refused where Pulumi refuses it: ${said.source}`, () => {
+  for (const [file, expectedError] of refusedFiles) {
+    it(`rejects a file that Pulumi rejects: ${expectedError.source}`, () => {
       throws(
         () => read(file),
         ({ message }: Error) => {
-          match(message, said);
+          match(message, expectedError);
           match(message, /^Pulumi\.mine\.yaml: .*$/, "one line that names the file");
           return true;
         },
@@ -40,39 +82,39 @@ describe("a stack file", () => {
     });
   }
 
-  it("needs no project's name in front of a key, and takes the form that had `config` in the middle", () => {
+  it("accepts keys without a namespace, and the legacy NAMESPACE:config:KEY form", () => {
     const { config } = read("config:\n  logLevel: debug\n  consul:config:version: 1.20.3\n  Consul:x: y\n");
     deepEqual(config, { "consul:logLevel": "debug", "consul:version": "1.20.3", "Consul:x": "y" });
   });
 
-  it("is refused with a key both with and without the project's name: Pulumi takes any of the two", () => {
-    throws(() => read("config:\n  logLevel: debug\n  consul:logLevel: info\n"), /consul:logLevel is there twice/);
+  it("rejects a key that is set with and without the namespace, since Pulumi could pick either", () => {
+    throws(() => read("config:\n  logLevel: debug\n  consul:logLevel: info\n"), /duplicate key consul:logLevel/);
   });
 
-  it("has anchors beside `config`, and a second document that nobody reads", () => {
+  it("resolves anchors outside `config`, and ignores a second document", () => {
     const { config } = read("x: &x { keep: 3 }\nconfig:\n  a: { <<: *x }\n---\nconfig:\n  a: 1\n");
     deepEqual(config, { "consul:a": '{"keep":3}' });
   });
 
-  it("is the same with every line end, with a byte-order mark and in UTF-16", () => {
+  it("accepts any line ending, a byte order mark and UTF-16", () => {
     const text = "config:\n  a: é\n  b: |\n    x\n    y\n";
     const { config } = read(text);
     deepEqual(config, { "consul:a": "é", "consul:b": "x\ny\n" });
-    const marked = Buffer.from(`\ufeff${text}`, "utf16le");
-    for (const same of [text.replaceAll("\n", "\r\n"), text.replaceAll("\n", "\r"), `\ufeff${text}`, marked]) {
-      deepEqual(read(same).config, config);
+    const utf16 = Buffer.from(`\ufeff${text}`, "utf16le");
+    for (const variant of [text.replaceAll("\n", "\r\n"), text.replaceAll("\n", "\r"), `\ufeff${text}`, utf16]) {
+      deepEqual(read(variant).config, config);
     }
-    deepEqual(read(marked.swap16()).config, config);
+    deepEqual(read(utf16.swap16()).config, config);
   });
 
-  it("may have no settings", () => {
-    for (const none of ["", "# later\n", "---\n", "config:\n", "config: {}\n", "encryptionsalt: v1:x\n"]) {
-      deepEqual(read(none), { config: {}, unread: [] }, none);
+  it("accepts a file without settings", () => {
+    for (const empty of ["", "# later\n", "---\n", "config:\n", "config: {}\n", "encryptionsalt: v1:x\n"]) {
+      deepEqual(read(empty), { config: {}, unresolved: [] }, empty);
     }
   });
 
-  it("goes before Pulumi.yaml, which has defaults, values and settings of other packages", () => {
-    project(`config:
+  it("overrides Pulumi.yaml, which can set defaults, values and other packages' config", () => {
+    writeProject(`config:
   logLevel: info
   raftMultiplier: { type: integer, default: 1 }
   environment: { type: string }
@@ -87,32 +129,32 @@ describe("a stack file", () => {
     });
   });
 
-  it("has encrypted values, which count as not set, or as text of the right form within a block", () => {
-    const { config, unresolved: unread } = read(`encryptionsalt: v1:x
+  it("treats an encrypted setting as unset, and replaces a nested one with a placeholder", () => {
+    const { config, unresolved } = read(`encryptionsalt: v1:x
 environment: [shared]
 config:
   alicloud:accessKey: { secure: v1:a }
   consul:gossip: { existingKey: { secure: v1:b }, generation: 1 }
   consul:list: [{ secure: v1:c }, { secure: 8 }, { secure: v1:d, more: 1 }]
 `);
-    deepEqual(unread, ["environment", "alicloud:accessKey", "consul:gossip.existingKey", "consul:list[0]"]);
+    deepEqual(unresolved, ["environment", "alicloud:accessKey", "consul:gossip.existingKey", "consul:list[0]"]);
     deepEqual(Object.keys(config), ["consul:gossip", "consul:list"]);
     match((parseConfigValue(config, "consul:gossip") as { existingKey: string }).existingKey, /^[A-Za-z0-9+/]{43}=$/);
     deepEqual(parseConfigValue(config, "consul:list"), ["[secret]", { secure: 8 }, { secure: "v1:d", more: 1 }]);
   });
 
-  it("is named where there is none of that name, with those that are there", () => {
+  it("lists the available stacks if the file does not exist", () => {
     writeFileSync(join(directory, "Pulumi.dev.yaml"), "");
     deepEqual(listStackNames(directory), ["dev"]);
     throws(
       () => readStackFile("prod", directory),
-      /^Error: there is no Pulumi\.prod\.yaml; stacks with a file are dev$/,
+      /^Error: stack file Pulumi\.prod\.yaml not found; available stacks: dev$/,
     );
   });
 
-  it("has quotes around dates: the program refuses what Pulumi makes of a date without", () => {
+  it("rejects an unquoted date, which Pulumi converts to a timestamp", () => {
     const load = (annotations: string) => {
-      project("config: { datacenter: dc1 }\n");
+      writeProject("config: { datacenter: dc1 }\n");
       const { config } = read(`config:\n  consul:cluster: { context: c, podAnnotations: ${annotations} }\n`);
       pulumi.runtime.setAllConfig({ ...stackConfig("prod"), ...config });
       return loadSettings();
@@ -120,57 +162,19 @@ config:
     deepEqual(load('{ reviewed: "2026-12-01" }').cluster?.podAnnotations, { reviewed: "2026-12-01" });
     throws(
       () => load("{ reviewed: 2026-12-01 }"),
-      /consul:cluster\.podAnnotations\.reviewed: "2026-12-01 00:00:00 \+0000 UTC" - put quotes around the date in the stack file, "2026-12-01"/,
+      /consul:cluster\.podAnnotations\.reviewed: "2026-12-01 00:00:00 \+0000 UTC" - Pulumi converts an unquoted date to a timestamp\. Quote it in the stack file: "2026-12-01"/,
     );
-    throws(() => load("{ 2026-12-01: reviewed }"), /put quotes around the date in the stack file, "2026-12-01"/);
+    throws(() => load("{ 2026-12-01: reviewed }"), /Quote it in the stack file: "2026-12-01"/);
   });
 
-  it("gives back every value that was written, in whatever style", () => {
-    let state = 20;
-    const below = (count: number) => {
-      state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
-      return Math.floor((state / 2 ** 32) * count);
-    };
-    const texts = [
-      "010",
-      "yes",
-      "null",
-      "2026-12-01",
-      "a: b",
-      "x #y",
-      "<<",
-      "-",
-      "",
-      " é\n",
-      "'",
-      '"',
-      "\\",
-      "{",
-      "1_0",
-    ];
-    type Tree = string | number | boolean | null | Tree[] | { [key: string]: Tree };
-    const tree = (depth: number): Tree => {
-      const kind = below(depth > 3 ? 4 : 6);
-      if (kind === 0) return texts[below(texts.length)] ?? "";
-      if (kind === 1) return below(2 ** 31) - 2 ** 30;
-      if (kind === 2) return below(1000) / 8;
-      if (kind === 3) return [true, false, null][below(3)] ?? null;
-      const values = Array.from({ length: below(5) }, () => tree(depth + 1));
-      if (kind === 4) return values;
-      return Object.fromEntries(values.map((value) => [`${texts[below(texts.length)] ?? ""}k`, value]));
-    };
-    /** YAML in flow or block style, with text in quotes, and now and then an anchor or a comment. */
-    const written = (value: Tree, indent: string): string => {
-      if (value === null || typeof value !== "object") return `${JSON.stringify(value)}${below(4) === 0 ? " # c" : ""}`;
-      const entries = Object.entries(value);
-      if (entries.length === 0 || below(3) === 0) return JSON.stringify(value).replaceAll(/^/g, below(2) ? "&a " : "");
-      const head = (key: string) => (Array.isArray(value) ? "-" : `${JSON.stringify(key)}:`);
-      return entries.map(([key, entry]) => `\n${indent}${head(key)} ${written(entry, `${indent}  `)}`).join("");
-    };
-    for (let i = 0; i < 300; i++) {
-      const value = { v: tree(0) };
-      const file = `config:\n  consul:key: ${written(value, "    ")}\n`;
-      deepEqual(parseConfigValue(read(file).config, "consul:key"), value, file);
-    }
+  it("round-trips any value, in flow or block style", () => {
+    fc.assert(
+      fc.property(yamlValue, fc.infiniteStream(yamlStyle), (value, styles) => {
+        const file = `config:\n  consul:key: ${renderYaml({ v: value }, "    ", styles)}\n`;
+
+        deepEqual(parseConfigValue(read(file).config, "consul:key"), { v: value }, file);
+      }),
+      { seed: 20, numRuns: 300 },
+    );
   });
 });

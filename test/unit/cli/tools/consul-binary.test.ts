@@ -12,19 +12,19 @@ import { pinnedVersion } from "../../../../lib/consul/releases";
 
 const version = "1.22.6";
 
-describe("finding consul", () => {
+describe("findConsul", () => {
   let dir: string;
   let server: Server | undefined;
-  /** The mirror's answers: path below the mirror, body. */
+  /** The fake mirror's response bodies by path. */
   let mirror: Record<string, Uint8Array | string>;
-  let asked: string[];
-  let said: string[];
+  let requests: string[];
+  let messages: string[];
 
   beforeEach(() => {
     dir = mkdtempSync(join(tmpdir(), "find-consul-"));
     mirror = {};
-    asked = [];
-    said = [];
+    requests = [];
+    messages = [];
   });
   afterEach(() => {
     server?.closeAllConnections();
@@ -33,20 +33,20 @@ describe("finding consul", () => {
     rmSync(dir, { recursive: true });
   });
 
-  const script = (says: string) => `#!/bin/sh\necho "${says}"\n`;
-  /** A script that claims to be a consul of some version. */
-  function consul(folder: string, itsVersion = version, mode = 0o755): string {
+  const renderScript = (output: string) => `#!/bin/sh\necho "${output}"\n`;
+  /** Writes a fake `consul` that reports a version, and returns its path. */
+  function writeConsul(folder: string, reportedVersion = version, mode = 0o755): string {
     mkdirSync(join(dir, folder), { recursive: true });
-    writeFileSync(join(dir, folder, "consul"), script(`Consul v${itsVersion}`), { mode });
+    writeFileSync(join(dir, folder, "consul"), renderScript(`Consul v${reportedVersion}`), { mode });
     return join(dir, folder, "consul");
   }
 
   function listen(): Promise<string> {
     const listening = createServer((request, response) => {
-      asked.push(request.url ?? "");
+      requests.push(request.url ?? "");
       const body = mirror[request.url ?? ""];
       if (body === undefined) response.writeHead(404).end();
-      else if (body !== "silence") response.end(body);
+      else if (body !== "hang") response.end(body);
     });
     server = listening;
     return new Promise((resolve) =>
@@ -54,8 +54,8 @@ describe("finding consul", () => {
     );
   }
 
-  /** Starts a mirror with a release for this machine. @returns the mirror's URL and the checksum of the zip */
-  async function release(content: string, sum?: string): Promise<string> {
+  /** Starts a mirror with a release for this platform, and returns its URL. */
+  async function serveRelease(content: string, sum?: string): Promise<string> {
     const architecture = process.arch === "x64" ? "amd64" : process.arch;
     const name = `consul_${version}_${process.platform}_${architecture}.zip`;
     const zip = zipSync({ "LICENSE.txt": Buffer.from("words"), consul: Buffer.from(content) });
@@ -65,121 +65,123 @@ describe("finding consul", () => {
     return listen();
   }
 
-  const found = (
+  const find = (
     env: NodeJS.ProcessEnv,
     downloadMirror: string,
-    { build, wanted = version }: { build?: () => Promise<string>; wanted?: string } = {},
+    { build, configured = version }: { build?: () => Promise<string>; configured?: string } = {},
   ) =>
     findConsul(
-      { version: wanted, downloadMirror, downloadSha256: "" },
+      { version: configured, downloadMirror, downloadSha256: "" },
       {
         env: { PATH: `${join(dir, "bin")}:/usr/bin:/bin`, XDG_CACHE_HOME: join(dir, "cache"), ...env },
-        progress: (line) => said.push(line),
+        progress: (line) => messages.push(line),
         build: build ?? (() => Promise.reject(new Error("go is not on PATH"))),
         timeout: 300,
       },
     );
-  const find = async (...given: Parameters<typeof found>) => (await found(...given)).binary;
-  /** A URL where nobody listens. */
-  const nowhere = "http://127.99.0.1:49151";
+  const findPath = async (...args: Parameters<typeof find>) => (await find(...args)).binary;
+  /** A URL that refuses connections. */
+  const unreachableMirror = "http://127.99.0.1:49151";
 
-  it("takes CONSUL_BIN before anything else", async () => {
-    consul("bin");
-    const mine = consul("mine");
-    equal(await find({ CONSUL_BIN: mine }, nowhere), mine);
-    const other = { binary: consul("other", "1.18.2"), version: "1.18.2" };
-    deepEqual(await found({ CONSUL_BIN: other.binary }, nowhere, { wanted: pinnedVersion }), other);
+  it("prefers CONSUL_BIN to every other source", async () => {
+    writeConsul("bin");
+    const mine = writeConsul("mine");
+    equal(await findPath({ CONSUL_BIN: mine }, unreachableMirror), mine);
+    const other = { binary: writeConsul("other", "1.18.2"), version: "1.18.2" };
+    deepEqual(await find({ CONSUL_BIN: other.binary }, unreachableMirror, { configured: pinnedVersion }), other);
   });
 
-  it("says in one line what is wrong with CONSUL_BIN", async () => {
-    const old = consul("old", "1.20.0");
-    const plain = consul("plain", version, 0o644);
+  it("reports an unusable CONSUL_BIN in one line", async () => {
+    const old = writeConsul("old", "1.20.0");
+    const plain = writeConsul("plain", version, 0o644);
     const cases: [string, RegExp][] = [
       [
         old,
-        /^CONSUL_BIN=.* is Consul 1\.20\.0, the settings want 1\.22\.6 \(consul:version\): set CONSUL_BIN to that$/,
+        /^CONSUL_BIN=.* is Consul 1\.20\.0, but consul:version is 1\.22\.6: set CONSUL_BIN to a binary of that version$/,
       ],
       [
         join(dir, "none"),
-        /^CONSUL_BIN=.*none cannot be run \(there is no such file\): set CONSUL_BIN to a Consul 1\.22\.6$/,
+        /^CONSUL_BIN=.*none cannot be run \(no such file\): set CONSUL_BIN to a Consul 1\.22\.6 binary$/,
       ],
-      [plain, /^CONSUL_BIN=.* cannot be run \(it is not executable\): set CONSUL_BIN to a Consul 1\.22\.6$/],
-      ["/bin/true", /is Consul of no version/],
+      [plain, /^CONSUL_BIN=.* cannot be run \(not executable\): set CONSUL_BIN to a Consul 1\.22\.6 binary$/],
+      ["/bin/true", /is Consul \(unknown version\)/],
     ];
     for (const [binary, message] of cases) {
-      await rejects(find({ CONSUL_BIN: binary }, nowhere), (error: Error) => {
+      await rejects(findPath({ CONSUL_BIN: binary }, unreachableMirror), (error: Error) => {
         match(error.message, message);
         return true;
       });
     }
   });
 
-  it("takes PATH's where it is exactly the wanted version, and otherwise says which it is", async () => {
-    const onPath = consul("bin");
-    equal(await find({}, nowhere), onPath);
-    consul("bin", "1.22.5");
+  it("uses the binary on PATH if its version matches, and otherwise reports its version", async () => {
+    const onPath = writeConsul("bin");
+    equal(await findPath({}, unreachableMirror), onPath);
+    writeConsul("bin", "1.22.5");
     await rejects(
-      find({}, nowhere, { wanted: readToolVersion("consul") }),
-      /^Error: .*bin\/consul is Consul 1\.22\.5, the settings want 1\.14\.11; go is not on PATH; .*downloadMirror=URL .*CONSUL_BIN=FILE/,
+      findPath({}, unreachableMirror, { configured: readToolVersion("consul") }),
+      /^Error: .*bin\/consul is Consul 1\.22\.5, but consul:version is 1\.14\.11; go is not on PATH; .*downloadMirror=URL, .*CONSUL_BIN=FILE/,
     );
   });
 
-  it("downloads a release once, checks it against SHA256SUMS, and keeps it", async () => {
-    const url = await release(script(`Consul v${version}`));
-    const downloaded = await find({}, url);
+  it("downloads a release once, checks it against SHA256SUMS, and caches it", async () => {
+    const url = await serveRelease(renderScript(`Consul v${version}`));
+    const downloaded = await findPath({}, url);
     equal(await getBinaryVersion(downloaded), version);
-    const requests = asked.length;
-    equal(await find({}, nowhere), downloaded);
-    equal(asked.length, requests);
+
+    const requestCount = requests.length;
+    equal(await findPath({}, unreachableMirror), downloaded);
+    equal(requests.length, requestCount);
   });
 
-  it("uses no download with another checksum", async () => {
-    const url = await release("something else", "f".repeat(64));
+  it("discards a download with the wrong checksum", async () => {
+    const url = await serveRelease("something else", "f".repeat(64));
     await rejects(
-      find({}, url, { build: () => Promise.resolve(consul("built")) }),
-      /wrong checksum of .*zip: .*, wanted f{64}; not used/,
+      findPath({}, url, { build: () => Promise.resolve(writeConsul("built")) }),
+      /checksum mismatch for .*zip: got .*, expected f{64}\. The download was discarded/,
     );
     ok(!existsSync(join(dir, "cache", "consul-alicloud", "consul", version, "consul")));
   });
 
-  it("builds the one that can be built where nothing can be downloaded, and says why", async () => {
-    const built = consul("built");
+  it("builds from source if the download fails, and reports why", async () => {
+    const built = writeConsul("built");
     const build = () => Promise.resolve(built);
     const buildable = readToolVersion("consul");
-    for (const wanted of [buildable, pinnedVersion]) {
-      deepEqual(await found({}, nowhere, { build, wanted }), { binary: built, version: buildable });
+    for (const configured of [buildable, pinnedVersion]) {
+      deepEqual(await find({}, unreachableMirror, { build, configured }), { binary: built, version: buildable });
     }
-    match(said.join("\n"), /no release from http:\/\/127\.99\.0\.1:49151\/\S+ \(.*ECONNREFUSED/);
-    ok(said.join("\n").includes(`Consul ${buildable} runs in place of ${pinnedVersion}: `));
-    match(said.join("\n"), /open source alone\. .* downloadMirror=URL .*CONSUL_BIN=FILE/);
+    match(messages.join("\n"), /cannot download Consul from http:\/\/127\.99\.0\.1:49151\/\S+ \(.*ECONNREFUSED/);
+    ok(messages.join("\n").includes(`Using Consul ${buildable} instead of ${pinnedVersion}: `));
+    match(messages.join("\n"), /closed-source modules\. .* downloadMirror=URL, .*CONSUL_BIN=FILE/);
   });
 
-  it("takes another supported version of PATH before a build, where nobody chose one", async () => {
+  it("prefers another supported version on PATH to a build, if the version is the default", async () => {
     const build = () => Promise.reject(new Error("built"));
-    const other = { binary: consul("bin", "1.18.2"), version: "1.18.2" };
-    deepEqual(await found({}, nowhere, { build, wanted: pinnedVersion }), other);
-    ok(said.includes(`Consul 1.18.2 of ${other.binary} runs in place of ${pinnedVersion}`));
-    consul("bin", "1.13.9");
-    await rejects(found({}, nowhere, { build, wanted: pinnedVersion }), /built/);
+    const other = { binary: writeConsul("bin", "1.18.2"), version: "1.18.2" };
+    deepEqual(await find({}, unreachableMirror, { build, configured: pinnedVersion }), other);
+    ok(messages.includes(`Using Consul 1.18.2 from ${other.binary} instead of ${pinnedVersion}`));
+    writeConsul("bin", "1.13.9");
+    await rejects(find({}, unreachableMirror, { build, configured: pinnedVersion }), /built/);
   });
 
-  it("builds nothing for who asks for another version by name", async () => {
+  it("does not substitute a build for an explicitly configured version", async () => {
     const build = () => Promise.reject(new Error("built"));
     await rejects(
-      find({}, nowhere, { build }),
-      /^Error: no release of Consul 1\.22\.6 is to be had here, and 1\.14\.11 alone is built; .*CONSUL_BIN=FILE/,
+      findPath({}, unreachableMirror, { build }),
+      /^Error: cannot download Consul 1\.22\.6, and only 1\.14\.11 can be built from source; .*CONSUL_BIN=FILE/,
     );
   });
 
-  it("gives up a mirror that does not answer, or has no such release", async () => {
-    const wanted = readToolVersion("consul");
-    const build = () => Promise.resolve(consul("built"));
-    mirror[`/${wanted}/consul_${wanted}_SHA256SUMS`] = "silence";
+  it("falls back to a build if the mirror times out or lacks the release", async () => {
+    const configured = readToolVersion("consul");
+    const build = () => Promise.resolve(writeConsul("built"));
+    mirror[`/${configured}/consul_${configured}_SHA256SUMS`] = "hang";
     const url = await listen();
-    await find({}, url, { build, wanted });
-    match(said.join("\n"), /no answer within 0\.3 s/);
+    await findPath({}, url, { build, configured });
+    match(messages.join("\n"), /no response within 0\.3 s/);
+
     mirror = {};
-    await find({}, url, { build, wanted });
-    match(said.join("\n"), /HTTP status 404/);
+    await findPath({}, url, { build, configured });
+    match(messages.join("\n"), /HTTP status 404/);
   });
 });

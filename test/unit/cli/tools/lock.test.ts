@@ -2,34 +2,35 @@ import { deepEqual } from "assert/strict";
 import { mkdtempSync, rmSync, utimesSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { setImmediate as turn } from "timers/promises";
+import { setImmediate as nextTick } from "timers/promises";
 import { acquireLock } from "../../../../cli/tools/lock";
 
-describe("the lock for builds", () => {
+describe("the build lock", () => {
   let directory: string;
   beforeEach(() => (directory = mkdtempSync(join(tmpdir(), "consul-lock-"))));
   afterEach(() => rmSync(directory, { recursive: true }));
 
-  it("is held by one caller of a process at a time, even where the process has stood still for long", async () => {
+  it("excludes other callers in the same process, even after the process was suspended", async () => {
     const file = join(directory, "lock");
     const events: string[] = [];
     const unlock = await acquireLock(file, () => undefined);
-    // The holder's timer would have renewed the file's time.
-    const long = new Date(Date.now() - 3_600_000);
-    utimesSync(file, long, long);
-    let waits: () => void = () => undefined;
-    const waiting = new Promise<void>((resolve) => (waits = resolve));
-    const second = acquireLock(file, waits).then((unlockSecond) => {
-      events.push("the second has the lock");
+    // Simulates missed heartbeats.
+    const anHourAgo = new Date(Date.now() - 3_600_000);
+    utimesSync(file, anHourAgo, anHourAgo);
+
+    let onWait: () => void = () => undefined;
+    const waiting = new Promise<void>((resolve) => (onWait = resolve));
+    const second = acquireLock(file, onWait).then((unlockSecond) => {
+      events.push("second acquired");
       return unlockSecond;
     });
     await Promise.race([waiting, second]);
-    await turn();
-    events.push("the first gives the lock back");
+    await nextTick();
+    events.push("first released");
     await unlock();
-    await (
-      await second
-    )();
-    deepEqual(events, ["the first gives the lock back", "the second has the lock"]);
+    const releaseSecond = await second;
+    await releaseSecond();
+
+    deepEqual(events, ["first released", "second acquired"]);
   });
 });
