@@ -2,32 +2,32 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { writeFileSync } from "fs";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { findPlugin, needPrograms, Project } from "../support/engine/project";
+import { findPlugin, Project, skipUnlessInstalled } from "../support/engine/project";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { zonedVolumes } from "../support/system/kube-objects";
 
-// The stack dev by the real engine, in a real API server with its controllers. kwok plays the kubelets, and no container
-// runs: what is tried here is what `up` does to the cluster and to its own state.
+// Deploys the dev stack to a real API server with its controllers. kwok simulates the kubelets, so no container runs:
+// these tests cover what `up` does to the cluster and to the Pulumi state.
 
-describe("the stack dev, by the real engine", function () {
+describe("the dev stack on Kubernetes", function () {
   this.timeout(900_000);
   let project: Project;
   let kube: Kube;
 
   before(async function () {
-    needPrograms(this, "pulumi", "kubectl");
+    skipUnlessInstalled(this, "pulumi", "kubectl");
     const kubernetes = findPlugin(this, "kubernetes");
     kube = await startKubeOrSkip(this);
     await kube.apply(zonedVolumes("alicloud-disk-topology-alltype", "20Gi", 2));
-    project = new Project("dev", { KUBECONFIG: kube.kubeconfigFile }, { real: { kubernetes } });
-    // Pods without containers run no command.
-    project.playServers();
-    project.edit((config) => {
+    project = new Project("dev", { KUBECONFIG: kube.kubeconfigFile }, { realPlugins: { kubernetes } });
+    // Simulated pods cannot run commands.
+    project.useFakeServers();
+    project.editConfig((config) => {
       delete config["consul:backups"];
       config["consul:cluster"] = { context: "test" };
       config["consul:agents"] = { updatePace: { minReadySeconds: 0, maxUnavailable: 4 } };
     });
-    await project.done("pulumi stack init dev");
+    await project.expectSuccess("pulumi stack init dev");
   });
 
   after(async () => {
@@ -35,14 +35,14 @@ describe("the stack dev, by the real engine", function () {
     (project as Project | undefined)?.remove();
   });
 
-  const level = (value: string) => project.done(`pulumi config set -s dev consul:logLevel ${value}`);
-  const objects = async (kind: string, name: string) => {
-    const all = await project.done(`kubectl -n consul get ${kind} -o name`);
-    return all.split("\n").filter((line) => line.includes(`/${name}`));
+  const setLogLevel = (value: string) => project.expectSuccess(`pulumi config set -s dev consul:logLevel ${value}`);
+  const listObjects = async (kind: string, name: string) => {
+    const output = await project.expectSuccess(`kubectl -n consul get ${kind} -o name`);
+    return output.split("\n").filter((line) => line.includes(`/${name}`));
   };
 
-  /** While something is done, the API server refuses to change workloads of one kind. */
-  async function refusing(resource: string, work: () => Promise<void>): Promise<void> {
+  /** Runs `work` while an admission policy denies updates to one kind of workload. */
+  async function withUpdatesDenied(resource: string, work: () => Promise<void>): Promise<void> {
     const metadata = { name: "not-today" };
     const rule = { apiGroups: ["apps"], apiVersions: ["v1"], operations: ["UPDATE"], resources: [resource] };
     const validations = [{ expression: "request.userInfo.username != 'admin'", message: "not today" }];
@@ -57,76 +57,82 @@ describe("the stack dev, by the real engine", function () {
       { apiVersion, kind: "ValidatingAdmissionPolicy", ...policy },
       { apiVersion, kind: "ValidatingAdmissionPolicyBinding", ...binding },
     ];
+
     writeFileSync(file, JSON.stringify({ apiVersion: "v1", kind: "List", items }));
-    await project.done(`kubectl apply -f ${file}`);
-    await kube.waitFor("the policy holds", async () => {
+    await project.expectSuccess(`kubectl apply -f ${file}`);
+    await kube.waitFor("the policy takes effect", async () => {
       const { status } = await project.run(`kubectl -n consul annotate --dry-run=server ${resource} --all a=b`);
       equal(status, 1);
     });
+
     try {
       await work();
     } finally {
-      await project.done(`kubectl delete -f ${file}`);
+      await project.expectSuccess(`kubectl delete -f ${file}`);
     }
-    await kube.waitFor("the policy is gone", () =>
-      project.done(`kubectl -n consul annotate --dry-run=server ${resource} --all a=b`),
+    await kube.waitFor("the policy is lifted", () =>
+      project.expectSuccess(`kubectl -n consul annotate --dry-run=server ${resource} --all a=b`),
     );
   }
 
-  let duration = 0;
+  let upDurationMs = 0;
 
-  it("comes up in an empty cluster, and then has nothing to do", async () => {
-    const begun = Date.now();
-    await project.done(project.up);
-    duration = Date.now() - begun;
-    match(await project.done(`${project.up} --expect-no-changes`), /\d+ unchanged/);
+  it("deploys to an empty cluster, and a second `up` changes nothing", async () => {
+    const startedAt = Date.now();
+    await project.expectSuccess(project.up);
+    upDurationMs = Date.now() - startedAt;
+    match(await project.expectSuccess(`${project.up} --expect-no-changes`), /\d+ unchanged/);
   });
 
-  it("goes back to the settings of before after an `up` that failed half-way, and keeps no object twice", async () => {
-    await level("warn");
-    await refusing("daemonsets", async () => {
+  it("rolls back after a partly failed `up` without leaving duplicate objects", async () => {
+    await setLogLevel("warn");
+    await withUpdatesDenied("daemonsets", async () => {
       const { status, text } = await project.run(project.up);
       equal(status, 1, text);
       match(text, /not today/);
     });
-    equal((await objects("configmap", "consul-agent-config-")).length, 2);
-    await level("debug");
-    await project.done(project.up);
+    equal((await listObjects("configmap", "consul-agent-config-")).length, 2);
+
+    await setLogLevel("debug");
+    await project.expectSuccess(project.up);
+
     for (const [kind, name] of [
       ["configmap", "consul-agent-config-"],
       ["configmap", "consul-server-config-"],
     ] as const) {
-      equal((await objects(kind, name)).length, 1, name);
+      equal((await listObjects(kind, name)).length, 1, name);
     }
   });
 
-  it("is brought to its end by what the messages say, wherever its first `up` was killed", async () => {
+  it("recovers by following the error hints, whenever the first `up` is killed", async () => {
     const kills = 8;
-    const found: string[] = [];
+    const deletions: string[] = [];
     for (let i = 1; i <= kills; i++) {
-      await project.done(project.destroy);
-      // What was left behind under a made-up name is in nobody's way, and here it is not counted either.
-      await project.done("kubectl -n consul delete job,configmap,secret -l app.kubernetes.io/name=consul");
-      await project.run(project.up, sleep((duration * i) / (kills + 1)));
+      await project.expectSuccess(project.destroy);
+      // Orphaned objects with generated names cause no conflicts, so this test does not count them.
+      await project.expectSuccess("kubectl -n consul delete job,configmap,secret -l app.kubernetes.io/name=consul");
+      await project.run(project.up, sleep((upDurationMs * i) / (kills + 1)));
       await project.unlock();
-      for (let tries = 0; ; tries++) {
+
+      for (let attempt = 0; ; attempt++) {
         const { status, text } = await project.run(project.up);
         if (status === 0) break;
-        const remedies = [...text.matchAll(/Take it away, `(kubectl [^`]+)`, and run/g)].map(
+        const fixCommands = [...text.matchAll(/Delete it with `(kubectl [^`]+)`, then run/g)].map(
           ([, command = ""]) => command,
         );
-        ok(remedies.length > 0 && tries < 5, text);
-        for (const remedy of new Set(remedies)) found.push(await project.done(remedy));
+        ok(fixCommands.length > 0 && attempt < 5, text);
+        for (const command of new Set(fixCommands)) deletions.push(await project.expectSuccess(command));
       }
-      await project.done(`${project.up} --expect-no-changes`);
-      equal((await objects("pod", "consul-server-")).filter((pod) => /-\d$/.test(pod)).length, 3);
+
+      await project.expectSuccess(`${project.up} --expect-no-changes`);
+      equal((await listObjects("pod", "consul-server-")).filter((pod) => /-\d$/.test(pod)).length, 3);
     }
-    console.log(`      ${kills} kills, ${found.length} objects taken away`);
+    console.log(`      ${kills} kills, ${deletions.length} orphaned objects deleted`);
   });
 
-  it("leaves what it keeps, and nothing else, when it is destroyed", async () => {
-    await project.done(project.destroy);
-    deepEqual(await objects("statefulset,daemonset,service,serviceaccount,poddisruptionbudget", "consul"), []);
-    equal((await objects("persistentvolumeclaim", "data-consul-server-")).length, 3);
+  it("retains only the volume claims when it is destroyed", async () => {
+    await project.expectSuccess(project.destroy);
+    deepEqual(await listObjects("statefulset,daemonset,service,serviceaccount,poddisruptionbudget", "consul"), []);
+    equal((await listObjects("persistentvolumeclaim", "data-consul-server-")).length, 3);
   });
 });

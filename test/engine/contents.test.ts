@@ -1,4 +1,4 @@
-import { deepEqual, doesNotMatch, equal, match, notEqual } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, match } from "assert/strict";
 import { readFileSync } from "fs";
 import { join } from "path";
 import { stringify } from "yaml";
@@ -10,14 +10,14 @@ import { formatReport } from "../../policy/check-preview";
 import { extractContentsDiff } from "../../policy/contents";
 import { testedVersion } from "../support/consul-binary";
 import { useContentsCluster } from "../support/contents-cluster";
-import { needPrograms, programOf, Project } from "../support/engine/project";
+import { checkOutCommit, Project, skipUnlessInstalled } from "../support/engine/project";
 import { fakeAgentKubectl } from "../support/fake-agent-kubectl";
 import { Files, writeFiles } from "../support/files";
 
 describe("contents with the real engine", function () {
   this.timeout(900_000);
   before(function () {
-    needPrograms(this, "pulumi");
+    skipUnlessInstalled(this, "pulumi");
   });
 
   describe("and real Consul", () => {
@@ -27,16 +27,10 @@ describe("contents with the real engine", function () {
     let project: Project;
 
     const edit = (files: Files): void => writeFiles(join(project.workDir, "data"), files);
-    const configure = (config: object): void => project.edit((current) => Object.assign(current, config));
-    const hasKeys = async (keys: Record<string, string>): Promise<void> => deepEqual(await test.consul.keys(), keys);
+    const configure = (config: object): void => project.editConfig((current) => Object.assign(current, config));
+    const assertKeys = async (keys: Record<string, string>): Promise<void> => deepEqual(await test.consul.keys(), keys);
     const up = (options = "", stack = "one"): Promise<string> =>
-      project.done(`pulumi up -s ${stack} --yes --skip-preview --non-interactive ${options}`);
-
-    async function failedUp(): Promise<string> {
-      const { status, text } = await project.run(project.up);
-      notEqual(status, 0, text);
-      return text;
-    }
+      project.expectSuccess(`pulumi up -s ${stack} --yes --skip-preview --non-interactive ${options}`);
 
     async function createStack(name: string, settings: object): Promise<void> {
       const { managementToken } = test.cluster;
@@ -49,12 +43,12 @@ describe("contents with the real engine", function () {
         ...settings,
       };
       writeFiles(project.workDir, { [`Pulumi.${name}.yaml`]: stringify({ config }) });
-      await project.done(`pulumi stack init ${name}`);
+      await project.expectSuccess(`pulumi stack init ${name}`);
     }
 
     /** Does the work of the token Job, which the fake Kubernetes provider does not run. */
     async function createAppToken(stack = "one"): Promise<void> {
-      const state = parseState(await project.done(`pulumi stack export --show-secrets -s ${stack}`));
+      const state = parseState(await project.expectSuccess(`pulumi stack export --show-secrets -s ${stack}`));
       const password = state.find(({ urn }) => urn.endsWith("::consul-access-orders-1"))?.outputs?.result;
       await test.consul.put("acl/policy", { Name: "orders", Rules: 'key_prefix "config/" { policy = "write" }' });
       await test.consul.put("acl/token", {
@@ -117,19 +111,19 @@ describe("contents with the real engine", function () {
       await up();
       await restore();
       await up("--refresh");
-      await hasKeys({ "config/limit": "5" });
+      await assertKeys({ "config/limit": "5" });
 
       edit({ "main/kv/config/limit": "999", "main/entries/bad.json": { Kind: "service-splitter", Name: "web" } });
-      match(await failedUp(), /Consul rejected:\s+entries\/bad\.json/);
+      match(await project.expectFailure(project.up), /Consul rejected:\s+entries\/bad\.json/);
       edit({ "main/kv/config/limit": "5", "main/entries": null });
       await up();
-      await hasKeys({ "config/limit": "5" });
-      await project.done("pulumi preview -s one --expect-no-changes");
+      await assertKeys({ "config/limit": "5" });
+      await project.expectSuccess("pulumi preview -s one --expect-no-changes");
 
       await test.consul.putKeys({ "config/limit": "6" });
-      match(await failedUp(), /kv\/config\/limit \(changed in Consul\)\s+-6\s+\+5/);
-      await project.done(project.destroy);
-      await hasKeys({ "config/limit": "6" });
+      match(await project.expectFailure(project.up), /kv\/config\/limit \(changed in Consul\)\s+-6\s+\+5/);
+      await project.expectSuccess(project.destroy);
+      await assertKeys({ "config/limit": "6" });
     });
 
     it("previews masked changes and counts deletions, without access to Consul", async () => {
@@ -142,7 +136,7 @@ describe("contents with the real engine", function () {
       configure({ "consul:secretKeys": { pin: "hunter3" } });
       const comment = await previewComment();
       doesNotMatch(
-        comment + (await project.done("pulumi preview -s one --diff && pulumi stack export -s one")),
+        comment + (await project.expectSuccess("pulumi preview -s one --diff && pulumi stack export -s one")),
         /hunter/,
       );
       match(comment, /3 changed.*-limit: 5\n\+limit: 7/s);
@@ -157,11 +151,11 @@ describe("contents with the real engine", function () {
       await up();
       edit({ "main/kv/config/limit": "6" });
       await up("--target '**DaemonSet**'");
-      await hasKeys({ "config/limit": "5" });
+      await assertKeys({ "config/limit": "5" });
 
-      await project.done("pulumi stack rename renamed -s one");
+      await project.expectSuccess("pulumi stack rename renamed -s one");
       await up("", "renamed");
-      await hasKeys({ "config/limit": "6" });
+      await assertKeys({ "config/limit": "6" });
     });
 
     it("inserts a secret that another resource creates", async () => {
@@ -170,7 +164,7 @@ describe("contents with the real engine", function () {
         "index.ts": `
           import { Config } from "@pulumi/pulumi";
           import { RandomPassword } from "@pulumi/random/randomPassword";
-          import { ConsulCluster } from "./library";
+          import { ConsulCluster } from "./stacks/component";
           const generated = new RandomPassword("generated", { length: 32 }).result;
           new ConsulCluster("own", {
             environment: "dev", cluster: { context: "fake" }, agents: {}, servers: new Config().requireObject("servers"),
@@ -194,7 +188,7 @@ describe("contents with the real engine", function () {
         "main/entries/web.json": { Kind: "service-defaults", Name: "web", Protocol: "HTTP" },
         "orders/kv/config/currency": "EUR",
       };
-      project.load(programOf("59dd39f", test.directory));
+      project.loadProgram(checkOutCommit("59dd39f", test.directory));
       edit({ ...files, "main/kv/bin/path": "ignored by git" });
       configure({ "consul:apps": [orders] });
       await up();
@@ -203,14 +197,14 @@ describe("contents with the real engine", function () {
       await up();
       const before = await test.consul.keys();
 
-      project.load(programDir);
+      project.loadProgram(programDir);
       edit({ ...files, "main/kv/config/limit": "6", "orders/kv/config/currency": "CNY" });
-      const preview = await project.done("pulumi preview -s one --diff");
+      const preview = await project.expectSuccess("pulumi preview -s one --diff");
       match(preview, /consul-contents: 2 changed\n/);
       doesNotMatch(preview, /hunter/);
       match(await up(), /kv\/bin\/path: no longer managed/);
-      await hasKeys({ ...before, "config/limit": "6", "config/currency": "CNY" });
-      await project.done("pulumi preview -s one --expect-no-changes");
+      await assertKeys({ ...before, "config/limit": "6", "config/currency": "CNY" });
+      await project.expectSuccess("pulumi preview -s one --expect-no-changes");
 
       edit({ "orders/kv": null, "main/kv/vault": null });
       match(await up(), /consul-contents: 1 removed\s+Deleted:\s+kv\/config\/currency/);

@@ -3,22 +3,26 @@ import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
-import { needPrograms, programOf, Project } from "../support/engine/project";
-import { changeRegion, readRegion } from "../support/engine/region";
+import { checkOutCommit, Project, skipUnlessInstalled } from "../support/engine/project";
+import { drainLog } from "../support/engine/region";
 
-// Stacks that an earlier program has made come over to this program by one `up`. The history of this repository has the
-// earlier programs. They run with the packages of this checkout, whose versions of Pulumi they share.
+// A stack that an earlier release deployed upgrades with a single `pulumi up`. The earlier releases come from the git
+// history. They run with this checkout's node_modules, since they use the same Pulumi versions.
 
-/** The earlier programs: a commit, and what it is in the history. */
-const earlier = {
-  d12c139: "the earliest that this program follows",
-  "7557ffd": "before rollouts were written anew",
+/** Descriptions by commit. */
+const releases = {
+  d12c139: "the oldest supported release",
+  "7557ffd": "before the rollout rewrite",
   "59dd39f": "before the contents ledger",
 };
 
-/** What has to stay as it is: machines, disks, keys, claims and what holds them. */
-const lasting =
+/** Resource types that an upgrade must not replace: instances, disks, keys, claims and what contains them. */
+const statefulTypes =
   /^(alicloud:ecs\/(instance|ecsDisk|ecsDiskAttachment|securityGroup):|alicloud:oss\/bucket:|random:|tls:index\/privateKey:|kubernetes:core\/v1:(PersistentVolumeClaim|Namespace)$|kubernetes:apps\/v1:StatefulSet$)/;
+
+/** Entries of the region's log that neither stop an instance nor restart Consul. */
+const nonDisruptiveEvent =
+  /: (user data stored|instance\/apply\.sh \S+ reload \d+|provider updated tags|scripts\/stale-credentials\.sh .*)$/;
 
 interface State {
   readonly deployment: {
@@ -26,12 +30,12 @@ interface State {
   };
 }
 
-describe("a stack of an earlier program, by the real engine", function () {
+describe("upgrading a stack from an earlier release", function () {
   this.timeout(900_000);
   let directory: string;
 
   before(function () {
-    needPrograms(this, "pulumi");
+    skipUnlessInstalled(this, "pulumi");
     directory = mkdtempSync(join(tmpdir(), "earlier-"));
   });
 
@@ -39,61 +43,66 @@ describe("a stack of an earlier program, by the real engine", function () {
     if (directory as string | undefined) rmSync(directory, { recursive: true, force: true });
   });
 
-  /** The program of a commit, in a directory of its own; for a test, which is skipped where the history is not there. */
-  function checkOut(context: Mocha.Context, commit: string): string {
+  /** Skips the test if this clone does not have the commit. */
+  function checkOutOrSkip(context: Mocha.Context, commit: string): string {
     try {
-      return programOf(commit, directory);
+      return checkOutCommit(commit, directory);
     } catch (error) {
       console.log(`      skipped: ${(error as Error).message}`);
       return context.skip();
     }
   }
 
-  /** Everything that has to last, by its name: its id, and its value where it has no id of its own. */
-  async function lastingOnes(project: Project, stack: string) {
-    const { deployment } = JSON.parse(
-      await project.done(`pulumi stack export -s ${stack} --show-secrets 2>/dev/null`),
-    ) as State;
-    const found = deployment.resources.filter(({ type }) => lasting.test(type));
-    return Object.fromEntries(found.map(({ urn, id, outputs }) => [urn, [id, outputs?.result]]));
+  /** Returns the ID of each stateful resource by URN, and its value, since random resources have no unique ID. */
+  async function readStatefulResources(project: Project, stack: string) {
+    const json = await project.expectSuccess(`pulumi stack export -s ${stack} --show-secrets 2>/dev/null`);
+    const { deployment } = JSON.parse(json) as State;
+
+    const resources = deployment.resources.filter(({ type }) => statefulTypes.test(type));
+    return Object.fromEntries(resources.map(({ urn, id, outputs }) => [urn, [id, outputs?.result]]));
   }
 
-  for (const [commit, which] of Object.entries(earlier)) {
-    /** Makes a stack by the earlier program, then brings it up by this one. @returns what machines went through */
-    async function comeOver(context: Mocha.Context, stack: string): Promise<readonly string[]> {
-      const project = new Project(stack, {}, { source: checkOut(context, commit) });
-      try {
-        const region = project.playServers();
-        await project.done(`pulumi stack init ${stack}`);
-        await project.done(project.up);
-        const before = await lastingOnes(project, stack);
-        ok(Object.keys(before).length > 10);
-        changeRegion(region, ({ log }) => log.splice(0));
+  /**
+   * Deploys a stack with an earlier release, upgrades it, and asserts that no stateful resource was replaced.
+   * @returns what the upgrade did to the instances
+   */
+  async function deployAndUpgrade(context: Mocha.Context, commit: string, stack: string): Promise<string[]> {
+    const project = new Project(stack, {}, { source: checkOutOrSkip(context, commit) });
+    try {
+      const region = project.useFakeServers();
+      await project.expectSuccess(`pulumi stack init ${stack}`);
+      await project.expectSuccess(project.up);
+      const before = await readStatefulResources(project, stack);
+      ok(Object.keys(before).length > 10);
+      drainLog(region);
 
-        project.load(programDir);
-        project.playServers();
-        await project.done(project.up);
-        deepEqual(await lastingOnes(project, stack), before);
-        await project.done(`${project.up} --expect-no-changes`);
-        return readRegion(region).log;
-      } finally {
-        project.remove();
-      }
+      project.loadProgram(programDir);
+      project.useFakeServers();
+      await project.expectSuccess(project.up);
+
+      deepEqual(await readStatefulResources(project, stack), before);
+      await project.expectSuccess(`${project.up} --expect-no-changes`);
+      return drainLog(region);
+    } finally {
+      project.remove();
     }
+  }
 
-    it(`keeps its machines, disks and keys, and its servers reload: ${commit}, ${which}`, async function () {
-      const harmless =
-        /: (user data is stored|machine\/apply\.sh \S+ reload \d+|the provider changes tags|scripts\/unwanted\.sh .*)$/;
-      const log = await comeOver(this, "prod-servers");
-      ok(log.length > 0);
-      deepEqual(
-        log.filter((line) => !harmless.test(line)),
-        [],
-      );
-    });
+  for (const [commit, description] of Object.entries(releases)) {
+    describe(`${commit}, ${description}`, () => {
+      it("keeps ECS instances, disks and keys, and only reloads the servers", async function () {
+        const events = await deployAndUpgrade(this, commit, "prod-servers");
 
-    it(`keeps its claims and keys in a cluster: ${commit}, ${which}`, async function () {
-      await comeOver(this, "dev");
+        ok(events.length > 0);
+        deepEqual(
+          events.filter((event) => !nonDisruptiveEvent.test(event)),
+          [],
+        );
+      });
+
+      it("keeps volume claims and keys on Kubernetes", async function () {
+        await deployAndUpgrade(this, commit, "dev");
+      });
     });
   }
 });

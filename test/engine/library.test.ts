@@ -1,143 +1,144 @@
 import { LocalWorkspace } from "@pulumi/pulumi/automation";
-import { doesNotMatch, equal, match, ok } from "assert/strict";
-import { join } from "path";
+import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
 import { createFakePodTransport } from "../../cli/mocks/fake-cloud";
 import { ConsulCluster } from "../../stacks/component";
 import { clusterArgs } from "../support/cluster-args";
-import { needPrograms, Project } from "../support/engine/project";
-import { changeRegion, readRegion, RegionCloud } from "../support/engine/region";
+import { formatFakeTransports, Project, skipUnlessInstalled } from "../support/engine/project";
+import { drainLog, readRegion, RegionCloud, setInstanceStatus } from "../support/engine/region";
 
-// ConsulCluster in programs of somebody's own, by the real engine. The cloud is played.
-
-describe("a program that makes clusters, by the real engine", function () {
+describe("ConsulCluster in a user's program, with a fake cloud", function () {
   this.timeout(900_000);
   let project: Project;
-  let file: string;
+  let region: string;
   let args: Record<string, unknown> & { servers: { nodes: Record<string, unknown>[] } };
 
   before(async function () {
-    needPrograms(this, "pulumi");
+    skipUnlessInstalled(this, "pulumi");
     project = new Project("prod-servers");
-    file = project.playServers();
+    region = project.useFakeServers();
     args = { ...clusterArgs("prod-servers", project.workDir), gate: { waitMinutes: 1 } };
-    project.edit((settings) => (settings["consul:gate"] = args.gate));
-    await project.done("pulumi stack init prod-servers");
+    project.editConfig((config) => (config["consul:gate"] = args.gate));
+    await project.expectSuccess("pulumi stack init prod-servers");
   });
 
   after(() => (project as Project | undefined)?.remove());
 
-  const cluster = (name: string, change: object = {}) =>
-    `new ConsulCluster("${name}", ${JSON.stringify({ ...args, ...change })}, {}, ways);`;
-  const machines = () => Object.entries(readRegion(file).machines);
+  const renderCluster = (name: string, overrides: object = {}) =>
+    `new ConsulCluster("${name}", ${JSON.stringify({ ...args, ...overrides })}, {}, transports);`;
+  const listInstanceIds = () => Object.keys(readRegion(region).instances);
 
-  it("takes over the stack of this program's own, and changes nothing of it", async () => {
-    await project.done(project.up);
-    const before = machines().map(([id]) => id);
-    equal(before.length, 3);
-    project.write(cluster("consul"));
-    const text = await project.done("pulumi preview -s prod-servers --non-interactive");
-    match(text, /\+ 1 to create\n\s+\d+ unchanged/);
-    doesNotMatch(text, /to (update|replace|delete)/);
-    changeRegion(file, ({ log }) => log.splice(0));
-    await project.done(project.up);
-    await project.done(`${project.up} --expect-no-changes`);
-    equal(
-      machines()
-        .map(([id]) => id)
-        .join(),
-      before.join(),
-    );
-    equal(
-      readRegion(file)
-        .log.filter((line) => !line.includes("stale-credentials.sh"))
-        .join("\n"),
-      "",
+  it("adopts a stack that a clone deployed, without changing any resource", async () => {
+    await project.expectSuccess(project.up);
+    const idsBefore = listInstanceIds();
+    equal(idsBefore.length, 3);
+
+    project.writeProgram(renderCluster("consul"));
+    const preview = await project.expectSuccess("pulumi preview -s prod-servers --non-interactive");
+    match(preview, /\+ 1 to create\n\s+\d+ unchanged/);
+    doesNotMatch(preview, /to (update|replace|delete)/);
+
+    drainLog(region);
+    await project.expectSuccess(project.up);
+    await project.expectSuccess(`${project.up} --expect-no-changes`);
+    deepEqual(listInstanceIds(), idsBefore);
+    deepEqual(
+      drainLog(region).filter((event) => !event.includes("stale-credentials.sh")),
+      [],
     );
   });
 
-  it("asks the gate, which refuses while a server is stopped", async () => {
-    const [id = ""] = machines().map(([each]) => each);
-    const turn = (status: "Stopped" | "Running") =>
-      changeRegion(file, ({ machines: all }) => void Object.assign(all[id] ?? {}, { status }));
-    turn("Stopped");
-    project.write(cluster("consul", { logLevel: "debug" }));
-    const { status, text } = await project.run(project.up);
-    ok(status !== 0);
-    match(text, new RegExp(`aliyun ecs StartInstance --InstanceId ${id}`));
-    turn("Running");
-    await project.done(project.up);
+  it("blocks an update at the quorum gate while a server is stopped", async () => {
+    const [id = ""] = listInstanceIds();
+    setInstanceStatus(region, id, "Stopped");
+    project.writeProgram(renderCluster("consul", { logLevel: "debug" }));
+
+    match(await project.expectFailure(project.up), new RegExp(`aliyun ecs StartInstance --InstanceId ${id}`));
+
+    setInstanceStatus(region, id, "Running");
+    await project.expectSuccess(project.up);
   });
 
-  it("has a second cluster beside it, in a VPC that the program makes", async () => {
+  it("deploys a second cluster into a VPC that the same program creates", async () => {
     const nodes = args.servers.nodes.map((node, i) => ({
       ...node,
       address: `10.19.0.${10 + 32 * i}`,
       vswitchCidr: undefined,
     }));
-    const second = JSON.stringify({ ...args, datacenter: "second", backups: undefined });
-    project.write(`
+    const secondArgs = JSON.stringify({ ...args, datacenter: "second", backups: undefined });
+    project.writeProgram(`
 import * as alicloud from "@pulumi/alicloud/vpc";
-${cluster("consul", { logLevel: "debug" })}
+${renderCluster("consul", { logLevel: "debug" })}
 const vpc = new alicloud.Network("vpc", { cidrBlock: "10.19.0.0/16" });
 const nodes = ${JSON.stringify(nodes)}.map((node: any, i: number) => ({
   ...node,
   vswitchId: new alicloud.Switch("vsw-" + i, { vpcId: vpc.id, cidrBlock: "10.19.0." + 32 * i + "/27", zoneId: node.zone }).id,
 }));
-const args = ${second};
-export const { retryJoin } = new ConsulCluster("second", { ...args, servers: { ...args.servers, vpcId: vpc.id, nodes } }, {}, ways);
+const args = ${secondArgs};
+const servers = { ...args.servers, vpcId: vpc.id, nodes };
+export const { retryJoin } = new ConsulCluster("second", { ...args, servers }, {}, transports);
 `);
-    await project.done(project.up);
-    await project.done(`${project.up} --expect-no-changes`);
-    equal(machines().length, 6);
-    match(await project.done("pulumi stack output retryJoin -s prod-servers"), /10\.19\.0\.42/);
+
+    await project.expectSuccess(project.up);
+
+    await project.expectSuccess(`${project.up} --expect-no-changes`);
+    equal(listInstanceIds().length, 6);
+    match(await project.expectSuccess("pulumi stack output retryJoin -s prod-servers"), /10\.19\.0\.42/);
   });
 
-  it("is asked for its status and for what is due, each cluster by its name", async () => {
-    const played = `require(${JSON.stringify(join(__dirname, "../support/engine/region"))}).played()[0]`;
-    const ask = (task: string, ...words: string[]) => {
-      const code = `require("./local/command").runAlone(${task}, ${JSON.stringify(words)})`;
-      return project.run(`node --require ./lib/typescript-loader.js -e '${code}'`);
+  it("selects a cluster with --component in `status` and `due`", async () => {
+    const runCli = (...argv: string[]) => {
+      const code = `
+        const status = require("./cli/commands/status/command").createStatusCommand(${formatFakeTransports()}[0]);
+        const { dueCommand } = require("./cli/commands/due/command");
+        require("./cli/framework/command").runCliAndExit(require("./cli/main").createProgram(), [status, dueCommand]);`;
+      return project.run(`node --require ./lib/typescript-loader.js -e '${code}' consul-alicloud ${argv.join(" ")}`);
     };
-    const status = (...words: string[]) => ask(`require("./operate/status").statusTask(${played})`, ...words);
-    // Its settings are in its program: what is left in the stack's file is of no use.
-    project.edit((settings) => {
-      for (const key of Object.keys(settings)) if (key.startsWith("consul:")) Reflect.deleteProperty(settings, key);
+    // The settings are in the program now, so the commands must not depend on the stack file.
+    project.editConfig((config) => {
+      for (const key of Object.keys(config)) if (key.startsWith("consul:")) Reflect.deleteProperty(config, key);
     });
-    const unnamed = await status("prod-servers");
-    equal(unnamed.status, 2);
+
+    const ambiguous = await runCli("status", "prod-servers");
+    equal(ambiguous.status, 2);
     match(
-      unnamed.text,
-      /^status: prod-servers has several clusters, consul, second: name one with --component consul$/m,
+      ambiguous.text,
+      /^status: prod-servers has multiple clusters \(consul, second\): select one, such as --component consul$/m,
     );
-    // Without a name, the stack that is selected.
-    const { text } = await status("--component", "second");
+
+    // Without a stack name, `status` uses the selected stack.
+    const { text } = await runCli("status", "--component", "second");
     match(text, /^prod-servers, second \(datacenter second\): /);
     match(text, /^consul-3 +i-[0-9a-f]+ +Running +(voter|leader) /m);
-    const due = await ask('require("./operate/due").task', "prod-servers", "--component", "second");
+
+    const due = await runCli("due", "prod-servers", "--component", "second");
     match(due.text, /^prod-servers: nothing is due$/m);
   });
 
-  it("comes up by the Automation API, and has nothing to do after that", async () => {
-    const other = new Project("prod-servers");
+  it("deploys through the Automation API, and a second `up` changes nothing", async () => {
+    const otherProject = new Project("prod-servers");
     try {
-      const ways = {
-        cloud: new RegionCloud(other.playServers()),
+      const transports = {
+        cloud: new RegionCloud(otherProject.useFakeServers()),
         pods: (count: number) => createFakePodTransport(count, ""),
       };
-      const { backups, ...own } = args;
+      const { backups, ...argsWithoutBackups } = args;
       ok(backups);
-      const program = () =>
-        Promise.resolve({ retryJoin: new ConsulCluster("consul", own as never, {}, ways).retryJoin });
+      const program = () => {
+        const { retryJoin } = new ConsulCluster("consul", argsWithoutBackups as never, {}, transports);
+        return Promise.resolve({ retryJoin });
+      };
       const stack = await LocalWorkspace.createOrSelectStack(
         { projectName: "consul", stackName: "automated", program },
-        { envVars: other.envVars },
+        { envVars: otherProject.envVars },
       );
       await stack.setConfig("alicloud:region", { value: "cn-shanghai" });
+
       const { outputs } = await stack.up();
+
       equal((outputs.retryJoin?.value as string[]).length, 3);
       await stack.up({ expectNoChanges: true });
     } finally {
-      other.remove();
+      otherProject.remove();
     }
   });
 });

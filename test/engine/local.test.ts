@@ -7,30 +7,30 @@ import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { secretOutputs } from "../../stacks/outputs";
 import { documented } from "../support/documents";
-import { needPrograms, Project } from "../support/engine/project";
+import { Project, skipUnlessInstalled } from "../support/engine/project";
 
-/** A command with more options, which go before what the shell is to redirect. */
+/** Adds options to a shell command, before any input redirection. */
 function withOptions(command: string, ...options: readonly string[]): string {
-  const [own = "", ...redirected] = command.split(" <");
-  return [[own, ...options].join(" "), ...redirected].join(" <");
+  const [base = "", ...redirections] = command.split(" <");
+  return [[base, ...options].join(" "), ...redirections].join(" <");
 }
 
-const textOf = (value: unknown) => (typeof value === "string" ? value : JSON.stringify(value));
+const stringify = (value: unknown) => (typeof value === "string" ? value : JSON.stringify(value));
 
-describe("the stack local, by the real engine", function () {
+describe("the local stack", function () {
   this.timeout(900_000);
   let project: Project;
   let stack: Stack;
   let outputs: OutputMap;
-  /** Runs a command of the documents for this stack, without questions. */
+  /** Runs a command from the docs non-interactively. */
   let pulumi: (command: string, input?: string) => string;
 
-  const resources = async () =>
+  const listResources = async () =>
     ((await stack.exportStack()).deployment as { resources?: { urn: string; type: string }[] }).resources ?? [];
 
   before(async function () {
-    needPrograms(this, "pulumi");
-    // A document reads a secret from the file that KUBECONFIG names; any will do.
+    skipUnlessInstalled(this, "pulumi");
+    // A documented command reads a secret from $KUBECONFIG. Any file will do.
     project = new Project("local", { KUBECONFIG: join(programDir, "package.json") });
     const { workDir, envVars } = project;
     pulumi = (command, input) =>
@@ -48,19 +48,20 @@ describe("the stack local, by the real engine", function () {
     (project as Project | undefined)?.remove();
   });
 
-  it("is previewed, and nothing is made", async () => {
+  it("is previewed without creating anything", async () => {
     const { changeSummary } = await stack.preview();
     ok((changeSummary.create ?? 0) > 10, JSON.stringify(changeSummary));
     deepEqual(Object.keys(changeSummary), ["create"]);
-    deepEqual(await resources(), []);
+    deepEqual(await listResources(), []);
   });
 
-  it("comes up, with every secret marked and encrypted in the state", async () => {
-    const { summary, outputs: made, stdout } = await stack.up();
+  it("deploys with every secret output marked as secret and encrypted in the state", async () => {
+    const { summary, outputs: deployed, stdout } = await stack.up();
     equal(summary.result, "succeeded");
-    outputs = made;
-    // What is not made is no secret.
-    const secrets = secretOutputs.filter((name) => !["", "{}"].includes(textOf(made[name]?.value)));
+    outputs = deployed;
+
+    // Outputs of disabled features are empty, and not secret.
+    const secrets = secretOutputs.filter((name) => !["", "{}"].includes(stringify(deployed[name]?.value)));
     ok(secrets.length > 3);
     deepEqual(
       Object.keys(outputs)
@@ -68,7 +69,8 @@ describe("the stack local, by the real engine", function () {
         .sort(),
       [...secrets].sort(),
     );
-    // The files of the backend themselves: an export by the Automation API is decrypted.
+
+    // Reads the backend's files, because the Automation API decrypts an export.
     const state = readdirSync(project.backend, { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile())
       .map((entry) => readFileSync(join(entry.parentPath, entry.name), "utf8"))
@@ -77,18 +79,18 @@ describe("the stack local, by the real engine", function () {
     for (const name of secrets) {
       const value = String(outputs[name]?.value);
       match(value, /^.{36,44}$/, name);
-      ok(!state.includes(value), `${name} is in the state as plain text`);
-      ok(!stdout.includes(value), `${name} is in what the engine prints`);
+      ok(!state.includes(value), `${name} is in the state as plaintext`);
+      ok(!stdout.includes(value), `${name} is in the engine's output`);
     }
   });
 
-  it("has nothing to do when it is brought up again", async () => {
+  it("changes nothing in a second `up`", async () => {
     const { summary, outputs: again } = await stack.up({ expectNoChanges: true });
     deepEqual(Object.keys(summary.resourceChanges ?? {}), ["same"]);
     for (const name of secretOutputs) deepEqual(again[name]?.value, outputs[name]?.value, name);
   });
 
-  it("replaces the gossip key alone when that is asked for", async () => {
+  it("rotates only the gossip key when its generation changes", async () => {
     await stack.setConfig("consul:gossip.generation", { value: "2" }, true);
     const { outputs: rotated } = await stack.up();
     const changed = secretOutputs.filter(
@@ -97,10 +99,10 @@ describe("the stack local, by the real engine", function () {
     deepEqual(changed, ["gossipKey", "gossipKeys"]);
   });
 
-  // The commands of the documents, in this order, each for the stack of this test and without questions. Not those of
-  // other projects (`-C`), of another login, those that are only named, and `pulumi destroy`, which the last test does.
-  const elsewhere = /^pulumi (.*-C |cancel|destroy|login|new|package add|stack import|stack init$|state delete)/;
-  const kinds: readonly (readonly [string, ...string[]])[] = [
+  // The `pulumi` commands in the docs run against this stack, in the order of `commandGroups`. Excluded are commands for
+  // other projects (`-C`) or backends, commands that are only mentioned, and `pulumi destroy`, which the last test runs.
+  const excluded = /^pulumi (.*-C |cancel|destroy|login|new|package add|stack import|stack init$|state delete)/;
+  const commandGroups: readonly (readonly [string, ...string[]])[] = [
     ["pulumi stack init"],
     ["pulumi stack output"],
     ["pulumi stack --show-urns"],
@@ -112,30 +114,30 @@ describe("the stack local, by the real engine", function () {
     ["pulumi state unprotect", "--yes"],
   ];
   const commands = [...new Set(documented().map(({ command }) => command.replace(/ \|.*/, "")))]
-    .filter((command) => command.startsWith("pulumi ") && !elsewhere.test(command))
+    .filter((command) => command.startsWith("pulumi ") && !excluded.test(command))
     .sort();
 
   let settings: string;
 
-  it("is what every command of the documents is tried on", () => {
+  it("has a test for every `pulumi` command in the docs", () => {
     settings = readFileSync(project.stackFile, "utf8");
     ok(commands.length > 10);
-    const untried = commands.filter((command) => !kinds.some(([start]) => command.startsWith(start)));
-    deepEqual(untried, []);
+    const untested = commands.filter((command) => !commandGroups.some(([prefix]) => command.startsWith(prefix)));
+    deepEqual(untested, []);
   });
 
-  for (const [start, ...more] of kinds) {
-    it(`takes ${start}`, async () => {
-      const urn = (await resources()).find(({ type }) => type.startsWith("random:"))?.urn ?? "";
-      for (const command of commands.filter((each) => each.startsWith(start))) {
-        const own = command.replace(/ -s \S+/, "").replace("<urn>", urn);
-        if (start === "pulumi stack init") pulumi(own.replace(/\S+$/, "another-$&"));
-        else pulumi(withOptions(own, "--stack", "local", ...more), randomBytes(32).toString("base64"));
+  for (const [prefix, ...options] of commandGroups) {
+    it(`runs the documented \`${prefix}\` commands`, async () => {
+      const urn = (await listResources()).find(({ type }) => type.startsWith("random:"))?.urn ?? "";
+      for (const command of commands.filter((candidate) => candidate.startsWith(prefix))) {
+        const concrete = command.replace(/ -s \S+/, "").replace("<urn>", urn);
+        if (prefix === "pulumi stack init") pulumi(concrete.replace(/\S+$/, "another-$&"));
+        else pulumi(withOptions(concrete, "--stack", "local", ...options), randomBytes(32).toString("base64"));
       }
     });
   }
 
-  it("is refused with a wrong setting before anything changes", async () => {
+  it("rejects an invalid setting before changing anything", async () => {
     writeFileSync(project.stackFile, settings);
     await stack.setConfig("consul:raftMultiplier", { value: "11" });
     const failure = await stack.up().then(
@@ -143,6 +145,7 @@ describe("the stack local, by the real engine", function () {
       (error: unknown) => (error as Error).message,
     );
     match(failure, /consul:raftMultiplier/);
+
     await stack.removeConfig("consul:raftMultiplier");
     const { resourceChanges } = (await stack.up()).summary;
     deepEqual(Object.keys(resourceChanges ?? {}), ["same"]);
@@ -150,6 +153,6 @@ describe("the stack local, by the real engine", function () {
 
   it("leaves nothing behind when it is destroyed", async () => {
     await stack.destroy();
-    deepEqual(await resources(), []);
+    deepEqual(await listResources(), []);
   });
 });

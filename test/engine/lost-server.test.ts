@@ -1,121 +1,130 @@
-import { deepEqual, match, ok } from "assert/strict";
-import { needPrograms, Project } from "../support/engine/project";
-import { changeRegion, readRegion } from "../support/engine/region";
+import { deepEqual, equal, match } from "assert/strict";
+import { Project, skipUnlessInstalled } from "../support/engine/project";
+import { drainLog, readRegion, updateRegion } from "../support/engine/region";
 
-// The machine of a server is gone, by the real engine: people do what the messages say.
+// Each test recovers the way an operator would, by following the error messages.
 
-describe("a server whose machine is gone, by the real engine", function () {
+describe("a server whose instance was deleted outside Pulumi", function () {
   this.timeout(900_000);
   let project: Project;
   let region: string;
 
   before(async function () {
-    needPrograms(this, "pulumi");
+    skipUnlessInstalled(this, "pulumi");
     project = new Project("prod-servers");
-    region = project.playServers();
-    project.edit((config) => (config["consul:gate"] = { waitMinutes: 1 }));
-    await project.done("pulumi stack init prod-servers");
-    await project.done(project.up);
+    region = project.useFakeServers();
+    project.editConfig((config) => (config["consul:gate"] = { waitMinutes: 1 }));
+    await project.expectSuccess("pulumi stack init prod-servers");
+    await project.expectSuccess(project.up);
   });
 
   after(() => (project as Project | undefined)?.remove());
 
-  const set = (path: string, value: string) =>
-    project.done(`pulumi config set -s prod-servers --path '${path}' '${value}'`);
-  const machine = (name: string) => Object.entries(readRegion(region).machines).find(([, each]) => each.name === name);
-  /** What was done to the machines since this was asked last, but for questions. */
-  const happened = () => changeRegion(region, ({ log }) => log.splice(0)).filter((line) => !line.includes(".sh"));
-  const lose = (name: string, ...gone: string[]) => {
-    happened();
-    changeRegion(region, (all) => {
-      Reflect.deleteProperty(all.machines, machine(name)?.[0] ?? "");
-      all.gone = gone;
+  const setConfig = (path: string, value: string) =>
+    project.expectSuccess(`pulumi config set -s prod-servers --path '${path}' '${value}'`);
+  const findInstance = (name: string) =>
+    Object.entries(readRegion(region).instances).find(([, instance]) => instance.name === name);
+  /** Returns the changes to instances since the last call, without the scripts that ran. */
+  const drainChanges = () => drainLog(region).filter((event) => !event.includes(".sh"));
+
+  /** @param unavailable images and instance types that the region stops offering */
+  function deleteInstance(name: string, ...unavailable: string[]): void {
+    drainLog(region);
+    updateRegion(region, (state) => {
+      Reflect.deleteProperty(state.instances, findInstance(name)?.[0] ?? "");
+      state.unavailable = unavailable;
     });
-  };
-  const refused = async (command: string, ...reasons: RegExp[]) => {
-    const { status, text } = await project.run(command);
-    ok(status !== 0, text);
-    for (const reason of reasons) match(text, reason);
-  };
-  const image = () => {
+  }
+
+  function readImageId(): string {
     let id = "";
-    project.edit((config) => (id = (config["consul:servers"] as { imageId: string }).imageId));
+    project.editConfig((config) => (id = (config["consul:servers"] as { imageId: string }).imageId));
     return id;
-  };
+  }
 
-  it("is back after two `up` where the cloud has no more of its image either, and no other server restarts", async () => {
-    const [, { disks }] = machine("consul-3") ?? ["", { disks: [] }];
-    lose("consul-3", image());
-    await refused(
-      project.up,
-      /consul-3 has no machine: [^]*`pulumi up --refresh` makes one/,
-      /an imageId or instanceType of its own/,
-    );
-    await set("consul:servers.nodes[2].imageId", "ubuntu_24_04_x64_20G_alibase_20261115.vhd");
-    await project.done(`${project.up} --refresh`);
-    deepEqual(happened(), ["consul-3: made"]);
-    deepEqual(machine("consul-3")?.[1].disks, disks);
-    await project.done(`${project.up} --expect-no-changes`);
+  it("is recreated from another image if its own is unavailable, without restarting other servers", async () => {
+    const [, { disks }] = findInstance("consul-3") ?? ["", { disks: [] }];
+    deleteInstance("consul-3", readImageId());
+
+    const text = await project.expectFailure(project.up);
+    match(text, /consul-3 has no host: [^]*`pulumi up --refresh` recreates it/);
+    match(text, /set an imageId or instanceType for consul-3/);
+
+    await setConfig("consul:servers.nodes[2].imageId", "ubuntu_24_04_x64_20G_alibase_20261115.vhd");
+    await project.expectSuccess(`${project.up} --refresh`);
+    deepEqual(drainChanges(), ["consul-3: created"]);
+    deepEqual(findInstance("consul-3")?.[1].disks, disks);
+    await project.expectSuccess(`${project.up} --expect-no-changes`);
   });
 
-  it("is told what the cloud has no more of, and gets another type", async () => {
-    lose("consul-2", "ecs.g7.large");
-    await refused(
-      `${project.up} --refresh`,
-      /no ecs\.g7\.large in \S+, for consul-2\. Give consul-2 an imageId or instanceType/,
+  it("reports an unavailable instance type, and is recreated with another", async () => {
+    deleteInstance("consul-2", "ecs.g7.large");
+
+    match(
+      await project.expectFailure(`${project.up} --refresh`),
+      /instance type ecs\.g7\.large is unavailable in \S+\. Set another imageId or instanceType for consul-2/,
     );
-    await set("consul:servers.nodes[1].instanceType", "ecs.g8i.large");
-    await project.done(project.up);
-    deepEqual(happened(), ["consul-2: made"]);
+
+    await setConfig("consul:servers.nodes[1].instanceType", "ecs.g8i.large");
+    await project.expectSuccess(project.up);
+    deepEqual(drainChanges(), ["consul-2: created"]);
   });
 
-  it("is made before any other server changes, where all are to change", async () => {
-    lose("consul-3");
-    await project.done("pulumi config rm -s prod-servers --path 'consul:servers.nodes[2].imageId'");
-    await set("consul:servers.imageId", "ubuntu_24_04_x64_20G_alibase_20261215.vhd");
-    await project.done(`${project.up} --refresh`);
+  it("is recreated first if the update changes every server", async () => {
+    deleteInstance("consul-3");
+    await project.expectSuccess("pulumi config rm -s prod-servers --path 'consul:servers.nodes[2].imageId'");
+    await setConfig("consul:servers.imageId", "ubuntu_24_04_x64_20G_alibase_20261215.vhd");
+
+    await project.expectSuccess(`${project.up} --refresh`);
+
     deepEqual(
-      happened().filter((line) => /made|stops/.test(line)),
-      ["consul-3: made", "consul-1: the provider stops and starts it", "consul-2: the provider stops and starts it"],
+      drainChanges().filter((event) => /created|stopped/.test(event)),
+      ["consul-3: created", "consul-1: provider stopped and started", "consul-2: provider stopped and started"],
     );
   });
 
-  it("is no reason to let a healthy one go that gate.skip names", async () => {
-    lose("consul-3");
-    await set("consul:gate.skip[0]", "consul-1");
-    await set("consul:servers.instanceType", "ecs.g7.xlarge");
-    await refused(project.up, /consul-1 is healthy and cannot be spared: 1 of \d servers would be left/);
-    deepEqual(happened(), []);
-    await project.done("pulumi config rm -s prod-servers --path consul:gate.skip");
-    await set("consul:servers.instanceType", "ecs.g7.large");
-    await project.done(`${project.up} --refresh`);
+  it("blocks the stop of a healthy server, even one listed in gate.skip", async () => {
+    deleteInstance("consul-3");
+    await setConfig("consul:gate.skip[0]", "consul-1");
+    await setConfig("consul:servers.instanceType", "ecs.g7.xlarge");
+
+    const text = await project.expectFailure(project.up);
+    match(text, /consul-1 is healthy and needed for quorum: only 1 of \d servers would remain/);
+    deepEqual(drainChanges(), []);
+
+    await project.expectSuccess("pulumi config rm -s prod-servers --path consul:gate.skip");
+    await setConfig("consul:servers.instanceType", "ecs.g7.large");
+    await project.expectSuccess(`${project.up} --refresh`);
   });
 
-  it("names the servers that a run with --target has not updated", async () => {
-    happened();
-    await set("consul:servers.instanceType", "ecs.g7.xlarge");
-    const text = await project.done(`${project.up} --target '**consul-consul-3'`);
-    // consul-2 has a type of its own since it was lost.
-    match(text, /consul-1: not updated by this run; `pulumi up` without --target does it/);
-    await project.done(project.up);
+  it("lists the servers that an `up` with --target did not update", async () => {
+    drainLog(region);
+    await setConfig("consul:servers.instanceType", "ecs.g7.xlarge");
+
+    const text = await project.expectSuccess(`${project.up} --target '**consul-consul-3'`);
+
+    // consul-2 is not listed, because an earlier test gave it its own instance type.
+    match(text, /consul-1: not updated by this run; run `pulumi up` without --target/);
+    await project.expectSuccess(project.up);
   });
 
-  it("comes back in another zone, once its disk may go", async () => {
-    lose("consul-3");
-    await set("consul:gate.skip[0]", "consul-3");
-    for (const [key, value] of Object.entries({
+  it("is recreated in another zone once its disk is unprotected", async () => {
+    deleteInstance("consul-3");
+    await setConfig("consul:gate.skip[0]", "consul-3");
+    const placement = {
       zone: "cn-shanghai-g",
       vswitchId: "vsw-other",
       vswitchCidr: "10.16.191.0/24",
       address: "10.16.191.70",
-    })) {
-      await set(`consul:servers.nodes[2].${key}`, value);
-    }
-    await refused(`${project.up} --refresh`, /consul-consul-3-data[^]*marked for protection/);
-    const urns = await project.done("pulumi stack -s prod-servers --show-urns");
+    };
+    for (const [key, value] of Object.entries(placement)) await setConfig(`consul:servers.nodes[2].${key}`, value);
+
+    match(await project.expectFailure(`${project.up} --refresh`), /consul-consul-3-data[^]*marked for protection/);
+
+    const urns = await project.expectSuccess("pulumi stack -s prod-servers --show-urns");
     const urn = /urn:\S+::consul-consul-3-data/.exec(urns)?.[0] ?? "";
-    await project.done(`pulumi state unprotect -s prod-servers --yes '${urn}'`);
-    await project.done(`${project.up} --refresh`);
-    ok(machine("consul-3")?.[1].address === "10.16.191.70");
+    await project.expectSuccess(`pulumi state unprotect -s prod-servers --yes '${urn}'`);
+    await project.expectSuccess(`${project.up} --refresh`);
+    equal(findInstance("consul-3")?.[1].address, "10.16.191.70");
   });
 });

@@ -1,178 +1,198 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { setTimeout as sleep } from "timers/promises";
-import { needPrograms, Project } from "../support/engine/project";
-import { changeRegion, readRegion } from "../support/engine/region";
+import { Project, skipUnlessInstalled } from "../support/engine/project";
+import { drainLog, readRegion, setInstanceStatus, updateRegion } from "../support/engine/region";
 
-// The stack prod-servers by the real engine. The cloud is played (`region.ts`): what is tried here is the order in which
-// the engine, the gate's hooks and the provider change servers, and what becomes of an `up` that is killed.
+// Deploys prod-servers to a fake region. These tests cover the order in which the engine, the quorum gate's hooks and
+// the provider change servers, and recovery from a killed `up`.
 
 const preview = "pulumi preview -s prod-servers --non-interactive";
+const servers = ["consul-1", "consul-2", "consul-3"];
 
-describe("the stack prod-servers, by the real engine", function () {
-  this.timeout(1_800_000); // most of it for stacks that are killed and brought to their end
+describe("the prod-servers stack on ECS", function () {
+  this.timeout(1_800_000); // mostly for the tests that kill and resume `up`
   let project: Project;
-  let file: string;
+  let region: string;
+  let upDurationMs = 0;
 
   before(async function () {
-    needPrograms(this, "pulumi");
+    skipUnlessInstalled(this, "pulumi");
     project = new Project("prod-servers");
-    file = project.playServers();
-    project.edit((config) => (config["consul:gate"] = { waitMinutes: 1 }));
-    await project.done("pulumi stack init prod-servers");
+    region = project.useFakeServers();
+    project.editConfig((config) => (config["consul:gate"] = { waitMinutes: 1 }));
+    await project.expectSuccess("pulumi stack init prod-servers");
   });
 
   after(() => (project as Project | undefined)?.remove());
 
-  const refused = async (command: string, reason: RegExp) => {
-    const { status, text } = await project.run(command);
-    ok(status !== 0, command);
-    match(text, reason);
-  };
-  const set = (path: string, value: string) =>
-    project.done(`pulumi config set -s prod-servers --path '${path}' ${value}`);
-  const servers = ["consul-1", "consul-2", "consul-3"];
-  /** What was done to the machines since this was asked last; what a server says of its certificate left out. */
-  const happened = () =>
-    changeRegion(file, ({ log }) => log.splice(0)).filter(
-      (line) => !/certificate\.sh|stale-credentials\.sh/.test(line),
-    );
-  const found = (name: string) => Object.entries(readRegion(file).machines).find(([, each]) => each.name === name);
-  const idOf = (name: string) => found(name)?.[0] ?? "";
-  const machine = (name: string) => found(name)?.[1];
-  const made = async (name: string) => {
-    while (!machine(name)) await sleep(50);
-  };
-  let duration = 0;
+  const setConfig = (path: string, value: string) =>
+    project.expectSuccess(`pulumi config set -s prod-servers --path '${path}' ${value}`);
+  /** Returns what happened to the instances since the last call, without the certificate and credential checks. */
+  const drainEvents = () => drainLog(region).filter((event) => !/certificate\.sh|stale-credentials\.sh/.test(event));
+  const findEntry = (name: string) =>
+    Object.entries(readRegion(region).instances).find(([, instance]) => instance.name === name);
+  const getId = (name: string) => findEntry(name)?.[0] ?? "";
+  const getInstance = (name: string) => findEntry(name)?.[1];
 
-  it("comes up, one machine after another, and then has nothing to do", async () => {
-    const begun = Date.now();
-    await project.done(project.up);
-    duration = Date.now() - begun;
+  async function waitForInstance(name: string): Promise<void> {
+    while (!getInstance(name)) await sleep(50);
+  }
+
+  function assertRunsDesiredConfig(name: string): void {
+    const instance = getInstance(name);
+    equal(instance?.configDigest, instance?.tags["consul-config"], name);
+  }
+
+  it("creates the instances one at a time, and a second `up` changes nothing", async () => {
+    const startedAt = Date.now();
+    await project.expectSuccess(project.up);
+    upDurationMs = Date.now() - startedAt;
     deepEqual(
-      happened(),
-      servers.map((name) => `${name}: made`),
+      drainEvents(),
+      servers.map((name) => `${name}: created`),
     );
-    await project.done(`${project.up} --expect-no-changes`);
-    deepEqual(happened(), []);
+
+    await project.expectSuccess(`${project.up} --expect-no-changes`);
+    deepEqual(drainEvents(), []);
   });
 
-  it("stores and reloads a setting on one server after another, and tags each once it runs with it", async () => {
-    await set("consul:logLevel", "debug");
-    const text = await project.done(preview);
-    for (const name of servers) match(text, new RegExp(`${name}: Consul reloads`));
-    await project.done(project.up);
-    const steps = (name: string) =>
-      ["user data is stored", "instance/apply.sh", "the provider changes tags"].map((step) => `${name}: ${step}`);
-    const told = happened();
-    const wanted = servers.flatMap(steps);
+  it("reloads one server at a time, and tags each after it runs the new configuration", async () => {
+    await setConfig("consul:logLevel", "debug");
+    const text = await project.expectSuccess(preview);
+    for (const name of servers) match(text, new RegExp(`${name}: Consul will reload`));
+
+    await project.expectSuccess(project.up);
+
+    const steps = ["user data stored", "instance/apply.sh", "provider updated tags"];
+    const expectedPrefixes = servers.flatMap((name) => steps.map((step) => `${name}: ${step}`));
+    const events = drainEvents();
     deepEqual(
-      told.map((line, i) => line.slice(0, wanted[i]?.length)),
-      wanted,
+      events.map((event, i) => event.slice(0, expectedPrefixes[i]?.length)),
+      expectedPrefixes,
     );
-    ok(told.filter((line) => line.includes("apply.sh")).every((line) => line.includes(" reload ")));
+    ok(events.filter((event) => event.includes("apply.sh")).every((event) => event.includes(" reload ")));
   });
 
-  it("lets a machine stop for another type only after the others were asked, and hands the leadership on before", async () => {
-    await set("consul:servers.instanceType", "ecs.g7.xlarge");
-    await project.done(project.up);
-    const told = happened();
-    const stops = told
-      .filter((line) => /stops and starts|hand-over/.test(line))
-      .map((line) => line.replace(/id-of-/, ""));
-    deepEqual(stops, [
+  it("changes the instance type one server at a time, and transfers leadership first", async () => {
+    await setConfig("consul:servers.instanceType", "ecs.g7.xlarge");
+
+    await project.expectSuccess(project.up);
+
+    const events = drainEvents()
+      .filter((event) => /stopped and started|transfer-leadership/.test(event))
+      .map((event) => event.replace(/id-of-/, ""));
+    deepEqual(events, [
       "consul-2: instance/transfer-leadership.sh consul-3",
-      "consul-1: the provider stops and starts it",
-      "consul-2: the provider stops and starts it",
+      "consul-1: provider stopped and started",
+      "consul-2: provider stopped and started",
       "consul-1: instance/transfer-leadership.sh consul-2",
-      "consul-3: the provider stops and starts it",
+      "consul-3: provider stopped and started",
     ]);
   });
 
-  it("refuses in the preview what would make a machine beside the old one", async () => {
-    await set("consul:servers.nodes[0].zone", "cn-shanghai-g");
-    await refused(preview, /consul-1 cannot be moved to another zone/);
-    await set("consul:servers.nodes[0].zone", "cn-shanghai-l");
-    deepEqual(happened(), []);
+  it("rejects a change that would replace an instance, already in the preview", async () => {
+    await setConfig("consul:servers.nodes[0].zone", "cn-shanghai-g");
+
+    match(await project.expectFailure(preview), /cannot change the zone, .* of consul-1: this would replace/);
+
+    await setConfig("consul:servers.nodes[0].zone", "cn-shanghai-l");
+    deepEqual(drainEvents(), []);
   });
 
-  it("names a machine that is stopped with the command that starts it, and goes on where gate.skip names it", async () => {
-    changeRegion(file, ({ machines }) => ((machines[idOf("consul-2")] ?? { status: "" }).status = "Stopped"));
-    await set("consul:logLevel", "warn");
-    await refused(project.up, new RegExp(`aliyun ecs StartInstance --InstanceId ${idOf("consul-2")}`));
-    await set("consul:gate.skip[0]", "consul-2");
-    match(await project.done(project.up), /nothing is expected of consul-2/);
-    ok(happened().includes("consul-2: start"));
-    await project.done("pulumi config rm -s prod-servers --path consul:gate.skip");
-    await project.done(project.up);
-    equal(machine("consul-2")?.runs, machine("consul-2")?.tags["consul-config"]);
-    happened();
+  it("prints the command that starts a stopped instance, and continues if it is in gate.skip", async () => {
+    setInstanceStatus(region, getId("consul-2"), "Stopped");
+    await setConfig("consul:logLevel", "warn");
+    const text = await project.expectFailure(project.up);
+    match(text, new RegExp(`aliyun ecs StartInstance --InstanceId ${getId("consul-2")}`));
+
+    await setConfig("consul:gate.skip[0]", "consul-2");
+    match(await project.expectSuccess(project.up), /skipping health checks for consul-2/);
+    ok(drainEvents().includes("consul-2: start"));
+
+    await project.expectSuccess("pulumi config rm -s prod-servers --path consul:gate.skip");
+    await project.expectSuccess(project.up);
+    assertRunsDesiredConfig("consul-2");
+    drainEvents();
   });
 
-  it("makes a machine that is gone anew by the command that the refusal names, with its own disk", async () => {
-    const [disk] = machine("consul-2")?.disks ?? [];
-    changeRegion(file, ({ machines }) => Reflect.deleteProperty(machines, idOf("consul-2")));
-    await set("consul:logLevel", "info");
-    await refused(project.up, /consul-2 has no machine: [^]*`pulumi up --refresh` makes one/);
-    await set("consul:logLevel", "warn");
-    await project.done(`${project.up} --refresh`);
-    deepEqual(machine("consul-2")?.disks, [disk]);
-    await project.done(`${project.up} --expect-no-changes`);
+  it("recreates a deleted instance with its data disk, using the command from the error", async () => {
+    const [disk] = getInstance("consul-2")?.disks ?? [];
+    updateRegion(region, ({ instances }) => Reflect.deleteProperty(instances, getId("consul-2")));
+    await setConfig("consul:logLevel", "info");
+    match(await project.expectFailure(project.up), /consul-2 has no host: [^]*`pulumi up --refresh` recreates it/);
+
+    await setConfig("consul:logLevel", "warn");
+    await project.expectSuccess(`${project.up} --refresh`);
+
+    deepEqual(getInstance("consul-2")?.disks, [disk]);
+    await project.expectSuccess(`${project.up} --expect-no-changes`);
   });
 
-  /** Runs `up` until it succeeds, and does what each message says. @returns how many machines were taken away */
-  async function finish(): Promise<number> {
+  /**
+   * Runs `up` until it succeeds, following the hint of each error.
+   * @returns the number of orphaned instances that had to be deleted
+   */
+  async function resumeUpdate(): Promise<number> {
     await project.unlock();
-    for (let taken = 0; ; taken++) {
+    for (let deleted = 0; ; deleted++) {
       const { status, text } = await project.run(project.up);
-      if (status === 0) return taken;
-      const address = /A machine with \S+ address (\S+) is there already[^]*DeleteInstance/.exec(text)?.[1];
-      ok(address !== undefined && taken < 3, text);
-      changeRegion(file, ({ machines }) => {
-        const [id = "", left] = Object.entries(machines).find(([, each]) => each.address === address) ?? [];
-        deepEqual(left?.disks, [], "a machine that was left behind has no data disk");
-        Reflect.deleteProperty(machines, id);
+      if (status === 0) return deleted;
+
+      const address = /An instance with \S+ IP address (\S+) already exists[^]*DeleteInstance/.exec(text)?.[1];
+      ok(address !== undefined && deleted < 3, text);
+      updateRegion(region, ({ instances }) => {
+        const [id = "", orphan] = Object.entries(instances).find(([, instance]) => instance.address === address) ?? [];
+        deepEqual(orphan?.disks, [], "an orphaned instance must not have a data disk");
+        Reflect.deleteProperty(instances, id);
       });
     }
   }
 
-  it("ends a change that was killed at any moment with the next `up`", async () => {
+  it("resumes an update that was killed at any point", async () => {
     const kills = 6;
     for (let i = 1; i <= kills; i++) {
-      await set("consul:logLevel", i % 2 === 0 ? "warn" : "info");
-      await project.run(project.up, sleep((duration * i) / kills));
-      equal(await finish(), 0);
-      await project.done(`${project.up} --expect-no-changes`);
-      for (const name of servers) equal(machine(name)?.runs, machine(name)?.tags["consul-config"], name);
+      await setConfig("consul:logLevel", i % 2 === 0 ? "warn" : "info");
+      await project.run(project.up, sleep((upDurationMs * i) / kills));
+
+      equal(await resumeUpdate(), 0);
+
+      await project.expectSuccess(`${project.up} --expect-no-changes`);
+      for (const name of servers) assertRunsDesiredConfig(name);
     }
   });
 
-  it("is brought to its end by what the messages say, wherever its first `up` was killed", async () => {
+  it("recovers by following the error hints, whenever the first `up` is killed", async () => {
     const kills = 8;
-    let taken = 0;
+    let totalOrphans = 0;
     for (let i = 1; i <= kills; i++) {
-      await project.done("pulumi state unprotect --all --yes -s prod-servers");
-      await project.done(project.destroy);
-      changeRegion(file, ({ machines }) => Object.keys(machines).forEach((id) => Reflect.deleteProperty(machines, id)));
-      // The last time just when a machine was made, and Pulumi does not know it yet.
-      const until = i < kills ? sleep((duration * i) / kills) : made("consul-2");
-      await project.run(project.up, until);
-      const left = await finish();
-      if (i === kills) equal(left, 1);
-      taken += left;
-      await project.done(`${project.up} --expect-no-changes`);
+      await project.expectSuccess("pulumi state unprotect --all --yes -s prod-servers");
+      await project.expectSuccess(project.destroy);
+      updateRegion(region, ({ instances }) => {
+        for (const id of Object.keys(instances)) Reflect.deleteProperty(instances, id);
+      });
+
+      // The last kill comes after an instance is created but before Pulumi records it.
+      const killWhen = i < kills ? sleep((upDurationMs * i) / kills) : waitForInstance("consul-2");
+      await project.run(project.up, killWhen);
+      const orphans = await resumeUpdate();
+      totalOrphans += orphans;
+
+      if (i === kills) equal(orphans, 1);
+      await project.expectSuccess(`${project.up} --expect-no-changes`);
       deepEqual(
-        Object.values(readRegion(file).machines).map(({ disks }) => disks.length),
+        Object.values(readRegion(region).instances).map(({ disks }) => disks.length),
         [1, 1, 1],
       );
     }
-    console.log(`      ${kills} kills, ${taken} machines taken away`);
+    console.log(`      ${kills} kills, ${totalOrphans} orphaned instances deleted`);
   });
 
-  it("is not destroyed while it is protected", async () => {
-    await refused("pulumi destroy -s prod-servers --yes --non-interactive", /is protected/);
-    equal(Object.keys(readRegion(file).machines).length, 3);
-    await project.done("pulumi state unprotect --all --yes -s prod-servers");
-    await project.done("pulumi destroy -s prod-servers --yes --non-interactive");
-    deepEqual(readRegion(file).machines, {});
+  it("cannot be destroyed while it is protected", async () => {
+    match(await project.expectFailure("pulumi destroy -s prod-servers --yes --non-interactive"), /is protected/);
+    equal(Object.keys(readRegion(region).instances).length, 3);
+
+    await project.expectSuccess("pulumi state unprotect --all --yes -s prod-servers");
+    await project.expectSuccess("pulumi destroy -s prod-servers --yes --non-interactive");
+    deepEqual(readRegion(region).instances, {});
   });
 });

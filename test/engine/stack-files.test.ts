@@ -5,10 +5,10 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { readStackFile } from "../../cli/project/stack-file";
-import { needPrograms } from "../support/engine/project";
+import { skipUnlessInstalled } from "../support/engine/project";
 import { refusedFiles, spellings } from "../support/yaml-spellings";
 
-describe("a stack file, by the real engine", function () {
+describe("stack file parsing, compared with the Pulumi CLI", function () {
   this.timeout("5m");
   let directory: string;
   const pulumi = (...args: string[]) =>
@@ -25,15 +25,15 @@ describe("a stack file, by the real engine", function () {
   const write = (name: string, text: string | Buffer) => writeFileSync(join(directory, name), text);
 
   before(function () {
-    needPrograms(this, "pulumi");
+    skipUnlessInstalled(this, "pulumi");
     directory = mkdtempSync(join(tmpdir(), "engine-stack-"));
     for (const name of ["backend", "node_modules/@pulumi"]) mkdirSync(join(directory, name), { recursive: true });
-    // Without the providers: the engine would look for their plugins.
+    // Links only the SDK. With the provider packages, the engine would look for their plugins.
     const sdk = "node_modules/@pulumi/pulumi";
     symlinkSync(join(programDir, sdk), join(directory, sdk));
     write("package.json", "{}");
     const config = `JSON.stringify(require("@pulumi/pulumi").runtime.allConfig())`;
-    write("index.js", `require("fs").writeFileSync("handed.json", ${config});`);
+    write("index.js", `require("fs").writeFileSync("config.json", ${config});`);
     write(
       "Pulumi.yaml",
       `name: consul
@@ -51,34 +51,40 @@ config:
     if (directory as string | undefined) rmSync(directory, { recursive: true, force: true });
   });
 
-  /** What a program really gets, with JSON as values: the engine writes some characters another way. */
-  function handed(): Record<string, unknown> {
+  /** Returns the config that the engine passes to a program. */
+  function readEngineConfig(): Record<string, unknown> {
     const { status, stdout, stderr } = pulumi("preview");
     equal(status, 0, stdout + stderr);
-    return comparable(JSON.parse(readFileSync(join(directory, "handed.json"), "utf8")) as Record<string, string>);
+    return normalize(JSON.parse(readFileSync(join(directory, "config.json"), "utf8")) as Record<string, string>);
   }
-  const comparable = (config: Readonly<Record<string, string>>) =>
+
+  /** Parses JSON values, because the engine escapes some characters differently. */
+  const normalize = (config: Readonly<Record<string, string>>) =>
     Object.fromEntries(
       Object.entries(config).map(([key, value]) => [key, /^[[{]/.test(value) ? (JSON.parse(value) as unknown) : value]),
     );
 
-  it("gives a program what this program's own reader says", () => {
-    const settings = spellings.map(([typed], i) => `  consul:key${i}: ${typed}\n`);
+  it("produces the same config", () => {
+    const settings = spellings.map(([yaml], i) => `  consul:key${i}: ${yaml}\n`);
     write("Pulumi.mine.yaml", `x: &x { keep: 3 }\nconfig:\n  merged: { <<: *x }\n${settings.join("")}`);
     const { config } = readStackFile("mine", directory);
-    deepEqual(handed(), comparable(config));
+    deepEqual(readEngineConfig(), normalize(config));
     equal(config["consul:raftMultiplier"], "8");
   });
 
-  it("is read in UTF-16 too, as PowerShell writes files", () => {
+  it("reads UTF-16, which PowerShell writes", () => {
     write("Pulumi.mine.yaml", Buffer.from("\ufeffconfig:\r\n  a: é\r\n", "utf16le"));
-    deepEqual(handed(), comparable(readStackFile("mine", directory).config));
+    deepEqual(readEngineConfig(), normalize(readStackFile("mine", directory).config));
   });
 
-  it("is refused where this program's own reader refuses it", () => {
-    for (const [file, said] of refusedFiles) {
+  it("rejects only files that Pulumi also rejects", () => {
+    for (const [file, expectedError] of refusedFiles) {
       write("Pulumi.mine.yaml", file);
-      notEqual(pulumi("config", "--json").status, 0, `Pulumi takes what is refused here: ${said.source}`);
+      notEqual(
+        pulumi("config", "--json").status,
+        0,
+        `Pulumi accepts a file that we reject with: ${expectedError.source}`,
+      );
     }
   });
 });

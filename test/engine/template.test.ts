@@ -5,64 +5,62 @@ import { join } from "path";
 import { parse } from "yaml";
 import { programDir } from "../../cli/project/paths";
 import { GitServer } from "../support/engine/git-server";
-import { needPrograms, Project } from "../support/engine/project";
+import { Project, skipUnlessInstalled } from "../support/engine/project";
 
-// `pulumi new` with the template of a program of somebody's own, by the real CLI.
-
-describe("pulumi new", function () {
+describe("`pulumi new` with the project template", function () {
   this.timeout(300_000);
   const directory = mkdtempSync(join(tmpdir(), "template-"));
   const files = [".gitignore", "Pulumi.yaml", "index.ts", "package.json", "tsconfig.json"];
   let project: Project;
-  let forge: GitServer;
+  let gitServer: GitServer;
 
   before(async function () {
-    needPrograms(this, "pulumi");
+    skipUnlessInstalled(this, "pulumi");
     project = new Project("prod");
-    forge = await GitServer.start(directory, "v9.9.9");
+    gitServer = await GitServer.start(directory, "v9.9.9");
   });
   after(() => {
-    (forge as GitServer | undefined)?.stop();
+    (gitServer as GitServer | undefined)?.stop();
     (project as Project | undefined)?.remove();
     rmSync(directory, { recursive: true });
   });
 
-  const make = async (name: string, template: string, more = "") => {
+  const createProject = async (name: string, template: string, options = "") => {
     const target = join(directory, name);
     mkdirSync(target, { recursive: true });
-    const command = `cd '${target}' && SSL_CERT_FILE='${forge.caFile}' pulumi new '${template}' --generate-only --yes ${more}`;
-    await project.done(`${command} --name platform`);
+    const command = `cd '${target}' && SSL_CERT_FILE='${gitServer.caFile}' pulumi new '${template}' --generate-only --yes ${options}`;
+    await project.expectSuccess(`${command} --name platform`);
     return target;
   };
 
-  it("makes a program of five files from a directory", async () => {
-    const target = await make("local", join(programDir, "templates"));
+  it("creates a project of five files from a directory", async () => {
+    const target = await createProject("local", join(programDir, "templates"));
     deepEqual(readdirSync(target).sort(), files);
     const { name, template } = parse(readFileSync(join(target, "Pulumi.yaml"), "utf8")) as Record<string, unknown>;
     deepEqual([name, template], ["platform", undefined]);
   });
 
-  it("makes it from the repository's URL, by a tag too", async () => {
+  it("creates it from the repository's URL, with or without a tag", async () => {
     for (const [i, path] of ["templates", "templates/typescript", "tree/v9.9.9/templates"].entries()) {
-      deepEqual(readdirSync(await make(`by-url-${i}`, `${forge.url}/${path}`)).sort(), files);
+      deepEqual(readdirSync(await createProject(`by-url-${i}`, `${gitServer.url}/${path}`)).sort(), files);
     }
   });
 
-  it("leaves the file of a stack as it is", async () => {
+  it("does not modify an existing stack file", async () => {
     const target = join(directory, "used");
     mkdirSync(target);
     const text = "config:\n  alicloud:region: cn-beijing\n  consul:environment: prod\n";
     writeFileSync(join(target, "Pulumi.prod.yaml"), text);
-    await make("used", join(programDir, "templates"), "--force");
+    await createProject("used", join(programDir, "templates"), "--force");
     equal(readFileSync(join(target, "Pulumi.prod.yaml"), "utf8"), text);
   });
 
-  it("has the packages that this program is tried with", () => {
+  it("uses the dependency versions that this repository is tested with", () => {
     const read = (file: string) => JSON.parse(readFileSync(join(programDir, file), "utf8")) as Record<string, object>;
     const { dependencies = {}, devDependencies } = read("templates/typescript/package.json");
-    const { peerDependencies = {}, devDependencies: own = {} } = read("package.json");
+    const { peerDependencies = {}, devDependencies: repoDevDependencies = {} } = read("package.json");
     deepEqual({ ...peerDependencies, ...dependencies }, peerDependencies);
-    deepEqual({ ...own, ...devDependencies }, own);
+    deepEqual({ ...repoDevDependencies, ...devDependencies }, repoDevDependencies);
     match(readFileSync(join(programDir, "templates/typescript/Pulumi.yaml"), "utf8"), /npm install git\+https:/);
   });
 });

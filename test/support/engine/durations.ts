@@ -3,31 +3,31 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { programDir } from "../../../cli/project/paths";
 import { formatMarkdownTable } from "../../../hack/bench/markdown";
-import { programOf, Project } from "./project";
+import { checkOutCommit, Project } from "./project";
 
-// How long `up` takes for a stack with three servers on ECS, by the real engine and a played region (slow-region.ts), beside
-// the programs of earlier commits: node --require ./lib/typescript-loader.js test/support/engine/durations.ts [COMMIT…]
+// Measures `pulumi up` for three ECS servers in a fake region (slow-region.ts), and compares it with earlier commits:
+// node --require ./lib/typescript-loader.js test/support/engine/durations.ts [COMMIT…]
 
-/** Settings that are changed before each `up`. */
+/** The setting to change before each `up`, by column title. */
 const changes: Readonly<Record<string, string | undefined>> = {
   "no change": undefined,
   "another log level": "consul:logLevel debug",
   "three servers restart Consul": "consul:raftMultiplier 3",
 };
 
-/** Seconds of each `up`. @param source the program's directory */
-async function durations(source: string): Promise<string[]> {
+/** Returns the duration of each `up` for the program in a directory. */
+async function measureUpdates(source: string): Promise<string[]> {
   const project = new Project("prod-servers", {}, { source });
   const seconds: string[] = [];
   try {
-    project.playServers("slow-region");
-    await project.done("pulumi stack init prod-servers");
-    await project.done(project.up);
+    project.useFakeServers("slow-region");
+    await project.expectSuccess("pulumi stack init prod-servers");
+    await project.expectSuccess(project.up);
     for (const change of Object.values(changes)) {
-      if (change !== undefined) await project.done(`pulumi config set -s prod-servers ${change}`);
-      const began = Date.now();
-      await project.done(project.up);
-      seconds.push(`${((Date.now() - began) / 1000).toFixed(1)} s`);
+      if (change !== undefined) await project.expectSuccess(`pulumi config set -s prod-servers ${change}`);
+      const startedAt = Date.now();
+      await project.expectSuccess(project.up);
+      seconds.push(`${((Date.now() - startedAt) / 1000).toFixed(1)} s`);
     }
     return seconds;
   } finally {
@@ -38,8 +38,8 @@ async function durations(source: string): Promise<string[]> {
 async function main(commits: readonly string[]): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), "durations-"));
   try {
-    const rows = [["this program", ...(await durations(programDir))]];
-    for (const commit of commits) rows.push([commit, ...(await durations(programOf(commit, directory)))]);
+    const rows = [["this program", ...(await measureUpdates(programDir))]];
+    for (const commit of commits) rows.push([commit, ...(await measureUpdates(checkOutCommit(commit, directory)))]);
     console.log(formatMarkdownTable(["`up` of", ...Object.keys(changes)], rows));
   } finally {
     rmSync(directory, { recursive: true });

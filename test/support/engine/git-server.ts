@@ -10,20 +10,20 @@ import { programDir } from "../../../cli/project/paths";
 
 const address = "127.96.0.1";
 
-/** Serves the last commit of a repository over HTTPS on a loopback address, as a forge does: Pulumi takes no other URL. */
+/** Serves a repository's HEAD on a loopback address. Uses HTTPS, because Pulumi accepts no other git URL. */
 export class GitServer {
   private constructor(
     private readonly server: Server,
-    /** Of the repository, with `.git` at its end. */
+    /** The URL of the repository, ending in `.git`. */
     readonly url: string,
-    /** The file with the authority that signed the server's certificate, for SSL_CERT_FILE. */
+    /** The CA certificate that verifies the server, for SSL_CERT_FILE. */
     readonly caFile: string,
   ) {}
 
   /**
-   * @param directory gets the repository
-   * @param source what is served; this repository unless given
-   * @param port any that is free unless given
+   * @param directory where to create the bare repository
+   * @param source the repository to serve; defaults to this one
+   * @param port defaults to a free port
    */
   static async start(directory: string, tag: string, source = programDir, port = 0): Promise<GitServer> {
     const repository = "/team/consul-alicloud.git";
@@ -33,6 +33,7 @@ export class GitServer {
     git("fetch", "--quiet", source, "HEAD:refs/heads/main");
     git("symbolic-ref", "HEAD", "refs/heads/main");
     git("tag", tag, "main");
+
     const { privateKeyPem } = generatePrivateKey({ algorithm: "ECDSA", ecdsaCurve: "P256" }).outputs;
     const inputs = {
       privateKeyPem,
@@ -45,8 +46,9 @@ export class GitServer {
     const cert = String((await issueSelfSignedCert(inputs, new Date())).outputs.certPem);
     const caFile = join(directory, "ca.pem");
     writeFileSync(caFile, cert);
+
     const server = createServer({ key: String(privateKeyPem), cert }, (request, response) => {
-      answer(directory, request, response);
+      serveGitRequest(directory, request, response);
     });
     server.listen(port, address);
     await once(server, "listening");
@@ -60,8 +62,8 @@ export class GitServer {
   }
 }
 
-/** Passes a request to git's own CGI program. */
-function answer(root: string, request: IncomingMessage, response: ServerResponse): void {
+/** Forwards a request to git's CGI program. */
+function serveGitRequest(root: string, request: IncomingMessage, response: ServerResponse): void {
   const { pathname, search } = new URL(request.url ?? "", "https://forge");
   const {
     "content-type": type = "",
@@ -79,6 +81,7 @@ function answer(root: string, request: IncomingMessage, response: ServerResponse
     HTTP_CONTENT_ENCODING: encoding,
     GIT_PROTOCOL: String(protocol),
   };
+
   const backend = spawn("git", ["http-backend"], { env, stdio: ["pipe", "pipe", "inherit"] });
   request.pipe(backend.stdin);
   const parts: Buffer[] = [];

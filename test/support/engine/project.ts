@@ -8,183 +8,226 @@ import { programDir } from "../../../cli/project/paths";
 import { pinnedVersion } from "../../../lib/consul/releases";
 import { copyStackFiles } from "../project-files";
 
-/** Files of a clone that a deployment needs. The engine writes into stack files, so tests copy the files. */
-export const needed =
-  /^(index\.ts|settings|package\.json|tsconfig\.json|Pulumi\..*yaml|cli|components|consul|contents|lib|library|local|monitoring|operate|policy|stacks)$/;
+const currentFolders = ["cli", "components", "lib", "monitoring", "policy", "settings", "stacks"];
+/** Folders that the releases in the upgrade tests also need. */
+const legacyFolders = ["consul", "contents", "library", "local", "operate"];
 
-/** For a `before` hook: skips what follows, and says why, where a program is not there. */
-export function needPrograms(context: Mocha.Context, ...programs: readonly string[]): void {
+/** Whether a deployment needs this top-level file or folder. Tests copy them, because Pulumi writes to stack files. */
+export function isDeploymentFile(name: string): boolean {
+  const isProjectFile = /^(index\.ts|package\.json|tsconfig\.json|Pulumi\..*yaml)$/.test(name);
+  return isProjectFile || currentFolders.includes(name) || legacyFolders.includes(name);
+}
+
+/** For a `before` hook: skips the tests, and prints why, if a program is missing or does not run. */
+export function skipUnlessInstalled(context: Mocha.Context, ...programs: readonly string[]): void {
   for (const program of programs) {
-    const { error, status, stderr } = spawnSync(program, ["version", ...(program === "kubectl" ? ["--client"] : [])], {
-      encoding: "utf8",
-    });
+    const args = program === "kubectl" ? ["version", "--client"] : ["version"];
+    const { error, status, stderr } = spawnSync(program, args, { encoding: "utf8" });
     if (!error && status === 0) continue;
-    console.log(
-      `    skipped: ${error ? `${program} is not on PATH: install ${program}` : `${program} version: ${stderr}`}`,
-    );
+
+    const reason = error ? `${program} is not on PATH: install ${program}` : `${program} version: ${stderr}`;
+    console.log(`    skipped: ${reason}`);
     context.skip();
   }
 }
 
-/** Plugins that are played (`provider.ts`). The engine fetches none. */
-const played = ["alicloud", "kubernetes", "random", "tls"];
+/** The plugins that provider.ts fakes. The engine never downloads one. */
+const fakePlugins = ["alicloud", "kubernetes", "random", "tls"];
 
-const pluginVersion = (name: string) => (require(`@pulumi/${name}/package.json`) as { version: string }).version;
+function getPluginVersion(name: string): string {
+  return (require(`@pulumi/${name}/package.json`) as { version: string }).version;
+}
 
-/** For a `before` hook: finds a plugin on PATH or where the engine keeps plugins, and skips what follows without one. */
+/** For a `before` hook: finds a real plugin on PATH or in Pulumi's plugin cache. Skips the tests if it is missing. */
 export function findPlugin(context: Mocha.Context, name: string): string {
   const home = process.env.PULUMI_HOME ?? join(homedir(), ".pulumi");
-  const kept = join(home, `plugins/resource-${name}-v${pluginVersion(name)}`);
-  const places = [...(process.env.PATH ?? "").split(delimiter), kept];
-  const found = places.map((place) => join(place, `pulumi-resource-${name}`)).find((file) => existsSync(file));
-  if (found) return found;
-  const remedy = `pulumi plugin install resource ${name} ${pluginVersion(name)}`;
-  console.log(`    skipped: pulumi-resource-${name} is not installed: ${remedy}`);
+  const cacheDir = join(home, `plugins/resource-${name}-v${getPluginVersion(name)}`);
+  const directories = [...(process.env.PATH ?? "").split(delimiter), cacheDir];
+  const plugin = directories.map((dir) => join(dir, `pulumi-resource-${name}`)).find((file) => existsSync(file));
+  if (plugin) return plugin;
+
+  const hint = `pulumi plugin install resource ${name} ${getPluginVersion(name)}`;
+  console.log(`    skipped: pulumi-resource-${name} is not installed: ${hint}`);
   context.skip();
 }
 
-/** Puts the program of a commit below a directory. @returns where it is @throws where the history of this clone lacks it */
-export function programOf(commit: string, directory: string): string {
-  const own = join(directory, commit);
-  mkdirSync(own, { recursive: true });
-  const command = `git archive ${commit} > '${own}.tar' && tar -x -f '${own}.tar' -C '${own}'`;
+/**
+ * Extracts a commit of this repository into a subdirectory.
+ * @returns the subdirectory
+ * @throws if this clone does not have the commit
+ */
+export function checkOutCommit(commit: string, directory: string): string {
+  const target = join(directory, commit);
+  mkdirSync(target, { recursive: true });
+
+  const command = `git archive ${commit} > '${target}.tar' && tar -x -f '${target}.tar' -C '${target}'`;
   const { status, stderr } = spawnSync("sh", ["-c", command], { cwd: programDir, encoding: "utf8" });
-  if (status !== 0) throw new Error(`the history of this clone does not have ${commit}: ${stderr.trim()}`);
-  return own;
+  if (status !== 0) throw new Error(`commit ${commit} is not in the history of this clone: ${stderr.trim()}`);
+  return target;
+}
+
+/** Returns a JavaScript expression that evaluates to `[cloud, pods]`, the fake transports of a module in this folder. */
+export function formatFakeTransports(module = "region"): string {
+  return `require(${JSON.stringify(join(__dirname, module))}).createFakeTransports()`;
 }
 
 interface ProjectOptions {
-  /** Directory of the program; this one unless given. */
+  /** The directory of the program to copy. Defaults to this checkout. */
   readonly source?: string;
-  /** Plugins that are not played, by name: their files. */
-  readonly real?: Readonly<Record<string, string>>;
+  /** Paths of plugins to use instead of the fake provider, by name. */
+  readonly realPlugins?: Readonly<Record<string, string>>;
 }
 
-/** A copy of this program in a directory of its own, with a backend of its own, for one stack. */
+interface RunResult {
+  readonly status: number | null;
+  /** Standard output and standard error, interleaved. */
+  readonly text: string;
+}
+
+/** A temporary copy of the program with its own file backend, for one stack. */
 export class Project {
   private readonly directory = mkdtempSync(join(tmpdir(), "engine-"));
   readonly workDir = join(this.directory, "project");
   readonly backend = join(this.directory, "backend");
-  private readonly region = join(this.directory, "region.json");
+  private readonly regionFile = join(this.directory, "region.json");
   readonly envVars: Record<string, string>;
-  /** The file of the stack's settings. */
   readonly stackFile: string;
-  // Without a preview, which would be refused first wherever a test has something refused.
+  // Both commands skip the preview. Otherwise a test that expects the update to fail would fail in the preview.
   readonly up: string;
   readonly destroy: string;
 
   constructor(
     private readonly stack: string,
-    more: Readonly<Record<string, string>> = {},
-    { source = programDir, real = {} }: ProjectOptions = {},
+    extraEnv: Readonly<Record<string, string>> = {},
+    { source = programDir, realPlugins = {} }: ProjectOptions = {},
   ) {
     for (const path of [this.workDir, this.backend]) mkdirSync(path);
     this.envVars = {
-      PATH: `${this.placePlugins(real)}:${process.env.PATH}`,
+      PATH: `${this.installPlugins(realPlugins)}:${process.env.PATH}`,
       PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION: "true",
       PULUMI_BACKEND_URL: `file://${this.backend}`,
       PULUMI_CONFIG_PASSPHRASE: "of a stack that lives for a minute",
       PULUMI_SKIP_UPDATE_CHECK: "true",
-      // Where the engine keeps plugins: it would fetch those that a plugin of ours needs, although they are on PATH.
+      // Holds the plugin cache. The engine downloads the dependencies of our component plugin unless they are cached,
+      // even if they are on PATH.
       PULUMI_HOME: join(this.directory, "home"),
-      REGION_FILE: this.region,
+      REGION_FILE: this.regionFile,
       PODS_VERSION: pinnedVersion,
-      ...more,
+      ...extraEnv,
     };
     this.stackFile = join(this.workDir, `Pulumi.${stack}.yaml`);
-    this.load(source);
     this.up = `pulumi up -s ${stack} --yes --skip-preview --non-interactive`;
     this.destroy = `pulumi destroy -s ${stack} --yes --skip-preview --non-interactive`;
+
+    this.loadProgram(source);
   }
 
-  /** Puts a program here, in place of the one before. The stack keeps its settings. */
-  load(source: string): void {
+  /** Replaces the program with a copy of another one. The stack file is kept. */
+  loadProgram(source: string): void {
     const settings = existsSync(this.stackFile) ? readFileSync(this.stackFile) : undefined;
     rmSync(this.workDir, { recursive: true });
-    const top = (path: string) => relative(source, path).split(sep)[0] ?? "";
-    const filter = (path: string) => path === source || needed.test(top(path));
+
+    const filter = (path: string) => path === source || isDeploymentFile(relative(source, path).split(sep)[0] ?? "");
     cpSync(source, this.workDir, { recursive: true, filter });
     copyStackFiles(this.workDir, source);
     symlinkSync(join(programDir, "node_modules"), join(this.workDir, "node_modules"));
+
     if (settings) writeFileSync(this.stackFile, settings);
   }
 
   /**
-   * Has the program ask machines of a region in a file (`region.ts`), and pods that are well.
-   * @param region the file beside this one that plays them
-   * @returns the file of the region
+   * Patches index.ts to use a fake ECS region and healthy fake pods.
+   * @param module the module in this folder that creates the fakes
+   * @returns the file that holds the region's state
    */
-  playServers(region = "region"): string {
+  useFakeServers(module = "region"): string {
     const index = join(this.workDir, "index.ts");
-    const played = `...require(${JSON.stringify(join(__dirname, region))}).played()`;
-    const own = readFileSync(index, "utf8");
-    const changed = own.replace(/(ecsApi|new EcsApi)\(loadCloudConfig\(\)\)/, played);
-    notEqual(changed, own);
-    writeFileSync(index, changed);
-    return this.region;
+    const original = readFileSync(index, "utf8");
+    const patched = original.replace(
+      /(ecsApi|new EcsApi)\(loadCloudConfig\(\)\)/,
+      `...${formatFakeTransports(module)}`,
+    );
+    notEqual(patched, original, "index.ts was not patched and would call the real ECS API");
+
+    writeFileSync(index, patched);
+    return this.regionFile;
   }
 
-  /** Puts a program of somebody's own in the place of this one's. The servers of its clusters are played: `ways`. */
-  write(program: string): void {
-    const ways = `const [cloud, pods] = require(${JSON.stringify(join(__dirname, "region"))}).played();`;
-    const head = ['import { ConsulCluster } from "./stacks/component";', ways, "const ways = { cloud, pods };"];
-    writeFileSync(join(this.workDir, "index.ts"), [...head, program].join("\n"));
+  /** Replaces index.ts with a user's program. `ConsulCluster` and the fake `transports` are in its scope. */
+  writeProgram(program: string): void {
+    const lines = [
+      'import { ConsulCluster } from "./stacks/component";',
+      `const [cloud, pods] = ${formatFakeTransports()};`,
+      "const transports = { cloud, pods };",
+      program,
+    ];
+    writeFileSync(join(this.workDir, "index.ts"), lines.join("\n"));
   }
 
-  /** Puts the plugins into place. @returns their directory, for PATH: the engine looks there first */
-  private placePlugins(real: Readonly<Record<string, string>>): string {
-    const plugins = join(this.directory, "plugins");
-    mkdirSync(plugins);
+  /** @returns the directory to put on PATH, where the engine looks first */
+  private installPlugins(realPlugins: Readonly<Record<string, string>>): string {
+    const pathDir = join(this.directory, "plugins");
+    mkdirSync(pathDir);
     const loader = join(programDir, "lib/typescript-loader.js");
     const command = `exec node --require '${loader}' '${join(__dirname, "provider.ts")}' "$@"`;
-    for (const name of played) {
-      const script = `#!/bin/sh\nPLAYED=${name} ${command}\n`;
-      const kept = join(this.directory, `home/plugins/resource-${name}-v${pluginVersion(name)}`);
-      mkdirSync(kept, { recursive: true });
-      for (const place of [plugins, kept]) {
-        const file = join(place, `pulumi-resource-${name}`);
-        if (real[name]) symlinkSync(real[name], file);
+
+    for (const name of fakePlugins) {
+      const script = `#!/bin/sh\nFAKE_PLUGIN=${name} ${command}\n`;
+      const cacheDir = join(this.directory, `home/plugins/resource-${name}-v${getPluginVersion(name)}`);
+      mkdirSync(cacheDir, { recursive: true });
+
+      for (const directory of [pathDir, cacheDir]) {
+        const file = join(directory, `pulumi-resource-${name}`);
+        if (realPlugins[name]) symlinkSync(realPlugins[name], file);
         else writeFileSync(file, script, { mode: 0o755 });
       }
     }
-    return plugins;
+    return pathDir;
   }
 
-  /** Changes the stack's settings. */
-  edit(change: (config: Record<string, unknown>) => void): void {
+  /** Edits the `config` block of the stack file. */
+  editConfig(edit: (config: Record<string, unknown>) => void): void {
     const file = parse(readFileSync(this.stackFile, "utf8")) as { config: Record<string, unknown> };
-    change(file.config);
+    edit(file.config);
     writeFileSync(this.stackFile, stringify(file));
   }
 
-  /** Runs a command by a shell, to its end, or until something has happened: then kills it with all that it started. */
-  async run(
-    command: string,
-    until?: Promise<unknown>,
-  ): Promise<{ readonly status: number | null; readonly text: string }> {
+  /**
+   * Runs a shell command in the project.
+   * @param killWhen if this resolves first, the command's whole process group is killed
+   */
+  async run(command: string, killWhen?: Promise<unknown>): Promise<RunResult> {
     const env = { ...process.env, ...this.envVars };
     const child = spawn("sh", ["-c", command], { cwd: this.workDir, env, detached: true });
     let text = "";
     for (const stream of [child.stdout, child.stderr]) stream.on("data", (data: Buffer) => (text += data.toString()));
     const closed = new Promise<number | null>((resolve) => child.on("close", resolve));
-    if (until !== undefined) {
-      const ended = await Promise.race([closed.then(() => true), until.then(() => false)]);
-      if (!ended) process.kill(-(child.pid ?? 0), "SIGKILL");
+
+    if (killWhen !== undefined) {
+      const hasExited = await Promise.race([closed.then(() => true), killWhen.then(() => false)]);
+      if (!hasExited) process.kill(-(child.pid ?? 0), "SIGKILL");
     }
     return { status: await closed, text };
   }
 
-  /** What a command prints that has to succeed. */
-  async done(command: string): Promise<string> {
+  /** Runs a command that must succeed, and returns its output. */
+  async expectSuccess(command: string): Promise<string> {
     const { status, text } = await this.run(command);
     equal(status, 0, `${command}\n${text}`);
     return text;
   }
 
-  /** What docs/troubleshooting.md says to do before the next `up`, where one was killed. */
+  /** Runs a command that must fail, and returns its output. */
+  async expectFailure(command: string): Promise<string> {
+    const { status, text } = await this.run(command);
+    notEqual(status, 0, `${command}\n${text}`);
+    return text;
+  }
+
+  /** Releases the stack's lock after a killed `up`, as docs/troubleshooting.md describes. */
   async unlock(): Promise<void> {
-    await this.done(`find '${this.backend}/.pulumi/stacks' -name '*.attrs' -empty -delete`);
-    await this.done(`pulumi cancel -s ${this.stack} --yes`);
+    await this.expectSuccess(`find '${this.backend}/.pulumi/stacks' -name '*.attrs' -empty -delete`);
+    await this.expectSuccess(`pulumi cancel -s ${this.stack} --yes`);
   }
 
   remove(): void {

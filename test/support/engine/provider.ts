@@ -3,29 +3,28 @@ import { randomBytes } from "crypto";
 import { setTimeout as sleep } from "timers/promises";
 import { LocalProviders } from "../../../cli/local-cluster/providers";
 import { unwrapSecrets } from "../../../cli/mocks/secret-values";
-import { changeRegion, readRegion } from "./region";
+import { updateRegion, readRegion } from "./region";
 
-// Stands in for Pulumi's plugins on the level engine. Keys and certificates are real. Everything of the cloud and of a
-// cluster can be made, and machines stand in a region that is a file. The provider takes its time after a machine was made,
-// so that an `up` can be killed in between.
+// A fake of Pulumi's provider plugins for the engine suite. Keys and certificates are real. It accepts any Alibaba Cloud
+// or Kubernetes resource, and records instances in the fake region (region.ts).
 
-const file = process.env.REGION_FILE ?? "";
-const instance = "alicloud:ecs/instance:Instance";
-const attachment = "alicloud:ecs/ecsDiskAttachment:EcsDiskAttachment";
+const regionFile = process.env.REGION_FILE ?? "";
+const instanceResource = "alicloud:ecs/instance:Instance";
+const attachmentResource = "alicloud:ecs/ecsDiskAttachment:EcsDiskAttachment";
 
-/** How ids of the cloud begin, where somebody looks at them. */
-const prefixes: Readonly<Record<string, string>> = {
-  [instance]: "i",
+/** ID idPrefixes, for the resource types whose IDs are validated or asserted on. */
+const idPrefixes: Readonly<Record<string, string>> = {
+  [instanceResource]: "i",
   "alicloud:vpc/network:Network": "vpc",
   "alicloud:vpc/switch:Switch": "vsw",
 };
 
-/** Inputs that a resource cannot change (docs/facts/cloud.md has those of machines); all where there is a star. */
-const fixed: Readonly<Record<string, readonly string[]>> = {
-  [instance]: ["availabilityZone", "systemDiskCategory"],
+/** Inputs that force a replacement; "*" means all. docs/facts/cloud.md lists those of instances. */
+const immutableInputs: Readonly<Record<string, readonly string[]>> = {
+  [instanceResource]: ["availabilityZone", "systemDiskCategory"],
   "alicloud:ecs/ecsDisk:EcsDisk": ["zoneId", "kmsKeyId"],
   "alicloud:ecs/securityGroupRule:SecurityGroupRule": ["*"],
-  [attachment]: ["*"],
+  [attachmentResource]: ["*"],
   "kubernetes:apps/v1:StatefulSet": ["spec.selector", "spec.serviceName", "spec.volumeClaimTemplates"],
   "kubernetes:apps/v1:DaemonSet": ["spec.selector"],
   "kubernetes:batch/v1:Job": ["spec"],
@@ -33,9 +32,9 @@ const fixed: Readonly<Record<string, readonly string[]>> = {
   "kubernetes:core/v1:ConfigMap": ["data"],
   "kubernetes:core/v1:Secret": ["data", "stringData", "type"],
 };
-const named = ["metadata.name", "metadata.namespace"];
-/** Inputs for which the provider stops a machine. */
-const stopping = ["userData", "instanceType", "imageId", "hostName", "privateIp"];
+const identityInputs = ["metadata.name", "metadata.namespace"];
+/** Inputs that the real provider stops an instance to change. */
+const inputsRequiringStop = ["userData", "instanceType", "imageId", "hostName", "privateIp"];
 
 type Inputs = Readonly<Record<string, unknown>>;
 
@@ -47,108 +46,113 @@ interface InstanceInputs {
   readonly tags: Record<string, string>;
 }
 
-const typeOf = (urn: string) => urn.split("::")[2]?.split("$").at(-1) ?? "";
-const nameOf = (urn: string) => urn.split("::").at(-1) ?? "";
-const isValue = (type: string) => /^(random|tls):/.test(type);
-const isObject = (type: string) => type.startsWith("kubernetes:");
+const getType = (urn: string) => urn.split("::")[2]?.split("$").at(-1) ?? "";
+const getName = (urn: string) => urn.split("::").at(-1) ?? "";
+const isGeneratedValue = (type: string) => /^(random|tls):/.test(type);
+const isKubernetesObject = (type: string) => type.startsWith("kubernetes:");
 
-function changed(olds: unknown, news: unknown): string[] {
+function listChangedInputs(olds: unknown, news: unknown): string[] {
   const [before, after] = [unwrapSecrets(olds) as Inputs, unwrapSecrets(news) as Inputs];
   return Object.keys(after).filter((key) => JSON.stringify(before[key]) !== JSON.stringify(after[key]));
 }
 
-/** What stands at a path such as `spec.selector`, as text. */
-function at(inputs: unknown, path: string): string | undefined {
+/** Returns the value at a path such as `spec.selector`, as JSON. */
+function getJsonAt(inputs: unknown, path: string): string | undefined {
   const value = path.split(".").reduce((all, key) => (all as Inputs | undefined)?.[key], unwrapSecrets(inputs));
   return JSON.stringify(value);
 }
 
-/** Inputs for which a resource is replaced. */
-function replacing(type: string, olds: unknown, news: unknown): string[] {
-  const own = isValue(type) ? ["*"] : [...(fixed[type] ?? []), ...(isObject(type) ? named : [])];
-  if (own.includes("*")) return changed(olds, news);
-  return own.filter((path) => at(olds, path) !== at(news, path));
+function listReplacingInputs(type: string, olds: unknown, news: unknown): string[] {
+  const paths = isGeneratedValue(type)
+    ? ["*"]
+    : [...(immutableInputs[type] ?? []), ...(isKubernetesObject(type) ? identityInputs : [])];
+  if (paths.includes("*")) return listChangedInputs(olds, news);
+  return paths.filter((path) => getJsonAt(olds, path) !== getJsonAt(news, path));
 }
 
-class PlayedProvider implements provider.Provider {
-  readonly version = (require(`@pulumi/${process.env.PLAYED}/package.json`) as { version: string }).version;
+class FakeProvider implements provider.Provider {
+  readonly version = (require(`@pulumi/${process.env.FAKE_PLUGIN}/package.json`) as { version: string }).version;
 
-  /** Inputs stay marked as secret where they are: the engine encrypts them in the state. */
+  /** Keeps secret inputs wrapped, so that the engine encrypts them in the state. */
   check(urn: string, olds: unknown, news: unknown) {
     const inputs = news as { metadata?: { name?: string } };
-    if (!isObject(typeOf(urn)) || inputs.metadata?.name !== undefined) return Promise.resolve({ inputs });
+    if (!isKubernetesObject(getType(urn)) || inputs.metadata?.name !== undefined) return Promise.resolve({ inputs });
     const { metadata } = (olds ?? {}) as typeof inputs;
-    const name = metadata?.name ?? `${nameOf(urn)}-${randomBytes(4).toString("hex")}`;
+    const name = metadata?.name ?? `${getName(urn)}-${randomBytes(4).toString("hex")}`;
     return Promise.resolve({ inputs: { ...inputs, metadata: { ...inputs.metadata, name } } });
   }
 
   diff(_: string, urn: string, olds: unknown, news: unknown) {
-    const replaces = replacing(typeOf(urn), olds, news);
-    return Promise.resolve({ changes: changed(olds, news).length > 0, replaces, deleteBeforeReplace: false });
+    const replaces = listReplacingInputs(getType(urn), olds, news);
+    return Promise.resolve({ changes: listChangedInputs(olds, news).length > 0, replaces, deleteBeforeReplace: false });
   }
 
   async create(urn: string, news: unknown) {
-    const type = typeOf(urn);
+    const type = getType(urn);
     const inputs = unwrapSecrets(news) as Inputs;
-    if (isValue(type)) {
-      const made = await new LocalProviders("").resource({ type, name: nameOf(urn), inputs });
-      return { id: made.id, outs: made.state };
+    if (isGeneratedValue(type)) {
+      const created = await new LocalProviders("").resource({ type, name: getName(urn), inputs });
+      return { id: created.id, outs: created.state };
     }
-    const id = `${prefixes[type] ?? "x"}-${randomBytes(6).toString("hex")}`;
-    if (type === instance) await runInstance(id, inputs as unknown as InstanceInputs);
-    if (type === attachment) {
+    const id = `${idPrefixes[type] ?? "x"}-${randomBytes(6).toString("hex")}`;
+    if (type === instanceResource) await createInstance(id, inputs as unknown as InstanceInputs);
+    if (type === attachmentResource) {
       const { diskId, instanceId } = inputs as { diskId: string; instanceId: string };
-      changeRegion(file, ({ machines }) => machines[instanceId]?.disks.push(diskId));
+      updateRegion(regionFile, ({ instances }) => instances[instanceId]?.disks.push(diskId));
     }
     return { id, outs: { ...inputs, arn: `acs:ram::1234567890123456:role/${id}` } };
   }
 
   read(id: string, urn: string, props: unknown) {
-    const gone = typeOf(urn) === instance && !(id in readRegion(file).machines);
-    return Promise.resolve(gone ? { id: "", props: {} } : { id, props });
+    const isDeleted = getType(urn) === instanceResource && !(id in readRegion(regionFile).instances);
+    return Promise.resolve(isDeleted ? { id: "", props: {} } : { id, props });
   }
 
   update(id: string, urn: string, olds: unknown, news: unknown) {
     const inputs = unwrapSecrets(news) as Inputs;
-    if (typeOf(urn) === instance) changeInstance(id, changed(olds, news), inputs as unknown as InstanceInputs);
+    if (getType(urn) === instanceResource)
+      updateInstance(id, listChangedInputs(olds, news), inputs as unknown as InstanceInputs);
     return Promise.resolve({ outs: { ...(unwrapSecrets(olds) as Inputs), ...inputs } });
   }
 
   delete(id: string, urn: string) {
-    if (typeOf(urn) !== instance) return Promise.resolve();
-    changeRegion(file, ({ machines, log }) => {
-      if (machines[id]) log.push(`${machines[id].name}: deleted`);
-      Reflect.deleteProperty(machines, id);
+    if (getType(urn) !== instanceResource) return Promise.resolve();
+    updateRegion(regionFile, ({ instances, log }) => {
+      if (instances[id]) log.push(`${instances[id].name}: deleted`);
+      Reflect.deleteProperty(instances, id);
     });
     return Promise.resolve();
   }
 }
 
-async function runInstance(id: string, inputs: InstanceInputs) {
+async function createInstance(id: string, inputs: InstanceInputs) {
   const { instanceName: name, privateIp: address, tags } = inputs;
-  changeRegion(file, ({ machines, log, gone = [] }) => {
-    if (gone.includes(inputs.imageId)) throw new Error("ErrorCode: InvalidImageId.NotFound");
-    if (gone.includes(inputs.instanceType)) throw new Error("ErrorCode: OperationDenied.NoStock");
-    if (Object.values(machines).some((machine) => machine.address === address)) {
+  updateRegion(regionFile, ({ instances, log, unavailable = [] }) => {
+    if (unavailable.includes(inputs.imageId)) throw new Error("ErrorCode: InvalidImageId.NotFound");
+    if (unavailable.includes(inputs.instanceType)) throw new Error("ErrorCode: OperationDenied.NoStock");
+    if (Object.values(instances).some((instance) => instance.address === address)) {
       throw new Error(
         "ErrorCode: InvalidIPAddress.AlreadyUsed: The specified IPAddress is already used by other resource.",
       );
     }
-    const [runs, version] = [tags["consul-config"] ?? "", tags["consul-version"] ?? ""];
-    machines[id] = { name, address, status: "Running", tags, runs, version, disks: [] };
-    log.push(`${name}: made`);
+    const [configDigest, version] = [tags["consul-config"] ?? "", tags["consul-version"] ?? ""];
+    instances[id] = { name, address, status: "Running", tags, configDigest, version, disks: [] };
+    log.push(`${name}: created`);
   });
+
+  // Gives a test time to kill `up` after the instance exists but before the engine has recorded it.
   await sleep(1000);
 }
 
-function changeInstance(id: string, keys: readonly string[], { tags }: InstanceInputs) {
-  changeRegion(file, ({ machines, log }) => {
-    const machine = machines[id];
-    if (!machine) return;
-    log.push(`${machine.name}: the provider changes ${keys.join(", ")}`);
-    if (keys.some((key) => stopping.includes(key))) log.push(`${machine.name}: the provider stops and starts it`);
-    machine.tags = tags;
+function updateInstance(id: string, keys: readonly string[], { tags }: InstanceInputs) {
+  updateRegion(regionFile, ({ instances, log }) => {
+    const instance = instances[id];
+    if (!instance) return;
+    log.push(`${instance.name}: provider updated ${keys.join(", ")}`);
+    if (keys.some((key) => inputsRequiringStop.includes(key)))
+      log.push(`${instance.name}: provider stopped and started`);
+    instance.tags = tags;
   });
 }
 
-void provider.main(new PlayedProvider(), process.argv.slice(2));
+void provider.main(new FakeProvider(), process.argv.slice(2));

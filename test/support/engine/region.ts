@@ -7,99 +7,138 @@ import {
 } from "../../../cli/mocks/fake-cloud";
 import { Cloud } from "../../../lib/alicloud/cloud";
 import type { Command } from "../../../lib/consul/commands";
-import { CommandResult, Host } from "../../../lib/transport/transport";
+import { CommandResult, Host, Transport } from "../../../lib/transport/transport";
 
-// A region in a file, for the level engine: `provider.ts` makes machines there, the gate asks them. A machine is
-// a few words, and its Consul is well while the machine runs.
+// A fake ECS region for the engine suite. Its state is a file, because two processes share it: provider.ts creates
+// instances, and the program's quorum gate probes them. Consul is healthy on every running instance.
 
-export interface RegionMachine {
+export interface FakeInstance {
   readonly name: string;
   readonly address: string;
   status: "Running" | "Stopped";
   tags: Record<string, string>;
-  /** Digest of the configuration that its Consul runs. */
-  runs: string;
+  /** The digest of the configuration that Consul is running. */
+  configDigest: string;
   version: string;
-  /** A version that was installed beside the one that runs. */
-  installed?: string;
+  /** A version that is installed, and runs after the next restart. */
+  installedVersion?: string;
   readonly disks: string[];
 }
 
 export interface Region {
-  readonly machines: Record<string, RegionMachine>;
+  /** By instance ID. */
+  readonly instances: Record<string, FakeInstance>;
   leader?: string;
   minQuorum?: number;
-  /** Images and types of which the cloud has no more. */
-  gone?: string[];
-  /** What was done to machines, and what they were asked to do, but for looks. */
+  /** Images and instance types that the region no longer offers. */
+  unavailable?: string[];
+  /** Every change to an instance and every command run on one, except probes. */
   readonly log: string[];
 }
 
 export function readRegion(file: string): Region {
-  return existsSync(file) ? (JSON.parse(readFileSync(file, "utf8")) as Region) : { machines: {}, log: [] };
+  return existsSync(file) ? (JSON.parse(readFileSync(file, "utf8")) as Region) : { instances: {}, log: [] };
 }
 
-/** Changes the region, all of it or nothing. */
-export function changeRegion<T>(file: string, change: (region: Region) => T): T {
+/** Updates the region's file atomically. */
+export function updateRegion<T>(file: string, update: (region: Region) => T): T {
   const region = readRegion(file);
-  const result = change(region);
+  const result = update(region);
+
   writeFileSync(`${file}.${process.pid}`, JSON.stringify(region, null, 1));
   renameSync(`${file}.${process.pid}`, file);
   return result;
 }
 
-/** The way to the machines of a region. */
+/** Returns the region's log and clears it. */
+export function drainLog(file: string): string[] {
+  return updateRegion(file, ({ log }) => log.splice(0));
+}
+
+export function setInstanceStatus(file: string, id: string, status: FakeInstance["status"]): void {
+  updateRegion(file, ({ instances }) => {
+    const instance = instances[id];
+    if (!instance) throw new Error(`the region has no instance ${id}`);
+    instance.status = status;
+  });
+}
+
+/** The ECS API of a fake region. */
 export class RegionCloud implements Cloud {
   constructor(private readonly file: string) {}
 
   machines(_: string, tag: { readonly key: string; readonly value: string }): Promise<Host[]> {
-    const all = Object.entries(readRegion(this.file).machines);
-    const found = all.filter(([, { tags }]) => tags[tag.key] === tag.value);
-    return Promise.resolve(found.map(([id, { name, status }]) => ({ id, name, status })));
+    const instances = Object.entries(readRegion(this.file).instances);
+    const tagged = instances.filter(([, { tags }]) => tags[tag.key] === tag.value);
+    return Promise.resolve(tagged.map(([id, { name, status }]) => ({ id, name, status })));
   }
 
   run(ids: readonly string[], command: Command): Promise<ReadonlyMap<string, CommandResult>> {
-    const outcomes = changeRegion(this.file, (region) => ids.map((id) => [id, answer(region, id, command)] as const));
-    return Promise.resolve(new Map(outcomes));
+    const translated = translateLegacyScripts(command);
+    const results = updateRegion(this.file, (region) =>
+      ids.map((id) => [id, simulateCommand(region, id, translated)] as const),
+    );
+    return Promise.resolve(new Map(results));
   }
 
   storeUserData(id: string): Promise<void> {
-    changeRegion(this.file, ({ machines, log }) => log.push(`${machines[id]?.name}: user data is stored`));
+    updateRegion(this.file, ({ instances, log }) => log.push(`${instances[id]?.name}: user data stored`));
     return Promise.resolve();
   }
 
   power(id: string, action: "reboot" | "stop" | "start"): Promise<void> {
-    changeRegion(this.file, ({ machines, log }) => {
-      const machine = machines[id];
-      log.push(`${machine?.name}: ${action}`);
-      if (machine) machine.status = action === "stop" ? "Stopped" : "Running";
+    updateRegion(this.file, ({ instances, log }) => {
+      const instance = instances[id];
+      log.push(`${instance?.name}: ${action}`);
+      if (instance) instance.status = action === "stop" ? "Stopped" : "Running";
     });
     return Promise.resolve();
   }
 }
 
-/** What the program takes in place of ways to real servers (`project.ts`). */
-export function played() {
+/** Creates the transports that project.ts passes to the program instead of the real ones. */
+export function createFakeTransports() {
   const { REGION_FILE = "", PODS_VERSION = "" } = process.env;
-  return [new RegionCloud(REGION_FILE), (count: number) => createFakePodTransport(count, PODS_VERSION)] as const;
+
+  const createPodTransport = (count: number): Transport => {
+    const transport = createFakePodTransport(count, PODS_VERSION);
+    return { ...transport, run: (pods, command) => transport.run(pods, translateLegacyScripts(command)) };
+  };
+  return [new RegionCloud(REGION_FILE), createPodTransport] as const;
 }
 
-function answer(region: Region, id: string, command: Command): CommandResult {
-  const machine = region.machines[id];
-  if (machine?.status !== "Running") return { problem: "the machine does not run" };
+const renamedScripts: Readonly<Record<string, string>> = {
+  "machine/hand-over.sh": "instance/transfer-leadership.sh",
+  "scripts/behind.sh": "scripts/outdated-nodes.sh",
+  "scripts/unwanted.sh": "scripts/stale-credentials.sh",
+};
+
+/** The upgrade tests run earlier releases against these fakes. Maps their script paths to the current ones. */
+export function translateLegacyScripts(command: Command): Command {
+  return command.map((call) => {
+    const script = renamedScripts[call.script] ?? call.script.replace(/^machine\//, "instance/");
+    return { ...call, script: script as typeof call.script };
+  });
+}
+
+function simulateCommand(region: Region, id: string, command: Command): CommandResult {
+  const instance = region.instances[id];
+  if (instance?.status !== "Running") return { problem: "the instance is not running" };
+
   const { script, args } = command[0] ?? { script: "", args: [] };
   const [first = "", second] = args;
-  if (script === "instance/quorum.sh") return { output: looks(region, machine, Number(first)) };
+  if (script === "instance/quorum.sh") return { output: simulateQuorumProbe(region, instance, Number(first)) };
   if (script === "instance/certificate.sh" && first === "dates") return { output: fakeCertificateDates() };
-  region.log.push(`${machine.name}: ${summarizeCommand(command)}`);
+
+  region.log.push(`${instance.name}: ${summarizeCommand(command)}`);
   switch (script) {
     case "instance/install.sh":
-      machine.installed = first;
+      instance.installedVersion = first;
       break;
     case "instance/apply.sh":
-      machine.runs = first;
+      instance.configDigest = first;
       if (second !== "restart") return { output: "reloaded\n" };
-      machine.version = machine.installed ?? machine.version;
+      instance.version = instance.installedVersion ?? instance.version;
       return { output: "restarted\n" };
     case "instance/transfer-leadership.sh":
       region.leader = first.replace("id-of-", "");
@@ -110,18 +149,19 @@ function answer(region: Region, id: string, command: Command): CommandResult {
   return { output: "" };
 }
 
-const datacenter = "consul-datacenter";
+const datacenterTag = "consul-datacenter";
 
-/** What a machine's Consul says of the cluster: every machine that runs is a healthy voter. Each gate asks its own times. */
-function looks(region: Region, { name, version, tags }: RegionMachine, times: number): string {
-  const own = Object.values(region.machines).filter((other) => other.tags[datacenter] === tags[datacenter]);
-  const running = own.filter(({ status }) => status === "Running");
-  const names = running.map((machine) => machine.name).sort();
+/** Returns what quorum.sh prints on an instance: every running instance of its datacenter is a healthy voter. */
+function simulateQuorumProbe(region: Region, { name, version, tags }: FakeInstance, sampleCount: number): string {
+  const peers = Object.values(region.instances).filter((peer) => peer.tags[datacenterTag] === tags[datacenterTag]);
+  const running = peers.filter(({ status }) => status === "Running");
+  const names = running.map((peer) => peer.name).sort();
   if (!names.includes(region.leader ?? "")) region.leader = names[0];
-  const runs = Object.fromEntries(running.map((machine) => [machine.name, machine.runs]));
-  const [look] = createHealthySamples({ names, version, leader: region.leader, configDigests: runs }, name);
-  for (const judged of look?.health?.Servers ?? []) {
-    judged.Version = running.find((machine) => machine.name === judged.Name)?.version ?? "";
+
+  const configDigests = Object.fromEntries(running.map((peer) => [peer.name, peer.configDigest]));
+  const [sample] = createHealthySamples({ names, version, leader: region.leader, configDigests }, name);
+  for (const server of sample?.health?.Servers ?? []) {
+    server.Version = running.find((peer) => peer.name === server.Name)?.version ?? "";
   }
-  return `${JSON.stringify({ ...look, minQuorum: region.minQuorum ?? names.length })}\n`.repeat(times);
+  return `${JSON.stringify({ ...sample, minQuorum: region.minQuorum ?? names.length })}\n`.repeat(sampleCount);
 }
