@@ -5,9 +5,10 @@ import { join } from "path";
 import { parse } from "yaml";
 import { programDir } from "../../../cli/project/paths";
 import { findOnPath } from "../../../cli/tools/consul-binary";
-import { withStandIns } from "../../support/fake-commands";
+import { withFakeCommands } from "../../support/fake-commands";
+import { readProjectFile } from "../../support/project-files";
 
-interface Job {
+interface GitlabJob {
   readonly extends?: string;
   readonly rules?: readonly { readonly if: string; readonly when?: string }[];
   readonly parallel?: { readonly matrix: readonly object[] };
@@ -15,76 +16,92 @@ interface Job {
   readonly image?: { readonly name: string };
 }
 
-const read = (file: string) => readFileSync(join(programDir, file), "utf8");
-const { image, ...gitlab } = parse(read(".gitlab-ci.yml")) as { readonly image: string } & Record<string, unknown>;
-const gitlabJobs = gitlab as Readonly<Record<string, Job>>;
-const commands = ["run", "with-release 1.22", "with-release 2"];
+type Variables = Readonly<Record<string, string>>;
 
-/** Whether a condition of GitLab's rules holds: comparisons with == that && joins. */
-function holds(condition: string, variables: Readonly<Record<string, string>>): boolean {
-  const value = (text = "") => (text.startsWith("$") ? variables[text.slice(1)] : text.replaceAll('"', ""));
-  return condition.split(" && ").every((part) => {
-    const [left, operator, right] = part.split(" ");
-    if (operator === undefined) return Boolean(value(left));
-    return operator === "==" && value(left) === value(right);
+const { image: defaultImage, ...gitlabEntries } = parse(readProjectFile(".gitlab-ci.yml")) as {
+  readonly image: string;
+} & Record<string, unknown>;
+const gitlabJobs = gitlabEntries as Readonly<Record<string, GitlabJob>>;
+
+/** Evaluates the `if` of a GitLab rule. Supports only variables and == comparisons, joined by &&. */
+function evaluateCondition(condition: string, variables: Variables): boolean {
+  const resolve = (operand = "") =>
+    operand.startsWith("$") ? variables[operand.slice(1)] : operand.replaceAll('"', "");
+
+  return condition.split(" && ").every((term) => {
+    const [left, operator, right] = term.split(" ");
+    if (operator === undefined) return Boolean(resolve(left));
+    return operator === "==" && resolve(left) === resolve(right);
   });
 }
 
-/** The jobs that GitLab puts into a scheduled pipeline of the default branch. */
-function scheduled(more: Readonly<Record<string, string>>): string[] {
-  const branch = { CI_COMMIT_BRANCH: "main", CI_DEFAULT_BRANCH: "main" };
-  const variables = { CI_PIPELINE_SOURCE: "schedule", ...branch, ...more };
+/** Returns the jobs that GitLab runs in a scheduled pipeline on the default branch. */
+function listScheduledJobs(scheduleVariables: Variables): string[] {
+  const variables = {
+    CI_PIPELINE_SOURCE: "schedule",
+    CI_COMMIT_BRANCH: "main",
+    CI_DEFAULT_BRANCH: "main",
+    ...scheduleVariables,
+  };
+
   return Object.entries(gitlabJobs).flatMap(([name, job]) => {
-    const rules = job.rules ?? gitlabJobs[job.extends ?? ""]?.rules;
-    const rule = rules?.find((one) => holds(one.if, variables));
     const isJob = !name.startsWith(".") && name !== "workflow";
-    return isJob && rule !== undefined && rule.when !== "never" ? [name] : [];
+    const rules = job.rules ?? gitlabJobs[job.extends ?? ""]?.rules;
+    const matchingRule = rules?.find((rule) => evaluateCondition(rule.if, variables));
+    const isIncluded = matchingRule !== undefined && matchingRule.when !== "never";
+    return isJob && isIncluded ? [name] : [];
   });
 }
 
 describe("the weekly pipelines", () => {
-  it("run .ci/run, and the tests with official releases of Consul: GitHub's", () => {
-    const workflow = parse(read(".github/workflows/weekly.yml")) as {
+  const commands = ["run", "with-release 1.22", "with-release 2"];
+
+  it("run .ci/run and test official Consul releases on GitHub", () => {
+    const workflow = parse(readProjectFile(".github/workflows/weekly.yml")) as {
       on: { schedule: { cron: string }[] };
       jobs: { tests: { strategy: object; steps: { run?: string }[] } };
     };
+
     match(workflow.on.schedule[0]?.cron ?? "", /^\d+ \d+ \* \* \d$/);
     deepEqual(workflow.jobs.tests.strategy, { "fail-fast": false, matrix: { command: commands } });
     equal(workflow.jobs.tests.steps.at(-1)?.run, 'sudo env "PATH=$PATH" "HOME=$HOME" MACHINES=required .ci/$COMMAND');
   });
 
-  it("run the same on GitLab, with the Pulumi of the other jobs", () => {
+  it("run the same commands on GitLab, with the same Pulumi version as the other jobs", () => {
     deepEqual(gitlabJobs.weekly?.parallel, { matrix: [{ COMMAND: commands }] });
     match(gitlabJobs.weekly.script?.join() ?? "", / \.ci\/\$COMMAND$/);
-    equal(gitlabJobs.weekly.image?.name.split(":")[1], image.split(":")[1]);
+    equal(gitlabJobs.weekly.image?.name.split(":")[1], defaultImage.split(":")[1]);
   });
 
-  it("have a schedule of their own on GitLab: neither schedule runs the other's jobs", () => {
-    const maintenance = Object.keys(gitlabJobs).filter((name) => name.startsWith("maintain-"));
-    ok(maintenance.length > 0);
-    deepEqual(scheduled({}), maintenance);
-    deepEqual(scheduled({ WEEKLY: "" }), maintenance);
-    deepEqual(scheduled({ WEEKLY: "yes" }), ["weekly"]);
+  it("share no jobs with the maintenance schedule on GitLab", () => {
+    const maintenanceJobs = Object.keys(gitlabJobs).filter((name) => name.startsWith("maintain-"));
+    ok(maintenanceJobs.length > 0);
+
+    deepEqual(listScheduledJobs({}), maintenanceJobs);
+    deepEqual(listScheduledJobs({ WEEKLY: "" }), maintenanceJobs);
+    deepEqual(listScheduledJobs({ WEEKLY: "yes" }), ["weekly"]);
   });
 });
 
 describe(".ci/with-release", () => {
   const tags = ["v1.22.10", "v1.22.9", "v1.22.11-rc1", "v1.22.12+ent"];
-  const programs = {
+  const fakeCommands = {
     git: `#!/bin/sh\n[ "$5" = 'v1.22.*' ] || exit 0\n${tags.map((tag) => `echo "0123 refs/tags/${tag}"`).join("\n")}\n`,
     npm: '#!/bin/sh\necho "npm $*" >>"$PLAY/calls"\n',
     unzip: '#!/bin/sh\necho "unzip $*" >>"$PLAY/calls"\n',
   };
-  const run = (line: string) =>
-    withStandIns(programs, ({ environment, file }) => {
-      const calls = file("calls", "");
-      const options = { encoding: "utf8", env: environment } as const;
-      const { status, stderr } = spawnSync(join(programDir, ".ci/with-release"), [line], options);
-      return { status, stderr, calls: readFileSync(calls, "utf8").replace(/\/\S*\/tmp\.\w+/g, "WORK") };
-    });
 
-  it("takes the newest community release of a line, checked by npm run mirror, to npm run test:consul", () => {
-    deepEqual(run("1.22"), {
+  function runWithRelease(series: string) {
+    return withFakeCommands(fakeCommands, ({ environment, file }) => {
+      const callLog = file("calls", "");
+      const options = { encoding: "utf8", env: environment } as const;
+      const { status, stderr } = spawnSync(join(programDir, ".ci/with-release"), [series], options);
+      return { status, stderr, calls: readFileSync(callLog, "utf8").replace(/\/\S*\/tmp\.\w+/g, "WORK") };
+    });
+  }
+
+  it("downloads the latest community release of a series with `npm run mirror` and tests it", () => {
+    deepEqual(runWithRelease("1.22"), {
       status: 0,
       stderr: "",
       calls: `npm run --silent mirror -- --to WORK --version 1.22.10
@@ -94,58 +111,90 @@ npm run --silent test:consul -- WORK/consul
     });
   });
 
-  it("says which line has no release", () => {
-    const { status, stderr, calls } = run("1.99");
+  it("fails if the series has no release", () => {
+    const { status, stderr, calls } = runWithRelease("1.99");
+
     deepEqual([status, calls], [1, ""]);
     match(stderr, /^\.ci\/with-release 1\.99: \S+ has no tag v1\.99\.\*: name a line such as 1\.22 or 2\n$/);
   });
 });
 
 describe(".ci/run", () => {
-  const said = { uname: "Linux", id: "0", node: "", npm: "", npx: "", go: "", pulumi: "", kubectl: "", faketime: "" };
-  /** Runs a copy where no other programs are than these, each of which says its text. */
-  function run(programs: Readonly<Record<string, string>>) {
-    const texts = Object.entries(programs).map(([name, text]) => [name, `#!/bin/sh\necho '${text}'\n`] as const);
-    return withStandIns(Object.fromEntries(texts), ({ directory }) => {
+  /** The output of each fake command on a Linux host that has every prerequisite, as root. */
+  const defaultOutputs = {
+    uname: "Linux",
+    id: "0",
+    node: "",
+    npm: "",
+    npx: "",
+    go: "",
+    pulumi: "",
+    kubectl: "",
+    faketime: "",
+  };
+
+  /** Runs a copy of the script with only fake commands and basic shell tools on PATH. `undefined` removes a command. */
+  function runCi(overrides: Readonly<Record<string, string | undefined>> = {}) {
+    const outputs: typeof overrides = { ...defaultOutputs, ...overrides };
+    const scripts = Object.entries(outputs).flatMap(([name, output]) =>
+      output === undefined ? [] : [[name, `#!/bin/sh\necho '${output}'\n`] as const],
+    );
+
+    return withFakeCommands(Object.fromEntries(scripts), ({ directory }) => {
       const bin = join(directory, "bin");
       for (const tool of ["awk", "bash", "cat", "date", "dirname", "mktemp", "rm", "tee"]) {
         symlinkSync(findOnPath(tool) ?? "", join(bin, tool));
       }
       mkdirSync(join(directory, ".ci"));
       copyFileSync(join(programDir, ".ci/run"), join(directory, ".ci/run"));
+
       const options = { encoding: "utf8", env: { PATH: bin, TMPDIR: directory } } as const;
       const { status, stdout, stderr } = spawnSync(join(bin, "bash"), [join(directory, ".ci/run")], options);
-      return { status, stderr, before: stdout.split("== install")[0]?.trim() };
+      return { status, stdout, stderr, warnings: stdout.split("== install")[0]?.trim() ?? "" };
     });
   }
 
-  it("says nothing before the tests where nothing is missing", () => {
-    deepEqual(run(said), { status: 0, stderr: "", before: "" });
+  it("prints no warnings if all prerequisites are met", () => {
+    const { status, stderr, warnings } = runCi();
+    deepEqual({ status, stderr, warnings }, { status: 0, stderr: "", warnings: "" });
   });
 
-  it("stops at once where a program is missing that every run needs, and names it", () => {
-    for (const name of ["node", "npm", "go"]) {
-      const others = Object.entries(said).filter(([other]) => other !== name);
-      const { status, stderr } = run(Object.fromEntries(others));
-      deepEqual([status, stderr.split(" ").slice(0, 2)], [1, [".ci/run:", name]]);
+  it("fails immediately and names the command if a required one is missing", () => {
+    for (const command of ["node", "npm", "go"]) {
+      const { status, stdout, stderr } = runCi({ [command]: undefined });
+
+      deepEqual([status, stdout], [1, ""]);
+      equal(stderr, `.ci/run: ${command} is not on PATH: install ${command}\n`);
     }
   });
 
-  it("skips files of tests that would begin after its time, and names them", () => {
+  it("reports which suites are skipped, and why", () => {
+    const { status, warnings } = runCi({ id: "1000", pulumi: undefined });
+
+    equal(status, 0);
+    match(warnings, /^== the system suite is skipped: it needs root on Linux: sudo \.ci\/run\n/);
+    match(warnings, /\n== the engine suite is skipped: pulumi is not on PATH: install pulumi$/);
+  });
+
+  it("checks shell scripts if it runs as root or shellcheck is installed, and reports the skip otherwise", () => {
+    const step = /^== shell scripts$/m;
+    match(runCi().stdout, step);
+    match(runCi({ id: "1000", shellcheck: "" }).stdout, step);
+
+    const { status, stdout } = runCi({ id: "1000" });
+    equal(status, 0);
+    match(stdout, /^== the check of shell scripts is skipped: shellcheck is not on PATH/m);
+    ok(!step.test(stdout), stdout);
+  });
+
+  it("skips and names the test files that would start after the deadline", () => {
     const mocha = join(programDir, "node_modules/mocha/bin/mocha.js");
     const args = [mocha, "--parallel", "test/unit/hack/tools/build.test.ts"];
     const env = { ...process.env, TESTS_END: "1" };
-    const { status, stdout } = spawnSync(process.execPath, args, { cwd: programDir, encoding: "utf8", env });
-    equal(status, 0);
-    match(stdout, /^build: skipped: the time for all tests is over\n[^]*\n  0 passing .*\n  \d+ pending\n/m);
-  });
 
-  it("names the levels that are skipped, and why", () => {
-    const { pulumi, ...others } = said;
-    equal(pulumi, "");
-    const { status, before } = run({ ...others, id: "1000" });
+    const { status, stdout } = spawnSync(process.execPath, args, { cwd: programDir, encoding: "utf8", env });
+
     equal(status, 0);
-    match(before ?? "", /^== tests of the system level are skipped: they need root on Linux: sudo \.ci\/run\n/);
-    match(before ?? "", /\n== tests of the engine level are skipped: pulumi is not on PATH: install pulumi$/);
+    match(stdout, /^build: skipped: the time for all tests is over\n[^]*\n {2}0 passing .*\n {2}\d+ pending\n/m);
   });
 });

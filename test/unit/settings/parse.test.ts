@@ -791,7 +791,8 @@ describe("parseSettings", () => {
   });
 
   describe("agents.hostDataPath", () => {
-    const invalidPaths = `/ // /etc /etc/ //etc /etc/consul.d /usr /usr/local/consul /var /var/ /var/lib /home /root /boot
+    const invalidPaths = `/ // /etc /etc/ //etc /etc/consul.d /usr /usr/local/consul
+      /var /var/ /var/lib /home /root /boot
       /proc /proc/1 /sys /dev /dev/shm/consul /bin /sbin /lib /lib64 /run/consul /tmp /opt /opt/cni/bin /var/run
       /var/tmp/consul /var/lib/kubelet /var/lib/kubelet/pods /var/lib/containerd /run/containerd /var/lib/container
       /var/lib/container/kubelet /var/lib/docker /var/lib/consul-agent/.. /var/lib/../../etc /var/lib/./consul
