@@ -241,8 +241,9 @@ describe("documented commands on a local cluster", function () {
     const hints = lines.filter((line) => line.includes(command));
     ok(hints.length > 0);
 
-    for (const hint of hints)
+    for (const hint of hints) {
       match(await shell(toScript({ tokenSetup: extractTokenSetup(hint), command })), /^Healthy:/m);
+    }
   });
 
   it("match the test cases exactly", () => {

@@ -164,8 +164,9 @@ describe("an application deployed with plain manifests", () => {
     equal(shared.CONSUL_HTTP_ADDR, "http://consul-agent.consul.svc:8500");
     for (const { valueFrom } of container.env) {
       const { secretKeyRef } = valueFrom as { secretKeyRef?: { name: string; key: string } };
-      if (secretKeyRef)
+      if (secretKeyRef) {
         ok(secretKeyRef.key in (findObject("Secret", secretKeyRef.name)?.data ?? {}), secretKeyRef.name);
+      }
     }
 
     // These are the variables of the stack output, except for the node's address, which a ConfigMap cannot provide.
