@@ -91,7 +91,7 @@ async function listPods(cluster: KubectlOptions, component: "server" | "agent"):
   return items.map((pod) => ({ name: pod.metadata.name, status: getPodStatus(pod), isReady: isPodReady(pod) }));
 }
 
-/** @throws RefusedError, which lists the prerequisites, if kubectl is missing or access is denied */
+/** @throws NonRetryableError, which lists the prerequisites, if kubectl is missing or access is denied */
 async function runKubectl(
   cluster: KubectlOptions,
   args: readonly string[],
@@ -137,7 +137,7 @@ function isPodReady(pod: Pod): boolean {
 /**
  * Calls `run` for all hosts concurrently.
  * @returns the results by host ID, including failures
- * @throws RefusedError, which is not specific to one host
+ * @throws NonRetryableError, which is not specific to one host
  */
 export async function runOnEachHost(
   hosts: readonly Host[],
