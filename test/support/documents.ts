@@ -4,7 +4,7 @@ import { programDir } from "../../cli/project/paths";
 import { findEnglishSource } from "../../hack/site/translations";
 import { isUserPath } from "../../hack/user-folders";
 
-/** Every document of this repository that people read to run something. */
+/** All documents in this repository that contain instructions to run. */
 export const documents = [
   "README.md",
   "README.zh-CN.md",
@@ -20,39 +20,40 @@ export const documents = [
   .filter((path) => !isUserPath(path))
   .sort();
 
-/** The beginning of a command within a sentence. */
-const program = /^(aliyun|consul|curl|docker|journalctl|kubectl|node|npm|npx|pulumi|systemctl) /;
+/** Matches inline code that is a command. */
+const commandPrefix = /^(aliyun|consul|curl|docker|journalctl|kubectl|node|npm|npx|pulumi|systemctl) /;
 
-/** The commands of a document: the lines of its shell blocks, and the commands that its sentences have as code. */
-export function commandsOf(text: string): string[] {
+/** Returns a document's commands: the lines of its shell blocks and the commands in inline code. */
+export function extractCommands(text: string): string[] {
   const blocks = [...text.matchAll(/^ *```sh\n([\s\S]*?)^ *```/gm)].flatMap(([, block = ""]) =>
     block
       .replace(/(\\|\|)\n/g, (_, end) => (end === "|" ? "| " : ""))
       .split("\n")
-      // What follows a # is a word to the reader.
+      // Strip shell comments.
       .map((line) => line.replace(/(^| +)# .*$/, "")),
   );
   const inline = [...text.replace(/^ *```[\s\S]*?^ *```/gm, "").matchAll(/`([^`]+)`/g)]
     .map(([, code = ""]) => code)
-    .filter((code) => program.test(code));
+    .filter((code) => commandPrefix.test(code));
   return [...new Set([...blocks, ...inline].map((line) => line.replace(/\s+/g, " ").trim()))].filter(Boolean);
 }
 
-/** The documents in English: what a translation says may be older. */
-export const english = documents.filter((document) => findEnglishSource(document) === undefined);
+/** The English documents. Translations may be out of date. */
+const englishDocuments = documents.filter((document) => findEnglishSource(document) === undefined);
 
-/** All commands, each with the document that has it. */
-export function documented(): { document: string; command: string }[] {
-  return english.flatMap((document) =>
-    commandsOf(readFileSync(join(programDir, document), "utf8")).map((command) => ({ document, command })),
+/** Lists all commands in the English documents, each with its document. */
+export function listDocumentedCommands(): { document: string; command: string }[] {
+  return englishDocuments.flatMap((document) =>
+    extractCommands(readFileSync(join(programDir, document), "utf8")).map((command) => ({ document, command })),
   );
 }
 
-/** The part of a text below one heading, up to the next heading of the same level. */
-export const section = (text: string, heading: string) => text.split(`\n${heading}\n`)[1]?.split(/\n##? /)[0] ?? "";
+/** Returns the text under a heading, up to the next first- or second-level heading. */
+export const extractSection = (text: string, heading: string) =>
+  text.split(`\n${heading}\n`)[1]?.split(/\n##? /)[0] ?? "";
 
-/** The cells of each table row, without their padding; headings and rules are left out. */
-export function rows(text: string): string[][] {
+/** Returns the trimmed cells of each table row, without header and separator rows. */
+export function parseTableRows(text: string): string[][] {
   const tables = [...text.matchAll(/(?:^\|.*\n)+/gm)].map(([table]) => table.trim().split("\n").slice(2));
   return tables.flat().map((row) =>
     row
@@ -62,5 +63,11 @@ export function rows(text: string): string[][] {
   );
 }
 
-/** What a cell has as code. */
-export const codes = (cell = "") => [...cell.matchAll(/`([^`]+)`/g)].map(([, code = ""]) => code);
+/** Returns the inline code spans of a table cell. */
+export const extractCodeSpans = (cell = "") => [...cell.matchAll(/`([^`]+)`/g)].map(([, code = ""]) => code);
+
+export { extractCommands as commandsOf }; // ALIAS
+export { listDocumentedCommands as documented }; // ALIAS
+export { extractSection as section }; // ALIAS
+export { parseTableRows as rows }; // ALIAS
+export { extractCodeSpans as codes }; // ALIAS

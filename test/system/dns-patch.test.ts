@@ -6,8 +6,11 @@ import { Kube, startKubeOrSkip } from "../support/system/kube";
 const stub = renderStubDomain({ address: "10.96.0.53", port: 53 });
 const corefile = ".:53 {\n    errors\n    kubernetes cluster.local\n    forward . /etc/resolv.conf\n}\n";
 
-/** What the patch of components/kubernetes/dns.ts does to a ConfigMap, on a real API server, and why not to the Corefile. */
-describe("the patch for CoreDNS", function () {
+/**
+ * Tests the ConfigMap patch of components/kubernetes/dns.ts on a real API server, and shows why it does not target the
+ * Corefile.
+ */
+describe("the CoreDNS ConfigMap patch", function () {
   this.timeout(300_000);
   let kube: Kube;
 
@@ -28,16 +31,17 @@ describe("the patch for CoreDNS", function () {
       },
     ]);
   });
+
   after(async () => {
-    // Undefined where the level is skipped.
+    // Undefined if the suite was skipped.
     await (kube as Kube | undefined)?.stop();
   });
 
-  const core = () => kube.kubeconfig.makeApiClient(k8s.CoreV1Api);
-  const read = async (name: string) =>
-    (await core().readNamespacedConfigMap({ name, namespace: "kube-system" })).data ?? {};
-  /** Patches as Pulumi's provider does: server-side apply by its own manager. Applying nothing gives the patch back. */
-  const patch = (name: string, data: Record<string, string>, force = false) =>
+  const getCoreApi = () => kube.kubeconfig.makeApiClient(k8s.CoreV1Api);
+  const readConfigMap = async (name: string) =>
+    (await getCoreApi().readNamespacedConfigMap({ name, namespace: "kube-system" })).data ?? {};
+  /** Patches like Pulumi's provider: server-side apply with its own field manager. Empty data deletes the patch. */
+  const applyPatch = (name: string, data: Record<string, string>, force = false) =>
     kube.objects.patch(
       {
         apiVersion: "v1",
@@ -52,21 +56,23 @@ describe("the patch for CoreDNS", function () {
       k8s.PatchStrategy.ServerSideApply,
     );
 
-  it("adds its key, changes it, and takes it away, leaving everything else alone", async () => {
-    await patch("coredns-custom", { "consul.server": "old" });
-    await patch("coredns-custom", { "consul.server": stub });
-    deepEqual(await read("coredns-custom"), { "corp.server": "corp:53 {\n}\n", "consul.server": stub });
-    await patch("coredns-custom", {});
-    deepEqual(await read("coredns-custom"), { "corp.server": "corp:53 {\n}\n" });
+  it("adds, updates and removes its key without touching other keys", async () => {
+    await applyPatch("coredns-custom", { "consul.server": "old" });
+    await applyPatch("coredns-custom", { "consul.server": stub });
+    deepEqual(await readConfigMap("coredns-custom"), { "corp.server": "corp:53 {\n}\n", "consul.server": stub });
+
+    await applyPatch("coredns-custom", {});
+    deepEqual(await readConfigMap("coredns-custom"), { "corp.server": "corp:53 {\n}\n" });
   });
 
-  it("would take the cluster's DNS away for good if it were applied to the Corefile and given back", async () => {
-    const error = await patch("coredns", { Corefile: corefile + stub }).catch(
+  it("would permanently break cluster DNS if it were applied to the Corefile and then deleted", async () => {
+    const error = await applyPatch("coredns", { Corefile: corefile + stub }).catch(
       (e: unknown) => e as k8s.ApiException<unknown>,
     );
-    equal((error as k8s.ApiException<unknown>).code, 409, "a field of somebody else's is a conflict");
-    await patch("coredns", { Corefile: corefile + stub }, true);
-    await patch("coredns", {});
-    deepEqual(await read("coredns"), {});
+
+    equal((error as k8s.ApiException<unknown>).code, 409, "a field owned by another manager conflicts");
+    await applyPatch("coredns", { Corefile: corefile + stub }, true);
+    await applyPatch("coredns", {});
+    deepEqual(await readConfigMap("coredns"), {});
   });
 });

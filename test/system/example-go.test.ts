@@ -4,11 +4,11 @@ import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { exampleOutputs } from "../support/program/example";
 
-/** Go compiles Pulumi's SDK for Kubernetes for some minutes, once: so this is not among the quick tests. */
-describe("an application's stack in Go", function () {
+/** In the system suite because the first compilation of Pulumi's Kubernetes SDK for Go takes minutes. */
+describe("the Go example stack", function () {
   this.timeout("25m");
 
-  it("gives its container the environment that the Consul stack made, and says what to do where there is none", () => {
+  it("passes the Consul stack's environment to its container, and suggests a fix if there is none", () => {
     const { status, stdout, stderr } = spawnSync("go", ["test", "-count=1", "-v", "./..."], {
       cwd: join(programDir, "examples/stack-go"),
       env: { ...process.env, OUTPUTS: JSON.stringify(exampleOutputs) },

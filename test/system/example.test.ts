@@ -8,8 +8,8 @@ import { exampleElsewhere, runExample } from "../support/program/example";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { Manifest } from "../support/system/kube-objects";
 
-/** The example's stack on a real API server: everything is accepted unchanged, the Job runs, the pods come up. */
-describe("the example's stack on Kubernetes", function () {
+/** Applies the examples unmodified to a real API server, and checks that Jobs complete and pods become ready. */
+describe("the examples on Kubernetes", function () {
   this.timeout(300_000);
   let kube: Kube;
   let directory = "";
@@ -18,35 +18,39 @@ describe("the example's stack on Kubernetes", function () {
     kube = await startKubeOrSkip(this);
     directory = exampleElsewhere();
   });
+
   after(async () => {
-    // Undefined where the level is skipped.
+    // Undefined if the suite was skipped.
     await (kube as Kube | undefined)?.stop();
     if (directory !== "") rmSync(directory, { recursive: true, force: true });
   });
 
-  it("is accepted without a warning, configures Consul, and its pods are spread over the nodes", async () => {
+  it("applies the app stack without warnings, completes its config Job and spreads its pods across nodes", async () => {
     const run = await runExample(directory);
-    const secret = (app: string): Manifest => ({
+    const buildSecret = (app: string): Manifest => ({
       apiVersion: "v1",
       kind: "Secret",
       metadata: { name: `${app}-consul-token`, namespace: "shop" },
       data: { token: Buffer.from("not one").toString("base64") },
     });
+
     const namespace: Manifest = {
       apiVersion: "v1",
       kind: "Namespace",
-      // The strictest level: the example needs nothing of the node.
+      // The example needs no host access, so it must meet the restricted Pod Security Standard.
       metadata: {
         name: "shop",
         labels: { "pod-security.kubernetes.io/enforce": "restricted", "pod-security.kubernetes.io/warn": "restricted" },
       },
     };
-    const made = run.resources.flatMap(({ type, inputs }): Manifest[] => {
+
+    const manifests = run.resources.flatMap(({ type, inputs }): Manifest[] => {
       const [, apiVersion, kind] = /^kubernetes:(?:core\/)?([^:]+):(\w+)$/.exec(type) ?? [];
       return apiVersion === undefined ? [] : [{ ...inputs, apiVersion, kind } as unknown as Manifest];
     });
-    deepEqual(made.map(({ kind }) => kind).sort(), ["ConfigMap", "ConfigMap", "Deployment", "Job"]);
-    deepEqual(await kube.apply([namespace, secret("orders"), secret("orders-config"), ...made]), []);
+
+    deepEqual(manifests.map(({ kind }) => kind).sort(), ["ConfigMap", "ConfigMap", "Deployment", "Job"]);
+    deepEqual(await kube.apply([namespace, buildSecret("orders"), buildSecret("orders-config"), ...manifests]), []);
 
     const batch = kube.kubeconfig.makeApiClient(k8s.BatchV1Api);
     const apps = kube.kubeconfig.makeApiClient(k8s.AppsV1Api);
@@ -54,18 +58,21 @@ describe("the example's stack on Kubernetes", function () {
       const [job] = (await batch.listNamespacedJob({ namespace: "shop" })).items;
       equal(job?.status?.succeeded, 1);
     });
+
     await kube.waitFor("the Deployment is available", async () => {
       const { status } = await apps.readNamespacedDeployment({ name: "orders", namespace: "shop" });
       equal(status?.availableReplicas, 3);
     });
+
     const core = kube.kubeconfig.makeApiClient(k8s.CoreV1Api);
     const pods = await core.listNamespacedPod({ namespace: "shop", labelSelector: "app.kubernetes.io/name=orders" });
     equal(new Set(pods.items.map(({ spec }) => spec?.nodeName)).size, 3);
   });
 
-  it("is in the same namespace as nginx by consul-template, whose manifest is accepted and whose pods start", async () => {
+  it("starts the consul-template nginx example in the same namespace", async () => {
     const text = readFileSync(join(programDir, "examples/consul-template/nginx.yaml"), "utf8");
     deepEqual(await kube.apply(parseAllDocuments(text).map((document) => document.toJS() as Manifest)), []);
+
     const apps = kube.kubeconfig.makeApiClient(k8s.AppsV1Api);
     await kube.waitFor("the Deployment is available", async () => {
       const { status } = await apps.readNamespacedDeployment({ name: "edge", namespace: "shop" });
@@ -73,20 +80,22 @@ describe("the example's stack on Kubernetes", function () {
     });
   });
 
-  it("is in a cluster that takes HashiCorp's catalog sync as the example has it, with the rights that the sync uses", async () => {
+  it("starts the catalog sync example with only the RBAC permissions that it needs", async () => {
     const name = "consul-sync";
     const labels = { "pod-security.kubernetes.io/enforce": "restricted" };
     const namespace: Manifest = { apiVersion: "v1", kind: "Namespace", metadata: { name, labels } };
     const text = readFileSync(join(programDir, "examples/catalog-sync/sync.yaml"), "utf8");
     const objects = parseAllDocuments(text).map((document) => document.toJS() as Manifest);
     deepEqual(await kube.apply([namespace, ...objects]), []);
+
     const apps = kube.kubeconfig.makeApiClient(k8s.AppsV1Api);
     await kube.waitFor("the Deployment is available", async () => {
       const { status } = await apps.readNamespacedDeployment({ name: "catalog-sync", namespace: name });
       equal(status?.availableReplicas, 1);
     });
+
     const reviews = kube.kubeconfig.makeApiClient(k8s.AuthorizationV1Api);
-    const may = async (verb: string, group: string, resource: string) => {
+    const isAllowed = async (verb: string, group: string, resource: string) => {
       const spec = {
         user: `system:serviceaccount:${name}:catalog-sync`,
         resourceAttributes: { verb, group, resource, namespace: "shop" },
@@ -94,12 +103,14 @@ describe("the example's stack on Kubernetes", function () {
       const body = Object.assign(new k8s.V1SubjectAccessReview(), { spec });
       return (await reviews.createSubjectAccessReview({ body })).status?.allowed;
     };
+
     for (const verb of ["get", "list", "watch"]) {
-      equal(await may(verb, "", "services"), true);
-      equal(await may(verb, "discovery.k8s.io", "endpointslices"), true);
+      equal(await isAllowed(verb, "", "services"), true);
+      equal(await isAllowed(verb, "discovery.k8s.io", "endpointslices"), true);
     }
-    equal(await may("get", "", "nodes"), true);
-    for (const verb of ["create", "update", "patch", "delete"]) equal(await may(verb, "", "services"), false);
-    for (const resource of ["secrets", "configmaps", "pods"]) equal(await may("get", "", resource), false);
+
+    equal(await isAllowed("get", "", "nodes"), true);
+    for (const verb of ["create", "update", "patch", "delete"]) equal(await isAllowed(verb, "", "services"), false);
+    for (const resource of ["secrets", "configmaps", "pods"]) equal(await isAllowed("get", "", resource), false);
   });
 });

@@ -9,44 +9,46 @@ import { parse } from "yaml";
 import { runFixture } from "../../cli/mocks/fixtures";
 import { plain } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
-import { isKubernetesObject, Manifest, zonedVolumes } from "../support/system/kube-objects";
+import { isKubernetesObject, Manifest, buildZonalVolumes } from "../support/system/kube-objects";
 
-// Applications, backups and monitoring, on a real API server that has the real definitions of Prometheus' operator.
+// Apps, backups and monitoring on a real API server with the Prometheus Operator's CRDs.
 
 const operator = { version: "v0.85.0", sum: "h1:M5xLCLEoaW2IJfnuCwFzzpL+jSVQu3KGT84Pye+fW8s=" };
 
-/** The operator's definitions, from its own release. */
-async function definitions(): Promise<Manifest[]> {
+/** Loads the CRDs from the operator's release. */
+async function loadOperatorCrds(): Promise<Manifest[]> {
   const module = `github.com/prometheus-operator/prometheus-operator@${operator.version}`;
   const { stdout } = await promisify(execFile)("go", ["mod", "download", "-json", module], { cwd: tmpdir() });
   const { Dir, Sum } = JSON.parse(stdout) as { Dir: string; Sum: string };
   equal(Sum, operator.sum);
+
   const files = ["podmonitors", "servicemonitors", "prometheusrules"].map((name) =>
     join(Dir, "example", "prometheus-operator-crd", `monitoring.coreos.com_${name}.yaml`),
   );
+
   return Promise.all(files.map(async (file) => parse(await readFile(file, "utf8")) as Manifest));
 }
 
-const namespaceOf = (name: string): Manifest => ({ apiVersion: "v1", kind: "Namespace", metadata: { name } });
+const buildNamespace = (name: string): Manifest => ({ apiVersion: "v1", kind: "Namespace", metadata: { name } });
 
-/** The Kubernetes objects of a stack that has these settings beside its own. */
-async function objects(stack: "prod" | "dev", settings: Record<string, unknown>, without: string[] = []) {
+/** Renders a stack's Kubernetes objects with additional settings. */
+async function renderObjects(stack: "prod" | "dev", settings: Record<string, unknown>, removedSettings: string[] = []) {
   const { resources } = await runFixture(stack, (config) => {
     plain(config);
     for (const [key, value] of Object.entries(settings)) config[`consul:${key}`] = JSON.stringify(value);
-    for (const key of without) Reflect.deleteProperty(config, `consul:${key}`);
+    for (const key of removedSettings) Reflect.deleteProperty(config, `consul:${key}`);
   });
   return resources.filter(isKubernetesObject).map(({ inputs }) => inputs as unknown as Manifest);
 }
 
-describe("applications, backups and monitoring, on a real API server", function () {
+describe("apps, backups and monitoring on a real API server", function () {
   this.timeout("3m");
   let kube: Kube;
 
   before(async function () {
     kube = await startKubeOrSkip(this);
-    await kube.apply([...(await definitions()), ...["shop", "ops"].map(namespaceOf)]);
-    await kube.waitFor("the operator's kinds are served", async () => {
+    await kube.apply([...(await loadOperatorCrds()), ...["shop", "ops"].map(buildNamespace)]);
+    await kube.waitFor("the operator's CRDs are served", async () => {
       const api = kube.kubeconfig.makeApiClient(k8s.CustomObjectsApi);
       for (const plural of ["podmonitors", "servicemonitors", "prometheusrules"]) {
         await api.listClusterCustomObject({ group: "monitoring.coreos.com", version: "v1", plural });
@@ -58,23 +60,25 @@ describe("applications, backups and monitoring, on a real API server", function 
     await (kube as Kube | undefined)?.stop();
   });
 
-  const versions = async (all: readonly Manifest[]) => {
-    const read = await Promise.all(all.map((object) => kube.objects.read(structuredClone(object))));
+  const readResourceVersions = async (manifests: readonly Manifest[]) => {
+    const read = await Promise.all(manifests.map((object) => kube.objects.read(structuredClone(object))));
     return read.map(({ metadata }) => metadata?.resourceVersion);
   };
 
-  it("are accepted beside agents of servers on ECS, and the Job for tokens completes", async () => {
-    const made = await objects("prod", {
+  it("applies alongside agents of servers on ECS, and completes the token Job", async () => {
+    const manifests = await renderObjects("prod", {
       apps: [{ name: "orders", namespace: "shop", services: ["orders"] }],
       backups: {},
       monitoring: { namespace: "ops", labels: { release: "prometheus" } },
     });
-    const warnings = await kube.apply(made);
-    // Prometheus' operator looks for Endpoints unless the monitor asks for slices.
+
+    const warnings = await kube.apply(manifests);
+    // The Prometheus Operator discovers Endpoints unless the monitor requests EndpointSlices.
     deepEqual(
       warnings.filter((warning) => !warning.includes("Endpoints is deprecated")),
       [],
     );
+
     const jobs = kube.kubeconfig.makeApiClient(k8s.BatchV1Api);
     await kube.waitFor("the Job is complete", async () => {
       const { items } = await jobs.listNamespacedJob({ namespace: "consul" });
@@ -83,58 +87,67 @@ describe("applications, backups and monitoring, on a real API server", function 
         [1],
       );
     });
-    const before = await versions(made);
-    await kube.apply(made);
-    deepEqual(await versions(made), before, "a second time there is nothing to do");
+
+    const before = await readResourceVersions(manifests);
+    await kube.apply(manifests);
+    deepEqual(await readResourceVersions(manifests), before, "a second apply changes nothing");
   });
 
-  it("have monitors of which the server drops nothing", async () => {
+  it("defines monitors with no fields that the API server prunes", async () => {
     const api = kube.kubeconfig.makeApiClient(k8s.CustomObjectsApi);
-    const made = await objects("prod", {
+    const manifests = await renderObjects("prod", {
       backups: {},
       monitoring: { namespace: "ops", labels: { release: "prometheus" } },
     });
-    const custom = made.filter(({ apiVersion }) => apiVersion === "monitoring.coreos.com/v1");
+
+    const custom = manifests.filter(({ apiVersion }) => apiVersion === "monitoring.coreos.com/v1");
     equal(custom.length, 3);
     for (const { kind, metadata, spec } of custom) {
       const plural = `${kind.toLowerCase()}s`;
-      const place = { group: "monitoring.coreos.com", version: "v1", namespace: "ops", plural, name: metadata.name };
-      const stored = (await api.getNamespacedCustomObject(place)) as { spec: object };
+      const ref = { group: "monitoring.coreos.com", version: "v1", namespace: "ops", plural, name: metadata.name };
+      const stored = (await api.getNamespacedCustomObject(ref)) as { spec: object };
       // The server may add defaults. Every field that was sent must be there.
-      const text = JSON.stringify(defaultsRemoved(stored.spec, spec));
-      equal(text, JSON.stringify(defaultsRemoved(spec, spec)), `${kind} ${metadata.name}`);
+      const text = JSON.stringify(stripDefaults(stored.spec, spec));
+      equal(text, JSON.stringify(stripDefaults(spec, spec)), `${kind} ${metadata.name}`);
     }
   });
 
-  it("are accepted in a namespace of the strictest level, and a snapshot's pod runs there", async () => {
-    await kube.apply(zonedVolumes("alicloud-disk-topology-alltype", "20Gi", 3));
-    const made = await objects("dev", { backups: {}, cluster: { context: "dev", namespace: "consul-dev" } }, [
-      "agents",
-    ]);
-    deepEqual(await kube.apply(made), []);
-    const place = { name: "by-hand", namespace: "consul-dev" };
-    const cronJob = made.find(({ kind }) => kind === "CronJob")?.spec as { jobTemplate: { spec: object } };
+  it("applies in a restricted namespace and runs a snapshot pod there", async () => {
+    await kube.apply(buildZonalVolumes("alicloud-disk-topology-alltype", "20Gi", 3));
+    const manifests = await renderObjects(
+      "dev",
+      { backups: {}, cluster: { context: "dev", namespace: "consul-dev" } },
+      ["agents"],
+    );
+
+    deepEqual(await kube.apply(manifests), []);
+    const ref = { name: "by-hand", namespace: "consul-dev" };
+    const cronJob = manifests.find(({ kind }) => kind === "CronJob")?.spec as { jobTemplate: { spec: object } };
     const { spec } = cronJob.jobTemplate;
-    deepEqual(await kube.apply([{ apiVersion: "batch/v1", kind: "Job", metadata: place, spec }]), []);
+    deepEqual(await kube.apply([{ apiVersion: "batch/v1", kind: "Job", metadata: ref, spec }]), []);
+
     const batch = kube.kubeconfig.makeApiClient(k8s.BatchV1Api);
-    await kube.waitFor("the snapshot's pod has run", async () => {
-      const { status } = await batch.readNamespacedJob(place);
+    await kube.waitFor("the snapshot Job completes", async () => {
+      const { status } = await batch.readNamespacedJob(ref);
       equal(status?.succeeded, 1);
     });
+
     const core = kube.kubeconfig.makeApiClient(k8s.CoreV1Api);
-    const claim = await core.readNamespacedPersistentVolumeClaim({ ...place, name: "consul-snapshots" });
+    const claim = await core.readNamespacedPersistentVolumeClaim({ ...ref, name: "consul-snapshots" });
     equal(claim.status?.phase, "Bound");
   });
 });
 
-/** The part of a value that another value has too, keys in one order. */
-function defaultsRemoved(value: unknown, like: unknown): unknown {
-  if (Array.isArray(value) && Array.isArray(like)) return value.map((entry, i) => defaultsRemoved(entry, like[i]));
-  if (value === null || typeof value !== "object" || like === null || typeof like !== "object") return value;
-  const [of, wanted] = [value as Record<string, unknown>, like as Record<string, unknown>];
+/** Keeps only the fields of a value that the template also has, with sorted keys. */
+function stripDefaults(value: unknown, template: unknown): unknown {
+  if (Array.isArray(value) && Array.isArray(template))
+    return value.map((entry, i) => stripDefaults(entry, template[i]));
+  if (value === null || typeof value !== "object" || template === null || typeof template !== "object") return value;
+  const [actual, expected] = [value as Record<string, unknown>, template as Record<string, unknown>];
+
   return Object.fromEntries(
-    Object.keys(wanted)
+    Object.keys(expected)
       .sort()
-      .map((key) => [key, defaultsRemoved(of[key], wanted[key])]),
+      .map((key) => [key, stripDefaults(actual[key], expected[key])]),
   );
 }

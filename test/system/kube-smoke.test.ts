@@ -6,12 +6,12 @@ import { existsSync, readdirSync, readFileSync, rmSync } from "fs";
 import { dirname } from "path";
 import { createInterface } from "readline";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
-import { Manifest, realNodes, zonedVolumes } from "../support/system/kube-objects";
+import { Manifest, realNodes, buildZonalVolumes } from "../support/system/kube-objects";
 
 const namespace = "smoke";
 const image = "registry.k8s.io/pause:3.10";
 
-/** The fields that the strictest Pod Security level demands of a pod. */
+/** The pod fields that the restricted Pod Security Standard requires. */
 const restricted = { runAsNonRoot: true, runAsUser: 1000, seccompProfile: { type: "RuntimeDefault" } };
 const container = {
   name: "main",
@@ -19,13 +19,13 @@ const container = {
   securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ["ALL"] } },
 };
 
-const inNamespace = (name: string, level: string): Manifest => ({
+const buildNamespace = (name: string, level: string): Manifest => ({
   apiVersion: "v1",
   kind: "Namespace",
   metadata: { name, labels: { "pod-security.kubernetes.io/enforce": level, "pod-security.kubernetes.io/warn": level } },
 });
 
-function daemonSet(version: string): Manifest {
+function buildDaemonSet(version: string): Manifest {
   const notVirtual = [{ key: "type", operator: "NotIn", values: ["virtual-kubelet"] }];
   return {
     apiVersion: "apps/v1",
@@ -100,19 +100,20 @@ const job: Manifest = {
   },
 };
 
-describe("the Kubernetes cluster of the tests", function () {
+describe("the test Kubernetes cluster", function () {
   this.timeout("3m");
   let kube: Kube;
   let core: k8s.CoreV1Api;
   let apps: k8s.AppsV1Api;
 
-  const podsOf = async (app: string) =>
+  const listPods = async (app: string) =>
     (await core.listNamespacedPod({ namespace, labelSelector: `app=${app}` })).items;
   const isReady = ({ metadata, status }: k8s.V1Pod) =>
     metadata?.deletionTimestamp === undefined &&
     (status?.conditions?.some(({ type, status }) => type === "Ready" && status === "True") ?? false);
-  const readyPods = async (app: string, count: number) => {
-    const pods = await podsOf(app);
+
+  const assertReadyPods = async (app: string, count: number) => {
+    const pods = await listPods(app);
     assert.equal(pods.filter(isReady).length, count, `ready pods of ${app}`);
     return pods;
   };
@@ -121,46 +122,51 @@ describe("the Kubernetes cluster of the tests", function () {
     kube = await startKubeOrSkip(this);
     core = kube.kubeconfig.makeApiClient(k8s.CoreV1Api);
     apps = kube.kubeconfig.makeApiClient(k8s.AppsV1Api);
-    assert.deepEqual(await kube.apply([inNamespace(namespace, "privileged")]), []);
+    assert.deepEqual(await kube.apply([buildNamespace(namespace, "privileged")]), []);
   });
 
   after(async () => {
     await (kube as Kube | undefined)?.stop();
   });
 
-  it("places a DaemonSet that tolerates everything on the eleven real nodes alone", async () => {
-    assert.deepEqual(await kube.apply([daemonSet("1")]), []);
-    const pods = await kube.waitFor("eleven agents are ready", () => readyPods("agent", 11));
+  it("schedules a DaemonSet that tolerates all taints on only the eleven real nodes", async () => {
+    assert.deepEqual(await kube.apply([buildDaemonSet("1")]), []);
+    const pods = await kube.waitFor("eleven agents are ready", () => assertReadyPods("agent", 11));
     assert.deepEqual(
       pods.map(({ spec }) => spec?.nodeName).sort(),
       realNodes.map(({ metadata }) => metadata.name).sort(),
     );
+
     for (const { spec, status } of pods) {
       assert.equal(spec?.nodeName, `cn-hangzhou.${status?.hostIP ?? ""}`);
-      assert.equal(status?.podIP, status?.hostIP, "a pod on the host's network has the host's address");
+      assert.equal(status?.podIP, status?.hostIP, "a hostNetwork pod has the host's IP");
     }
   });
 
-  it("rolls it one pod at a time where maxUnavailable is 1", async () => {
-    const count = await kube.followPods(namespace, "app=agent");
-    assert.equal(count.fewest(), 11);
-    assert.deepEqual(await kube.apply([daemonSet("2")]), []);
-    await kube.waitFor("all agents are new", async () => {
+  it("rolls the DaemonSet one pod at a time if maxUnavailable is 1", async () => {
+    const count = await kube.watchPods(namespace, "app=agent");
+    assert.equal(count.getMinReady(), 11);
+    assert.deepEqual(await kube.apply([buildDaemonSet("2")]), []);
+
+    await kube.waitFor("all agents are updated", async () => {
       const { status } = await apps.readNamespacedDaemonSet({ namespace, name: "agent" });
       assert.equal(status?.observedGeneration, 2);
       assert.equal(status.updatedNumberScheduled, 11);
       assert.equal(status.numberAvailable, 11);
     });
-    assert.equal(count.fewest(), 10);
-    assert.equal(count.ready().length, 11);
+
+    assert.equal(count.getMinReady(), 10);
+    assert.equal(count.listReady().length, 11);
+
     count.stop();
-    for (const { spec } of await podsOf("agent")) assert.equal(spec?.containers[0]?.env?.[0]?.value, "2");
+    for (const { spec } of await listPods("agent")) assert.equal(spec?.containers[0]?.env?.[0]?.value, "2");
   });
 
-  it("binds the claims of a StatefulSet, in the zones of its pods", async () => {
-    assert.deepEqual(await kube.apply([...zonedVolumes("disk", "20Gi", 1), statefulSet]), []);
-    const pods = await kube.waitFor("three stores are ready", () => readyPods("store", 3));
+  it("binds a StatefulSet's claims in the zones of its pods", async () => {
+    assert.deepEqual(await kube.apply([...buildZonalVolumes("disk", "20Gi", 1), statefulSet]), []);
+    const pods = await kube.waitFor("three stores are ready", () => assertReadyPods("store", 3));
     const { items } = await core.listNamespacedPersistentVolumeClaim({ namespace });
+
     assert.deepEqual(items.map(({ metadata, status }) => `${metadata?.name ?? ""} ${status?.phase ?? ""}`).sort(), [
       "data-store-0 Bound",
       "data-store-1 Bound",
@@ -185,26 +191,28 @@ describe("the Kubernetes cluster of the tests", function () {
     });
   });
 
-  it("mounts a service account's token where that is not refused", async () => {
-    const tokens = (pod?: k8s.V1Pod) =>
+  it("mounts a service account token unless automounting is disabled", async () => {
+    const findTokenVolumes = (pod?: k8s.V1Pod) =>
       pod?.spec?.volumes?.filter(({ projected }) => projected?.sources?.some((source) => source.serviceAccountToken));
-    assert.equal(tokens((await podsOf("store"))[0])?.length, 1);
-    assert.deepEqual(tokens((await podsOf("agent"))[0]) ?? [], []);
+    assert.equal(findTokenVolumes((await listPods("store"))[0])?.length, 1);
+    assert.deepEqual(findTokenVolumes((await listPods("agent"))[0]) ?? [], []);
   });
 
-  it("passes warnings on: a field that is none, a pod below the level of its namespace", async () => {
-    const strict = inNamespace("strict", "restricted");
-    const pod = (name: string, spec: object): Manifest => ({
+  it("reports unknown fields and Pod Security violations", async () => {
+    const strict = buildNamespace("strict", "restricted");
+    const buildPod = (name: string, spec: object): Manifest => ({
       apiVersion: "v1",
       kind: "Pod",
       metadata: { name, namespace: "strict" },
       spec: { containers: [container], ...spec },
     });
-    assert.deepEqual(await kube.apply([pod("good", { securityContext: restricted }), strict]), []);
+
+    assert.deepEqual(await kube.apply([buildPod("good", { securityContext: restricted }), strict]), []);
     await assert.rejects(
-      kube.apply([pod("bad", { securityContext: restricted, hostNetwork: true })]),
-      /^Error: Pod strict bad was refused: .*violates PodSecurity "restricted:latest": host namespaces \(hostNetwork=true\)/,
+      kube.apply([buildPod("bad", { securityContext: restricted, hostNetwork: true })]),
+      /^Error: Pod strict bad was rejected: .*violates PodSecurity "restricted:latest": host namespaces \(hostNetwork=true\)/,
     );
+
     const deployment: Manifest = {
       apiVersion: "apps/v1",
       kind: "Deployment",
@@ -215,39 +223,43 @@ describe("the Kubernetes cluster of the tests", function () {
         template: { metadata: { labels: { app: "loose" } }, spec: { containers: [{ name: "main", image }] } },
       },
     };
+
     const [warning, ...others] = await kube.apply([deployment]);
     assert.match(warning ?? "", /^Deployment strict loose: would violate PodSecurity "restricted:latest"/);
     assert.deepEqual(others, []);
+
     await assert.rejects(
       kube.apply([{ ...job, metadata: { name: "typo", namespace }, spce: {} }]),
       /field not declared/,
     );
   });
 
-  it("leaves nothing in the namespace once all is removed", async () => {
-    await kube.remove([daemonSet("2"), statefulSet, job]);
+  it("leaves no pods in the namespace after the workloads are removed", async () => {
+    await kube.remove([buildDaemonSet("2"), statefulSet, job]);
     assert.deepEqual((await core.listNamespacedPod({ namespace })).items, []);
-    await kube.remove([inNamespace(namespace, "privileged")]);
+    await kube.remove([buildNamespace(namespace, "privileged")]);
   });
 
-  for (const [how, signal] of [
+  for (const [scenario, signal] of [
     ["and removes its files on Ctrl-C", "SIGINT"],
-    ["even where it is killed itself", "SIGKILL"],
+    ["even if the parent process is killed", "SIGKILL"],
   ] as const) {
-    it(`ends its processes ${how}`, async () => {
+    it(`stops its processes ${scenario}`, async () => {
       const script = `require(${JSON.stringify(require.resolve("../support/system/kube"))}).startKube().then(({ kubeconfigFile }) => {
         console.log(kubeconfigFile); setInterval(() => {}, 1000); })`;
       const child = spawn(process.execPath, ["--require", "sucrase/register/ts", "--eval", script], {
         stdio: ["ignore", "pipe", "inherit"],
       });
+
       const [line] = (await once(createInterface(child.stdout), "line")) as [string];
       const directory = dirname(line);
       try {
-        assert.equal(processesOf(directory).length, 5);
+        assert.equal(listProcessesUsing(directory).length, 5);
         child.kill(signal);
         await once(child, "exit");
-        const gone = () => Promise.resolve(processesOf(directory)).then((left) => void assert.deepEqual(left, []));
-        await kube.waitFor("its processes are gone", gone, 10);
+        const assertNoProcesses = () =>
+          Promise.resolve(listProcessesUsing(directory)).then((remaining) => void assert.deepEqual(remaining, []));
+        await kube.waitFor("its processes are gone", assertNoProcesses, 10);
         assert.equal(existsSync(directory), signal === "SIGKILL");
       } finally {
         rmSync(directory, { recursive: true, force: true });
@@ -256,15 +268,15 @@ describe("the Kubernetes cluster of the tests", function () {
   }
 });
 
-/** Command lines of this machine's processes that name a directory. */
-function processesOf(directory: string): string[] {
+/** Returns the command lines of local processes that mention a directory. */
+function listProcessesUsing(directory: string): string[] {
   return readdirSync("/proc")
     .filter((name) => /^\d+$/.test(name))
     .map((pid) => {
       try {
         return readFileSync(`/proc/${pid}/cmdline`, "utf8").replaceAll("\0", " ");
       } catch {
-        return ""; // the process has ended meanwhile
+        return ""; // the process has exited in the meantime
       }
     })
     .filter((command) => command.includes(directory));

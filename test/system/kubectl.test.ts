@@ -1,15 +1,16 @@
 import { deepEqual, equal, ok } from "assert/strict";
 import { parseArgs } from "util";
 import { runFixture } from "../../cli/mocks/fixtures";
-import { documented } from "../support/documents";
+import { listDocumentedCommands } from "../support/documents";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
-import { isKubernetesObject, Manifest, realNodes, zonedVolumes } from "../support/system/kube-objects";
+import { isKubernetesObject, Manifest, realNodes, buildZonalVolumes } from "../support/system/kube-objects";
 
-// Objects that the documents delete with kubectl, on a real API server with the objects of dev. There is no kubectl
-// here: the test parses each command and asks the API as kubectl does. The local level runs the commands in containers.
+// Runs the documented `kubectl delete` commands against a real API server with the dev stack's objects. kubectl is not
+// available, so the test parses each command and sends the same API requests. The local suite covers the commands that
+// run in containers.
 
 /** `kubectl [-n NAMESPACE] delete KIND [NAME] [-l LABELS] [--cascade=orphan]` */
-function parsed(command: string) {
+function parseDeleteCommand(command: string) {
   const { values, positionals } = parseArgs({
     args: command.split(" ").slice(1),
     options: {
@@ -19,6 +20,7 @@ function parsed(command: string) {
     },
     allowPositionals: true,
   });
+
   const [verb, kind = "", name] = positionals;
   equal(verb, "delete");
   return { kind, name, ...values };
@@ -32,12 +34,12 @@ const apiVersions: Readonly<Record<string, string>> = {
   namespace: "v1 Namespace",
 };
 
-describe("what the documents delete with kubectl, on a real API server", function () {
+describe("documented kubectl delete commands on a real API server", function () {
   this.timeout("3m");
   let kube: Kube;
-  const commands = [...new Set(documented().map(({ command }) => command))]
+  const commands = [...new Set(listDocumentedCommands().map(({ command }) => command))]
     .filter((command) => /^kubectl .*\bdelete /.test(command))
-    // A node is nobody's object here.
+    // The stack does not manage nodes.
     .filter((command) => !command.startsWith("kubectl delete node "));
 
   before(async function () {
@@ -46,11 +48,13 @@ describe("what the documents delete with kubectl, on a real API server", functio
       delete config["consul:backups"];
       config["consul:apps"] = JSON.stringify([{ name: "orders", namespace: "shop" }]);
     });
+
     const objects = resources.filter(isKubernetesObject).map(({ inputs }) => inputs as unknown as Manifest);
     const shop: Manifest = { apiVersion: "v1", kind: "Namespace", metadata: { name: "shop" } };
-    // The agents of the hand-made cluster (docs/origins.md), as far as names matter here.
+    // The legacy cluster's agents (docs/origins.md). Only the names matter here.
     const labels = { app: "consul", component: "client" };
-    const handMade = {
+
+    const legacyDaemonSet = {
       apiVersion: "apps/v1",
       kind: "DaemonSet",
       metadata: { name: "consul-client", namespace: "consul" },
@@ -59,24 +63,31 @@ describe("what the documents delete with kubectl, on a real API server", functio
         template: { metadata: { labels }, spec: { containers: [{ name: "consul", image: "consul:1.6.1" }] } },
       },
     } as Manifest;
-    await kube.apply([...zonedVolumes("alicloud-disk-topology-alltype", "20Gi", 2), shop, ...objects, handMade]);
-    await kube.waitFor("claims and pods are there", async () => {
-      ok((await matching({ kind: "pvc", namespace: "consul" })).length >= 3);
-      const pods = await matching({ kind: "pod", namespace: "consul", labels: "component=client" });
-      equal(pods.length, realNodes.length);
+
+    await kube.apply([
+      ...buildZonalVolumes("alicloud-disk-topology-alltype", "20Gi", 2),
+      shop,
+      ...objects,
+      legacyDaemonSet,
+    ]);
+    await kube.waitFor("the claims and pods exist", async () => {
+      ok((await listMatching({ kind: "pvc", namespace: "consul" })).length >= 3);
+      const listPodNames = await listMatching({ kind: "pod", namespace: "consul", labels: "component=client" });
+      equal(listPodNames.length, realNodes.length);
     });
   });
+
   after(async () => {
     await (kube as Kube | undefined)?.stop();
   });
 
-  const typeOf = (kind: string) => {
+  const resolveType = (kind: string) => {
     const [apiVersion = "", name = ""] = (apiVersions[kind] ?? "").split(" ");
     return { apiVersion, kind: name };
   };
 
-  async function matching({ kind, namespace, labels }: { kind: string; namespace: string; labels?: string }) {
-    const { apiVersion, kind: name } = typeOf(kind);
+  async function listMatching({ kind, namespace, labels }: { kind: string; namespace: string; labels?: string }) {
+    const { apiVersion, kind: name } = resolveType(kind);
     const found = await kube.objects.list(
       apiVersion,
       name,
@@ -90,23 +101,24 @@ describe("what the documents delete with kubectl, on a real API server", functio
     return found.items;
   }
 
-  /** Does what the command does. @returns the names of the deleted objects */
-  async function run(command: string): Promise<string[]> {
-    const { kind, name, namespace, labels, cascade } = parsed(command);
+  /** Sends the command's API requests. @returns the names of the deleted objects */
+  async function runDelete(command: string): Promise<string[]> {
+    const { kind, name, namespace, labels, cascade } = parseDeleteCommand(command);
     const objects =
-      name === undefined ? await matching({ kind, namespace, labels }) : [{ metadata: { name, namespace } }];
+      name === undefined ? await listMatching({ kind, namespace, labels }) : [{ metadata: { name, namespace } }];
     for (const { metadata } of objects) {
       const propagation = cascade === "orphan" ? "Orphan" : "Background";
       const object = {
-        ...typeOf(kind),
+        ...resolveType(kind),
         metadata: kind === "namespace" ? { name } : { name: metadata?.name, namespace },
       };
       await kube.objects.delete(object, undefined, undefined, undefined, undefined, propagation);
     }
+
     return objects.map(({ metadata }) => metadata?.name ?? "").sort();
   }
 
-  it("are the commands tried below, and no others", () => {
+  it("covers every documented command", () => {
     deepEqual([...commands].sort(), [
       "kubectl -n consul delete daemonset consul-client --cascade=orphan",
       "kubectl -n consul delete job -l app.kubernetes.io/component=access-tokens",
@@ -117,50 +129,53 @@ describe("what the documents delete with kubectl, on a real API server", functio
     ]);
   });
 
-  const only = (text: string) => commands.find((command) => command.includes(text)) ?? "";
+  const findCommand = (text: string) => commands.find((command) => command.includes(text)) ?? "";
 
-  it("leave the old agents' pods when their DaemonSet goes, and then take them one by one", async () => {
-    const pods = async () =>
-      (await matching({ kind: "pod", namespace: "consul", labels: "component=client" })).map(
+  it("orphans the legacy agent pods when their DaemonSet is deleted, and then deletes them one at a time", async () => {
+    const listPodNames = async () =>
+      (await listMatching({ kind: "pod", namespace: "consul", labels: "component=client" })).map(
         ({ metadata }) => metadata?.name ?? "",
       );
-    const before = await pods();
-    deepEqual(await run(only("delete daemonset")), ["consul-client"]);
-    await kube.waitFor("it is gone", async () => {
-      const left = await matching({ kind: "daemonset", namespace: "consul" });
-      ok(!left.some(({ metadata }) => metadata?.name === "consul-client"));
+
+    const before = await listPodNames();
+    deepEqual(await runDelete(findCommand("delete daemonset")), ["consul-client"]);
+
+    await kube.waitFor("the DaemonSet is deleted", async () => {
+      const remaining = await listMatching({ kind: "daemonset", namespace: "consul" });
+      ok(!remaining.some(({ metadata }) => metadata?.name === "consul-client"));
     });
-    deepEqual((await pods()).sort(), before.sort());
+
+    deepEqual((await listPodNames()).sort(), before.sort());
     const [first = ""] = before;
-    await run(only("POD-OF-ONE-NODE").replace("POD-OF-ONE-NODE", first));
-    await kube.waitFor("one pod is gone and none comes in its place", async () => {
-      deepEqual((await pods()).sort(), before.filter((name) => name !== first).sort());
+    await runDelete(findCommand("POD-OF-ONE-NODE").replace("POD-OF-ONE-NODE", first));
+    await kube.waitFor("one pod is deleted and not replaced", async () => {
+      deepEqual((await listPodNames()).sort(), before.filter((name) => name !== first).sort());
     });
   });
 
-  it("reach the applications' tokens' Job, and no other", async () => {
-    const deleted = await run(only("access-tokens"));
+  it("deletes only the app token Job", async () => {
+    const deleted = await runDelete(findCommand("access-tokens"));
     equal(deleted.length, 1);
     ok(deleted[0]?.startsWith("consul-access-job"), deleted[0]);
   });
 
-  it("reach the servers' three pods, and no other", async () => {
+  it("deletes only the three server pods", async () => {
     deepEqual(
-      await run(only("delete pod -l")),
+      await runDelete(findCommand("delete pod -l")),
       [0, 1, 2].map((i) => `consul-server-${i}`),
     );
   });
 
-  it("reach the servers' three claims, and no other", async () => {
+  it("deletes only the three server claims", async () => {
     deepEqual(
-      await run(only("delete pvc")),
+      await runDelete(findCommand("delete pvc")),
       [0, 1, 2].map((i) => `data-consul-server-${i}`),
     );
   });
 
-  it("take everything away with the namespace", async () => {
-    deepEqual(await run(only("namespace")), ["consul"]);
-    await kube.waitFor("the namespace is going", async () => {
+  it("deletes the namespace with everything in it", async () => {
+    deepEqual(await runDelete(findCommand("namespace")), ["consul"]);
+    await kube.waitFor("the namespace is terminating", async () => {
       const [consul] = (await kube.objects.list("v1", "Namespace")).items.filter(
         ({ metadata }) => metadata?.name === "consul",
       );

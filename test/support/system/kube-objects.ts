@@ -1,6 +1,6 @@
 import type { RegisteredResource } from "../../../cli/mocks/resource-recorder";
 
-/** A Kubernetes object as the API takes it. */
+/** A Kubernetes object as submitted to the API server. */
 export interface Manifest {
   readonly apiVersion: string;
   readonly kind: string;
@@ -24,7 +24,7 @@ export const zones = ["cn-hangzhou-h", "cn-hangzhou-i", "cn-hangzhou-j"] as cons
 export const realNodes: readonly Manifest[] = Array.from({ length: 11 }, (_, index) => {
   const zone = zones[index % zones.length] ?? zones[0];
   const address = `10.16.${(index % zones.length) + 1}.${20 + index}`;
-  return node(
+  return buildNode(
     `cn-hangzhou.${address}`,
     address,
     index,
@@ -43,10 +43,12 @@ export const virtualNodes: readonly Manifest[] = ["cn-hangzhou-h", "cn-hangzhou-
   const labels = { type: "virtual-kubelet", "kubernetes.io/role": "agent", "topology.kubernetes.io/zone": zone };
   const capacity = { cpu: "960", memory: "3840Gi", pods: "5000" };
   const taint = { key: "virtual-kubelet.io/provider", value: "alibabacloud", effect: "NoSchedule" };
-  return node(`virtual-kubelet-${zone}`, `10.16.9.${20 + index}`, realNodes.length + index, labels, capacity, [taint]);
+  return buildNode(`virtual-kubelet-${zone}`, `10.16.9.${20 + index}`, realNodes.length + index, labels, capacity, [
+    taint,
+  ]);
 });
 
-function node(
+function buildNode(
   name: string,
   address: string,
   index: number,
@@ -73,9 +75,9 @@ function node(
   };
 }
 
-/** A storage class, and volumes of this class in every zone: a cloud's disk driver makes these for claims. */
-export function zonedVolumes(storageClass: string, size: string, perZone: number): Manifest[] {
-  const ofZone = (zone: string) =>
+/** Builds a storage class and volumes in every zone, in place of those that a CSI driver would provision. */
+export function buildZonalVolumes(storageClass: string, size: string, perZone: number): Manifest[] {
+  const buildVolumes = (zone: string) =>
     Array.from({ length: perZone }, (_, index): Manifest => {
       const name = `${storageClass}-${zone}-${index}`;
       const inZone = { key: "topology.kubernetes.io/zone", operator: "In", values: [zone] };
@@ -101,31 +103,33 @@ export function zonedVolumes(storageClass: string, size: string, perZone: number
       provisioner: "kubernetes.io/no-provisioner",
       volumeBindingMode: "WaitForFirstConsumer",
     },
-    ...zones.flatMap(ofZone),
+    ...zones.flatMap(buildVolumes),
   ];
 }
 
-/** How long kubelets take, in milliseconds. */
-export interface Pace {
-  /** From a pod's placement to its being ready. */
+/** Delays of the simulated kubelets, in milliseconds. */
+export interface KubeletDelays {
+  /** From scheduling a pod until it is ready. */
   readonly start: number;
-  /** From a pod's deletion to its end. */
+  /** From deleting a pod until it is gone. */
   readonly stop: number;
-  /** From a Job's pod running to its success. */
+  /** From starting a Job's pod until it succeeds. */
   readonly work: number;
 }
 
-/** What kwok does instead of kubelets: nodes become ready; pods start, end when deleted, and finish if a Job's. */
-export function kwokConfiguration(pace: Pace): object[] {
-  const exists = { key: ".metadata.deletionTimestamp", operator: "Exists" };
-  const alive = { key: ".metadata.deletionTimestamp", operator: "DoesNotExist" };
+/** Configures kwok to simulate kubelets: nodes become ready, pods start and terminate, and Job pods complete. */
+export function buildKwokConfig(delays: KubeletDelays): object[] {
+  const terminating = { key: ".metadata.deletionTimestamp", operator: "Exists" };
+  const notTerminating = { key: ".metadata.deletionTimestamp", operator: "DoesNotExist" };
   const inPhase = (phase: string) => ({ key: ".status.phase", operator: "In", values: [phase] });
+
   const notReady = {
     key: '.status.conditions.[] | select(.type == "Ready") | .status',
     operator: "NotIn",
     values: ["True"],
   };
-  const ofJob = { key: ".metadata.ownerReferences.[].kind", operator: "In", values: ["Job"] };
+
+  const ownedByJob = { key: ".metadata.ownerReferences.[].kind", operator: "In", values: ["Job"] };
   return [
     {
       apiVersion: "config.kwok.x-k8s.io/v1alpha1",
@@ -133,10 +137,14 @@ export function kwokConfiguration(pace: Pace): object[] {
       // One worker for each node, as each real node has its own kubelet. kwok's default is four for all nodes.
       options: { nodeLeaseParallelism: 16, nodePlayStageParallelism: 16, podPlayStageParallelism: 16 },
     },
-    stage("Node", "node-ready", 0, [notReady], { statusTemplate: nodeReady }),
-    stage("Pod", "pod-running", pace.start, [alive, inPhase("Pending")], { statusTemplate: podRunning }),
-    stage("Pod", "pod-succeeded", pace.work, [alive, inPhase("Running"), ofJob], { statusTemplate: podSucceeded }),
-    stage("Pod", "pod-gone", pace.stop, [exists], { delete: true }),
+    buildStage("Node", "node-ready", 0, [notReady], { statusTemplate: nodeReady }),
+    buildStage("Pod", "pod-running", delays.start, [notTerminating, inPhase("Pending")], {
+      statusTemplate: podRunning,
+    }),
+    buildStage("Pod", "pod-succeeded", delays.work, [notTerminating, inPhase("Running"), ownedByJob], {
+      statusTemplate: podSucceeded,
+    }),
+    buildStage("Pod", "pod-gone", delays.stop, [terminating], { delete: true }),
   ];
 }
 
@@ -158,28 +166,28 @@ const completed = `terminated: {exitCode: 0, reason: Completed, startedAt: ${now
 const podRunning = `
 phase: Running
 startTime: ${now}
-${conditions("True", ["PodReadyToStartContainers", "Initialized", "ContainersReady", "Ready"])}
-${addresses("hostIP", "NodeIPsWith .spec.nodeName")}
-${addresses(
+${renderConditions("True", ["PodReadyToStartContainers", "Initialized", "ContainersReady", "Ready"])}
+${renderAddresses("hostIP", "NodeIPsWith .spec.nodeName")}
+${renderAddresses(
   "podIP",
   "PodIPsWith .spec.nodeName (or .spec.hostNetwork false) .metadata.uid .metadata.name .metadata.namespace",
 )}
-${containers("initContainerStatuses", ".spec.initContainers", false, completed)}
-${containers("containerStatuses", ".spec.containers", true, `running: {startedAt: ${now}}`)}
+${renderContainerStatuses("initContainerStatuses", ".spec.initContainers", false, completed)}
+${renderContainerStatuses("containerStatuses", ".spec.containers", true, `running: {startedAt: ${now}}`)}
 `;
 
 const podSucceeded = `
 phase: Succeeded
-${conditions("False", ["ContainersReady", "Ready"])}
-${containers("containerStatuses", ".spec.containers", false, completed)}
+${renderConditions("False", ["ContainersReady", "Ready"])}
+${renderContainerStatuses("containerStatuses", ".spec.containers", false, completed)}
 `;
 
-function conditions(status: "True" | "False", types: readonly string[]): string {
+function renderConditions(status: "True" | "False", types: readonly string[]): string {
   const lines = types.map((type) => `- {type: ${type}, status: "${status}", lastTransitionTime: ${now}}`);
   return ["conditions:", ...lines].join("\n");
 }
 
-function addresses(field: string, expression: string): string {
+function renderAddresses(field: string, expression: string): string {
   return `{{ with ${expression} }}
 ${field}: {{ index . 0 | Quote }}
 ${field}s:
@@ -189,9 +197,9 @@ ${field}s:
 {{ end }}`;
 }
 
-function containers(field: string, of: string, ready: boolean, state: string): string {
+function renderContainerStatuses(field: string, source: string, ready: boolean, state: string): string {
   return `${field}:
-{{ range ${of} }}
+{{ range ${source} }}
 - name: {{ .name | Quote }}
   image: {{ .image | Quote }}
   imageID: ""
@@ -202,7 +210,7 @@ function containers(field: string, of: string, ready: boolean, state: string): s
 {{ end }}`;
 }
 
-function stage(
+function buildStage(
   kind: "Node" | "Pod",
   name: string,
   delay: number,
@@ -221,3 +229,5 @@ function stage(
     },
   };
 }
+
+export { buildZonalVolumes as zonedVolumes }; // ALIAS

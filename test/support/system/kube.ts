@@ -1,4 +1,4 @@
-/** A Kubernetes cluster on loopback: API server, controllers and scheduler are the real ones, kwok plays the kubelets. */
+/** A Kubernetes cluster on loopback: a real API server, controllers and scheduler, with kubelets simulated by kwok. */
 import "reflect-metadata"; // @peculiar/x509 needs this to be loaded first
 import * as k8s from "@kubernetes/client-node";
 import * as x509 from "@peculiar/x509";
@@ -13,15 +13,15 @@ import { setTimeout as sleep } from "timers/promises";
 import { promisify } from "util";
 import { getCacheHome } from "../../../cli/tools/go-build";
 import { buildTool, Tool } from "../../../hack/tools/build";
-import { kwokConfiguration, Manifest, Pace, realNodes, virtualNodes } from "./kube-objects";
+import { buildKwokConfig, Manifest, KubeletDelays, realNodes, virtualNodes } from "./kube-objects";
 import { logToStderr } from "../../../cli/tools/progress";
 
 const run = promisify(execFile);
 
 type Progress = (line: string) => void;
 
-/** The programs that a cluster is made of, by name, as absolute paths. */
-type Programs = Readonly<Record<(typeof builtTools)[number] | "etcd", string>>;
+/** Absolute paths of the cluster's binaries, by name. */
+type Binaries = Readonly<Record<(typeof builtTools)[number] | "etcd", string>>;
 
 const builtTools = [
   "kube-apiserver",
@@ -32,105 +32,115 @@ const builtTools = [
 
 /** A running cluster. Its nodes are `realNodes` and `virtualNodes`. */
 export interface Kube {
-  /** For a test's own clients; the user is an administrator. */
+  /** Cluster admin credentials for a test's API clients. */
   readonly kubeconfig: k8s.KubeConfig;
-  /** The same kubeconfig as a file, for programs. */
+  /** The same kubeconfig as a file, for child processes. */
   readonly kubeconfigFile: string;
   readonly objects: k8s.KubernetesObjectApi;
   /**
-   * Applies objects one after another on the server's side, as Pulumi's provider does (field manager "pulumi"):
-   * namespaces first, workloads last, so they may come in any order.
-   * @returns the server's warnings, each with the object that caused it
-   * @throws where the server refuses an object, with its kind, name and the reason
+   * Applies objects sequentially with server-side apply, like Pulumi's provider (field manager "pulumi"). Namespaces go
+   * first and workloads last, so the input can be in any order.
+   * @returns the API server's warnings, each prefixed with the object that caused it
+   * @throws if the API server rejects an object, with its kind, name and the reason
    */
   apply(objects: readonly Manifest[]): Promise<string[]>;
-  /** Deletes objects, workloads first and what they own with them, and waits until all are gone (default 60 s). */
+  /** Deletes objects and their dependents, workloads first, and waits until all are gone (default 60 s). */
   remove(objects: readonly Manifest[], seconds?: number): Promise<void>;
   /**
-   * Repeats a check until the check no longer throws. @returns the check's result
-   * @param seconds after which the check's own error is thrown; default 60
+   * Retries a check until it stops throwing.
+   * @param seconds timeout after which the check's last error is reported; default 60
+   * @returns the check's result
    */
-  waitFor<T>(what: string, check: () => Promise<T>, seconds?: number): Promise<T>;
-  /** Counts the ready pods with these labels, from now on. */
-  followPods(namespace: string, labelSelector: string): Promise<PodCount>;
-  /** Ends the cluster's processes and removes its files. The end of this process, and Ctrl-C, do the same. */
+  waitFor<T>(condition: string, check: () => Promise<T>, seconds?: number): Promise<T>;
+  /** Starts tracking the ready pods that match a label selector. */
+  watchPods(namespace: string, labelSelector: string): Promise<PodCount>;
+  /** Stops the cluster and removes its files. This also happens on process exit and Ctrl-C. */
   stop(): Promise<void>;
 }
 
 export interface PodCount {
   /** Names of the pods that are ready and not being deleted. */
-  ready(): string[];
-  /** The smallest number of ready pods since counting began. */
-  fewest(): number;
+  listReady(): string[];
+  /** The lowest number of ready pods since the watch started. */
+  getMinReady(): number;
   stop(): void;
 }
 
 /**
- * Why a cluster cannot be run here, in one line, or undefined where it can. Builds and downloads what is missing:
- * minutes the first time.
+ * Returns a one-line reason why a cluster cannot run on this host, or undefined if it can. Builds and downloads missing
+ * binaries, which takes minutes the first time.
  */
-export async function kubeUnavailable(progress: Progress = logToStderr): Promise<string | undefined> {
+export async function findKubeSkipReason(progress: Progress = logToStderr): Promise<string | undefined> {
   try {
-    await programs(progress);
+    await resolveBinaries(progress);
     return undefined;
   } catch (error) {
-    return `a Kubernetes cluster cannot be run: ${(error as Error).message}`;
+    return `cannot run a Kubernetes cluster: ${(error as Error).message}`;
   }
 }
 
-/** For a `before` hook: starts a cluster, or skips what follows and says why. */
+/** For a `before` hook: starts a cluster, or skips the suite and prints the reason. */
 export async function startKubeOrSkip(context: Mocha.Context): Promise<Kube> {
-  context.timeout("40m"); // a fresh machine builds Kubernetes first
-  const reason = await kubeUnavailable();
-  if (reason !== undefined) {
-    console.error(`skipped: ${reason}`);
+  context.timeout("40m"); // a fresh host builds Kubernetes first
+  const skipReason = await findKubeSkipReason();
+  if (skipReason !== undefined) {
+    console.error(`skipped: ${skipReason}`);
     context.skip();
   }
+
   return startKube();
 }
 
 /** Starts a cluster and waits until all its nodes are ready. */
 export async function startKube(
-  pace: Pace = { start: 300, stop: 200, work: 300 },
+  delays: KubeletDelays = { start: 300, stop: 200, work: 300 },
   progress: Progress = logToStderr,
 ): Promise<Kube> {
-  const binaries = await programs(progress);
+  const binaries = await resolveBinaries(progress);
   const directory = await mkdtemp(join(tmpdir(), "consul-kube-"));
   const processes = new Processes(directory);
+
   try {
-    return await startIn(directory, processes, binaries, pace);
+    return await startIn(directory, processes, binaries, delays);
   } catch (error) {
     await processes.stop();
     throw error;
   }
 }
 
-async function startIn(directory: string, processes: Processes, binaries: Programs, pace: Pace): Promise<Kube> {
+async function startIn(
+  directory: string,
+  processes: Processes,
+  binaries: Binaries,
+  delays: KubeletDelays,
+): Promise<Kube> {
   const file = (name: string) => join(directory, name);
   const write = (name: string, content: string) => writeFile(file(name), content, { mode: 0o600 });
-  const [etcdPort, peerPort, apiPort] = (await freePorts(3)) as [number, number, number];
+  const [etcdPort, peerPort, apiPort] = (await findFreePorts(3)) as [number, number, number];
   const server = `https://127.0.0.1:${apiPort}`;
 
-  const authority = await createAuthority();
-  const serving = await authority.issue([{ CN: ["kube-apiserver"] }], "127.0.0.1");
-  const accounts = generateKeyPairSync("ec", { namedCurve: "P-256" });
-  const kubeconfigOf = async (user: string, group?: string) => {
-    const { certificate, key } = await authority.issue([...(group ? [{ O: [group] }] : []), { CN: [user] }]);
-    return kubeconfig(server, authority.certificate, certificate, key);
+  const ca = await createCa();
+  const serving = await ca.issue([{ CN: ["kube-apiserver"] }], "127.0.0.1");
+  const serviceAccountKeys = generateKeyPairSync("ec", { namedCurve: "P-256" });
+
+  const createKubeconfig = async (user: string, group?: string) => {
+    const { certificate, key } = await ca.issue([...(group ? [{ O: [group] }] : []), { CN: [user] }]);
+    return renderKubeconfig(server, ca.certificate, certificate, key);
   };
-  const admin = await kubeconfigOf("admin", "system:masters");
+
+  const admin = await createKubeconfig("admin", "system:masters");
   await Promise.all([
-    write("ca.crt", authority.certificate),
+    write("ca.crt", ca.certificate),
     write("server.crt", serving.certificate),
     write("server.key", serving.key),
-    write("accounts.key", accounts.privateKey.export({ type: "sec1", format: "pem" }) as string),
-    write("accounts.pub", accounts.publicKey.export({ type: "spki", format: "pem" }) as string),
+    write("accounts.key", serviceAccountKeys.privateKey.export({ type: "sec1", format: "pem" }) as string),
+    write("accounts.pub", serviceAccountKeys.publicKey.export({ type: "spki", format: "pem" }) as string),
     write("admin.json", admin),
-    write("controllers.json", await kubeconfigOf("system:kube-controller-manager")),
-    write("scheduler.json", await kubeconfigOf("system:kube-scheduler")),
+    write("controllers.json", await createKubeconfig("system:kube-controller-manager")),
+    write("scheduler.json", await createKubeconfig("system:kube-scheduler")),
     write(
       "kwok.yaml",
-      kwokConfiguration(pace)
+      buildKwokConfig(delays)
         .map((document) => JSON.stringify(document))
         .join("\n---\n"),
     ),
@@ -144,10 +154,11 @@ async function startIn(directory: string, processes: Processes, binaries: Progra
     `--initial-advertise-peer-urls=http://127.0.0.1:${peerPort}`,
     `--initial-cluster=default=http://127.0.0.1:${peerPort}`,
   ]);
+
   processes.start(binaries["kube-apiserver"], [
     "--bind-address=127.0.0.1",
     `--secure-port=${apiPort}`,
-    // The address of the `kubernetes` Service, which may not be on loopback. Nothing here uses the Service.
+    // The address of the `kubernetes` Service, which must not be a loopback address. Nothing here uses the Service.
     "--advertise-address=10.16.0.1",
     "--endpoint-reconciler-type=none",
     `--etcd-servers=http://127.0.0.1:${etcdPort}`,
@@ -170,35 +181,39 @@ async function startIn(directory: string, processes: Processes, binaries: Progra
   config.loadFromString(admin);
   const kube = new RunningKube(config, file("admin.json"), processes);
   await kube.waitFor("the API server becomes ready", async () => {
-    if (!(await new k8s.Health(config).readyz({}))) throw new Error("/readyz does not say ok");
+    if (!(await new k8s.Health(config).readyz({}))) throw new Error("/readyz is not ok");
   });
+
   processes.start(binaries["kube-controller-manager"], [
     `--kubeconfig=${file("controllers.json")}`,
     "--leader-elect=false",
     "--secure-port=0",
     "--use-service-account-credentials=true",
-    // The manager gets a token for each controller before it begins: 4 s at the default of 20 requests a second.
+    // The manager gets a token for each controller at startup: 4 s at the default of 20 requests a second.
     "--kube-api-qps=500",
     "--kube-api-burst=500",
     `--service-account-private-key-file=${file("accounts.key")}`,
     `--root-ca-file=${file("ca.crt")}`,
   ]);
+
   processes.start(binaries["kube-scheduler"], [
     `--kubeconfig=${file("scheduler.json")}`,
     "--leader-elect=false",
     "--secure-port=0",
   ]);
+
   processes.start(binaries.kwok, [
     `--kubeconfig=${file("admin.json")}`,
     `--config=${file("kwok.yaml")}`,
     "--manage-all-nodes=true",
     "--node-lease-duration-seconds=40",
   ]);
+
   const nodes = [...realNodes, ...virtualNodes];
   for (const node of nodes) await kube.objects.create(node);
   await kube.waitFor("all nodes become ready", async () => {
     const { items } = await config.makeApiClient(k8s.CoreV1Api).listNode();
-    // The controllers remove the taint once the node is ready. Until then nothing is placed on the node.
+    // The controllers remove the taint once the node is ready. Until then nothing is scheduled on it.
     const ready = items.filter(
       ({ spec, status }) =>
         status?.conditions?.some(({ type, status }) => type === "Ready" && status === "True") &&
@@ -206,9 +221,11 @@ async function startIn(directory: string, processes: Processes, binaries: Progra
     );
     if (ready.length < nodes.length) throw new Error(`${ready.length} of ${nodes.length} nodes are ready`);
   });
+
   await kube.waitFor("the default namespace has its service account", () =>
     config.makeApiClient(k8s.CoreV1Api).readNamespacedServiceAccount({ name: "default", namespace: "default" }),
   );
+
   return kube;
 }
 
@@ -224,12 +241,13 @@ class RunningKube implements Kube {
   }
 
   async apply(objects: readonly Manifest[]): Promise<string[]> {
-    const ordered = inOrder(objects);
+    const ordered = sortForApply(objects);
     const [first] = ordered;
     if (first === undefined) return [];
     let current = first;
     const warnings: string[] = [];
-    const client = objectClient(this.kubeconfig, {
+
+    const client = createObjectClient(this.kubeconfig, {
       pre: (request) => {
         // The client would drop unknown fields. A misspelt field has to reach the server.
         if (request.getHttpMethod() === k8s.HttpMethod.PATCH) request.setBody(JSON.stringify(current));
@@ -238,83 +256,93 @@ class RunningKube implements Kube {
       post: (response) => {
         const header = response.headers.warning ?? "";
         for (const [, text = ""] of header.matchAll(/\d{3} \S+ "((?:[^"\\]|\\.)*)"/g)) {
-          warnings.push(`${nameOf(current)}: ${text.replace(/\\(.)/g, "$1")}`);
+          warnings.push(`${formatName(current)}: ${text.replace(/\\(.)/g, "$1")}`);
         }
         return Promise.resolve(response);
       },
     });
+
     for (const object of ordered) {
       current = structuredClone(object);
       await client
         .patch(current, undefined, undefined, "pulumi", undefined, k8s.PatchStrategy.ServerSideApply)
         .catch((error: unknown) => {
-          throw new Error(`${nameOf(object)} was refused: ${reason(error)}`, { cause: error });
+          throw new Error(`${formatName(object)} was rejected: ${describeError(error)}`, { cause: error });
         });
     }
+
     return warnings;
   }
 
   async remove(objects: readonly Manifest[], seconds = 60): Promise<void> {
-    const unlessGone = (error: unknown) => {
+    const ignoreNotFound = (error: unknown) => {
       if (!(error instanceof k8s.ApiException && error.code === 404)) throw error;
       return undefined;
     };
-    const reversed = inOrder(objects).reverse();
+
+    const reversed = sortForApply(objects).reverse();
     for (const object of reversed) {
       await this.objects
         .delete(structuredClone(object), undefined, undefined, undefined, undefined, "Foreground")
-        .catch(unlessGone);
+        .catch(ignoreNotFound);
     }
+
     for (const object of reversed) {
       await this.waitFor(
-        `${nameOf(object)} is gone`,
+        `${formatName(object)} is gone`,
         async () => {
-          if (await this.objects.read(structuredClone(object)).catch(unlessGone)) throw new Error("it is still there");
+          if (await this.objects.read(structuredClone(object)).catch(ignoreNotFound))
+            throw new Error("it still exists");
         },
         seconds,
       );
     }
   }
 
-  async waitFor<T>(what: string, check: () => Promise<T>, seconds = 60): Promise<T> {
+  async waitFor<T>(condition: string, check: () => Promise<T>, seconds = 60): Promise<T> {
     const deadline = Date.now() + seconds * 1000;
     for (;;) {
-      this.processes.check();
+      this.processes.assertRunning();
       try {
         return await check();
       } catch (error) {
         if (Date.now() > deadline) {
-          throw new Error(`waited ${seconds} s until ${what}: ${reason(error)}`, { cause: error });
+          throw new Error(`timed out after ${seconds} s waiting until ${condition}: ${describeError(error)}`, {
+            cause: error,
+          });
         }
       }
       await sleep(100);
     }
   }
 
-  async followPods(namespace: string, labelSelector: string): Promise<PodCount> {
+  async watchPods(namespace: string, labelSelector: string): Promise<PodCount> {
     const pods = this.kubeconfig.makeApiClient(k8s.CoreV1Api);
     const ready = new Set<string>();
-    let fewest = Infinity;
+    let minReady = Infinity;
+
     const informer = k8s.makeInformer(
       this.kubeconfig,
       `/api/v1/namespaces/${namespace}/pods`,
       () => pods.listNamespacedPod({ namespace, labelSelector }),
       labelSelector,
     );
-    const seen = ({ metadata, status }: k8s.V1Pod, gone: boolean) => {
+
+    const updatePod = ({ metadata, status }: k8s.V1Pod, deleted: boolean) => {
       const isReady = status?.conditions?.some(({ type, status }) => type === "Ready" && status === "True") ?? false;
       const name = metadata?.name ?? "";
-      if (isReady && !gone && metadata?.deletionTimestamp === undefined) ready.add(name);
+      if (isReady && !deleted && metadata?.deletionTimestamp === undefined) ready.add(name);
       else ready.delete(name);
-      fewest = Math.min(fewest, ready.size);
+      minReady = Math.min(minReady, ready.size);
     };
-    informer.on("add", (pod) => seen(pod, false));
-    informer.on("update", (pod) => seen(pod, false));
-    informer.on("delete", (pod) => seen(pod, true));
+
+    informer.on("add", (pod) => updatePod(pod, false));
+    informer.on("update", (pod) => updatePod(pod, false));
+    informer.on("delete", (pod) => updatePod(pod, true));
     await informer.start();
-    // The pods of the first list came one by one.
-    fewest = ready.size;
-    return { ready: () => [...ready], fewest: () => fewest, stop: () => void informer.stop() };
+    // The initial list arrived one pod at a time, so reset the minimum.
+    minReady = ready.size;
+    return { listReady: () => [...ready], getMinReady: () => minReady, stop: () => void informer.stop() };
   }
 
   async stop(): Promise<void> {
@@ -325,7 +353,7 @@ class RunningKube implements Kube {
 /** The cluster's processes and their directory. */
 class Processes {
   private readonly running: { readonly name: string; readonly child: ChildProcess }[] = [];
-  private broken: Error | undefined;
+  private failure: Error | undefined;
   private stopping = false;
 
   constructor(private readonly directory: string) {
@@ -344,30 +372,32 @@ class Processes {
     const child = spawn("setpriv", argv, { cwd: this.directory, env, stdio: ["ignore", output, output] });
     closeSync(output);
     this.running.push({ name, child });
-    child.once("error", (error) => (this.broken ??= error));
+    child.once("error", (error) => (this.failure ??= error));
+
     child.once("exit", (code, signal) => {
       if (this.stopping) return;
-      const last = readFileSync(log, "utf8").trimEnd().split("\n").slice(-5).join("\n  ");
-      this.broken ??= new Error(`${name} ended by itself (${code ?? signal ?? ""}); its last lines:\n  ${last}`);
+      const lastLines = readFileSync(log, "utf8").trimEnd().split("\n").slice(-5).join("\n  ");
+      this.failure ??= new Error(`${name} exited unexpectedly (${code ?? signal ?? ""}). Log tail:\n  ${lastLines}`);
     });
   }
 
-  /** @throws where a process has ended unexpectedly */
-  check(): void {
-    if (this.broken) throw this.broken;
+  /** @throws if a process has exited unexpectedly */
+  assertRunning(): void {
+    if (this.failure) throw this.failure;
   }
 
-  /** Stops the processes in reverse order, so that none loses a process that it needs. Kills what does not stop. */
+  /** Stops the processes in reverse order, so that none loses a dependency. Kills any that ignore SIGTERM. */
   async stop(): Promise<void> {
     this.stopping = true;
     for (const { child } of [...this.running].reverse()) {
       if (child.pid === undefined || child.exitCode !== null || child.signalCode !== null) continue;
-      const ended = new Promise((resolve) => child.once("exit", resolve));
+      const exited = new Promise((resolve) => child.once("exit", resolve));
       child.kill("SIGTERM");
       const timer = setTimeout(() => child.kill("SIGKILL"), 3_000);
-      await ended;
+      await exited;
       clearTimeout(timer);
     }
+
     process.off("exit", this.onExit);
     for (const signal of signals) process.off(signal, this.onSignal);
     await rm(this.directory, { recursive: true, force: true, maxRetries: 5 });
@@ -384,30 +414,32 @@ class Processes {
 
 const signals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
-/** Builds or finds every program. Only the first call takes long. */
-async function programs(progress: Progress): Promise<Programs> {
-  if (process.platform !== "linux") throw new Error(`it needs Linux, this is ${process.platform}`);
-  const found: Record<string, string> = { etcd: await etcd(progress) };
+/** Finds or builds all binaries. Only the first call is slow. */
+async function resolveBinaries(progress: Progress): Promise<Binaries> {
+  if (process.platform !== "linux") throw new Error(`Linux is required, but this is ${process.platform}`);
+  const found: Record<string, string> = { etcd: await resolveEtcd(progress) };
   for (const tool of builtTools) found[tool] = await buildTool(tool, progress);
-  return found as Programs;
+  return found as Binaries;
 }
 
 /**
- * etcd from PATH, or out of Debian's package: unpacked into the cache, not installed, so that nothing is started on this
- * machine and no root is needed.
+ * Finds etcd on PATH, or extracts it from Debian's package into the cache. The package is not installed, so no service
+ * starts and root is not required.
  */
-async function etcd(progress: Progress): Promise<string> {
+async function resolveEtcd(progress: Progress): Promise<string> {
   const installed = (process.env.PATH ?? "")
     .split(delimiter)
     .map((folder) => join(folder, "etcd"))
     .find(existsSync);
+
   if (installed !== undefined) return installed;
   const home = join(getCacheHome(process.env, homedir()), "consul-alicloud", "etcd");
   const cached = join(home, "usr/bin/etcd");
   if (existsSync(cached)) return cached;
-  progress("getting etcd from Debian's etcd-server, only this once");
+  progress("downloading etcd from Debian's etcd-server package (first run only)");
   await mkdir(join(home, ".."), { recursive: true });
   const work = await mkdtemp(`${home}.`);
+
   try {
     const download = () => run("apt-get", ["download", "etcd-server"], { cwd: work });
     await download().catch(() => run("apt-get", ["update"]).then(download));
@@ -416,9 +448,10 @@ async function etcd(progress: Progress): Promise<string> {
     await rename(join(work, "root"), home).catch((error: unknown) => {
       if (!existsSync(cached)) throw error; // another process was faster
     });
+
     return cached;
   } catch (error) {
-    throw new Error(`etcd is not on PATH, and not to be had by apt-get (${reason(error)}): install etcd-server`, {
+    throw new Error(`etcd is not on PATH, and apt-get failed (${describeError(error)}). Install etcd-server.`, {
       cause: error,
     });
   } finally {
@@ -426,8 +459,8 @@ async function etcd(progress: Progress): Promise<string> {
   }
 }
 
-/** Different free ports of loopback. */
-async function freePorts(count: number): Promise<number[]> {
+/** Returns distinct free loopback ports. */
+async function findFreePorts(count: number): Promise<number[]> {
   const servers = Array.from({ length: count }, () => createServer());
   const ports = await Promise.all(
     servers.map(
@@ -437,17 +470,19 @@ async function freePorts(count: number): Promise<number[]> {
         }),
     ),
   );
+
   await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
   return ports;
 }
 
-/** A certificate authority for one test run; everything is PEM. */
-async function createAuthority() {
+/** Creates a CA for one test run. All certificates and keys are PEM. */
+async function createCa() {
   const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
-  const newKeys = () => webcrypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
+  const generateKeys = () => webcrypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
   const day = 24 * 3600 * 1000;
   const validity = { notBefore: new Date(Date.now() - 3600_000), notAfter: new Date(Date.now() + day) };
-  const keys = await newKeys();
+  const keys = await generateKeys();
+
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
     ...validity,
     name: "CN=kube-ca",
@@ -458,16 +493,18 @@ async function createAuthority() {
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign, true),
     ],
   });
-  /** A server's certificate for an address; without an address, a client's certificate. */
+
+  /** Issues a server certificate for an address, or a client certificate if there is no address. */
   async function issue(subject: x509.JsonName, address?: string): Promise<{ certificate: string; key: string }> {
-    const own = await newKeys();
+    const subjectKeys = await generateKeys();
     const usage = address === undefined ? x509.ExtendedKeyUsage.clientAuth : x509.ExtendedKeyUsage.serverAuth;
     const names = address === undefined ? [] : [{ type: "ip" as const, value: address }];
+
     const issued = await x509.X509CertificateGenerator.create({
       ...validity,
       subject,
       issuer: certificate.subject,
-      publicKey: own.publicKey,
+      publicKey: subjectKeys.publicKey,
       signingKey: keys.privateKey,
       signingAlgorithm: algorithm,
       extensions: [
@@ -475,27 +512,32 @@ async function createAuthority() {
         ...(names.length > 0 ? [new x509.SubjectAlternativeNameExtension(names)] : []),
       ],
     });
-    const key = x509.PemConverter.encode(await webcrypto.subtle.exportKey("pkcs8", own.privateKey), "PRIVATE KEY");
+
+    const key = x509.PemConverter.encode(
+      await webcrypto.subtle.exportKey("pkcs8", subjectKeys.privateKey),
+      "PRIVATE KEY",
+    );
     return { certificate: issued.toString("pem"), key };
   }
+
   return { certificate: certificate.toString("pem"), issue };
 }
 
-/** A kubeconfig as JSON, which is YAML too. */
-function kubeconfig(server: string, authority: string, certificate: string, key: string): string {
+/** Renders a kubeconfig as JSON, which is also valid YAML. */
+function renderKubeconfig(server: string, ca: string, certificate: string, key: string): string {
   const base64 = (text: string) => Buffer.from(text).toString("base64");
   return JSON.stringify({
     apiVersion: "v1",
     kind: "Config",
-    clusters: [{ name: "test", cluster: { server, "certificate-authority-data": base64(authority) } }],
+    clusters: [{ name: "test", cluster: { server, "certificate-authority-data": base64(ca) } }],
     users: [{ name: "test", user: { "client-certificate-data": base64(certificate), "client-key-data": base64(key) } }],
     contexts: [{ name: "test", context: { cluster: "test", user: "test" } }],
     "current-context": "test",
   });
 }
 
-/** KubeConfig.makeApiClient, with access to the requests and answers. */
-function objectClient(config: k8s.KubeConfig, middleware: k8s.Middleware): k8s.KubernetesObjectApi {
+/** Like KubeConfig.makeApiClient, with middleware for requests and responses. */
+function createObjectClient(config: k8s.KubeConfig, middleware: k8s.Middleware): k8s.KubernetesObjectApi {
   const server = config.getCurrentCluster()?.server ?? "";
   return new k8s.KubernetesObjectApi(
     k8s.createConfiguration({
@@ -506,18 +548,18 @@ function objectClient(config: k8s.KubeConfig, middleware: k8s.Middleware): k8s.K
   );
 }
 
-function inOrder(objects: readonly Manifest[]): Manifest[] {
+function sortForApply(objects: readonly Manifest[]): Manifest[] {
   const workloads = ["DaemonSet", "Deployment", "Job", "Pod", "StatefulSet"];
   const rank = ({ kind }: Manifest) => (kind === "Namespace" ? 0 : workloads.includes(kind) ? 2 : 1);
   return [...objects].sort((a, b) => rank(a) - rank(b));
 }
 
-function nameOf({ kind, metadata }: Manifest): string {
+function formatName({ kind, metadata }: Manifest): string {
   return [kind, metadata.namespace, metadata.name].filter(Boolean).join(" ");
 }
 
-/** The API server's words, or a program's last line, or the error's message. */
-function reason(error: unknown): string {
+/** Returns the API server's message, the last line of a command's stderr, or the error's message. */
+function describeError(error: unknown): string {
   if (error instanceof k8s.ApiException) {
     const body: unknown = typeof error.body === "string" ? JSON.parse(error.body) : error.body;
     return (body as { message?: string }).message ?? error.message;
@@ -525,3 +567,5 @@ function reason(error: unknown): string {
   const { stderr, message } = error as Error & { stderr?: string };
   return stderr?.trim().split("\n").at(-1) ?? message;
 }
+
+export { findKubeSkipReason as kubeUnavailable }; // ALIAS
