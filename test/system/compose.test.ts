@@ -104,8 +104,9 @@ describe("the Compose project", function () {
       while (readNetworkNamespace(network.pid ?? 0) === readNetworkNamespace("self")) await sleep(20);
       await runInNetwork("ip", "link", "set", "lo", "up");
       for (const { networks } of Object.values(project.services)) {
-        if (networks.consul)
+        if (networks.consul) {
           await runInNetwork("ip", "address", "add", `${networks.consul.ipv4_address}/24`, "dev", "lo");
+        }
       }
     });
 

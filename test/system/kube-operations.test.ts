@@ -140,8 +140,9 @@ describe("apps, backups and monitoring on a real API server", function () {
 
 /** Keeps only the fields of a value that the template also has, with sorted keys. */
 function stripDefaults(value: unknown, template: unknown): unknown {
-  if (Array.isArray(value) && Array.isArray(template))
+  if (Array.isArray(value) && Array.isArray(template)) {
     return value.map((entry, i) => stripDefaults(entry, template[i]));
+  }
   if (value === null || typeof value !== "object" || template === null || typeof template !== "object") return value;
   const [actual, expected] = [value as Record<string, unknown>, template as Record<string, unknown>];
 

@@ -245,7 +245,8 @@ describe("the test Kubernetes cluster", function () {
     ["even if the parent process is killed", "SIGKILL"],
   ] as const) {
     it(`stops its processes ${scenario}`, async () => {
-      const script = `require(${JSON.stringify(require.resolve("../support/system/kube"))}).startKube().then(({ kubeconfigFile }) => {
+      const modulePath = JSON.stringify(require.resolve("../support/system/kube"));
+      const script = `require(${modulePath}).startKube().then(({ kubeconfigFile }) => {
         console.log(kubeconfigFile); setInterval(() => {}, 1000); })`;
       const child = spawn(process.execPath, ["--require", "sucrase/register/ts", "--eval", script], {
         stdio: ["ignore", "pipe", "inherit"],

@@ -218,8 +218,9 @@ describe("login with a service account token", function () {
     };
 
     equal(await isAllowed("create", "tokenreviews", "", "authentication.k8s.io"), true);
-    for (const namespace of ["shop", "pay", "reports"])
+    for (const namespace of ["shop", "pay", "reports"]) {
       equal(await isAllowed("get", "serviceaccounts", namespace), true);
+    }
     for (const [verb, resource, namespace] of [
       ["get", "serviceaccounts", "other"],
       ["list", "serviceaccounts", "shop"],
@@ -292,7 +293,7 @@ describe("login with a service account token", function () {
     await rejects(loginAs("other", "billing"), matchApiError(500, /annotation lookup failed/));
   });
 
-  it("rejects a malformed token, another cluster's token, a deleted account's token and an unknown auth method", async () => {
+  it("rejects malformed, foreign and deleted-account tokens, and an unknown auth method", async () => {
     await rejects(login("not-a-token"), matchApiError(500, /failed to parse and validate JWT/));
     const validToken = await requestToken("shop", "orders");
     const forged = `${validToken.slice(0, validToken.lastIndexOf("."))}.${Buffer.alloc(64, 1).toString("base64url")}`;
@@ -307,7 +308,7 @@ describe("login with a service account token", function () {
     await rejects(login(validToken, "kubernetes"), matchApiError(403, /ACL not found|auth method .* not found/));
   });
 
-  it("never grants the service identity of Consul servers or agents, whatever the account's name or annotation", async () => {
+  it("never grants the identity of Consul servers or agents, whatever the name or annotation", async () => {
     await kube.apply([
       buildServiceAccount("shop", "consul"),
       buildServiceAccount("shop", "consul-members"),
@@ -318,8 +319,9 @@ describe("login with a service account token", function () {
     for (const name of ["consul", "consul-members", "liar", "shouter"]) {
       const api = await createClientAs("shop", name);
       equal(await api.get("kv/config/shop/db?raw"), "config/shop/db");
-      for (const service of ["consul", "consul-members", name])
+      for (const service of ["consul", "consul-members", name]) {
         await assertDenied(api.put(...buildRegistration(service)));
+      }
     }
     await rejects(loginAs("shop", "nameless"), matchApiError(500, /bind name/));
   });
@@ -435,7 +437,7 @@ describe("login with a service account token", function () {
     }
   });
 
-  it("removes the auth method, rules, policies and login tokens when logins are disabled, but keeps app tokens", async () => {
+  it("removes all login ACL objects and tokens when logins are disabled, but keeps app tokens", async () => {
     const secret = await loginAndGetSecret("shop", "orders");
     const output = await runAclJob([]);
     match(output, /revoked method logins, stack prod, project consul/);

@@ -249,7 +249,7 @@ class RunningKube implements Kube {
 
     const client = createObjectClient(this.kubeconfig, {
       pre: (request) => {
-        // The client would drop unknown fields. A misspelt field has to reach the server.
+        // The client would drop unknown fields. A misspelled field must reach the server.
         if (request.getHttpMethod() === k8s.HttpMethod.PATCH) request.setBody(JSON.stringify(current));
         return Promise.resolve(request);
       },
@@ -291,8 +291,9 @@ class RunningKube implements Kube {
       await this.waitFor(
         `${formatName(object)} is gone`,
         async () => {
-          if (await this.objects.read(structuredClone(object)).catch(ignoreNotFound))
+          if (await this.objects.read(structuredClone(object)).catch(ignoreNotFound)) {
             throw new Error("it still exists");
+          }
         },
         seconds,
       );
