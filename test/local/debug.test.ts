@@ -77,7 +77,7 @@ describe("npm run debug against a local cluster", function () {
     const { code, stdout, stderr } = await run("--output", file);
     equal(code, 0, stderr);
     equal(statSync(file).mode & 0o777, 0o600);
-    match(stdout, /^Consul, stack local/);
+    match(stdout, /^Consul debug bundle of stack local, /);
     ok(stdout.endsWith(`\n${file}\n`));
 
     const names = execFileSync("tar", ["-tzf", file], { encoding: "utf8" }).trim().split("\n");
