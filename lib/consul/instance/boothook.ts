@@ -78,7 +78,7 @@ export function decompressUserData(userData: string): string {
   if (base64 === "") return userData;
 
   const script = Buffer.from(gunzipSync(Buffer.from(base64.replace(/\n/g, ""), "base64"))).toString();
-  return `${uncompressed}# In the text that the machine gets, what follows is packed.\n${script}`;
+  return `${uncompressed}# The rest is compressed in the real user data.\n${script}`;
 }
 
 /**

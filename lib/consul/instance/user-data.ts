@@ -99,10 +99,15 @@ function buildServerFiles(server: ServerInstanceConfig): ConsulFile[] {
     scriptFile("instance/disk.sh"),
     scriptFile("scripts/acl.sh", readApiScript("scripts/acl.sh")),
     secretFile("/etc/consul.management-token", "0600", `${server.managementToken}\n`),
-    ...server.acl.map(({ file, content }) => secretFile(`${aclDir}/${file}`, "0600", content)),
+    ...server.acl.map(buildAclFile),
     ...buildServerUnits(server),
     ...(snapshots ? buildSnapshotFiles(snapshots, node) : []),
   ];
+}
+
+/** A policy holds no secret, so it is compressed. The agents' policy grows quadratically with the servers' names. */
+function buildAclFile({ file, content }: AclObject): ConsulFile {
+  return { path: `${aclDir}/${file}`, mode: "0600", content, secret: !file.startsWith("policy.") };
 }
 
 /**

@@ -49,7 +49,7 @@ describe("renderAgentUserData", () => {
   });
 
   it("keeps secrets in files that only the agent can read, and out of commands", () => {
-    const [files, rest] = decompressed.split("# In the text that the machine gets, what follows is packed.\n");
+    const [files, rest] = decompressed.split("# The rest is compressed in the real user data.\n");
     for (const secret of [args.secrets.agentToken, args.secrets.gossipKeys[0] ?? ""]) {
       ok(files?.includes(secret));
       ok(!rest?.includes(secret));
