@@ -125,7 +125,7 @@ exit ${contents ? 1 : 0}
   it("does nothing outside the maintenance window, even if something is due", () => {
     const { status, calls, output } = runMaintain({ at: "2026-12-01T12:00:00Z", expiry: expiringSoon });
     deepEqual([status, calls], [0, []]);
-    match(output, /the window of prod is closed: nothing is done/);
+    match(output, /the maintenance window of prod is closed: skipping/);
   });
 
   it("checks the deployed commit for drift if nothing is due, and fails on drift", () => {
@@ -148,7 +148,7 @@ exit ${contents ? 1 : 0}
     const drifted = runMaintain({ contents: "kv/config/orders/limit" });
     equal(drifted.status, 1);
     match(drifted.output, /^diff prod --names reports: kv\/config\/orders\/limit$/m);
-    match(drifted.output, /prod: Consul does not have what the folder of contents says, see above/);
+    match(drifted.output, /prod: Consul differs from the contents folder/);
 
     equal(runMaintain({ contents: "" }).status, 0);
     match(runMaintain({ contents: "", contentsSetting: "consul:apps" }).output, /^diff prod --names reports/m);
@@ -178,7 +178,7 @@ exit ${contents ? 1 : 0}
     const other = runMaintain({ version: "1.20.1", expiry: expiringSoon });
     match(other.calls[1] ?? "", /pulumi up .*--config consul:version=1\.20\.1$/);
     equal(other.status, 1);
-    match(other.output, /something is due that takes a person/);
+    match(other.output, /a manual task is due/);
   });
 
   it("stops before a stateful resource is destroyed", () => {
@@ -199,7 +199,7 @@ exit ${contents ? 1 : 0}
     for (const head of ["", "f".repeat(40)]) {
       const { status, calls, output } = runMaintain({ head, expiry: expiringSoon });
       deepEqual([status, calls], [1, []]);
-      match(output, /Pulumi's history names no commit of this branch as deployed/);
+      match(output, /the last deployed commit \(\w+\) is not on this branch/);
     }
   });
 });
