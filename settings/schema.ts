@@ -23,7 +23,7 @@ export const schema = z.strictObject({
   datacenter: dnsLabel.default("dc1").describe("Name of the Consul datacenter."),
   version: consulVersion
     .default(pinnedVersion)
-    .describe("Consul version to run on servers and agents. See docs/settings.md#which-version."),
+    .describe("Consul version to run on servers and agents. See docs/settings.md#choose-a-consul-version."),
   downloadMirror: text(
     "an HTTP(S) base URL that serves <version>/consul_<version>_linux_<arch>.zip",
     // The URL is written into a systemd unit, so it must not contain credentials or systemd or shell metacharacters.

@@ -12,7 +12,7 @@ export interface ConsulClusterArgs {
    */
   datacenter?: string;
   /**
-   * Consul version to run on servers and agents. See docs/settings.md#which-version. Default: "1.22.7".
+   * Consul version to run on servers and agents. See docs/settings.md#choose-a-consul-version. Default: "1.22.7".
    */
   version?: string;
   /**
@@ -309,7 +309,7 @@ export interface ConsulClusterArgs {
          */
         grpc?: boolean;
         /**
-         * Additional Consul configuration, merged last into each server's configuration. Stored in plaintext, so do not include secrets. See docs/settings.md#consuls-own-configuration.
+         * Additional Consul configuration, merged last into each server's configuration. Stored in plaintext, so do not include secrets. See docs/settings.md#extra-consul-configuration.
          */
         extraConfig?: {
           [k: string]: unknown;
@@ -472,7 +472,7 @@ export interface ConsulClusterArgs {
           [k: string]: string;
         };
         /**
-         * Additional Consul configuration, merged last into each server's configuration. Stored in plaintext, so do not include secrets. See docs/settings.md#consuls-own-configuration.
+         * Additional Consul configuration, merged last into each server's configuration. Stored in plaintext, so do not include secrets. See docs/settings.md#extra-consul-configuration.
          */
         extraConfig?: {
           [k: string]: unknown;
@@ -631,7 +631,7 @@ export interface ConsulClusterArgs {
       [k: string]: string;
     };
     /**
-     * Additional Consul configuration, merged last into each agent's configuration. Stored in plaintext, so do not include secrets. See docs/settings.md#consuls-own-configuration.
+     * Additional Consul configuration, merged last into each agent's configuration. Stored in plaintext, so do not include secrets. See docs/settings.md#extra-consul-configuration.
      */
     extraConfig?: {
       [k: string]: unknown;

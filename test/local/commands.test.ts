@@ -94,7 +94,7 @@ describe("documented commands on a local cluster", function () {
       placeholders: () => Promise.resolve({ FILE: "before.snap" }),
       expected: /Restored snapshot/,
     },
-    [findCommand("docs/restore.md", "A snapshot", "catalog/deregister").command]: {
+    [findCommand("docs/restore.md", "Restore a snapshot", "catalog/deregister").command]: {
       placeholders: () => Promise.resolve({ $server: "server-3" }),
       expected: /^true$/,
     },

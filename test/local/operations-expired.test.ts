@@ -57,7 +57,7 @@ describe("operations: every server certificate has expired", function () {
   /** Runs the runbook's commands, with the simulated rollout in place of `pulumi up`. */
   async function followRunbook(change: Record<string, string> = {}): Promise<void> {
     const [first, ...checks] = readRunbook("docs/repair.md").filter(
-      ({ heading, inBlock }) => heading === "Certificates that have expired" && inBlock,
+      ({ heading, inBlock }) => heading === "Renew expired certificates" && inBlock,
     );
     equal(first?.command, "pulumi up");
     await fixture.rollout.up(change);

@@ -10,7 +10,9 @@ const prefix = "127.89.0";
 describe("operations: moving a server", function () {
   this.timeout(900_000);
   let fixture: OperationsFixture;
-  const steps = readRunbook("docs/servers.md").filter(({ heading, inBlock }) => heading === "Remove two" && inBlock);
+  const steps = readRunbook("docs/servers.md").filter(
+    ({ heading, inBlock }) => heading === "Remove two servers" && inBlock,
+  );
 
   before(async function () {
     this.timeout(1_800_000); // Consul may have to be built first

@@ -233,7 +233,7 @@ describe("ACL permissions", function () {
     const names = [...holders.keys()];
     const table = Object.keys(attempts).map((row) => [row, ...names.map((name) => actual[name]?.[row] ?? "")]);
 
-    const text = section(readFileSync(join(programDir, "docs/applications.md"), "utf8"), "## What a token may do");
+    const text = section(readFileSync(join(programDir, "docs/applications.md"), "utf8"), "## Token permissions");
     const documented = [...text.matchAll(/^\|(.*)\|$/gm)].map(([, row = ""]) =>
       row.split("|").map((cell) => cell.trim()),
     );

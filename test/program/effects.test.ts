@@ -81,7 +81,7 @@ async function listInstances(edit?: Edit) {
 
 describe("docs/change.md and docs/settings.md", () => {
   it("list every Consul configuration key that is reloaded without a restart", () => {
-    const text = section(readFileSync(join(programDir, "docs/settings.md"), "utf8"), "## Consul's own configuration");
+    const text = section(readFileSync(join(programDir, "docs/settings.md"), "utf8"), "## Extra Consul configuration");
     const list = /Consul reloads for (.*?)\. /s.exec(text)?.[1] ?? "";
 
     deepEqual(codes(list).sort(), [...reloadableKeys].sort());

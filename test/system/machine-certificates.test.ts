@@ -95,7 +95,7 @@ describe("recovery from expired server certificates", function () {
   /** Runs the documented steps and verifies the result. */
   async function followRunbook(overrides: Readonly<Record<string, string>>): Promise<void> {
     const [first, ...checks] = readRunbook("docs/repair.md").filter(
-      ({ heading, inBlock }) => heading === "Certificates that have expired" && inBlock,
+      ({ heading, inBlock }) => heading === "Renew expired certificates" && inBlock,
     );
     equal(first?.command, "pulumi up");
 

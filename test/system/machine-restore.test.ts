@@ -176,7 +176,7 @@ describe("disaster recovery runbook (docs/restore.md)", function () {
     await deleteInstance("consul-2");
     await putKey("without-2");
 
-    await runSection("A machine", []);
+    await runSection("Recreate a deleted instance", []);
 
     equal(await readNodeId("consul-2"), id);
     await assertKeysExist("old", "without-2");
@@ -185,7 +185,7 @@ describe("disaster recovery runbook (docs/restore.md)", function () {
   it("replaces one server that lost its disk while the cluster keeps quorum", async () => {
     const id = await readNodeId("consul-1");
 
-    await runSection("Disks, and one is left", ["consul-1"]);
+    await runSection("Recover from one surviving disk", ["consul-1"]);
 
     notEqual(await readNodeId("consul-1"), id);
     await assertKeysExist("old", "without-2");
@@ -203,7 +203,7 @@ describe("disaster recovery runbook (docs/restore.md)", function () {
     await getMachine("consul-3").boot({ wait: false });
     cloud.running.add("consul-3");
 
-    await runSection("Disks, and one is left", ["consul-1", "consul-2"]);
+    await runSection("Recover from one surviving disk", ["consul-1", "consul-2"]);
 
     equal(await readNodeId("consul-3"), id);
     await assertKeysExist("old", "without-2", "last");
@@ -220,16 +220,19 @@ describe("disaster recovery runbook (docs/restore.md)", function () {
     await putKey("too-late");
 
     await runSection(
-      "All disks",
+      "Recover from the loss of all disks",
       machines.map(({ name }) => name),
     );
     notEqual((await getMachine("consul-1").exec(`${withManagementToken} consul kv get old`)).code, 0);
 
     await getMachine("consul-2").run(`base64 -d >${snapshotFile}`, { input: file });
-    await runSection("A snapshot", [], "consul-2");
+    await runSection("Restore a snapshot", [], "consul-2");
 
     await assertKeysExist("old", "without-2", "last");
-    equal(await getMachine("consul-2").run(toScript(findCommand("docs/restore.md", "A snapshot", "wc -l"))), "3\n");
+    equal(
+      await getMachine("consul-2").run(toScript(findCommand("docs/restore.md", "Restore a snapshot", "wc -l"))),
+      "3\n",
+    );
     notEqual((await getMachine("consul-1").exec(`${withManagementToken} consul kv get too-late`)).code, 0);
     await getMachine("consul-2").waitUntil("systemctl is-active consul-acl.service");
     equal(await getMachine("consul-1").run(listTokens), before);

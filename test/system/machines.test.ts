@@ -320,7 +320,7 @@ describe("servers booted from the program's user data", function () {
 
   it("stays out of the cluster after `consul leave`, until an operator rejoins it", async () => {
     const last = machines.at(-1) ?? assert.fail("no machine");
-    await last.run(toScript(findCommand("docs/servers.md", "Remove two", "consul leave")));
+    await last.run(toScript(findCommand("docs/servers.md", "Remove two servers", "consul leave")));
     const checkTwoVoters = `test "$(${withManagementToken} consul operator raft list-peers | grep -cw true)" = 2`;
     await server1.waitUntil(checkTwoVoters);
 

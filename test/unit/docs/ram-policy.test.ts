@@ -18,7 +18,7 @@ const allowed = (right: string, resource?: string) =>
 
 /** The rights that each kind of resource needs, by its name in Pulumi: `ecs.Instance`. */
 const needs = new Map(
-  rows(section(read("docs/facts/cloud.md"), "## What the provider may have to do")).map(([resource, calls]) => {
+  rows(section(read("docs/facts/cloud.md"), "## API actions that the provider calls")).map(([resource, calls]) => {
     const [kind = ""] = codes(resource);
     const service = kind.split(".")[0] ?? "";
     return [kind, codes(calls).map((call) => (call.includes(":") ? call : `${service}:${call}`))] as const;
