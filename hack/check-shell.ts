@@ -3,7 +3,7 @@ import { spawnSync } from "child_process";
 import { defineCommand } from "../cli/framework/command";
 import { programDir } from "../cli/project/paths";
 import { listTrackedFiles, readProjectFile } from "../test/support/project-files";
-import { toolsUnavailable } from "../test/support/system/rootfs";
+import { installMissingTools } from "../test/support/system/rootfs";
 
 const description = "Run ShellCheck on every shell script. It is installed with apt-get if this runs as root.";
 
@@ -15,7 +15,7 @@ export const command = defineCommand(
   () => new Command("check:shell").description(description),
 
   async () => {
-    const missing = await toolsUnavailable({ shellcheck: "shellcheck" });
+    const missing = await installMissingTools({ shellcheck: "shellcheck" });
     if (missing !== undefined) throw new Error(`cannot check the shell scripts without ${missing}`);
 
     const scripts = listTrackedFiles().filter(isShellScript);

@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { spawnSync } from "child_process";
 import { defineCommand } from "../cli/framework/command";
 import { programDir } from "../cli/project/paths";
-import { toolsUnavailable } from "../test/support/system/rootfs";
+import { installMissingTools } from "../test/support/system/rootfs";
 
 /** Fourteen months: one yearly renewal, plus time to fix a test before it really fails. */
 const clockOffset = "+425d";
@@ -22,7 +22,7 @@ export const command = defineCommand(
   () => new Command("test:ahead").description(description),
 
   async () => {
-    const missing = await toolsUnavailable({ faketime: "faketime" });
+    const missing = await installMissingTools({ faketime: "faketime" });
     if (missing !== undefined) throw new Error(`cannot move the clock without ${missing}`);
 
     const results = ["test:unit", "test:program"].map(passesAhead);

@@ -6,7 +6,7 @@ const { mkdirSync, readFileSync, renameSync, writeFileSync } = require("fs");
 const { dirname, join, relative } = require("path");
 
 /** Wraps a transpiler with an on-disk cache for the files under `root`. */
-function remembering(transpile, root, directory) {
+function withDiskCache(transpile, root, directory) {
   return (code, file) => {
     const path = relative(root, file);
     if (path.startsWith("..")) return transpile(code, file);
@@ -36,7 +36,7 @@ const { version } = require("sucrase/package.json");
 const root = join(__dirname, "..");
 // Node 22 and later can also cache V8's compiled code.
 require("module").enableCompileCache?.(join(root, "node_modules/.cache/v8"));
-const transpile = remembering(
+const transpile = withDiskCache(
   (code, filePath) => require("sucrase").transform(code, { transforms: ["imports", "typescript"], filePath }).code,
   root,
   join(root, `node_modules/.cache/sucrase-${version}-plain`),
@@ -47,4 +47,4 @@ require.extensions[".ts"] = (module, file) => {
   module._compile(transpile(source, file), file);
 };
 
-module.exports = { remembering };
+module.exports = { withDiskCache };

@@ -45,7 +45,7 @@ const slow = [
 const manual = ["matrix"];
 
 /** These report durations, so no other files run at the same time. */
-const timingSensitive = ["kube-servers", "dns", "report"];
+const timingSensitive = ["kube-servers", "dns", "html-report"];
 
 /** A local cluster typically needs a third of a core and half a gigabyte of memory. */
 const jobs = Math.min(8, 3 * availableParallelism());

@@ -5,7 +5,7 @@ import { join } from "path";
 import { getLocalServers } from "../../cli/local-cluster/contents";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
-import { testedConsul } from "../support/consul-binary";
+import { resolveTestedConsul } from "../support/consul-binary";
 import { Project, skipUnlessInstalled } from "../support/engine/project";
 
 /** A program that issues tokens for applications outside Kubernetes, using the local servers. */
@@ -47,7 +47,7 @@ describe("ACL tokens for applications outside Kubernetes", function () {
     cluster = await startCluster({
       dir: directory,
       config: loopbackConfig("127.98.0", 3, 1),
-      binary: await testedConsul(),
+      binary: await resolveTestedConsul(),
     });
     project = new Project("tokens");
     project.writeProgram(program);

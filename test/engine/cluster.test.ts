@@ -4,7 +4,7 @@ import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { findPlugin, Project, skipUnlessInstalled } from "../support/engine/project";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
-import { zonedVolumes } from "../support/system/kube-objects";
+import { buildZonalVolumes } from "../support/system/kube-objects";
 
 // Deploys the dev stack to a real API server with its controllers. kwok simulates the kubelets, so no container runs:
 // these tests cover what `up` does to the cluster and to the Pulumi state.
@@ -18,7 +18,7 @@ describe("the dev stack on Kubernetes", function () {
     skipUnlessInstalled(this, "pulumi", "kubectl");
     const kubernetes = findPlugin(this, "kubernetes");
     kube = await startKubeOrSkip(this);
-    await kube.apply(zonedVolumes("alicloud-disk-topology-alltype", "20Gi", 2));
+    await kube.apply(buildZonalVolumes("alicloud-disk-topology-alltype", "20Gi", 2));
     project = new Project("dev", { KUBECONFIG: kube.kubeconfigFile }, { realPlugins: { kubernetes } });
     // Simulated pods cannot run commands.
     project.useFakeServers();

@@ -7,7 +7,7 @@ import { parseState } from "../../cli/deployment/state";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { deriveAccessorId } from "../../lib/consul/acl";
 import { formatTokenUuid } from "../../lib/consul/secrets";
-import { testedConsul, testedVersion } from "../support/consul-binary";
+import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { Project, skipUnlessInstalled } from "../support/engine/project";
 import { fakeAgentKubectl } from "../support/fake-agent-kubectl";
 
@@ -33,7 +33,7 @@ describe("contents on existing servers", function () {
   before(async function () {
     skipUnlessInstalled(this, "pulumi");
     const config = loopbackConfig("127.63.0", 3, 1);
-    cluster = await startCluster({ dir: join(directory, "run"), config, binary: await testedConsul() });
+    cluster = await startCluster({ dir: join(directory, "run"), config, binary: await resolveTestedConsul() });
     const { managementToken, runningNodes } = cluster;
     project = new Project("existing");
     const addresses = runningNodes.filter(({ role }) => role === "server").map(({ address }) => address);

@@ -2,7 +2,7 @@ import { LocalWorkspace } from "@pulumi/pulumi/automation";
 import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
 import { createFakePodTransport } from "../../cli/mocks/fake-cloud";
 import { ConsulCluster } from "../../stacks/component";
-import { clusterArgs } from "../support/cluster-args";
+import { readClusterArgs } from "../support/cluster-args";
 import { formatFakeTransports, Project, skipUnlessInstalled } from "../support/engine/project";
 import { drainLog, readRegion, RegionCloud, setInstanceStatus } from "../support/engine/region";
 
@@ -16,7 +16,7 @@ describe("ConsulCluster in a user's program, with a fake cloud", function () {
     skipUnlessInstalled(this, "pulumi");
     project = new Project("prod-servers");
     region = project.useFakeServers();
-    args = { ...clusterArgs("prod-servers", project.workDir), gate: { waitMinutes: 1 } };
+    args = { ...readClusterArgs("prod-servers", project.workDir), gate: { waitMinutes: 1 } };
     project.editConfig((config) => (config["consul:gate"] = args.gate));
     await project.expectSuccess("pulumi stack init prod-servers");
   });

@@ -6,7 +6,7 @@ import { readdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { secretOutputs } from "../../stacks/outputs";
-import { documented } from "../support/documents";
+import { listDocumentedCommands } from "../support/documents";
 import { Project, skipUnlessInstalled } from "../support/engine/project";
 
 /** Adds options to a shell command, before any input redirection. */
@@ -113,7 +113,7 @@ describe("the local stack", function () {
     ["pulumi config rm"],
     ["pulumi state unprotect", "--yes"],
   ];
-  const commands = [...new Set(documented().map(({ command }) => command.replace(/ \|.*/, "")))]
+  const commands = [...new Set(listDocumentedCommands().map(({ command }) => command.replace(/ \|.*/, "")))]
     .filter((command) => command.startsWith("pulumi ") && !excluded.test(command))
     .sort();
 

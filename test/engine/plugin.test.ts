@@ -4,7 +4,7 @@ import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { join, relative, sep } from "path";
 import { parse, stringify } from "yaml";
 import { programDir } from "../../cli/project/paths";
-import { clusterArgs } from "../support/cluster-args";
+import { readClusterArgs } from "../support/cluster-args";
 import { GitServer } from "../support/engine/git-server";
 import { formatFakeTransports, isDeploymentFile, Project, skipUnlessInstalled } from "../support/engine/project";
 import { readRegion, setInstanceStatus } from "../support/engine/region";
@@ -47,7 +47,7 @@ describe("the ConsulCluster plugin in other languages", function () {
     project = new Project("prod-servers");
     region = project.useFakeServers();
     const { config } = parse(readFileSync(project.stackFile, "utf8")) as { config: Record<string, unknown> };
-    args = clusterArgs("prod-servers", project.workDir);
+    args = readClusterArgs("prod-servers", project.workDir);
     writeFileSync(project.stackFile, stringify({ config: { "alicloud:region": config["alicloud:region"] } }));
 
     const clone = join(project.workDir, "../clone");

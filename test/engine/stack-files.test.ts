@@ -6,7 +6,7 @@ import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { readStackFile } from "../../cli/project/stack-file";
 import { skipUnlessInstalled } from "../support/engine/project";
-import { refusedFiles, spellings } from "../support/yaml-spellings";
+import { invalidStackFiles, spellings } from "../support/yaml-spellings";
 
 describe("stack file parsing, compared with the Pulumi CLI", function () {
   this.timeout("5m");
@@ -78,7 +78,7 @@ config:
   });
 
   it("rejects only files that Pulumi also rejects", () => {
-    for (const [file, expectedError] of refusedFiles) {
+    for (const [file, expectedError] of invalidStackFiles) {
       write("Pulumi.mine.yaml", file);
       notEqual(
         pulumi("config", "--json").status,

@@ -9,7 +9,7 @@ import type { Cluster } from "../../cli/commands/adopt/inspect";
 import { Api } from "../../cli/local-cluster/api";
 import { NodeProcess } from "../../cli/local-cluster/processes";
 import { stableJson } from "../../lib/consul/node";
-import { testedConsul, testedVersion } from "../support/consul-binary";
+import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { eventually } from "../support/local/kube-cluster";
 import { runCommand } from "../support/run-command";
 
@@ -44,7 +44,7 @@ describe("npm run adopt", function () {
   before(async () => {
     directory = mkdtempSync(join(tmpdir(), "consul-adopt-"));
     cleanups.push(() => rmSync(directory, { recursive: true, force: true }));
-    const consul = await testedConsul();
+    const consul = await resolveTestedConsul();
 
     const startServer = (address: string, peers: readonly string[], overrides: object) => {
       const name = `consul_server${address.replaceAll(".", "_")}`;

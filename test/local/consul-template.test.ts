@@ -13,7 +13,7 @@ import { logToStderr } from "../../cli/tools/progress";
 import { EnvVar } from "../../components/kubernetes/app-access";
 import { buildTool } from "../../hack/tools/build";
 import { buildAppRules, buildGrantObjects } from "../../lib/consul/applications";
-import { environmentOf, get, Pod, podEnvironment } from "../support/local/app-pod";
+import { buildAppEnv, httpGet, Pod, resolvePodEnv } from "../support/local/app-pod";
 
 // Runs the container commands of examples/consul-template as local processes, against a real cluster and with a token
 // like those from consul:apps. Uses the nginx installed on this machine.
@@ -77,7 +77,7 @@ describe("examples/consul-template", function () {
   function start(name: string): Pod {
     const { command, args = [], env = [] } = findContainer(name);
     const placement = { node: cluster.node("agent-1").address, pod: address, token: tokens.edge };
-    const started = new Pod([...command, ...args].map(localize), { ...podEnvironment(placement, env), PATH });
+    const started = new Pod([...command, ...args].map(localize), { ...resolvePodEnv(placement, env), PATH });
     processes.push(started);
     return started;
   }
@@ -109,7 +109,7 @@ describe("examples/consul-template", function () {
     if (this.currentTest?.state === "failed") for (const { logs } of processes) console.log(logs.slice(-3000));
   });
   after(async () => {
-    for (const process of processes.reverse()) await process.end("SIGTERM");
+    for (const process of processes.reverse()) await process.stop("SIGTERM");
     for (const step of cleanups.reverse()) await step();
   });
 
@@ -161,7 +161,7 @@ describe("examples/consul-template", function () {
   const collectResponses = async (times: number) => {
     const bodies = new Set<string>();
     for (let i = 0; i < times; i++) {
-      const { status, body } = await get(address, "/");
+      const { status, body } = await httpGet(address, "/");
       equal(status, 200, body);
       bodies.add(body);
     }
@@ -180,7 +180,7 @@ describe("examples/consul-template", function () {
     const caller = async () => {
       while (!stats.stopped) {
         stats.calls++;
-        const response = await get(address, "/").catch((error: unknown) => String(error));
+        const response = await httpGet(address, "/").catch((error: unknown) => String(error));
         if (typeof response === "string" || response.status !== 200) stats.failed.push(JSON.stringify(response));
       }
     };
@@ -194,7 +194,7 @@ describe("examples/consul-template", function () {
   }
 
   it("uses only environment variables that the Consul stack provides", () => {
-    const provided = environmentOf("edge");
+    const provided = buildAppEnv("edge");
     const { env = [] } = findContainer("consul-template");
     ok(env.length > 2);
     deepEqual(
@@ -218,7 +218,7 @@ describe("examples/consul-template", function () {
     await cluster.waitFor("nginx does not serve the expected instances", async () =>
       deepEqual(await collectResponses(30), ["a", "b", "c"]),
     );
-    equal((await get(address, "/health/ready")).status, 200);
+    equal((await httpGet(address, "/health/ready")).status, 200);
     match(readRendered(), /proxy_read_timeout 30s;/);
   });
 
@@ -281,7 +281,7 @@ describe("examples/consul-template", function () {
     match(readRendered(), /proxy_read_timeout 7s;/);
     deepEqual(await collectResponses(20), ["a", "c"]);
 
-    await nginx.end("SIGTERM");
+    await nginx.stop("SIGTERM");
     nginx = start("nginx");
     await cluster.waitFor("nginx does not serve the expected instances", async () =>
       deepEqual(await collectResponses(20), ["a", "c"]),
@@ -311,8 +311,8 @@ describe("examples/consul-template", function () {
   it("returns 503 without healthy instances, and recovers as soon as one is back", async () => {
     for (const name of ["a", "c"]) await setCheck(name, "fail");
     await waitForUpstream();
-    await cluster.waitFor("nginx does not return 503", async () => equal((await get(address, "/")).status, 503));
-    equal((await get(address, "/health/ready")).status, 200);
+    await cluster.waitFor("nginx does not return 503", async () => equal((await httpGet(address, "/")).status, 503));
+    equal((await httpGet(address, "/health/ready")).status, 200);
     await setCheck("a", "pass");
     await waitForUpstream("a");
     await cluster.waitFor("nginx does not serve the expected instances", async () =>
@@ -323,7 +323,7 @@ describe("examples/consul-template", function () {
   });
 
   it("catches up after consul-template was down, while nginx keeps serving", async () => {
-    await template.end("SIGKILL");
+    await template.stop("SIGKILL");
     await setCheck("a", "fail");
     await sleep(2000);
     deepEqual(await collectResponses(10), ["a", "c"]);
@@ -333,7 +333,7 @@ describe("examples/consul-template", function () {
     await cluster.waitFor("nginx has not reloaded", async () => deepEqual(await collectResponses(10), ["c"]));
 
     // Simulate consul-template being killed after rendering but before reloading nginx.
-    await template.end("SIGKILL");
+    await template.stop("SIGKILL");
     writeFileSync(join(run, "nginx.conf"), previous);
     template = start("consul-template");
     await waitForUpstream("c");
@@ -371,7 +371,7 @@ describe("examples/consul-template", function () {
 
   it("exits on the kubelet's SIGTERM", async () => {
     const interrupted = 12; // consul-template's exit code after a signal
-    equal(await template.end("SIGTERM"), interrupted);
+    equal(await template.stop("SIGTERM"), interrupted);
   });
 
   it("passes keys to an application as environment variables, and restarts it when one changes", async () => {
@@ -403,7 +403,7 @@ describe("examples/consul-template", function () {
     );
 
     const placement = { node: cluster.node("agent-1").address, pod: address, token: tokens.environment };
-    const started = new Pod([program, `-config=${file}`], podEnvironment(placement));
+    const started = new Pod([program, `-config=${file}`], resolvePodEnv(placement));
     processes.push(started);
     const lines = () => readFileSync(appLog, "utf8").trim().split("\n");
     await eventually("the application has not started", () => {
@@ -421,7 +421,7 @@ describe("examples/consul-template", function () {
       deepEqual(lines(), all);
     });
 
-    await started.end("SIGTERM");
+    await started.stop("SIGTERM");
     deepEqual(lines(), [...all, "exited"]);
     equal(started.starts, 1);
   });

@@ -12,8 +12,8 @@ import { waitUntilHealthy } from "../../hack/harness/health";
 import { buildTool } from "../../hack/tools/build";
 import { buildExample, ToolchainMissingError } from "../../hack/tools/examples";
 import { readFolder } from "../../lib/contents/folder/read";
-import { testedConsul } from "../support/consul-binary";
-import { get, Pod, podEnvironment } from "../support/local/app-pod";
+import { resolveTestedConsul } from "../support/consul-binary";
+import { httpGet, Pod, resolvePodEnv } from "../support/local/app-pod";
 import { runCommand } from "../support/run-command";
 
 const prefix = "127.83.0";
@@ -76,7 +76,7 @@ describe("a folder of contents, in a cluster of this machine", function () {
     }
   });
   after(async () => {
-    for (const pod of pods) await pod.end("SIGKILL");
+    for (const pod of pods) await pod.stop("SIGKILL");
     await cluster.stop();
     rmSync(directory, { recursive: true, force: true });
   });
@@ -98,7 +98,7 @@ describe("a folder of contents, in a cluster of this machine", function () {
     const [source, result] = [join(directory, "timeout.ctmpl"), join(directory, "timeout")];
     writeFileSync(source, '[{{ key "config/edge/timeout" }}]');
     const { managementToken: token } = cluster;
-    const environment = podEnvironment({ node: cluster.node("agent-1").address, pod: `${prefix}.101`, token });
+    const environment = resolvePodEnv({ node: cluster.node("agent-1").address, pod: `${prefix}.101`, token });
     const program = await buildTool("consul-template", logToStderr);
     const renders = (text: string) => async () => equal(await readFile(result, "utf8"), text);
     pods.push(new Pod([program, "-template", `${source}:${result}`], environment));
@@ -119,9 +119,9 @@ describe("a folder of contents, in a cluster of this machine", function () {
     if (jar === undefined) return this.skip();
     const pod = `${prefix}.102`;
     const of = { node: cluster.node("agent-1").address, pod, token: cluster.managementToken };
-    pods.push(new Pod(["java", "-XX:TieredStopAtLevel=1", "-Xmx128m", "-jar", jar], podEnvironment(of)));
+    pods.push(new Pod(["java", "-XX:TieredStopAtLevel=1", "-Xmx128m", "-jar", jar], resolvePodEnv(of)));
     const greets = (greeting: string) => async () => {
-      const { body } = await get(pod, "/");
+      const { body } = await httpGet(pod, "/");
       equal((JSON.parse(body) as { greeting: string }).greeting, greeting);
     };
     await cluster.waitFor("it does not greet", greets("hello from the folder"), 240);
@@ -145,7 +145,7 @@ describe("a folder of contents, in a cluster of this machine", function () {
     for (const [name, text] of Object.entries(entries)) {
       const file = join(own, "entries", `${name}.hcl`);
       writeFileSync(file, text);
-      execFileSync(await testedConsul(), ["config", "write", file], { env: environment });
+      execFileSync(await resolveTestedConsul(), ["config", "write", file], { env: environment });
     }
     match(await contents("diff", "local", own), /^local: Consul matches/);
     // And Consul takes what was read.

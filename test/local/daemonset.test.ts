@@ -3,27 +3,27 @@ import { execFile } from "child_process";
 import { setTimeout as sleep } from "timers/promises";
 import { promisify } from "util";
 import { deriveAgentNodeId } from "../../lib/consul/config";
-import { testedConfig, testedConsul } from "../support/consul-binary";
+import { readConfigWithTestedVersion, resolveTestedConsul } from "../support/consul-binary";
 import {
-  clusterProviders,
+  createClusterProviders,
+  DesiredState,
   eventually,
   namespace,
-  Servers,
+  ServerPods,
   skipWithoutPods,
-  Wanted,
 } from "../support/local/kube-cluster";
-import { Pod, World } from "../support/local/pods";
-import { edit } from "../support/program/edit";
+import { Pod, PodRuntime } from "../support/local/pods";
+import { editConfigBlock } from "../support/program/edit";
 
 // Starts the DaemonSet's pod the way a kubelet does, against a real three-server cluster. The pod spec is the same as
 // in prod, where the servers run outside Kubernetes. Each test continues from the state that the previous one left.
 
 describe("an agent pod of the DaemonSet", function () {
   this.timeout(600_000);
-  const providers = clusterProviders();
-  let world: World;
-  let manifests: Wanted;
-  let servers: Servers;
+  const providers = createClusterProviders();
+  let world: PodRuntime;
+  let manifests: DesiredState;
+  let servers: ServerPods;
   let agent: Pod;
   let nodeId: string;
 
@@ -32,9 +32,9 @@ describe("an agent pod of the DaemonSet", function () {
   const auth = () => `X-Consul-Token: ${manifests.output("managementToken")}`;
 
   const renderManifests = async (agents: Record<string, unknown> = {}) => {
-    const config = testedConfig("dev");
-    edit(config, "agents", (settings) => Object.assign(settings, agents));
-    return Wanted.of("dev", config, providers);
+    const config = readConfigWithTestedVersion("dev");
+    editConfigBlock(config, "agents", (settings) => Object.assign(settings, agents));
+    return DesiredState.fromProgram("dev", config, providers);
   };
   const startAgent = (spec = manifests.agent, nodeName = node) =>
     world.startPod({ name: "consul-agent-x7k2p", namespace, spec, objects: manifests.objects, node: nodeName });
@@ -65,13 +65,13 @@ describe("an agent pod of the DaemonSet", function () {
     this.timeout("40m"); // may build Consul and CoreDNS
     await skipWithoutPods(this);
     manifests = await renderManifests();
-    world = await World.start(await testedConsul());
+    world = await PodRuntime.start(await resolveTestedConsul());
     for (const name of ["node-0", "node-1", "node-2", node]) await world.addNode(name);
-    servers = new Servers(world, manifests);
+    servers = new ServerPods(world, manifests);
   });
 
   after(async () => {
-    await (world as World | undefined)?.stop();
+    await (world as PodRuntime | undefined)?.stop();
   });
 
   it("is not ready and does not open its HTTP port until servers exist", async () => {
@@ -82,8 +82,8 @@ describe("an agent pod of the DaemonSet", function () {
     assert.equal((await agent.exec(["curl", "-s", api()])).code, 7, "connection refused");
 
     await Promise.all(servers.ordinals.map((ordinal) => servers.start(ordinal)));
-    await servers.ready(servers.ordinals);
-    await servers.putAcl();
+    await servers.waitUntilReady(servers.ordinals);
+    await servers.applyAcl();
     await waitUntilReady();
   });
 
@@ -172,7 +172,7 @@ describe("an agent pod of the DaemonSet", function () {
     } finally {
       await signalServers("CONT");
     }
-    await servers.ready(servers.ordinals);
+    await servers.waitUntilReady(servers.ordinals);
     await waitUntilReady();
   });
 
@@ -193,7 +193,7 @@ describe("an agent pod of the DaemonSet", function () {
     assert.match(await world.run(process.execPath, ["-e", lookup]), /^[1-3]\n$/);
 
     await Promise.all(stopped.map((ordinal, i) => servers.start(ordinal, addresses[i])));
-    await servers.ready(servers.ordinals);
+    await servers.waitUntilReady(servers.ordinals);
     await waitUntilReady();
   });
 
@@ -286,7 +286,7 @@ describe("an agent pod of the DaemonSet", function () {
     await agent.delete();
     await chown("0:0");
     const withoutInit = await startAgent({ ...manifests.agent, initContainers: [] });
-    const { code, output } = await withoutInit.finished();
+    const { code, output } = await withoutInit.waitForExit();
     assert.notEqual(code, 0);
     assert.match(output, /local\.keyring.*: Permission denied/);
   });

@@ -6,7 +6,7 @@ import { delimiter, dirname, join } from "path";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
 import { logToStderr } from "../../cli/tools/progress";
-import { testedConsul } from "../support/consul-binary";
+import { resolveTestedConsul } from "../support/consul-binary";
 
 // Runs examples/docker against a real agent. A fake docker reads containers from a file: ID, service and published
 // port.
@@ -37,7 +37,7 @@ esac
   });
 
   it("tracks running containers across its own restart, and keeps registrations while Docker is down", async () => {
-    const consul = await testedConsul();
+    const consul = await resolveTestedConsul();
     const start = () =>
       spawn(join(programDir, "examples/docker/register.sh"), {
         stdio: "ignore",

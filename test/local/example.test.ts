@@ -10,7 +10,7 @@ import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/s
 import { programDir } from "../../cli/project/paths";
 import { buildAppRules, buildGrantObjects } from "../../lib/consul/applications";
 import { ports } from "../../lib/consul/config";
-import { podEnvironment } from "../support/local/app-pod";
+import { resolvePodEnv } from "../support/local/app-pod";
 
 const example = join(programDir, "examples/stack-typescript");
 const port = 8080;
@@ -54,7 +54,7 @@ describe("the example application", function () {
 
   /** Starts the application as if it were a pod with this address on the given node. */
   async function start(name: keyof typeof tokens, node: string, pod: string): Promise<ChildProcess> {
-    const env = podEnvironment({ node: cluster.node(node).address, pod, token: tokens[name] });
+    const env = resolvePodEnv({ node: cluster.node(node).address, pod, token: tokens[name] });
     const child = spawn(process.execPath, [join(example, "app/server.js")], {
       stdio: ["ignore", "pipe", "pipe"],
       env: {
@@ -90,7 +90,7 @@ describe("the example application", function () {
     const child = promisify(execFile)(
       cluster.consul,
       ["kv", "put", "config/orders/data", text ?? `@${join(example, "orders.yaml")}`],
-      { env: podEnvironment({ node: cluster.node("agent-1").address, pod: "", token: tokens[app] }) },
+      { env: resolvePodEnv({ node: cluster.node("agent-1").address, pod: "", token: tokens[app] }) },
     );
     await child;
   }

@@ -11,17 +11,17 @@ import { execLimits } from "../../lib/transport/batch-requests";
 import { createRemoteClient } from "../../lib/transport/consul-client";
 import { runOnEachHost } from "../../lib/transport/pod-transport";
 import type { Transport } from "../../lib/transport/transport";
-import { testedConsul, testedVersion } from "../support/consul-binary";
+import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { loadStack } from "../support/contents-project";
 import {
-  clusterProviders,
+  assertSuccess,
+  createClusterProviders,
+  DesiredState,
   eventually,
   namespace,
   skipWithoutPods,
-  succeeded,
-  Wanted,
 } from "../support/local/kube-cluster";
-import { Pod, PodSpec, World } from "../support/local/pods";
+import { Pod, PodRuntime, PodSpec } from "../support/local/pods";
 
 // Runs manually configured servers (docs/origins.md) with the agent pods of a stack that sets `servers: { platform:
 // existing }`, with and without TLS, gossip encryption and ACLs.
@@ -58,18 +58,18 @@ const describeScenario = ({ tls, gossip, acl, count = 1 }: Scenario) =>
 
 describe("agents of existing servers", function () {
   this.timeout(600_000);
-  let world: World;
+  let world: PodRuntime;
   let consul: string;
   let clusterCount = 0;
 
   before(async function () {
     this.timeout("40m"); // may build Consul and CoreDNS
     await skipWithoutPods(this);
-    consul = await testedConsul();
-    world = await World.start(consul);
+    consul = await resolveTestedConsul();
+    world = await PodRuntime.start(consul);
   });
   after(async () => {
-    await (world as World | undefined)?.stop();
+    await (world as PodRuntime | undefined)?.stop();
   });
 
   /** Starts manually configured servers. @returns their addresses and the directory with their files */
@@ -163,10 +163,10 @@ describe("agents of existing servers", function () {
         await request(server, "PUT", "acl/token", { SecretID: agentToken, Policies: [{ Name: "agent" }] });
       }
 
-      const manifests = await Wanted.of(
+      const manifests = await DesiredState.fromProgram(
         "existing",
         buildStackConfig(scenario, addresses, directory),
-        clusterProviders(),
+        createClusterProviders(),
       );
       const node = `cn-hangzhou-${clusterCount}`;
       await world.addNode(node);
@@ -175,7 +175,9 @@ describe("agents of existing servers", function () {
       equal(job !== undefined, scenario.acl === "managed");
       if (job) {
         const { spec } = job.inputs as { spec: { template: { spec: PodSpec } } };
-        succeeded(await (await world.startPod({ name: "access", spec: spec.template.spec, ...placement })).finished());
+        assertSuccess(
+          await (await world.startPod({ name: "access", spec: spec.template.spec, ...placement })).waitForExit(),
+        );
       }
 
       const agent = await world.startPod({ name: `consul-agent-${clusterCount}`, spec: manifests.agent, ...placement });
@@ -214,7 +216,9 @@ describe("agents of existing servers", function () {
     const transport: Pick<Transport, "list" | "run"> = {
       list: () => Promise.resolve([{ id: agent.name, name: agent.name, status: "Running" }]),
       run: (pods, command) =>
-        runOnEachHost(pods, async () => succeeded(await agent.exec(["sh"], { input: renderPlainCommand(command) }))),
+        runOnEachHost(pods, async () =>
+          assertSuccess(await agent.exec(["sh"], { input: renderPlainCommand(command) })),
+        ),
     };
     const client = createRemoteClient({ transport, limits: execLimits, token });
     const desired = loadStack(programDir, "existing", { contents: "examples/contents" });
@@ -222,14 +226,14 @@ describe("agents of existing servers", function () {
     equal((await sync(client, desired)).written.length, desired.items.length);
     deepEqual((await sync(client, desired)).written, []);
     equal((await getKeys(client.send, ["config/edge/timeout"]))[0]?.value, "30s");
-    equal(succeeded(await agent.exec(["ls", "/dev/shm"])), "");
+    equal(assertSuccess(await agent.exec(["ls", "/dev/shm"])), "");
   }
 
   async function registerAndResolve(agent: Pod, token: string | undefined) {
     const header = token === undefined ? "" : `-H 'X-Consul-Token: ${token}'`;
     const service = `{"name": "orders", "port": 8080, "address": "10.9.8.7"}`;
     await eventually("a service registers", async () =>
-      succeeded(
+      assertSuccess(
         await agent.exec([
           "sh",
           "-c",

@@ -1,10 +1,10 @@
-import { clientSuite } from "../support/local/client-suite";
+import { describeClientApp } from "../support/local/client-suite";
 
-clientSuite({
+describeClientApp({
   example: "go-app",
   prefix: "127.73.0",
   manifest: "kubernetes.yaml",
   key: "config/orders/data",
   command: (binary) => [binary],
-  exit: 0,
+  exitCode: 0,
 });

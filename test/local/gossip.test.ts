@@ -7,7 +7,7 @@ import type { Member } from "../../cli/local-cluster/api";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { SimulatedRollout } from "../../hack/harness/simulated-rollout";
 import type { ConsulNode } from "../../lib/consul/node";
-import { testedConsul } from "../support/consul-binary";
+import { resolveTestedConsul } from "../support/consul-binary";
 
 /**
  * The servers' stack rotates the gossip key in three steps while a separate stack of agents lags behind.
@@ -45,7 +45,7 @@ describe("gossip key rotation with an outdated agent stack", function () {
   before(async function () {
     this.timeout(1_800_000); // the first run builds Consul
     dir = mkdtempSync(join(tmpdir(), "gossip-"));
-    const binary = await testedConsul();
+    const binary = await resolveTestedConsul();
     cluster = await startCluster({ dir: join(dir, "run"), config: loopbackConfig(prefix), binary });
     rollout = new SimulatedRollout(cluster);
 

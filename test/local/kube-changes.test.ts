@@ -1,8 +1,8 @@
 import assert from "assert/strict";
 import { resolveOutput } from "../../components/resolve-output";
 import { serverStatefulSetName } from "../../lib/consul/pod/pod";
-import { testedConfig } from "../support/consul-binary";
-import { DevCluster, eventually, skipWithoutPods, KvWriter } from "../support/local/kube-cluster";
+import { readConfigWithTestedVersion } from "../support/consul-binary";
+import { DevCluster, eventually, KvWriter, skipWithoutPods } from "../support/local/kube-cluster";
 
 // The tests run in order and share one cluster.
 
@@ -59,7 +59,7 @@ describe("updating servers on Kubernetes", function () {
     await servers.waitUntilSafeToRoll({ skip: [`${serverStatefulSetName}-${missing}`] });
 
     await servers.start(missing, address);
-    await servers.ready([missing]);
+    await servers.waitUntilReady([missing]);
     assert.equal((await runPreStop(30)).output, "", "preStop must not wait once all servers are back");
   });
 
@@ -75,7 +75,7 @@ describe("updating servers on Kubernetes", function () {
     const rollServers = async () => {
       await servers.waitUntilSafeToRoll();
       await servers.roll(() => true);
-      await servers.putAcl();
+      await servers.applyAcl();
     };
     const rollAgents = async () => {
       for (const [i, agent] of agents.entries()) {
@@ -128,14 +128,14 @@ describe("updating servers on Kubernetes", function () {
     const { servers } = dev;
     const since = Date.now();
     const threeServers = dev.desired;
-    const serverSettings = JSON.parse(testedConfig("dev")["consul:servers"] ?? "{}") as object;
+    const serverSettings = JSON.parse(readConfigWithTestedVersion("dev")["consul:servers"] ?? "{}") as object;
 
     await dev.configure({ ...rotatedSecrets, "consul:servers": JSON.stringify({ ...serverSettings, count: 5 }) });
     await servers.waitUntilSafeToRoll();
     await Promise.all([3, 4].map((ordinal) => servers.start(ordinal)));
-    await servers.ready([3, 4]);
+    await servers.waitUntilReady([3, 4]);
     await servers.roll((ordinal) => ordinal < 3, undefined, [2, 1, 0]);
-    await servers.putAcl();
+    await servers.applyAcl();
     await eventually("the failure tolerance is 2", async () => {
       assert.match(await servers.consul(0, "operator", "autopilot", "state"), /Failure Tolerance: +2/);
     });
@@ -153,7 +153,7 @@ describe("updating servers on Kubernetes", function () {
     const listServerTokens = async () =>
       (await servers.consul(0, "acl", "token", "list")).match(/Server consul-server-\d/g)?.sort();
     assert.equal((await listServerTokens())?.length, 5);
-    await servers.putAcl();
+    await servers.applyAcl();
     assert.deepEqual(await listServerTokens(), [
       "Server consul-server-0",
       "Server consul-server-1",

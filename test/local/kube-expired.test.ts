@@ -4,7 +4,7 @@ import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { programDir } from "../../cli/project/paths";
 import { serverStatefulSetName } from "../../lib/consul/pod/pod";
-import { commandsOf, section } from "../support/documents";
+import { extractCommands, extractSection } from "../support/documents";
 import { DevCluster, eventually, namespace, skipWithoutPods } from "../support/local/kube-cluster";
 
 /** Follows the runbook in docs/repair.md, from expired certificates on every server to a healthy cluster. */
@@ -52,11 +52,11 @@ describe("servers on Kubernetes with expired certificates", function () {
     );
 
     // Check that the runbook lists the steps that this test performs.
-    const runbook = section(
+    const runbook = extractSection(
       readFileSync(join(programDir, "docs/repair.md"), "utf8"),
       "## Expired certificates of servers in Kubernetes",
     );
-    const commands = [...runbook.matchAll(/^```sh\n([\s\S]*?)^```/gm)].flatMap(([block]) => commandsOf(block));
+    const commands = [...runbook.matchAll(/^```sh\n([\s\S]*?)^```/gm)].flatMap(([block]) => extractCommands(block));
     assert.deepEqual(commands, ["pulumi up", "kubectl -n consul delete pod -l app.kubernetes.io/component=server"]);
     await servers.waitUntilSafeToRoll({
       skip: servers.ordinals.map((ordinal) => `${serverStatefulSetName}-${ordinal}`),
@@ -66,16 +66,16 @@ describe("servers on Kubernetes with expired certificates", function () {
     const { address } = servers.get(2);
     await servers.stop(2, "delete");
     await servers.start(2, address);
-    await assert.rejects(servers.ready([2], 20), /not ready within 20 s/);
+    await assert.rejects(servers.waitUntilReady([2], 20), /not ready within 20 s/);
 
     const deletedAt = Date.now();
     const addresses = servers.ordinals.map((ordinal) => servers.get(ordinal).address);
     await Promise.all(servers.ordinals.map((ordinal) => servers.stop(ordinal, "delete")));
     await Promise.all(servers.ordinals.map((ordinal) => servers.start(ordinal, addresses[ordinal])));
-    await servers.ready(servers.ordinals);
+    await servers.waitUntilReady(servers.ordinals);
     log(`ready ${((Date.now() - deletedAt) / 1000).toFixed(0)} s after the pods were deleted`);
 
-    await servers.putAcl();
+    await servers.applyAcl();
     await eventually("the agents reconnect and writes succeed", async () => {
       await dev.restartExitedAgents();
       assert.ok(writer.lastWriteAt > deletedAt);

@@ -2,7 +2,7 @@ import assert from "assert/strict";
 import { serverStatefulSetName } from "../../lib/consul/pod/pod";
 import { supportsLeadershipTransfer } from "../../lib/consul/releases";
 import { testedVersion } from "../support/consul-binary";
-import { DevCluster, eventually, namespace, skipWithoutPods, assertSuccess } from "../support/local/kube-cluster";
+import { assertSuccess, DevCluster, eventually, namespace, skipWithoutPods } from "../support/local/kube-cluster";
 
 // Runs the pods that the program declares for Pulumi.dev.yaml, the way a kubelet does, with real keys, certificates and
 // tokens. The tests run in order and share one cluster.
@@ -25,7 +25,7 @@ describe("servers on Kubernetes", function () {
   it("form a cluster when all three start at once", async () => {
     const { servers } = dev;
     await Promise.all(servers.ordinals.map((ordinal) => servers.start(ordinal)));
-    const seconds = await servers.ready(servers.ordinals);
+    const seconds = await servers.waitUntilReady(servers.ordinals);
     log(`ready after ${seconds.toFixed(1)} s`);
 
     const peers = await servers.consul(0, "operator", "raft", "list-peers");
@@ -34,8 +34,8 @@ describe("servers on Kubernetes", function () {
 
   it("get their ACL policies and tokens idempotently", async () => {
     const { servers } = dev;
-    await servers.putAcl();
-    await servers.putAcl();
+    await servers.applyAcl();
+    await servers.applyAcl();
 
     const tokens = await servers.consul(0, "acl", "token", "list");
     for (const description of ["Agents", ...servers.ordinals.map((n) => `Server ${serverStatefulSetName}-${n}`)]) {

@@ -6,7 +6,7 @@ import { delimiter, join } from "path";
 import { createDebugCommand } from "../../cli/commands/debug/command";
 import { createStatusCommand } from "../../cli/commands/status/command";
 import { Subcommand } from "../../cli/framework/command";
-import { testedConfig } from "../support/consul-binary";
+import { readConfigWithTestedVersion } from "../support/consul-binary";
 import { fakePulumi } from "../support/fake-pulumi";
 import { FakeKubectl } from "../support/local/fake-kubectl";
 import { DevCluster, eventually, skipWithoutPods } from "../support/local/kube-cluster";
@@ -29,7 +29,7 @@ describe("`status` and `debug` with servers on Kubernetes", function () {
 
     process.env.PATH = [directory, originalPath].join(delimiter);
     const values = Object.entries(dev.desired.program.outputs).map(([name, { value }]) => [name, value] as const);
-    fakePulumi(directory, testedConfig("dev"), Object.fromEntries(values));
+    fakePulumi(directory, readConfigWithTestedVersion("dev"), Object.fromEntries(values));
     kubectl = await FakeKubectl.start(directory, dev.servers, "dev");
   });
 
@@ -99,6 +99,6 @@ describe("`status` and `debug` with servers on Kubernetes", function () {
     for (const n of [0, 1]) assert.match(out, new RegExp(`^consul-server-${n} .* no$`, "m"));
 
     await servers.start(2, address);
-    await servers.ready([2]);
+    await servers.waitUntilReady([2]);
   });
 });

@@ -9,7 +9,7 @@ import { operations } from "../../hack/matrix/operations";
 import { allCells, formatCellId, MatrixRunner } from "../../hack/matrix/runner";
 import { mergeResults, parseResults, updateSummaryTable } from "../../hack/matrix/table";
 import { buildTool } from "../../hack/tools/build";
-import { testedConsul } from "../support/consul-binary";
+import { resolveTestedConsul } from "../support/consul-binary";
 
 /** A sample of `npm run drill -- matrix` that covers each fault and each outcome, using cells that take seconds. */
 const expectedOutcomes: Readonly<Record<string, CellResult["outcome"] | "done or stopped">> = {
@@ -34,7 +34,7 @@ describe("the fault matrix", function () {
 
   before(async function () {
     this.timeout("60m"); // the first run builds Consul
-    await testedConsul();
+    await resolveTestedConsul();
     await buildTool("porcupine");
 
     const selected = allCells.filter((id) => formatCellId(id) in expectedOutcomes);

@@ -2,14 +2,14 @@ import assert from "assert/strict";
 import { join } from "path";
 import { generatePrivateKey, issueSelfSignedCert } from "../../cli/local-cluster/certificates";
 import { LoadGenerator } from "../../hack/harness/load";
-import { testedConfig, testedConsul } from "../support/consul-binary";
+import { readConfigWithTestedVersion, resolveTestedConsul } from "../support/consul-binary";
 import {
   assertSuccess,
   createClusterProviders,
+  DesiredState,
   eventually,
   ServerPods,
   skipWithoutPods,
-  DesiredState,
 } from "../support/local/kube-cluster";
 import { Pod, PodRuntime } from "../support/local/pods";
 
@@ -64,7 +64,7 @@ for (const [variant, buildConfigFiles] of [
     before(async function () {
       this.timeout("40m"); // the first run builds Consul
       await skipWithoutPods(this);
-      runtime = await PodRuntime.start(await testedConsul(), []);
+      runtime = await PodRuntime.start(await resolveTestedConsul(), []);
       for (const n of [0, 1, 2, 3]) await runtime.addNode(`node-${n}`);
     });
 
@@ -131,10 +131,13 @@ for (const [variant, buildConfigFiles] of [
         );
       });
 
-      newServers = new ServerPods(runtime, await DesiredState.of("dev", testedConfig("dev"), createClusterProviders()));
+      newServers = new ServerPods(
+        runtime,
+        await DesiredState.fromProgram("dev", readConfigWithTestedVersion("dev"), createClusterProviders()),
+      );
       await Promise.all(newServers.ordinals.map((ordinal) => newServers.start(ordinal)));
-      await newServers.ready(newServers.ordinals);
-      await newServers.putAcl();
+      await newServers.waitUntilReady(newServers.ordinals);
+      await newServers.applyAcl();
 
       const input = assertSuccess(await legacyPod.exec(["consul", "kv", "export"]));
       assert.match(

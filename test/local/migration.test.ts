@@ -12,7 +12,7 @@ import { ports } from "../../lib/consul/config";
 import { supportsLeadershipTransfer } from "../../lib/consul/releases";
 import { testedVersion } from "../support/consul-binary";
 import { Application } from "../support/local/application";
-import { ask } from "../support/local/dns-client";
+import { queryDns } from "../support/local/dns-client";
 import { eventually } from "../support/local/kube-cluster";
 import { LegacyCluster } from "../support/local/legacy-cluster";
 
@@ -156,7 +156,7 @@ describe("migrating a legacy cluster with ACLs and gossip encryption", function 
       .map(({ Node }) => Node)
       .sort();
   const resolveOrders = async (agent: string) => {
-    const { answers } = await ask({ address: agent, port: ports.dns }, "orders.service.consul");
+    const { answers } = await queryDns({ address: agent, port: ports.dns }, "orders.service.consul");
     return answers.flatMap((answer) => (answer.type === "A" ? [answer.data] : []));
   };
 
@@ -210,8 +210,8 @@ describe("migrating a legacy cluster with ACLs and gossip encryption", function 
     const stopping = applications.filter(({ name }) => matches(name));
     applications = applications.filter(({ name }) => !matches(name));
     for (const application of stopping) {
-      await application.end();
-      deepEqual(await application.lost(cluster.api("server-1")), []);
+      await application.stop();
+      deepEqual(await application.findLostWrites(cluster.api("server-1")), []);
     }
   }
 

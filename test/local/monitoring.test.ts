@@ -11,8 +11,8 @@ import { buildTool } from "../../hack/tools/build";
 import { snapshotMetricsKey } from "../../lib/consul/applications";
 import { ports } from "../../lib/consul/config";
 import { stableJson } from "../../lib/consul/node";
-import { section } from "../support/documents";
-import { ask } from "../support/local/dns-client";
+import { extractSection } from "../support/documents";
+import { queryDns } from "../support/local/dns-client";
 import { takeSnapshot } from "../support/local/snapshots";
 
 const monitoring = join(__dirname, "..", "..", "monitoring");
@@ -109,7 +109,7 @@ describe("metrics of a real cluster", function () {
     const leader = await cluster.waitForLeader();
     await takeSnapshot(cluster, leader, join(directory, "snapshots"));
     for (const { address } of cluster.runningNodes) {
-      await ask({ address, port: ports.dns }, "consul.service.consul");
+      await queryDns({ address, port: ports.dns }, "consul.service.consul");
     }
     await cluster.api("agent-1").put("kv/x", "1");
     await cluster.kill("agent-2"); // creates the series that counts failed members
@@ -186,7 +186,7 @@ describe("metrics of a real cluster", function () {
     const promtool = await buildTool("promtool");
     const document = readFileSync(join(monitoring, "../docs/monitoring.md"), "utf8");
     let config =
-      /^```yaml\n(scrape_configs:[\s\S]*?)^```/m.exec(section(document, "## Without the operator"))?.[1] ?? "";
+      /^```yaml\n(scrape_configs:[\s\S]*?)^```/m.exec(extractSection(document, "## Without the operator"))?.[1] ?? "";
     const servers = ["10.16.190.28", "10.16.190.40", "10.16.190.70"];
     servers.forEach((address, i) => (config = config.replaceAll(address, cluster.node(`server-${i + 1}`).address)));
     const tokenFile = join(directory, "metrics-token");

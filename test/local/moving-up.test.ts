@@ -4,18 +4,18 @@ import { createInterface } from "readline";
 import { ProgramRun, runProgram } from "../../cli/mocks/run-program";
 import { decompressUserData } from "../../lib/consul/instance/boothook";
 import { readApiScript } from "../../lib/consul/scripts";
-import { testedConfig, testedConsul } from "../support/consul-binary";
+import { readConfigWithTestedVersion, resolveTestedConsul } from "../support/consul-binary";
 import {
   apiHostname,
   assertSuccess,
   createClusterProviders,
+  DesiredState,
   eventually,
   namespace,
   ServerPods,
   skipWithoutPods,
-  DesiredState,
 } from "../support/local/kube-cluster";
-import { Pod, PodSpec, PodRuntime } from "../support/local/pods";
+import { Pod, PodRuntime, PodSpec } from "../support/local/pods";
 
 // Follows docs/moving-up.md, from the servers of Pulumi.dev.yaml to ECS instances in a separate stack.
 // The tests run in order.
@@ -64,7 +64,7 @@ describe("moving servers from Kubernetes to ECS", function () {
   this.timeout(600_000);
   const serversStack = "organization/consul/dev-servers";
   // Leave out backups: each stack would need its own bucket.
-  const devFile = testedConfig("dev");
+  const devFile = readConfigWithTestedVersion("dev");
   for (const key of ["consul:backups", "alicloud:region"]) Reflect.deleteProperty(devFile, key);
   const dev: Record<string, string> = {
     ...devFile,
@@ -135,7 +135,7 @@ describe("moving servers from Kubernetes to ECS", function () {
   before(async function () {
     this.timeout("40m"); // the first run builds Consul and CoreDNS
     await skipWithoutPods(this);
-    runtime = await PodRuntime.start(await testedConsul(), [apiHostname]);
+    runtime = await PodRuntime.start(await resolveTestedConsul(), [apiHostname]);
     for (const n of [0, 1, 2, 3]) await runtime.addNode(`node-${n}`);
   });
 
@@ -144,11 +144,11 @@ describe("moving servers from Kubernetes to ECS", function () {
   });
 
   it("starts with a registered application that has KV data", async () => {
-    kubernetesStack = await DesiredState.of("dev", dev, devProviders);
+    kubernetesStack = await DesiredState.fromProgram("dev", dev, devProviders);
     serverPods = new ServerPods(runtime, kubernetesStack);
     await Promise.all(serverPods.ordinals.map((ordinal) => serverPods.start(ordinal)));
-    await serverPods.ready(serverPods.ordinals);
-    await serverPods.putAcl();
+    await serverPods.waitUntilReady(serverPods.ordinals);
+    await serverPods.applyAcl();
     assertSuccess(await serverPods.runAccessJob());
 
     agents = await Promise.all(["agent-0", "agent-3"].map((name) => startAgent(kubernetesStack, name)));
@@ -169,7 +169,7 @@ describe("moving servers from Kubernetes to ECS", function () {
   });
 
   it("creates ECS servers in a separate stack, next to the running cluster", async () => {
-    const { "consul:servers": prodServers = "" } = testedConfig("prod");
+    const { "consul:servers": prodServers = "" } = readConfigWithTestedVersion("prod");
     const config: Record<string, string> = { ...devFile, "consul:servers": prodServers };
     delete config["consul:agents"];
     delete config["consul:cluster"];
@@ -240,7 +240,7 @@ describe("moving servers from Kubernetes to ECS", function () {
       "consul:agents": JSON.stringify({ ...agentSettings, updatePace: { maxUnavailable: "99%" } }),
     };
     delete config["consul:servers"];
-    const switched = await DesiredState.of("dev", config, devProviders);
+    const switched = await DesiredState.fromProgram("dev", config, devProviders);
     const lookups = new LookupLoop(runtime, agents[1]?.address ?? "");
     await eventually("lookups succeed", () => assert.ok(lookups.successCount > 5));
 

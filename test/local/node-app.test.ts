@@ -6,5 +6,5 @@ describeClientApp({
   manifest: "kubernetes.yaml",
   key: "config/orders/data",
   command: (folder) => ["node", `${folder}/app.js`],
-  exit: 0,
+  exitCode: 0,
 });

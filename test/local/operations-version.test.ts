@@ -2,7 +2,7 @@ import { deepEqual, equal, ok, rejects } from "assert/strict";
 import { logToStderr } from "../../cli/tools/progress";
 import { findPreviousConsul } from "../../hack/harness/previous-consul";
 import { isNewer } from "../../lib/consul/releases";
-import { testedConsul, testedVersion } from "../support/consul-binary";
+import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { OperationsFixture } from "../support/local/operations";
 
 describe("operations: upgrades, configuration changes, and an unhealthy cluster", function () {
@@ -15,7 +15,7 @@ describe("operations: upgrades, configuration changes, and an unhealthy cluster"
 
   before(async function () {
     this.timeout(1_800_000); // Consul may have to be built first
-    targetBinary = await testedConsul();
+    targetBinary = await resolveTestedConsul();
     targetVersion = testedVersion;
     const previous = await findPreviousConsul(targetVersion, logToStderr);
     previousBinary = previous.binary;

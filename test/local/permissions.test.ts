@@ -17,7 +17,7 @@ import {
 } from "../../lib/consul/applications";
 import { buildLoginObjects, getAuthMethodName } from "../../lib/consul/logins";
 import { supportsPolicyBinding } from "../../lib/consul/releases";
-import { section } from "../support/documents";
+import { extractSection } from "../support/documents";
 
 // Verifies every cell of the permissions table in docs/applications.md on a real cluster, with the tokens that the
 // program creates. The login is real, but Consul sends its TokenReview to a fake Kubernetes API server.
@@ -233,7 +233,7 @@ describe("ACL permissions", function () {
     const names = [...holders.keys()];
     const table = Object.keys(attempts).map((row) => [row, ...names.map((name) => actual[name]?.[row] ?? "")]);
 
-    const text = section(readFileSync(join(programDir, "docs/applications.md"), "utf8"), "## Token permissions");
+    const text = extractSection(readFileSync(join(programDir, "docs/applications.md"), "utf8"), "## Token permissions");
     const documented = [...text.matchAll(/^\|(.*)\|$/gm)].map(([, row = ""]) =>
       row.split("|").map((cell) => cell.trim()),
     );

@@ -6,5 +6,5 @@ describeClientApp({
   manifest: "kubernetes.yaml",
   key: "config/orders/data",
   command: (folder) => ["env", `PYTHONPATH=${folder}/lib`, "python3", `${folder}/app.py`],
-  exit: 0,
+  exitCode: 0,
 });

@@ -14,7 +14,7 @@ import { LoadGenerator } from "../../hack/harness/load";
 import { buildAppRules, buildGrantObjects, snapshotMetricsKey, snapshotRules } from "../../lib/consul/applications";
 import { ports } from "../../lib/consul/config";
 import { stableJson } from "../../lib/consul/node";
-import { ask } from "../support/local/dns-client";
+import { queryDns } from "../support/local/dns-client";
 import { eventually } from "../support/local/kube-cluster";
 import { takeSnapshot } from "../support/local/snapshots";
 
@@ -245,7 +245,7 @@ describe("snapshot and restore, on a real cluster", function () {
     await app.put("agent/service/register", { Name: "orders", Port: 81 });
     for (const name of ["agent-1", "agent-2"]) {
       const { address } = cluster.node(name);
-      const { answers } = await ask({ address, port: ports.dns }, "orders.service.consul");
+      const { answers } = await queryDns({ address, port: ports.dns }, "orders.service.consul");
       equal(answers.length, 1, name);
     }
 

@@ -7,5 +7,5 @@ describeClientApp({
   // A Spring profile has its own KV prefix.
   key: "config/orders,prod/data",
   command: (jar) => ["java", "-XX:TieredStopAtLevel=1", "-Xmx128m", "-Dspring.profiles.active=prod", "-jar", jar],
-  exit: 143, // the JVM's exit code after SIGTERM
+  exitCode: 143, // the JVM's exit code after SIGTERM
 });

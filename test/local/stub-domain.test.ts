@@ -8,7 +8,7 @@ import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { ports } from "../../lib/consul/config";
 import { coreDnsPort, startCoreDns } from "../support/local/coredns";
-import { ask, Reply } from "../support/local/dns-client";
+import { queryDns, Reply } from "../support/local/dns-client";
 
 // Runs the stub domain in the oldest supported CoreDNS and in the newest, in front of a fake Consul agent.
 for (const [i, tool] of (["coredns-oldest", "coredns"] as const).entries()) {
@@ -50,7 +50,7 @@ for (const [i, tool] of (["coredns-oldest", "coredns"] as const).entries()) {
       // If CoreDNS rejects its configuration, it exits and never responds.
       for (let attempts = 0; reply === undefined && attempts < 5; attempts++) {
         await sleep(500);
-        reply = await ask(resolver, "web.service.consul").catch(() => undefined);
+        reply = await queryDns(resolver, "web.service.consul").catch(() => undefined);
       }
 
       ok(reply, "CoreDNS is not responding");
@@ -59,14 +59,14 @@ for (const [i, tool] of (["coredns-oldest", "coredns"] as const).entries()) {
 
     it("caches a SERVFAIL from the agent for 5 s", async () => {
       agentFails = true;
-      equal((await ask(resolver, "new.service.consul")).rcode, "SERVFAIL");
+      equal((await queryDns(resolver, "new.service.consul")).rcode, "SERVFAIL");
 
       agentFails = false;
       const countBefore = queryCount;
-      equal((await ask(resolver, "new.service.consul")).rcode, "SERVFAIL");
+      equal((await queryDns(resolver, "new.service.consul")).rcode, "SERVFAIL");
       equal(queryCount, countBefore);
       await sleep(6000);
-      deepEqual(getAddresses(await ask(resolver, "new.service.consul")), ["10.0.0.9"]);
+      deepEqual(getAddresses(await queryDns(resolver, "new.service.consul")), ["10.0.0.9"]);
     });
   });
 }

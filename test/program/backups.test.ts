@@ -6,7 +6,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { runFixture } from "../../cli/mocks/fixtures";
 import { ProgramRun } from "../../cli/mocks/run-program";
-import { clock } from "../support/clock";
+import { faketimeEnvironment } from "../support/clock";
 import { FakeStorage, RamDocument } from "../support/fake-storage";
 import { getResource } from "../support/program/resources";
 
@@ -155,7 +155,7 @@ esac
       const output = await new Promise<string>((resolve) => {
         const options = {
           env: {
-            ...clock,
+            ...faketimeEnvironment,
             ...env,
             PATH: `${directory}/bin:${process.env.PATH ?? ""}`,
             ALIBABA_CLOUD_OIDC_TOKEN_FILE: tokenFile,

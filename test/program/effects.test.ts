@@ -5,7 +5,7 @@ import { runFixture } from "../../cli/mocks/fixtures";
 import { programDir } from "../../cli/project/paths";
 import { findStoppingInputs, getUpdateEffect, Tags, UpdateEffect } from "../../components/ecs/instance-diff";
 import { reloadableKeys } from "../../lib/consul/reload";
-import { codes, rows, section } from "../support/documents";
+import { extractCodeSpans, extractSection, parseTableRows } from "../support/documents";
 import { disableFeatures } from "../support/program/edit";
 
 type Config = Record<string, string>;
@@ -81,17 +81,20 @@ async function listInstances(edit?: Edit) {
 
 describe("docs/change.md and docs/settings.md", () => {
   it("list every Consul configuration key that is reloaded without a restart", () => {
-    const text = section(readFileSync(join(programDir, "docs/settings.md"), "utf8"), "## Extra Consul configuration");
+    const text = extractSection(
+      readFileSync(join(programDir, "docs/settings.md"), "utf8"),
+      "## Extra Consul configuration",
+    );
     const list = /Consul reloads for (.*?)\. /s.exec(text)?.[1] ?? "";
 
-    deepEqual(codes(list).sort(), [...reloadableKeys].sort());
+    deepEqual(extractCodeSpans(list).sort(), [...reloadableKeys].sort());
   });
 
   it("document how a change to each setting affects an ECS server", async function () {
     this.timeout(300_000);
     const [table = ""] = readFileSync(join(programDir, "docs/change.md"), "utf8").split("\n## ");
-    const documented = rows(table).flatMap(([, keys, description = ""]) =>
-      codes(keys).map((key) => [key, effects.find(([label]) => description.startsWith(label))?.[0]]),
+    const documented = parseTableRows(table).flatMap(([, keys, description = ""]) =>
+      extractCodeSpans(keys).map((key) => [key, effects.find(([label]) => description.startsWith(label))?.[0]]),
     );
 
     const current = await listInstances();

@@ -5,5 +5,3 @@
 export const faketimeEnvironment: Readonly<Record<string, string | undefined>> = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => /^(FAKETIME|LD_PRELOAD$)/.test(name)),
 );
-
-export { faketimeEnvironment as clock }; // ALIAS

@@ -10,5 +10,3 @@ export function readClusterArgs(stack: string, directory?: string): StackArgs {
 
   return Object.fromEntries(keys.map((key) => [key.replace("consul:", ""), parseConfigValue(config, key)])) as never;
 }
-
-export { readClusterArgs as clusterArgs }; // ALIAS

@@ -8,5 +8,3 @@ export function runCommittedStack(stack: string): Promise<FixtureRun> {
   cachedRuns.set(stack, run);
   return run;
 }
-
-export { runCommittedStack as committedRun }; // ALIAS

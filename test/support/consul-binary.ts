@@ -25,6 +25,3 @@ export async function resolveTestedConsul(): Promise<string> {
   const binary = process.env.CONSUL_BIN;
   return binary ? resolve(binary) : buildTool("consul", logToStderr);
 }
-
-export { readConfigWithTestedVersion as testedConfig }; // ALIAS
-export { resolveTestedConsul as testedConsul }; // ALIAS

@@ -4,7 +4,7 @@ import { join } from "path";
 import { Cluster, startCluster } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
 import { waitUntilHealthy } from "../../hack/harness/health";
-import { testedConsul } from "./consul-binary";
+import { resolveTestedConsul } from "./consul-binary";
 import { ConsulHttp } from "./consul-http";
 
 export interface ContentsCluster {
@@ -22,7 +22,7 @@ export function useContentsCluster(config: Readonly<Record<string, string>>): Co
 
   before(async () => {
     const dir = mkdtempSync(join(tmpdir(), "contents-"));
-    context.cluster = await startCluster({ dir, config, binary: await testedConsul() });
+    context.cluster = await startCluster({ dir, config, binary: await resolveTestedConsul() });
     await waitUntilHealthy(context.cluster);
     context.consul = new ConsulHttp(context.cluster.api("server-1").address, context.cluster.managementToken);
 

@@ -65,9 +65,3 @@ export function parseTableRows(text: string): string[][] {
 
 /** Returns the inline code spans of a table cell. */
 export const extractCodeSpans = (cell = "") => [...cell.matchAll(/`([^`]+)`/g)].map(([, code = ""]) => code);
-
-export { extractCommands as commandsOf }; // ALIAS
-export { listDocumentedCommands as documented }; // ALIAS
-export { extractSection as section }; // ALIAS
-export { parseTableRows as rows }; // ALIAS
-export { extractCodeSpans as codes }; // ALIAS

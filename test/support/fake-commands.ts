@@ -6,7 +6,7 @@ import { join } from "path";
 export interface FakeCommands {
   readonly directory: string;
   /**
-   * The environment for the script. The fake commands come first on PATH, PLAY and TMPDIR point to the directory, and
+   * The environment for the script. The fake commands come first on PATH, FAKE_DIR and TMPDIR point to the directory, and
    * the Consul address and token are placeholders.
    */
   readonly environment: Readonly<Record<string, string>>;
@@ -34,7 +34,7 @@ export function withFakeCommands<T>(scripts: Readonly<Record<string, string>>, a
 
     const environment = {
       PATH: `${join(directory, "bin")}:${process.env.PATH ?? ""}`,
-      PLAY: directory,
+      FAKE_DIR: directory,
       TMPDIR: directory,
       CONSUL_HTTP_ADDR: "https://server",
       CONSUL_HTTP_TOKEN_FILE: file("token", "secret"),
@@ -47,5 +47,3 @@ export function withFakeCommands<T>(scripts: Readonly<Record<string, string>>, a
     if (!isAsync) cleanUp();
   }
 }
-
-export { withFakeCommands as withStandIns }; // ALIAS

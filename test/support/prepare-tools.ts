@@ -2,8 +2,8 @@ import { logToStderr } from "../../cli/tools/progress";
 import { buildTool } from "../../hack/tools/build";
 import { buildExample, examples } from "../../hack/tools/examples";
 import { resolveTestedConsul } from "./consul-binary";
-import { kubeUnavailable } from "./system/kube";
-import { machinesUnavailable } from "./system/machines-available";
+import { findKubeSkipReason } from "./system/kube";
+import { checkMachineSupport } from "./system/machines-available";
 
 // Usage: prepare-tools.ts [local|machines|clusters|examples]
 //
@@ -27,8 +27,8 @@ const toolSets: Readonly<Record<string, () => Promise<void>>> = {
   local: async () => {
     for (const tool of localTools) await buildTool(tool, logToStderr);
   },
-  machines: async () => logSkipReason(await machinesUnavailable()),
-  clusters: async () => logSkipReason(await kubeUnavailable()),
+  machines: async () => logSkipReason(await checkMachineSupport()),
+  clusters: async () => logSkipReason(await findKubeSkipReason()),
   examples: async () => {
     for (const tool of [...localTools, "consul-template"] as const) await buildTool(tool, logToStderr);
 

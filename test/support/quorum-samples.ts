@@ -44,7 +44,3 @@ export function createProbedServers(modify: SampleModifier = () => undefined): S
     };
   });
 }
-
-export { serverNames as names }; // ALIAS
-export { serverVersion as wellVersion }; // ALIAS
-export { createProbedServers as wellServers }; // ALIAS

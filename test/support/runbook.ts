@@ -3,7 +3,7 @@ import { readFileSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { slugifyHeading } from "../../hack/site/links";
-import { commandsOf } from "./documents";
+import { extractCommands } from "./documents";
 
 /** A command from the docs, with the credentials that a reader has set up by that point. */
 export interface RunbookCommand {
@@ -38,7 +38,7 @@ export function readRunbook(document: string): RunbookCommand[] {
         continue;
       }
 
-      const lines = code !== undefined && setsToken(code) ? [code] : commandsOf(match[0]);
+      const lines = code !== undefined && setsToken(code) ? [code] : extractCommands(match[0]);
       for (const command of lines) {
         if (setsToken(command)) {
           tokenSetup = command;

@@ -10,4 +10,3 @@ export function getSettingsErrors(input: Readonly<Record<string, unknown>>): str
     return error.issues.map(({ key, message }) => `${key}: ${message}`).join("\n");
   }
 }
-export { getSettingsErrors as mistakesIn }; // ALIAS

@@ -91,4 +91,3 @@ export const invalidStackFiles: readonly (readonly [file: string | Buffer, error
   [Buffer.from("# ok\nconfig:\n  a: caf\u00e9\n", "latin1"), /line 3 is not valid UTF-8: save the file as UTF-8/],
   [Buffer.from([...Buffer.from("config:\n  a: "), 0xc5, 0xe4, 0xd6, 0xc3, 0x0a]), /line 2 is not valid UTF-8/],
 ];
-export { invalidStackFiles as refusedFiles }; // ALIAS

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { promisify } from "util";
 import { parse } from "yaml";
 import { generateComposeProject } from "../../cli/commands/compose/generate";
-import { testedConfig, testedConsul } from "../support/consul-binary";
+import { readConfigWithTestedVersion, resolveTestedConsul } from "../support/consul-binary";
 
 const run = promisify(execFile);
 
@@ -71,7 +71,7 @@ describe("the Compose project", function () {
     this.timeout(1_800_000);
     directory = mkdtempSync(join(tmpdir(), "consul-compose-"));
     cleanups.push(() => rmSync(directory, { recursive: true, force: true }));
-    await generateComposeProject(join(directory, "project"), "172.28.5", testedConfig("local"));
+    await generateComposeProject(join(directory, "project"), "172.28.5", readConfigWithTestedVersion("local"));
     project = parse(readFileSync(join(directory, "project/compose.yaml"), "utf8").replaceAll("$$", "$")) as Project;
     token = readFileSync(join(directory, "project/secrets/acl-management-token"), "utf8").trim();
   });
@@ -96,7 +96,7 @@ describe("the Compose project", function () {
         this.skip();
       }
 
-      consul = await testedConsul();
+      consul = await resolveTestedConsul();
       writeFileSync(join(directory, "container.sh"), containerScript);
       network = spawn("unshare", ["--net", "sleep", "infinity"], { stdio: "ignore" });
       cleanups.push(() => network.kill("SIGKILL"));

@@ -4,7 +4,7 @@ import { readFileSync, rmSync } from "fs";
 import { join } from "path";
 import { parseAllDocuments } from "yaml";
 import { programDir } from "../../cli/project/paths";
-import { exampleElsewhere, runExample } from "../support/program/example";
+import { createExampleRepository, runExample } from "../support/program/example";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { Manifest } from "../support/system/kube-objects";
 
@@ -16,7 +16,7 @@ describe("the examples on Kubernetes", function () {
 
   before(async function () {
     kube = await startKubeOrSkip(this);
-    directory = exampleElsewhere();
+    directory = createExampleRepository();
   });
 
   after(async () => {

@@ -7,9 +7,9 @@ import { join } from "path";
 import { promisify } from "util";
 import { parse } from "yaml";
 import { runFixture } from "../../cli/mocks/fixtures";
-import { plain } from "../support/program/edit";
+import { disableFeatures } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
-import { isKubernetesObject, Manifest, buildZonalVolumes } from "../support/system/kube-objects";
+import { buildZonalVolumes, isKubernetesObject, Manifest } from "../support/system/kube-objects";
 
 // Apps, backups and monitoring on a real API server with the Prometheus Operator's CRDs.
 
@@ -34,7 +34,7 @@ const buildNamespace = (name: string): Manifest => ({ apiVersion: "v1", kind: "N
 /** Renders a stack's Kubernetes objects with additional settings. */
 async function renderObjects(stack: "prod" | "dev", settings: Record<string, unknown>, removedSettings: string[] = []) {
   const { resources } = await runFixture(stack, (config) => {
-    plain(config);
+    disableFeatures(config);
     for (const [key, value] of Object.entries(settings)) config[`consul:${key}`] = JSON.stringify(value);
     for (const key of removedSettings) Reflect.deleteProperty(config, `consul:${key}`);
   });

@@ -1,9 +1,9 @@
 import * as k8s from "@kubernetes/client-node";
 import assert from "assert/strict";
 import { runFixture } from "../../cli/mocks/fixtures";
-import { edit } from "../support/program/edit";
+import { editConfigBlock } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
-import { isKubernetesObject, Manifest, buildZonalVolumes } from "../support/system/kube-objects";
+import { buildZonalVolumes, isKubernetesObject, Manifest } from "../support/system/kube-objects";
 
 // Applies the server objects of Pulumi.dev.yaml to a real API server with controllers and scheduler.
 
@@ -26,7 +26,7 @@ async function renderDev(
     delete config["consul:backups"];
     if (!agents) delete config["consul:agents"];
     Object.assign(config, settings);
-    edit(config, "servers", change);
+    editConfigBlock(config, "servers", change);
   });
   const objects = resources.filter(isKubernetesObject);
   return {

@@ -6,7 +6,7 @@ import { existsSync, readdirSync, readFileSync, rmSync } from "fs";
 import { dirname } from "path";
 import { createInterface } from "readline";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
-import { Manifest, realNodes, buildZonalVolumes } from "../support/system/kube-objects";
+import { buildZonalVolumes, Manifest, realNodes } from "../support/system/kube-objects";
 
 const namespace = "smoke";
 const image = "registry.k8s.io/pause:3.10";

@@ -3,7 +3,7 @@ import { parseArgs } from "util";
 import { runFixture } from "../../cli/mocks/fixtures";
 import { listDocumentedCommands } from "../support/documents";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
-import { isKubernetesObject, Manifest, realNodes, buildZonalVolumes } from "../support/system/kube-objects";
+import { buildZonalVolumes, isKubernetesObject, Manifest, realNodes } from "../support/system/kube-objects";
 
 // Runs the documented `kubectl delete` commands against a real API server with the dev stack's objects. kubectl is not
 // available, so the test parses each command and sends the same API requests. The local suite covers the commands that

@@ -16,7 +16,7 @@ import { getAuthMethodName } from "../../lib/consul/logins";
 import { supportsPolicyBinding } from "../../lib/consul/releases";
 import { readApiScript } from "../../lib/consul/scripts";
 import { testedVersion } from "../support/consul-binary";
-import { plain } from "../support/program/edit";
+import { disableFeatures } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { isKubernetesObject, Manifest } from "../support/system/kube-objects";
 
@@ -74,7 +74,7 @@ describe("login with a service account token", function () {
   async function renderResources(namespaces: readonly object[]): Promise<readonly RegisteredResource[]> {
     const apiServer = kube.kubeconfig.getCurrentCluster()?.server;
     const change = (config: Record<string, string>) => {
-      plain(config);
+      disableFeatures(config);
       config["consul:apps"] = JSON.stringify([app]);
       config["consul:logins"] = JSON.stringify({ apiServer, namespaces });
     };

@@ -1,7 +1,7 @@
 import assert from "assert/strict";
 import { readFileSync } from "fs";
 import { decompressUserData } from "../../lib/consul/instance/boothook";
-import { testedConsul, testedVersion } from "../support/consul-binary";
+import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { createNetwork, findOrphanedResources, Machine, Network } from "../support/system/machine";
 import { mirrorAddress } from "../support/system/machine-services";
 import { requireMachines } from "../support/system/machines-available";
@@ -53,7 +53,7 @@ describe("client agent on a machine", function () {
   before(async function () {
     this.timeout("30m");
     await requireMachines(this);
-    const consul = readFileSync(await testedConsul());
+    const consul = readFileSync(await resolveTestedConsul());
     network = await createNetwork({ vswitches: [...getProdVswitches(), "10.16.8.0/24"] });
     downloadSha256 = network.mirror.publish(version, consul);
 

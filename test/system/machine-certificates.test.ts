@@ -3,7 +3,7 @@ import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { readFileSync } from "fs";
 import { setTimeout as sleep } from "timers/promises";
 import { Tags } from "../../components/ecs/instance-diff";
-import { testedConsul, testedVersion } from "../support/consul-binary";
+import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { readRunbook, toScript } from "../support/runbook";
 import { createNetwork, Machine, Network } from "../support/system/machine";
 import { MachineCloud } from "../support/system/machine-cloud";
@@ -52,7 +52,7 @@ describe("recovery from expired server certificates", function () {
     Object.assign(pulumi.log, { info: captureLog, warn: captureLog });
 
     network = await createNetwork({ vswitches: getProdVswitches() });
-    const consul = readFileSync(await testedConsul());
+    const consul = readFileSync(await resolveTestedConsul());
     settings["consul:downloadSha256"] = network.mirror.publish(version, consul);
     for (const server of (await renderProd({ ...getProdConfig(), ...settings }, providers)).servers) {
       const machine = await network.createMachine({

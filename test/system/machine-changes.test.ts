@@ -5,8 +5,8 @@ import { Tags } from "../../components/ecs/instance-diff";
 import { applyUserData, renderInstanceCommand } from "../../lib/consul/commands";
 import { decompressUserData } from "../../lib/consul/instance/boothook";
 import { supportsLeadershipTransfer } from "../../lib/consul/releases";
-import { testedConsul, testedVersion } from "../support/consul-binary";
-import { edit } from "../support/program/edit";
+import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
+import { editConfigBlock } from "../support/program/edit";
 import { createNetwork, Machine, Network } from "../support/system/machine";
 import { MachineCloud } from "../support/system/machine-cloud";
 import { mirrorAddress } from "../support/system/machine-services";
@@ -155,7 +155,7 @@ describe("in-place updates of running servers", function () {
     await requireMachines(this);
     Object.assign(pulumi.log, { info: ignore, warn: ignore });
 
-    const consul = readFileSync(await testedConsul());
+    const consul = readFileSync(await resolveTestedConsul());
     network = await createNetwork({ vswitches: getProdVswitches() });
     checksums[version] = network.mirror.publish(version, consul);
     checksums[newer] = network.mirror.publish(newer, patchVersion(consul, version, newer));
@@ -214,7 +214,7 @@ describe("in-place updates of running servers", function () {
   it("applies extraConfig by a reload or a restart, and rejects invalid values", async () => {
     const withExtraConfig = (extraConfig: object) => {
       const config = getProdConfig();
-      edit(config, "servers", (servers) => Object.assign(servers, { extraConfig }));
+      editConfigBlock(config, "servers", (servers) => Object.assign(servers, { extraConfig }));
       return { "consul:servers": config["consul:servers"] ?? "" };
     };
     await up({});

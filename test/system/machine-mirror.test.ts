@@ -9,7 +9,7 @@ import { join } from "path";
 import { mirror } from "../../cli/commands/mirror/mirror";
 import { SigningKey } from "../../cli/commands/mirror/signature";
 import { releaseFiles, sha256 } from "../../cli/tools/release";
-import { testedConsul, testedVersion } from "../support/consul-binary";
+import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { createNetwork, Machine, Network } from "../support/system/machine";
 import { mirrorAddress } from "../support/system/machine-services";
 import { requireMachines } from "../support/system/machines-available";
@@ -42,7 +42,7 @@ describe("installing from a private mirror", function () {
 
     // A fake upstream with a signed release.
     directory = mkdtempSync(join(tmpdir(), "mirror-"));
-    const consul = readFileSync(await testedConsul());
+    const consul = readFileSync(await resolveTestedConsul());
     const zip = zipSync({ consul }, { level: 0 });
     const sums = Buffer.from(`${sha256(zip)}  ${zipName}\n`);
     const { publicKey, privateKey } = await generateKey({

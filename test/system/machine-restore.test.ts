@@ -3,7 +3,7 @@ import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { readFileSync } from "fs";
 import { join } from "path";
 import { Tags } from "../../components/ecs/instance-diff";
-import { testedConsul, testedVersion } from "../support/consul-binary";
+import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { findCommand, toScript } from "../support/runbook";
 import { createNetwork, Disk, Machine, Network } from "../support/system/machine";
 import { MachineCloud } from "../support/system/machine-cloud";
@@ -155,7 +155,7 @@ describe("disaster recovery runbook (docs/restore.md)", function () {
     Object.assign(pulumi.log, { info: ignore, warn: ignore });
 
     network = await createNetwork({ vswitches: getProdVswitches() });
-    const consul = await testedConsul();
+    const consul = await resolveTestedConsul();
     sha256 = network.mirror.publish(version, readFileSync(consul));
     for (const { name, address } of (await render()).servers) {
       machines.push(await network.createMachine({ name, address }));

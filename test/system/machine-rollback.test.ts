@@ -3,7 +3,7 @@ import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { readFileSync } from "fs";
 import { applyUserData, renderInstanceCommand } from "../../lib/consul/commands";
 import { supportsLeadershipTransfer } from "../../lib/consul/releases";
-import { testedConsul, testedVersion } from "../support/consul-binary";
+import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { findCommand, readRunbook, RunbookCommand, toScript } from "../support/runbook";
 import { createNetwork, Machine, Network } from "../support/system/machine";
 import { MachineCloud } from "../support/system/machine-cloud";
@@ -146,7 +146,7 @@ describe("migration rollback under systemd", function () {
     config = {
       ...getProdConfig(),
       "consul:downloadMirror": vpc.mirror.url,
-      "consul:downloadSha256": vpc.mirror.publish(testedVersion, readFileSync(await testedConsul())),
+      "consul:downloadSha256": vpc.mirror.publish(testedVersion, readFileSync(await resolveTestedConsul())),
       "consul:gossip": JSON.stringify({ existingKey: gossipKey }),
       "consul:migration": JSON.stringify({ servers: legacyAddresses }),
       // The same as the legacy servers, so that a busy host causes no elections.

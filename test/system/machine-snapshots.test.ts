@@ -1,6 +1,6 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { readFileSync } from "fs";
-import { testedConsul, testedVersion } from "../support/consul-binary";
+import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { createNetwork, Machine, Network } from "../support/system/machine";
 import { mirrorAddress } from "../support/system/machine-services";
 import { requireMachines } from "../support/system/machines-available";
@@ -32,7 +32,7 @@ describe("scheduled snapshots on machines", function () {
     this.timeout("30m");
     await requireMachines(this);
     network = await createNetwork({ vswitches: getProdVswitches() });
-    sha256 = network.mirror.publish(version, readFileSync(await testedConsul()));
+    sha256 = network.mirror.publish(version, readFileSync(await resolveTestedConsul()));
 
     const servers = await renderServers({ "consul:backups": JSON.stringify({ everyHours: 1, keep: 2 }) });
     machines = await Promise.all(

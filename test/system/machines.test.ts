@@ -3,7 +3,7 @@ import { readFileSync } from "fs";
 import { MockProviders } from "../../cli/mocks/run-program";
 import { applyUserData, renderInstanceCommand } from "../../lib/consul/commands";
 import { decompressUserData } from "../../lib/consul/instance/boothook";
-import { testedConsul, testedVersion } from "../support/consul-binary";
+import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { findCommand, toScript } from "../support/runbook";
 import { createNetwork, Disk, findOrphanedResources, Machine, Network } from "../support/system/machine";
 import { mirrorAddress } from "../support/system/machine-services";
@@ -79,7 +79,7 @@ describe("servers booted from the program's user data", function () {
     this.timeout("30m");
     await requireMachines(this);
 
-    const consul = readFileSync(await testedConsul());
+    const consul = readFileSync(await resolveTestedConsul());
     network = await createNetwork({ vswitches: getProdVswitches() });
     network.mirror.publish(version, consul);
     network.mirror.publish(newer, patchVersion(consul, version, newer));

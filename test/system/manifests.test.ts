@@ -1,7 +1,7 @@
 import * as k8s from "@kubernetes/client-node";
 import assert from "assert/strict";
 import { runFixture } from "../../cli/mocks/fixtures";
-import { edit, plain } from "../support/program/edit";
+import { disableFeatures, editConfigBlock } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { isKubernetesObject, Manifest, realNodes } from "../support/system/kube-objects";
 
@@ -21,8 +21,8 @@ interface RenderedStack {
 /** Renders a stack with minReadySeconds of 1. With prod's 10, rolling eleven pods would take two minutes. */
 async function renderStack(stack: string, settings: Readonly<Record<string, string>> = {}): Promise<RenderedStack> {
   const { resources, secrets, outputs } = await runFixture(stack, (config) => {
-    plain(config);
-    edit(config, "agents", (agents) => (agents.updatePace = { maxUnavailable: 1, minReadySeconds: 1 }));
+    disableFeatures(config);
+    editConfigBlock(config, "agents", (agents) => (agents.updatePace = { maxUnavailable: 1, minReadySeconds: 1 }));
     Object.assign(config, settings);
   });
   const sensitive = Object.values(outputs).flatMap(({ value, secret }) => (secret ? [String(value)] : []));

@@ -9,7 +9,7 @@ import { createStatusCommand } from "../../cli/commands/status/command";
 import type { Status } from "../../cli/commands/status/evaluate";
 import { Command } from "../../lib/consul/commands";
 import { CommandResult } from "../../lib/transport/transport";
-import { testedConsul, testedVersion } from "../support/consul-binary";
+import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { fakePulumi } from "../support/fake-pulumi";
 import { runCommand } from "../support/run-command";
 import { createNetwork, Machine, Network } from "../support/system/machine";
@@ -55,7 +55,7 @@ describe("status and debug commands on machines", function () {
     this.timeout("30m");
     await requireMachines(this);
     network = await createNetwork({ vswitches: getProdVswitches() });
-    const consul = await testedConsul();
+    const consul = await resolveTestedConsul();
     const config = {
       ...getProdConfig(),
       "consul:downloadMirror": `http://${mirrorAddress}/consul`,

@@ -10,8 +10,8 @@ import { programDir } from "../../cli/project/paths";
 import { stackConfig } from "../../cli/project/stack-file";
 import { findConsul, getReleaseSettings } from "../../cli/tools/consul-binary";
 import { runProcess } from "../../hack/bench/program-process";
-import { clusterArgs } from "../support/cluster-args";
-import { committedRun } from "../support/committed-run";
+import { readClusterArgs } from "../support/cluster-args";
+import { runCommittedStack } from "../support/committed-run";
 import { fakePulumi } from "../support/fake-pulumi";
 
 // Tests the npm package as users install it: from a tarball and from a git URL. Dependencies come from the registry.
@@ -104,7 +104,7 @@ describe("the package", function () {
   });
 
   const program = (change = "") => `import { ConsulCluster } from "consul-alicloud";
-const consul = new ConsulCluster("consul", ${JSON.stringify(clusterArgs("prod"))});
+const consul = new ConsulCluster("consul", ${JSON.stringify(readClusterArgs("prod"))});
 export const retryJoin = consul.retryJoin;
 ${change}`;
 
@@ -144,7 +144,7 @@ ${change}`;
 
   it("previews the same resources as the stack with the same settings", async () => {
     const result = await preview(program());
-    const { resources } = await committedRun("prod");
+    const { resources } = await runCommittedStack("prod");
     const wrapperTypes = ["pulumi:pulumi:Stack", "consul:index:ConsulCluster"];
     deepEqual(
       result.types.filter((type) => !wrapperTypes.includes(type)).sort(),

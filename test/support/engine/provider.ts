@@ -3,7 +3,7 @@ import { randomBytes } from "crypto";
 import { setTimeout as sleep } from "timers/promises";
 import { LocalProviders } from "../../../cli/local-cluster/providers";
 import { unwrapSecrets } from "../../../cli/mocks/secret-values";
-import { updateRegion, readRegion } from "./region";
+import { readRegion, updateRegion } from "./region";
 
 // A fake of Pulumi's provider plugins for the engine suite. Keys and certificates are real. It accepts any Alibaba Cloud
 // or Kubernetes resource, and records instances in the fake region (region.ts).

@@ -77,7 +77,7 @@ export class Pod {
   }
 
   /** Stops the container without restarting it. @returns its exit code, or the signal that killed it */
-  async end(signal: NodeJS.Signals): Promise<number | string | null> {
+  async stop(signal: NodeJS.Signals): Promise<number | string | null> {
     this.stopping = true;
     clearTimeout(this.restartTimer);
 
@@ -95,7 +95,3 @@ export class Pod {
     return this.child?.exitCode === null && this.child.signalCode === null;
   }
 }
-
-export { buildAppEnv as environmentOf }; // ALIAS
-export { resolvePodEnv as podEnvironment }; // ALIAS
-export { httpGet as get }; // ALIAS

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { Api, ApiError } from "../../../cli/local-cluster/api";
 import { formatErrorWithCause } from "../../../hack/harness/load";
 import { ports } from "../../../lib/consul/config";
-import { ask } from "./dns-client";
+import { queryDns } from "./dns-client";
 
 /** An instance that stops updating its check drops out of discovery after this long. */
 const ttlSeconds = 10;
@@ -22,7 +22,7 @@ export class Application {
   readonly written = new Map<string, string>();
   requests = 0;
   /** Set while its agent is being replaced. Failures during that time are expected and not recorded. */
-  resting = false;
+  agentRestarting = false;
   private stopped = false;
   private readonly loops: Promise<void>[];
   private readonly api: Api;
@@ -51,7 +51,7 @@ export class Application {
       this.repeat(200, "find", () => this.api.get(`health/service/${name}?passing`)),
       this.repeat(200, "find, stale", () => this.api.get(`catalog/service/${name}?stale`)),
       this.repeat(100, "DNS", async () => {
-        const { answers } = await ask({ address, port: ports.dns }, `${name}.service.consul`);
+        const { answers } = await queryDns({ address, port: ports.dns }, `${name}.service.consul`);
         if (answers.length === 0) throw new Error("no instance");
       }),
     ];
@@ -64,7 +64,7 @@ export class Application {
     let deniedSince = Infinity;
 
     while (!this.stopped) {
-      const agentWasRestarting = this.resting;
+      const agentWasRestarting = this.agentRestarting;
       const error = await attempt().then(
         () => undefined,
         (problem: unknown) => problem,
@@ -74,7 +74,7 @@ export class Application {
       // The first registration takes a moment to propagate.
       const isWarmingUp = now < startedAt + (succeeded ? 5000 : 60_000);
       succeeded ||= error === undefined;
-      const failureExpected = agentWasRestarting || this.resting || isWarmingUp;
+      const failureExpected = agentWasRestarting || this.agentRestarting || isWarmingUp;
 
       if (error === undefined || failureExpected) {
         deniedSince = Infinity;
@@ -101,13 +101,13 @@ export class Application {
   }
 
   /** Shuts down gracefully and deregisters its instance. */
-  async end(): Promise<void> {
+  async stop(): Promise<void> {
     await this.kill();
     await this.api.put(`agent/service/deregister/${this.name}-${this.address}`);
   }
 
   /** Returns the keys of acknowledged writes that are missing or have a different value. */
-  async lost(api: Api): Promise<string[]> {
+  async findLostWrites(api: Api): Promise<string[]> {
     // The writer is still running. A write that is acknowledged during the read may be missing from its result.
     const acknowledged = [...this.written];
 

@@ -16,7 +16,7 @@ import { buildExample, Example, ToolchainMissingError } from "../../../hack/tool
 import { buildAppRules, buildGrantObjects } from "../../../lib/consul/applications";
 import { ports } from "../../../lib/consul/config";
 import { buildAppEnv, httpGet, Pod, resolvePodEnv } from "./app-pod";
-import { ask } from "./dns-client";
+import { queryDns } from "./dns-client";
 
 /** An application in examples/. All of them must pass the same tests, whatever their language. */
 export interface ClientApp {
@@ -31,7 +31,7 @@ export interface ClientApp {
   /** The KV key that holds its configuration. */
   readonly key: string;
   /** Its exit code after SIGTERM. */
-  readonly exit: number;
+  readonly exitCode: number;
 }
 
 const token = "0de50000-0000-4000-8000-0000000000c1";
@@ -86,7 +86,7 @@ export function describeClientApp(app: ClientApp): void {
       if (this.currentTest?.state === "failed") console.log(`application log: ${pods.at(-1)?.logs.slice(-5000) ?? ""}`);
     });
     after(async () => {
-      for (const pod of pods) await pod.end("SIGKILL");
+      for (const pod of pods) await pod.stop("SIGKILL");
       for (const cleanup of cleanups.reverse()) await cleanup();
     });
 
@@ -161,7 +161,7 @@ export function describeClientApp(app: ClientApp): void {
 
     it("is discoverable over DNS, and discovers other services", async () => {
       const dns = { address: cluster.node("agent-2").address, port: ports.dns };
-      const { answers } = await ask(dns, `${name}.service.consul`);
+      const { answers } = await queryDns(dns, `${name}.service.consul`);
       deepEqual(
         answers.map((answer) => (answer as { data: unknown }).data),
         [address],
@@ -256,7 +256,7 @@ export function describeClientApp(app: ClientApp): void {
     });
 
     it("drops out of discovery after it is killed, even if another process takes over its address", async () => {
-      await pod.end("SIGKILL");
+      await pod.stop("SIGKILL");
       const startedAt = Date.now();
       await assertDiscoverable();
 
@@ -307,7 +307,7 @@ export function describeClientApp(app: ClientApp): void {
       await sleep(1000);
 
       const startedAt = Date.now();
-      const status = await pod.end("SIGTERM");
+      const status = await pod.stop("SIGTERM");
       const stoppedAfter = secondsSince(startedAt);
 
       await assertNotDiscoverable();
@@ -318,7 +318,7 @@ export function describeClientApp(app: ClientApp): void {
       );
       deepEqual(failures, []);
       ok(calls > 50);
-      equal(status, app.exit);
+      equal(status, app.exitCode);
     });
 
     it("fails no call without draining, if a preStop hook enables maintenance mode and waits", async () => {
@@ -331,7 +331,7 @@ export function describeClientApp(app: ClientApp): void {
       await cluster.api("agent-1", token).put(`agent/service/maintenance/${id}?enable=true`);
       await sleep(6000);
       await assertNotDiscoverable();
-      await pod.end("SIGTERM");
+      await pod.stop("SIGTERM");
       await sleep(1000);
 
       const { calls, failures } = await stopClient();
@@ -347,5 +347,3 @@ export function describeClientApp(app: ClientApp): void {
     });
   });
 }
-
-export { describeClientApp as clientSuite }; // ALIAS

@@ -94,5 +94,3 @@ export async function resolve(
   const reply = await queryDns(server, name, type, edns === undefined ? "udp" : { edns });
   return reply.truncated ? queryDns(server, name, type, "tcp") : reply;
 }
-
-export { queryDns as ask }; // ALIAS

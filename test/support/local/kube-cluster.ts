@@ -16,8 +16,8 @@ import { RolloutTarget } from "../../../lib/consul/upgrade";
 import { describeMissingPod, runOnEachHost } from "../../../lib/transport/pod-transport";
 import { Transport } from "../../../lib/transport/transport";
 import { loadSettings, Settings } from "../../../settings";
-import { testedConfig, testedConsul } from "../consul-binary";
-import { ExecResult, Pod, PodSpec, findMissingPodPrerequisite, StoredObjects, PodRuntime } from "./pods";
+import { readConfigWithTestedVersion, resolveTestedConsul } from "../consul-binary";
+import { ExecResult, findMissingPodPrerequisite, Pod, PodRuntime, PodSpec, StoredObjects } from "./pods";
 
 /**
  * Creates providers with real `random` and `tls` resources and a cluster that accepts everything. Reuse them across
@@ -67,7 +67,7 @@ export class DesiredState {
   ) {}
 
   /** Runs the program. */
-  static async of(
+  static async fromProgram(
     stack: string,
     config: Readonly<Record<string, string>>,
     providers: MockProviders,
@@ -236,7 +236,7 @@ export class ServerPods {
   }
 
   /** Applies the ACL policies and tokens, as `pulumi up` does once the servers are ready. */
-  async putAcl(): Promise<void> {
+  async applyAcl(): Promise<void> {
     const rollout = this.createRollout();
     await resolveOutput(rollout.applyAclObjects("done"));
     this.appliedTarget = rollout.target;
@@ -246,7 +246,7 @@ export class ServerPods {
   async runAccessJob(): Promise<ExecResult> {
     const { accessJob: spec, objects } = this.desired;
     const pod = await this.runtime.startPod({ name: "access", namespace, spec, objects, node: "node-3" });
-    return pod.finished();
+    return pod.waitForExit();
   }
 
   /** Replaces the pods one at a time with the desired spec, as a rolling update does. */
@@ -266,7 +266,7 @@ export class ServerPods {
       const reusesAddress = keepsAddress(ordinal);
       const pod = await this.start(ordinal, reusesAddress ? old.address : undefined);
       assert.equal(pod.address === old.address, reusesAddress);
-      const seconds = await this.ready([ordinal]);
+      const seconds = await this.waitUntilReady([ordinal]);
 
       // No other server may stop until this one has rejoined Raft. The others keep quorum meanwhile.
       for (const other of this.ordinals) assert.ok(await this.get(other).isReady(), `server ${other}`);
@@ -285,7 +285,7 @@ export class ServerPods {
   }
 
   /** Waits until the readiness probes of these servers pass. @returns the elapsed time in seconds */
-  async ready(ordinals: readonly number[], seconds = 240): Promise<number> {
+  async waitUntilReady(ordinals: readonly number[], seconds = 240): Promise<number> {
     const since = Date.now();
     for (;;) {
       const ready = await Promise.all(ordinals.map((ordinal) => this.get(ordinal).isReady()));
@@ -407,9 +407,13 @@ export class DevCluster {
    * @param now the clock used to issue certificates; defaults to the system clock
    */
   static async create(settings: Readonly<Record<string, string>> = {}, now?: () => Date): Promise<DevCluster> {
-    const consul = await testedConsul();
+    const consul = await resolveTestedConsul();
     const providers = createClusterProviders({}, now);
-    const desired = await DesiredState.of("dev", { ...testedConfig("dev"), ...settings }, providers);
+    const desired = await DesiredState.fromProgram(
+      "dev",
+      { ...readConfigWithTestedVersion("dev"), ...settings },
+      providers,
+    );
     const runtime = await PodRuntime.start(consul, [apiHostname]);
     for (const n of [0, 1, 2, 3, 4]) await runtime.addNode(`node-${n}`);
     return new DevCluster(runtime, new ServerPods(runtime, desired), providers);
@@ -422,15 +426,19 @@ export class DevCluster {
 
   /** Reruns the program with these overrides for the stack file. Running pods are not changed. */
   async configure(settings: Readonly<Record<string, string>>): Promise<void> {
-    this.servers.desired = await DesiredState.of("dev", { ...testedConfig("dev"), ...settings }, this.providers);
+    this.servers.desired = await DesiredState.fromProgram(
+      "dev",
+      { ...readConfigWithTestedVersion("dev"), ...settings },
+      this.providers,
+    );
   }
 
   /** Starts the servers, applies the ACLs, starts two agents, and waits until all are ready. */
   async start(): Promise<void> {
     const { servers } = this;
     await Promise.all(servers.ordinals.map((ordinal) => servers.start(ordinal)));
-    await servers.ready(servers.ordinals);
-    await servers.putAcl();
+    await servers.waitUntilReady(servers.ordinals);
+    await servers.applyAcl();
     await this.startAgents();
   }
 
@@ -497,9 +505,3 @@ export async function eventually<T>(condition: string, check: () => T | Promise<
     await sleep(300);
   }
 }
-
-export { DesiredState as Wanted }; // ALIAS
-export { ServerPods as Servers }; // ALIAS
-export { createClusterProviders as clusterProviders }; // ALIAS
-export { assertSuccess as succeeded }; // ALIAS
-export { apiHostname as apiName }; // ALIAS

@@ -149,7 +149,7 @@ export class Migration {
   }
 
   async assertNoWritesLost(): Promise<void> {
-    for (const application of this.applications) deepEqual(await application.lost(this.api), []);
+    for (const application of this.applications) deepEqual(await application.findLostWrites(this.api), []);
   }
 
   /** Returns the requests that ACLs have denied since the last call. */
@@ -202,7 +202,7 @@ export class Migration {
   /** Applications expect errors while their own agent restarts, and do not record them. */
   private setAgentRestarting(address: string, isRestarting: boolean): void {
     for (const application of this.applications) {
-      if (application.address === address) application.resting = isRestarting;
+      if (application.address === address) application.agentRestarting = isRestarting;
     }
   }
 

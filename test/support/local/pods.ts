@@ -117,7 +117,7 @@ export interface Pod {
   /** Simulates a power loss on the node. */
   kill(): Promise<void>;
   /** Waits for the container to exit on its own, as in a Job. */
-  finished(): Promise<ExecResult>;
+  waitForExit(): Promise<ExecResult>;
   /** The container's output so far. */
   log(): string;
 }
@@ -316,7 +316,7 @@ export class PodRuntime {
         await started.terminate("SIGKILL");
         await removeNetwork();
       },
-      finished: async () => {
+      waitForExit: async () => {
         const result = await started.finished();
         await removeNetwork();
         return result;
@@ -567,5 +567,3 @@ function hasContainerRoot(pid: number): boolean {
     return false;
   }
 }
-
-export { PodRuntime as World }; // ALIAS

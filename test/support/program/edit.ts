@@ -32,7 +32,3 @@ export function editConfigBlock(
   change(block);
   config[`consul:${key}`] = JSON.stringify(block);
 }
-
-export { disableFeatures as plain }; // ALIAS
-export { readMinimalProdConfig as plainProd }; // ALIAS
-export { editConfigBlock as edit }; // ALIAS

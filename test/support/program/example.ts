@@ -73,5 +73,3 @@ export async function runExample(
     return require(entryFile) as unknown;
   });
 }
-
-export { createExampleRepository as exampleElsewhere }; // ALIAS

@@ -229,5 +229,3 @@ function buildStage(
     },
   };
 }
-
-export { buildZonalVolumes as zonedVolumes }; // ALIAS

@@ -568,5 +568,3 @@ function describeError(error: unknown): string {
   const { stderr, message } = error as Error & { stderr?: string };
   return stderr?.trim().split("\n").at(-1) ?? message;
 }
-
-export { findKubeSkipReason as kubeUnavailable }; // ALIAS

@@ -91,5 +91,3 @@ export async function requireMachines(test: Pick<Mocha.Context, "skip">): Promis
   console.error(`skipped: ${reason}`);
   test.skip();
 }
-
-export { checkMachineSupport as machinesUnavailable }; // ALIAS

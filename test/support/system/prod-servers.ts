@@ -15,7 +15,7 @@ import { Cloud } from "../../../lib/alicloud/cloud";
 import { UserData } from "../../../lib/consul/instance/user-data";
 import { loadSettings, Settings } from "../../../settings";
 import { testedVersion } from "../consul-binary";
-import { plainProd } from "../program/edit";
+import { readMinimalProdConfig } from "../program/edit";
 
 /** A server instance as the program declares it. */
 export interface RenderedServer {
@@ -46,7 +46,7 @@ export const checkThreeHealthyVoters = `${withManagementToken} consul operator a
 
 /** Returns the prod config for the Consul version under test, without the features that need a running cluster. */
 export function getProdConfig(): Record<string, string> {
-  return { ...plainProd(), "consul:version": testedVersion };
+  return { ...readMinimalProdConfig(), "consul:version": testedVersion };
 }
 
 /** Returns the CIDRs of the servers' vSwitches. */

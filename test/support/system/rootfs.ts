@@ -139,5 +139,3 @@ export async function getRootfs(release: DebianRelease = "trixie", progress: Pro
   if (code !== 0) throw new Error(`mmdebstrap ${release} failed (${String(code)}): ${lines.slice(-5).join(" | ")}`);
   return dir;
 }
-
-export { installMissingTools as toolsUnavailable }; // ALIAS

@@ -87,8 +87,8 @@ describe(".ci/with-release", () => {
   const tags = ["v1.22.10", "v1.22.9", "v1.22.11-rc1", "v1.22.12+ent"];
   const fakeCommands = {
     git: `#!/bin/sh\n[ "$5" = 'v1.22.*' ] || exit 0\n${tags.map((tag) => `echo "0123 refs/tags/${tag}"`).join("\n")}\n`,
-    npm: '#!/bin/sh\necho "npm $*" >>"$PLAY/calls"\n',
-    unzip: '#!/bin/sh\necho "unzip $*" >>"$PLAY/calls"\n',
+    npm: '#!/bin/sh\necho "npm $*" >>"$FAKE_DIR/calls"\n',
+    unzip: '#!/bin/sh\necho "unzip $*" >>"$FAKE_DIR/calls"\n',
   };
 
   function runWithRelease(series: string) {

@@ -9,7 +9,14 @@ import { isUserPath } from "../../../hack/user-folders";
 import { ports } from "../../../lib/consul/config";
 import { pinnedVersion } from "../../../lib/consul/releases";
 import { secretOutputs } from "../../../stacks/outputs";
-import { codes, commandsOf, documented, documents, rows, section } from "../../support/documents";
+import {
+  documents,
+  extractCodeSpans,
+  extractCommands,
+  extractSection,
+  listDocumentedCommands,
+  parseTableRows,
+} from "../../support/documents";
 import { listTrackedFiles, readProjectFile as read } from "../../support/project-files";
 
 /** Every document and source file, except stale translations. */
@@ -40,7 +47,7 @@ function grep(pattern: RegExp, files: readonly string[]): string[] {
 describe("the manual", () => {
   it("yields commands from shell blocks, continued lines and inline code", () => {
     const text = "Do `npm run x`, or `x`:\n\n  ```sh\n  a \\\n    -b\n  c |\n  d\n  ```\n\n```yaml\n`npm start`\n```\n";
-    deepEqual(commandsOf(text), ["a -b", "c | d", "npm run x"]);
+    deepEqual(extractCommands(text), ["a -b", "c | d", "npm run x"]);
   });
 
   it("lists exactly the stack outputs in docs/outputs.md, and marks the secret ones", () => {
@@ -48,24 +55,24 @@ describe("the manual", () => {
       ([, name = ""]) => name,
     );
     ok(fields.length > 10);
-    const table = rows(read("docs/outputs.md").split("\n## ")[0] ?? "");
+    const table = parseTableRows(read("docs/outputs.md").split("\n## ")[0] ?? "");
     deepEqual(
-      table.map(([name]) => codes(name)[0]),
+      table.map(([name]) => extractCodeSpans(name)[0]),
       fields,
     );
-    const secret = table.filter(([, marked]) => marked === "yes").map(([name]) => codes(name)[0] ?? "");
+    const secret = table.filter(([, marked]) => marked === "yes").map(([name]) => extractCodeSpans(name)[0] ?? "");
     deepEqual(secret.sort(), [...secretOutputs].sort());
   });
 
   it("lists exactly the npm scripts in docs/development.md, and names no unknown one", () => {
     const { scripts } = JSON.parse(read("package.json")) as { scripts: Record<string, string> };
-    const tasks = rows(section(read("docs/development.md"), "## Tasks")).map(([task]) =>
-      (codes(task)[0] ?? "").replace(/^npm (run )?/, ""),
+    const tasks = parseTableRows(extractSection(read("docs/development.md"), "## Tasks")).map(([task]) =>
+      (extractCodeSpans(task)[0] ?? "").replace(/^npm (run )?/, ""),
     );
     // Only npm runs `prepare`.
     const own = Object.keys(scripts).filter((task) => task !== "prepare");
     deepEqual(tasks.sort(), own.sort());
-    const unknown = documented().filter(({ command }) => {
+    const unknown = listDocumentedCommands().filter(({ command }) => {
       const [, run, task] = /^npm (run )?(?:--?\S+ )*([a-z:]+)/.exec(command) ?? [];
       return task !== undefined && !(task in scripts) && (run !== undefined || !/^(ci|install|pack)$/.test(task));
     });
@@ -98,7 +105,7 @@ describe("the manual", () => {
       read("README.md")
         .split(/\n## /)
         .find((part) => part.includes("`index.ts`")) ?? "";
-    const paths = rows(table).flatMap(([path]) => codes(path));
+    const paths = parseTableRows(table).flatMap(([path]) => extractCodeSpans(path));
     deepEqual(
       paths.filter((path) => !existsSync(join(programDir, path))),
       [],

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../../cli/project/paths";
 import { requiredPermissions } from "../../../lib/alicloud/ecs-client";
-import { codes, rows, section } from "../../support/documents";
+import { extractCodeSpans, extractSection, parseTableRows } from "../../support/documents";
 
 const read = (path: string) => readFileSync(join(programDir, path), "utf8");
 const { Statement } = JSON.parse(read("docs/ram-policy.json")) as {
@@ -18,11 +18,13 @@ const allowed = (right: string, resource?: string) =>
 
 /** The rights that each kind of resource needs, by its name in Pulumi: `ecs.Instance`. */
 const needs = new Map(
-  rows(section(read("docs/facts/cloud.md"), "## API actions that the provider calls")).map(([resource, calls]) => {
-    const [kind = ""] = codes(resource);
-    const service = kind.split(".")[0] ?? "";
-    return [kind, codes(calls).map((call) => (call.includes(":") ? call : `${service}:${call}`))] as const;
-  }),
+  parseTableRows(extractSection(read("docs/facts/cloud.md"), "## API actions that the provider calls")).map(
+    ([resource, calls]) => {
+      const [kind = ""] = extractCodeSpans(resource);
+      const service = kind.split(".")[0] ?? "";
+      return [kind, extractCodeSpans(calls).map((call) => (call.includes(":") ? call : `${service}:${call}`))] as const;
+    },
+  ),
 );
 
 describe("docs/ram-policy.json", () => {

@@ -6,8 +6,8 @@ import { join } from "path";
 type Transpile = (code: string, file: string) => string;
 
 // lib/typescript-loader.js is plain JavaScript and has no types.
-const { remembering } = require("../../../lib/typescript-loader.js") as {
-  remembering: (transpile: Transpile, root: string, directory: string) => Transpile;
+const { withDiskCache } = require("../../../lib/typescript-loader.js") as {
+  withDiskCache: (transpile: Transpile, root: string, directory: string) => Transpile;
 };
 
 describe("the cache of the TypeScript loader", () => {
@@ -23,7 +23,7 @@ describe("the cache of the TypeScript loader", () => {
     };
     // Like a new process, a new wrapper has no state except the cache directory.
     const loadInNewProcess = (code: string, file: string) =>
-      remembering(transpile, "/program", join(directory, "cache"))(code, file).replace(/^\/\* \w+ \*\//, "");
+      withDiskCache(transpile, "/program", join(directory, "cache"))(code, file).replace(/^\/\* \w+ \*\//, "");
 
     for (const code of ["one", "one", "two", "two"]) {
       equal(loadInNewProcess(code, "/program/stacks/consul.ts"), `transpiled ${code}`);
@@ -36,7 +36,7 @@ describe("the cache of the TypeScript loader", () => {
   });
 
   it("still transpiles if the cache directory is not writable", () => {
-    const transpile = remembering((code) => code, "/program", "/dev/null/cache");
+    const transpile = withDiskCache((code) => code, "/program", "/dev/null/cache");
 
     match(transpile("one", "/program/a.ts"), /one$/);
   });

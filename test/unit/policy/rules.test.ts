@@ -3,7 +3,7 @@ import { toPolicyResource } from "../../../cli/commands/preview/preview";
 import { environments } from "../../../cli/mocks/fixtures";
 import type { ResourceView } from "../../../policy/resources";
 import { findViolations, readStackSettings, rules, StackSettings } from "../../../policy/rules";
-import { committedRun } from "../../support/committed-run";
+import { runCommittedStack } from "../../support/committed-run";
 
 type MutableResource = Omit<ResourceView, "props" | "protect" | "type"> & {
   type: string;
@@ -19,7 +19,7 @@ const dev: StackSettings = { environment: "dev" };
 
 /** Returns a copy of the prod stack's resources that a test can modify. */
 async function copyProdStack(): Promise<MutableResource[]> {
-  const { resources } = await committedRun("prod");
+  const { resources } = await runCommittedStack("prod");
   return structuredClone(resources.map(toPolicyResource));
 }
 
@@ -451,7 +451,7 @@ const allowedChanges: [name: string, change: Change][] = [
 describe("the policy pack", () => {
   for (const environment of environments) {
     it(`reports no violations for the ${environment} stack`, async () => {
-      const { resources, config } = await committedRun(environment);
+      const { resources, config } = await runCommittedStack(environment);
       const settings = readStackSettings((key) => config[`consul:${key}`]);
 
       deepEqual(findViolations(resources.map(toPolicyResource), settings), []);

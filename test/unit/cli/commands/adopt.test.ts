@@ -9,7 +9,7 @@ import { renderStackFile } from "../../../../cli/commands/adopt/render-stack-fil
 import { escapeLine, formatAdoptionReport, formatEscapedJson } from "../../../../cli/commands/adopt/report";
 import { planUpgrade } from "../../../../cli/commands/adopt/upgrade-path";
 import { parseGoYaml } from "../../../../cli/project/go-yaml";
-import { mistakesIn } from "../../../support/settings-errors";
+import { getSettingsErrors } from "../../../support/settings-errors";
 
 const member = (name: string, overrides: Partial<Member> = {}): Member => ({
   ...{ name, address: "10.16.190.28", server: true, alive: true, version: "1.14.11", enterprise: false, tls: false },
@@ -136,18 +136,21 @@ describe("renderStackFile", () => {
 
   it("is valid as generated for existing servers without encryption or ACLs", () => {
     const insecure = cluster({ config: { ...cluster().config, encrypted: false } as Cluster["config"] });
-    equal(mistakesIn(renderSettings(insecure)), "");
+    equal(getSettingsErrors(renderSettings(insecure)), "");
   });
 
   it("fails validation until every placeholder is replaced", () => {
     const secured = cluster({ acls: true, members: [member("one", { tls: true })] });
-    const errors = mistakesIn(renderSettings(secured)).split("\n");
+    const errors = getSettingsErrors(renderSettings(secured)).split("\n");
     deepEqual(errors.map((line) => line.split(":")[0]).sort(), [
       "servers.caCertificate",
       "servers.gossipKey",
       "servers.managementToken",
     ]);
-    match(mistakesIn(renderSettings(cluster(), planTakeover)), /^gossip\.existingKey: .*\n(.*\n)*servers\.vpcId: /);
+    match(
+      getSettingsErrors(renderSettings(cluster(), planTakeover)),
+      /^gossip\.existingKey: .*\n(.*\n)*servers\.vpcId: /,
+    );
   });
 
   it("copies the legacy servers' ACL policy, so that the new ones are not stricter", () => {

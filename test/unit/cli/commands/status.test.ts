@@ -23,7 +23,7 @@ import { stackConfig } from "../../../../cli/project/stack-file";
 import { Command, probeQuorum } from "../../../../lib/consul/commands";
 import { loadSettings } from "../../../../settings";
 import { fakePulumi } from "../../../support/fake-pulumi";
-import { names, wellServers, wellVersion } from "../../../support/quorum-samples";
+import { createProbedServers, serverNames, serverVersion } from "../../../support/quorum-samples";
 import { runCommand } from "../../../support/run-command";
 
 const now = new Date("2026-11-29T12:00:00Z");
@@ -43,7 +43,7 @@ async function createCa(generation: number, daysAgo: number): Promise<string> {
 }
 
 /** The prod stack's config, with the version that the fake servers run. */
-const prodConfig = () => ({ ...stackConfig("prod"), "consul:version": wellVersion });
+const prodConfig = () => ({ ...stackConfig("prod"), "consul:version": serverVersion });
 
 describe("evaluating the status of a deployment", () => {
   let stack: Stack;
@@ -76,7 +76,7 @@ describe("evaluating the status of a deployment", () => {
   after(() => pulumi.runtime.setAllConfig({}));
 
   const healthyFacts: ServerFacts = {
-    version: wellVersion,
+    version: serverVersion,
     certificateExpires: inDays(200),
     disk: { size: 100, free: 50 },
     failedUnits: [],
@@ -99,7 +99,7 @@ describe("evaluating the status of a deployment", () => {
     readonly agents?: Partial<AgentSummary> | { readonly problem: string };
   }
   const buildResults = ({ sample, server, facts, agents }: Overrides = {}): QueryResults => ({
-    servers: wellServers(sample).map(({ name, view }) => {
+    servers: createProbedServers(sample).map(({ name, view }) => {
       const healthy: QueriedServer = {
         name,
         view,
@@ -137,9 +137,9 @@ describe("evaluating the status of a deployment", () => {
         mayGoDown.ok,
       ]),
       [
-        ["voter", wellVersion, 200, true],
-        ["voter", wellVersion, 200, true],
-        ["leader", wellVersion, 200, true],
+        ["voter", serverVersion, 200, true],
+        ["voter", serverVersion, 200, true],
+        ["leader", serverVersion, 200, true],
       ],
     );
     deepEqual(
@@ -321,14 +321,14 @@ describe("evaluating the status of a deployment", () => {
     deepEqual(
       parseServerFacts([
         "certificate Nov 29 13:40:08 2027 GMT",
-        `version ${wellVersion}`,
+        `version ${serverVersion}`,
         "disk 1000 250",
         "snapshot 20261129T061700Z-consul-1.snap",
         `metrics ${metrics}`,
         "failed consul-acl.service",
       ]),
       {
-        version: wellVersion,
+        version: serverVersion,
         certificateExpires: new Date("2027-11-29T13:40:08Z"),
         disk: { size: 1000, free: 250 },
         failedUnits: ["consul-acl.service"],
@@ -346,7 +346,7 @@ describe("evaluating the status of a deployment", () => {
       snapshot: undefined,
     });
 
-    deepEqual(parseAgentSummary("failed a\nversion b 1.21.0\nmembers 9\nconsul-1\nc\n", names), {
+    deepEqual(parseAgentSummary("failed a\nversion b 1.21.0\nmembers 9\nconsul-1\nc\n", serverNames), {
       members: 9,
       failed: ["a"],
       otherVersion: [{ name: "b", version: "1.21.0" }],
@@ -412,7 +412,7 @@ class StatusCloud extends FakeCloud {
     const scripts = command.map(({ script }) => script).join(" ");
 
     if (scripts === "instance/quorum.sh diagnostics/status.sh" && "output" in quorum) {
-      return { output: `${quorum.output}version ${wellVersion}\ncertificate Nov 29 13:40:08 2027 GMT\n` };
+      return { output: `${quorum.output}version ${serverVersion}\ncertificate Nov 29 13:40:08 2027 GMT\n` };
     }
     if (scripts === "diagnostics/agents.sh scripts/outdated-nodes.sh scripts/without-token.sh") {
       return { output: "members 2\nconsul-1\nconsul-2\nconsul-3\n" };
@@ -430,7 +430,7 @@ class CloudWithStoppedServer extends StatusCloud {
 
 describe("the status command", () => {
   const originalPath = process.env.PATH;
-  const fakeServers = { names, version: wellVersion };
+  const fakeServers = { names: serverNames, version: serverVersion };
   let directory: string;
   let outputs: Record<string, unknown>;
 

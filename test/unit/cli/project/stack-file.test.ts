@@ -6,7 +6,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { listStackNames, parseConfigValue, readStackFile, stackConfig } from "../../../../cli/project/stack-file";
 import { loadSettings } from "../../../../settings";
-import { refusedFiles, spellings } from "../../../support/yaml-spellings";
+import { invalidStackFiles, spellings } from "../../../support/yaml-spellings";
 
 type Value = string | number | boolean | null | Value[] | { [key: string]: Value };
 
@@ -69,7 +69,7 @@ describe("reading a stack file", () => {
     });
   }
 
-  for (const [file, expectedError] of refusedFiles) {
+  for (const [file, expectedError] of invalidStackFiles) {
     it(`rejects a file that Pulumi rejects: ${expectedError.source}`, () => {
       throws(
         () => read(file),

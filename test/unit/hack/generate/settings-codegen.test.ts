@@ -17,7 +17,7 @@ import {
 } from "../../../../hack/generate/settings-codegen";
 import { jsonSchema, loadSettings, parseSettings } from "../../../../settings";
 import { JsonSchema, listSettings } from "../../../../settings/json-schema";
-import { codes, rows } from "../../../support/documents";
+import { extractCodeSpans, parseTableRows } from "../../../support/documents";
 import { listTrackedFiles, readProjectFile as read } from "../../../support/project-files";
 import { getSettingsErrors } from "../../../support/settings-errors";
 
@@ -42,7 +42,7 @@ function extractSettings(config: Block): Block {
 describe("files generated from the settings schema", () => {
   /** Maps each setting in docs/settings.md to the other cells of its row: default, type and description. */
   const readSettingsTables = () =>
-    new Map(rows(read(tablesFile)).map(([key = "", ...cells]) => [codes(key)[0], cells]));
+    new Map(parseTableRows(read(tablesFile)).map(([key = "", ...cells]) => [extractCodeSpans(key)[0], cells]));
 
   it("are up to date (run `npm run expected` to regenerate them)", async () => {
     equal(read(schemaFile), await generateStackFileSchema());

@@ -13,7 +13,7 @@ import {
   isStale,
   stampRevision,
 } from "../../../../hack/site/translations";
-import { codes, documents, rows } from "../../../support/documents";
+import { documents, extractCodeSpans, parseTableRows } from "../../../support/documents";
 import { readProjectFile } from "../../../support/project-files";
 import { runCommand } from "../../../support/run-command";
 
@@ -69,9 +69,9 @@ function parseSections({ file, text }: Page): Section[] {
       headingLevel: section.indexOf(" "),
       // Comments in code blocks are translated.
       codeBlocks: codeBlocks.map((block) => block.replace(/ *# .*$/gm, "")),
-      inlineCode: codes(section.replace(/\s+/g, " ")).sort(),
+      inlineCode: extractCodeSpans(section.replace(/\s+/g, " ")).sort(),
       links: [...section.matchAll(/\]\(([^)\s]+)\)/g)].map(([, link = ""]) => normalizeLink(file, link)).sort(),
-      tableRows: rows(section).map(([firstCell]) => codes(firstCell)),
+      tableRows: parseTableRows(section).map(([firstCell]) => extractCodeSpans(firstCell)),
       numbers: prose.match(/(?<![\w.])\d+(?:[.,]\d+)*/g) ?? [],
     };
   });

@@ -13,8 +13,8 @@ for word in "$@"; do
   previous=$word
 done
 path=\${word#*/v1/} path=\${path%%\\?*}
-echo "$method $path" >>"$PLAY/requests"
-response="$PLAY/$method $(echo "$path" | tr / _)"
+echo "$method $path" >>"$FAKE_DIR/requests"
+response="$FAKE_DIR/$method $(echo "$path" | tr / _)"
 if [ -e "$response" ]; then cat "$response"; else printf '{} 200'; fi
 `;
 
@@ -57,8 +57,8 @@ function run({ responses = {}, tokens = [], files = {}, environment = {}, progra
   const fakes = {
     curl,
     // The deadline passes after the second attempt.
-    sleep: `#!/bin/sh\necho >"$PLAY/slept"\n`,
-    date: `#!/bin/sh\n[ ! -e "$PLAY/slept" ] || printf 9\necho 100\n`,
+    sleep: `#!/bin/sh\necho >"$FAKE_DIR/slept"\n`,
+    date: `#!/bin/sh\n[ ! -e "$FAKE_DIR/slept" ] || printf 9\necho 100\n`,
   };
   return withFakeCommands({ ...fakes, ...programs }, ({ directory, environment: baseEnvironment, file }) => {
     const objects = join(directory, "objects");

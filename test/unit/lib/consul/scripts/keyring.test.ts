@@ -15,11 +15,11 @@ for word in "$@"; do
   previous=$word
 done
 case $word in */status/leader) [ -z "$FROZEN" ] || exit 28; printf '"%s" 200' "$LEADER" && exit 0 ;; esac
-echo "$method" >>"$PLAY/requests"
+echo "$method" >>"$FAKE_DIR/requests"
 [ "$method" = GET ] || { printf ' 200' && exit 0; }
 [ "$seconds" -ge "\${SLOW:-0}" ] || exit 28
-response=$(head -n 1 "$PLAY/responses")
-[ "$(wc -l <"$PLAY/responses")" = 1 ] || sed -i 1d "$PLAY/responses"
+response=$(head -n 1 "$FAKE_DIR/responses")
+[ "$(wc -l <"$FAKE_DIR/responses")" = 1 ] || sed -i 1d "$FAKE_DIR/responses"
 [ -n "$response" ] || { echo "curl: (28) simulated timeout" >&2 && exit 28; }
 printf '%s' "$response"
 `;

@@ -10,7 +10,7 @@ const node = (Node: string, Meta: object) => ({ ID: "0", Node, TaggedAddresses: 
 
 /** Returns the script's exit code and output for this catalog response. */
 function runScript(response: string) {
-  return withFakeCommands({ curl: '#!/bin/sh\ncat "$PLAY/nodes"\n' }, ({ environment, file }) => {
+  return withFakeCommands({ curl: '#!/bin/sh\ncat "$FAKE_DIR/nodes"\n' }, ({ environment, file }) => {
     file("nodes", response);
     const script = file("outdated-nodes.sh", readApiScript("scripts/outdated-nodes.sh"));
     const { status, stdout } = spawnSync("sh", [script, fingerprint], { encoding: "utf8", env: environment });

@@ -10,8 +10,8 @@ import { withFakeCommands } from "../../../../support/fake-commands";
 const curl = `#!/bin/sh
 for word in "$@"; do :; done
 case $word in
-  */operator/keyring) response=$PLAY/keyring ;;
-  */acl/tokens) response=$PLAY/tokens ;;
+  */operator/keyring) response=$FAKE_DIR/keyring ;;
+  */acl/tokens) response=$FAKE_DIR/tokens ;;
 esac
 if [ -s "$response.first" ]; then mv "$response.first" "$response.now" && exec cat "$response.now"; fi
 [ -s "$response" ] || { echo "curl: (28) simulated timeout" >&2 && exit 28; }

@@ -35,7 +35,7 @@ describe("servers on Kubernetes after a power loss", function () {
     });
 
     await Promise.all(servers.ordinals.map((ordinal) => servers.start(ordinal)));
-    const seconds = await servers.ready(servers.ordinals);
+    const seconds = await servers.waitUntilReady(servers.ordinals);
     await eventually("writes succeed again", () => assert.ok(writer.lastWriteAt > since + seconds * 1000));
     log(`ready after ${seconds.toFixed(1)} s, longest gap ${writer.longestGap(since).toFixed(1)} s`);
 
