@@ -101,8 +101,9 @@ const dataDisk = z
 
       const minSize = { PL0: 20, PL1: 20, PL2: 461, PL3: 1261 }[performanceLevel];
       if (size < minSize) report(["size"], `must be at least ${minSize} GiB for ${performanceLevel}`);
-      if (category === "cloud_essd_entry" && size > 32768)
+      if (category === "cloud_essd_entry" && size > 32768) {
         report(["size"], `must be at most 32768 GiB for ${category}`);
+      }
     }),
   );
 

@@ -36,7 +36,7 @@ export function defineCommand<Args extends unknown[], Options extends OptionValu
   run: (invocation: Invocation<Args, Options>) => Promise<number>,
 ): Subcommand {
   return {
-    create: create as unknown as Subcommand["create"],
+    create,
     run: (parsed, write) => run({ args: parsed.processedArgs as Args, options: parsed.opts() as Options, write }),
   };
 }

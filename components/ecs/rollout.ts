@@ -208,8 +208,9 @@ export class EcsRollout extends Rollout {
         if (isOutdated && !mustBeCurrent.includes(name)) continue;
 
         const version = cluster.versions.get(name) ?? targetVersion;
-        if (!isSameVersion(version, targetVersion))
+        if (!isSameVersion(version, targetVersion)) {
           reasons.push(`${name} runs Consul ${version}, not ${targetVersion}`);
+        }
         if (isOutdated) reasons.push(`${name} is not running its new configuration`);
       }
       return { reasons };

@@ -1,6 +1,6 @@
 import { readFileSync } from "fs";
-import { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders } from "http";
-import { Agent, request } from "https";
+import { Agent, IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders } from "http";
+import { request } from "https";
 import type { HttpsProxyAgent } from "https-proxy-agent";
 import { getProxyForUrl } from "proxy-from-env";
 import { buffer } from "stream/consumers";

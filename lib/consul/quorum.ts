@@ -291,8 +291,9 @@ function checkSelfReport({ name, view }: Server, servers: readonly Server[]): Bl
   const problems: Blocker[] = [];
   for (const sample of getSamples(view)) {
     const state = sample.self?.state ?? "";
-    if (state !== "Leader" && state !== "Follower")
+    if (state !== "Leader" && state !== "Follower") {
       problems.push({ server: name, message: `is in Raft state ${state}` });
+    }
 
     if (lagsBehindLeader(sample)) {
       problems.push({ server: name, message: "has not caught up with the leader", hint: diskAndNetworkHint });
@@ -300,8 +301,9 @@ function checkSelfReport({ name, view }: Server, servers: readonly Server[]): Bl
 
     for (const other of servers) {
       const member = sample.members?.find(({ Name }) => Name === other.name);
-      if (member?.Status !== serfAlive)
+      if (member?.Status !== serfAlive) {
         problems.push({ server: other.name, message: `is not seen as alive by ${name}` });
+      }
     }
   }
   return problems;

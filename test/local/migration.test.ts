@@ -358,8 +358,9 @@ describe("migrating a legacy cluster with ACLs and gossip encryption", function 
     const api = cluster.api("server-1");
     const tokens = await api.get<{ AccessorID: string; SecretID: string }[]>("acl/tokens");
     for (const { AccessorID, SecretID } of tokens) {
-      if ([legacyManagementToken, legacyAgentToken, appToken].includes(SecretID))
+      if ([legacyManagementToken, legacyAgentToken, appToken].includes(SecretID)) {
         await api.delete(`acl/token/${AccessorID}`);
+      }
     }
 
     await rejects(cluster.api("server-1", legacyManagementToken).get("acl/tokens"), /403/);

@@ -390,8 +390,9 @@ describe("snapshot and restore, on a real cluster", function () {
     );
     deepEqual([httpResult.failed, httpResult.error, dnsResult.failed, dnsResult.error], [0, "", 0, ""]);
     ok(httpResult.total > 20 && dnsResult.total > 20);
-    for (const { sequence } of getWritesAfterRestore())
+    for (const { sequence } of getWritesAfterRestore()) {
       equal(await writer.get(`kv/load/${sequence}?raw`), String(sequence));
+    }
     notEqual(await cluster.api("agent-1").get("kv/config/0?raw"), "a mistake");
     match(readFileSync(cluster.logFile("server-1"), "utf8"), /restore/i);
   });

@@ -244,8 +244,9 @@ describe("servers on ECS", () => {
       });
     });
     equal(filterByType(singleZone.resources, ":EcsDeploymentSet").length, 1);
-    for (const { inputs } of filterByType(singleZone.resources, ":Instance"))
+    for (const { inputs } of filterByType(singleZone.resources, ":Instance")) {
       notEqual(inputs.deploymentSetId, undefined);
+    }
   });
 });
 

@@ -89,8 +89,9 @@ describe("servers in the whole program", () => {
           for (const [i, node] of (servers.nodes as { name: string }[]).entries()) node.name = pad(`s${i}-`, 63);
         });
       });
-      for (const { inputs } of filterByType(resources, ":Instance"))
+      for (const { inputs } of filterByType(resources, ":Instance")) {
         equal(Object.keys(inputs.tags as object).length, 20);
+      }
     }
 
     for (const inputs of [{ hostName: "a--b" }, { roleName: pad("r", 65) }, { tags: { "": "x" } }, { diskName: "1" }]) {

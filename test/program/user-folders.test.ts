@@ -19,7 +19,7 @@ const copiedFiles: readonly string[] = [
   "Pulumi.yaml",
   "eslint.config.js",
   "hack/lint.js",
-  "knip.json",
+  "knip.config.js",
 ];
 
 /** Values that Prettier would rewrite, or that ESLint, tsc or dependency-cruiser would reject. */

@@ -224,8 +224,9 @@ describe("in-place updates of running servers", function () {
     cloud.calls.length = 0;
     await up(withExtraConfig(ttl));
     deepEqual(await readPids(), pids);
-    for (const machine of machines)
+    for (const machine of machines) {
       deepEqual((await readRuntimeConfig(machine)).DNSServiceTTL, { "*": "5s", orders: "30s" });
+    }
     ok(!cloud.calls.some((call) => call.startsWith("transfer-leadership.sh")), cloud.calls.join());
 
     await up(withExtraConfig({ ...ttl, gossip_lan: { gossip_nodes: 4 } }));

@@ -110,8 +110,9 @@ class FakeProvider implements provider.Provider {
 
   update(id: string, urn: string, olds: unknown, news: unknown) {
     const inputs = unwrapSecrets(news) as Inputs;
-    if (getType(urn) === instanceResource)
+    if (getType(urn) === instanceResource) {
       updateInstance(id, listChangedInputs(olds, news), inputs as unknown as InstanceInputs);
+    }
     return Promise.resolve({ outs: { ...(unwrapSecrets(olds) as Inputs), ...inputs } });
   }
 
@@ -149,8 +150,9 @@ function updateInstance(id: string, keys: readonly string[], { tags }: InstanceI
     const instance = instances[id];
     if (!instance) return;
     log.push(`${instance.name}: provider updated ${keys.join(", ")}`);
-    if (keys.some((key) => inputsRequiringStop.includes(key)))
+    if (keys.some((key) => inputsRequiringStop.includes(key))) {
       log.push(`${instance.name}: provider stopped and started`);
+    }
     instance.tags = tags;
   });
 }

@@ -490,8 +490,9 @@ export class PodRuntime {
     const findInitPid = async (): Promise<number> => {
       for (let tries = 0; tries < 500; tries++) {
         const chain = [child.pid ?? 0];
-        for (let next = listChildPids(chain[0] ?? 0)[0]; next !== undefined; next = listChildPids(next)[0])
+        for (let next = listChildPids(chain[0] ?? 0)[0]; next !== undefined; next = listChildPids(next)[0]) {
           chain.push(next);
+        }
         // The chain is nsenter, unshare (which ip execs), and the process that calls chroot.
         const last = chain[2];
         if (last !== undefined && hasContainerRoot(last)) return last;

@@ -18,7 +18,7 @@ export function isKubernetesObject({ type, custom }: RegisteredResource): boolea
   return custom && type.startsWith("kubernetes:");
 }
 
-export const zones = ["cn-hangzhou-h", "cn-hangzhou-i", "cn-hangzhou-j"] as const;
+const zones = ["cn-hangzhou-h", "cn-hangzhou-i", "cn-hangzhou-j"] as const;
 
 /** Eleven ECS nodes in three zones, as ACK names and labels them. */
 export const realNodes: readonly Manifest[] = Array.from({ length: 11 }, (_, index) => {

@@ -375,10 +375,11 @@ export async function createNetwork(
       createMachine: (machineOptions) => {
         const index = vswitches.findIndex((cidr) => cidrContains(cidr, machineOptions.address));
         const cidr = vswitches[index];
-        if (!cidr)
+        if (!cidr) {
           throw new Error(
             `${machineOptions.name}: ${machineOptions.address} is in no vSwitch (${vswitches.join(", ")})`,
           );
+        }
         const machineMetadata: Metadata = {
           instanceId: machineOptions.instanceId ?? `i-bp1${machineOptions.name}`,
           hostname: machineOptions.name,
@@ -571,8 +572,9 @@ async function createMachine(
       const init = findInitPid();
       // SIGRTMIN+4 is poweroff.target; Node has no name for it.
       if (init) process.kill(init, 38);
-      if (!(await waitForExit(120)))
+      if (!(await waitForExit(120))) {
         throw new Error(`${name} did not shut down; console output: ${output.slice(-2000)}`);
+      }
     },
     async powerOff() {
       const init = findInitPid();
@@ -580,8 +582,9 @@ async function createMachine(
       if (!(await waitForExit(30))) throw new Error(`${name} is still running after SIGKILL`);
     },
     async replaceSystemDisk(release = options.release ?? "trixie") {
-      if (nspawn && !hasExited(nspawn))
+      if (nspawn && !hasExited(nspawn)) {
         throw new Error(`${name} is running: shut it down before replacing its system disk`);
+      }
       await createSystemDisk(release);
     },
     async attach(disk) {

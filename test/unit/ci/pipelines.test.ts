@@ -367,8 +367,9 @@ describe(".ci/release-notes", () => {
   before(() => {
     directory = mkdtempSync(join(tmpdir(), "consul-release-"));
     mkdirSync(join(directory, ".ci"));
-    for (const file of [".ci/release-notes", "package.json"])
+    for (const file of [".ci/release-notes", "package.json"]) {
       copyFileSync(join(programDir, file), join(directory, file));
+    }
   });
   after(() => rmSync(directory, { recursive: true }));
 

@@ -76,8 +76,9 @@ describe("buildGrantObjects", () => {
 
     equal(new Set(policies).size, stacks.length);
     equal(new Set(stacks.map(getGrantOwner)).size, stacks.length);
-    for (const file of policies)
+    for (const file of policies) {
       match(file ?? "", /^policy\.[A-Za-z0-9\-_]{1,128}\.json$/, "a valid Consul policy name");
+    }
   });
 });
 

@@ -1,0 +1,32 @@
+// Finds unused files, exports and dependencies: npm run check:unused
+"use strict";
+
+require("./lib/typescript-loader");
+const { userFolderGlobs } = require("./hack/user-folders");
+
+module.exports = {
+  // Files that are started by path or loaded with require(), which knip does not follow.
+  entry: [
+    "index.ts",
+    "cli/{setup.js,main.ts}",
+    "stacks/outputs.ts",
+    "stacks/component/index.ts",
+    "plugin/index.js",
+    "policy/{index,precious,comment}.ts",
+    "hack/{run.js,main.ts,matrix/run-cell.ts}",
+    "hack/site/.vitepress/config.mjs",
+    "test/**/*.test.ts",
+    "test/support/prepare-tools.ts",
+    "test/support/engine/{durations,provider,region,slow-region}.ts",
+    "test/support/program/{dynamic-resource,failing-update}.ts",
+  ],
+  project: [
+    "{cli,components,hack,lib,plugin,policy,settings,stacks,test}/**/*.{ts,js}",
+    ...userFolderGlobs().map((glob) => `!${glob}`),
+  ],
+  // Tests must use the same copies as Pulumi and the Alibaba Cloud SDK. VitePress is in hack/site/package.json.
+  ignoreDependencies: ["@grpc/grpc-js", "google-protobuf", "httpx", "vitepress"],
+  ignoreExportsUsedInFile: { interface: true, type: true },
+  // System programs such as kubectl and nsenter are not npm packages.
+  exclude: ["binaries"],
+};
