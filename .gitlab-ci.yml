@@ -1,17 +1,18 @@
-# The same as .github/workflows: a preview of each merge request, and `pulumi up` by hand once it is merged.
+# Equivalent to .github/workflows: previews each merge request, and offers a manual `pulumi up` job after the merge.
 #
-# Needs, in Settings > CI/CD > Variables, masked and each for its environment scope (<stack> and preview/<stack>):
-#   ALIBABA_CLOUD_ACCESS_KEY_ID, ALIBABA_CLOUD_ACCESS_KEY_SECRET: for preview/* of a user that may read, nothing more
-#   PULUMI_BACKEND_URL, and PULUMI_ACCESS_TOKEN or PULUMI_CONFIG_PASSPHRASE, as the backend wants it
-#   GITLAB_TOKEN: a project access token with the scope api, for the comment and the labels; it lasts a year at most
-#   KUBECONFIG, of type File, for a stack with `cluster.context`, such as dev, which needs ALIBABA_* for
-#     its bucket alone
-# Make all of these environments protected: who may deploy to <stack> is the approval, and who may deploy to
-# preview/<stack> starts its previews. A preview runs the branch's own program and the branch's own copy of this file, so
-# whoever can start one can have the passphrase printed, and all that it decrypts: read the change of the program and of
-# this file first. Never give these variables the scope *: every branch could read them.
+# Requires these masked variables in Settings > CI/CD > Variables, scoped per environment (<stack> and preview/<stack>):
+#   ALIBABA_CLOUD_ACCESS_KEY_ID, ALIBABA_CLOUD_ACCESS_KEY_SECRET: for preview/*, use a read-only user
+#   PULUMI_BACKEND_URL, and PULUMI_ACCESS_TOKEN or PULUMI_CONFIG_PASSPHRASE, depending on the backend
+#   GITLAB_TOKEN: a project access token with the api scope, for comments and labels; valid for at most a year
+#   KUBECONFIG, of type File, for a stack with `cluster.context`, such as dev, which needs ALIBABA_* only for
+#     its bucket
+# Protect all of these environments. Deploy access to <stack> acts as the approval, and a user with deploy access to
+# preview/<stack> starts its previews. A preview runs the branch's own program and its own copy of this file, so anyone
+# who can start one can have the passphrase printed, along with everything it decrypts. Review changes to the program
+# and to this file first. Never give these variables the scope *, because every branch could then read them.
 #
-# SITE_BASE is no secret: where GitLab Pages has the site of the documents, such as /consul/. Without it there is no site.
+# SITE_BASE is not a secret. It is the base path of the documentation site on GitLab Pages, such as /consul/. If it is
+# unset, the site is not published.
 image: pulumi/pulumi-nodejs:3.248.0
 
 stages: [check, preview, deploy, maintain, release]
@@ -33,11 +34,11 @@ default:
     - npm ci --cache .npm --prefer-offline
 
 variables:
-  # The cache can only hold what is below the project's directory.
+  # The cache can only contain paths inside the project directory.
   PULUMI_HOME: $CI_PROJECT_DIR/.pulumi
 
 offline:
-  # No account, no variable: forks get this one.
+  # Needs no cloud account or variables, so it also runs for forks.
   stage: check
   timeout: 15m
   rules:
@@ -50,7 +51,7 @@ offline:
     - for stack in dev staging prod staging-servers staging-agents prod-servers prod-agents local; do npm run preview -- "$stack"; done
 
 node:
-  # The versions of Node that the program is to run on.
+  # The supported Node versions.
   stage: check
   timeout: 20m
   image: node:$NODE
@@ -64,31 +65,31 @@ node:
     - npm run test:program
 
 weekly:
-  # What .github/workflows/weekly.yml does, by a pipeline schedule of its own (41 18 * * 0) with the variable WEEKLY=yes. Its
-  # owner gets a mail where the pipeline failed. Needs a privileged runner that allows a job five hours:
-  # docs/facts/pipelines.md#gitlab.
+  # Equivalent to .github/workflows/weekly.yml. Runs on its own pipeline schedule (41 18 * * 0) with the variable
+  # WEEKLY=yes. GitLab emails the schedule's owner if the pipeline fails. Requires a privileged runner that allows
+  # five-hour jobs. See docs/facts/pipelines.md#gitlab.
   stage: check
   timeout: 5h
   interruptible: false
   image:
-    # Has Go and kubectl, too.
+    # Also includes Go and kubectl.
     name: pulumi/pulumi:3.248.0
     entrypoint: [""]
   rules:
     - if: $CI_PIPELINE_SOURCE == "schedule" && $WEEKLY == "yes"
   parallel:
     matrix:
-      # Commands of .ci.
+      # Scripts in .ci.
       - COMMAND: [run, with-release 1.22, with-release 2]
   script:
-    # The image has several versions of Node.
+    # The image includes several Node versions.
     - MACHINES=required fnm exec --using=22 .ci/$COMMAND
 
 preview:
   stage: preview
   timeout: 30m
   rules:
-    # A fork's code never sees a variable.
+    # Never expose variables to code from a fork.
     - if: $CI_PIPELINE_SOURCE == "merge_request_event" && $CI_MERGE_REQUEST_SOURCE_PROJECT_ID == $CI_PROJECT_ID
       when: manual
       allow_failure: true
@@ -96,7 +97,7 @@ preview:
     matrix:
       - STACK: [dev, staging, prod, staging-servers, staging-agents, prod-servers, prod-agents]
   environment:
-    # A deployment as GitLab has it, so that the protection of the environment says who may start it.
+    # GitLab treats this job as a deployment, so the environment's protection rules control who can start it.
     name: preview/$STACK
   script:
     - |
@@ -109,7 +110,7 @@ preview:
       exit "$failed"
 
 pages:
-  # The documents as a site, once they are merged. The name tells GitLab Pages to publish what is in public/.
+  # Publishes the documentation site after a merge. The job name tells GitLab Pages to publish public/.
   stage: deploy
   timeout: 15m
   needs: []
@@ -121,9 +122,9 @@ pages:
   artifacts:
     paths: [public]
 
-# Each hour by a pipeline schedule of the default branch (Build > Pipeline schedules, 23 * * * *) without the variable
-# WEEKLY: renews what is due in the window of consul:maintenance, else looks for drift. Needs the variables of <stack> for
-# the scope maintain/<stack> too.
+# Runs hourly from a pipeline schedule on the default branch (Build > Pipeline schedules, 23 * * * *) without the WEEKLY
+# variable. During the consul:maintenance window, it performs any renewals that are due, and otherwise checks for drift.
+# Requires the variables of <stack> in the maintain/<stack> scope as well.
 .maintain:
   stage: maintain
   timeout: 3h
@@ -133,10 +134,10 @@ pages:
     - if: $WEEKLY == "yes"
       when: never
     - if: $CI_PIPELINE_SOURCE == "schedule" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
-      # One that failed keeps none of the others from being looked after.
+      # A failure in one stack must not block maintenance of the others.
       allow_failure: true
   variables:
-    # The commit that was deployed last is somewhere in the history.
+    # Fetch the full history, which contains the last deployed commit.
     GIT_DEPTH: 0
   environment:
     name: maintain/$STACK
@@ -146,7 +147,7 @@ pages:
 
 .up:
   stage: deploy
-  # A rolling update waits for each server to be a healthy voter again, and is never cut off in the middle.
+  # A rolling update waits for each server to become a healthy voter again, and must not be interrupted.
   timeout: 3h
   interruptible: false
   resource_group: $STACK
@@ -159,7 +160,7 @@ pages:
   environment:
     name: $STACK
   script:
-    # What was merged may meet another state than the preview did: it is looked at again, with the request's labels.
+    # The state may have changed since the preview, so check again, using the merge request's labels.
     - |
       labels=$(curl -fsS -H "PRIVATE-TOKEN: $GITLAB_TOKEN" \
         "$CI_API_V4_URL/projects/$CI_PROJECT_ID/repository/commits/$CI_COMMIT_SHA/merge_requests" |
@@ -254,7 +255,7 @@ maintain-prod-agents:
     STACK: prod-agents
 
 release:
-  # What CHANGELOG.md says of a version, with the package of the outputs' reader, once the tag of that version is pushed.
+  # When a version tag is pushed, publishes its CHANGELOG.md section and the outputs reader package as a release.
   stage: release
   timeout: 30m
   rules:

@@ -1,4 +1,4 @@
-# The application in Python, Go or Node as pods. Put in your image.
+# Deploys the Python, Go or Node application. Replace the image with your own.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -15,17 +15,17 @@ spec:
       labels: { app.kubernetes.io/name: orders }
     spec:
       automountServiceAccountToken: false
-      # 6 s from deregistering to the end of the port, then up to 20 s for requests under way.
+      # 6 s between deregistering and closing the port, then up to 20 s for in-flight requests.
       terminationGracePeriodSeconds: 30
       containers:
         - name: orders
           image: registry.example/shop/orders:1
           env:
-            # The output appEnvironment of the Consul stack: the agent of the pod's own node. The order matters.
+            # From the Consul stack's appEnvironment output: the agent on the pod's node. The order matters.
             - { name: HOST_IP, valueFrom: { fieldRef: { fieldPath: status.hostIP } } }
             - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
             - { name: CONSUL_HTTP_ADDR, value: "http://$(HOST_IP):8500" }
-            # The Secret that consul:apps makes for orders.
+            # The Secret that consul:apps creates for orders.
             - { name: CONSUL_HTTP_TOKEN, valueFrom: { secretKeyRef: { name: orders-consul-token, key: token } } }
           ports:
             - { name: http, containerPort: 8080 }

@@ -1,24 +1,24 @@
 name: Something goes wrong
-description: A refusal that is wrong, an update that stopped, a cluster that is not well
+description: An incorrect validation error, a failed update or an unhealthy cluster
 labels: [bug]
 body:
   - type: markdown
     attributes:
       value: |
-        A weakness that others could use: not here, but as the security policy says.
-        docs/troubleshooting.md has what is known. Take secrets out of everything that you paste.
+        Do not report vulnerabilities here. Follow the security policy instead.
+        docs/troubleshooting.md lists known problems. Remove secrets from everything you paste.
   - type: textarea
     id: seen
     attributes:
       label: What you did, what you saw, what you expected
-      description: The command, and what it printed from the first line that is wrong.
+      description: The command and its output, starting at the first unexpected line.
     validations:
       required: true
   - type: input
     id: versions
     attributes:
       label: Versions
-      description: Commit or release of this program, Consul, Pulumi's CLI, Node
+      description: Commit or release of this program, Consul, the Pulumi CLI, Node
     validations:
       required: true
   - type: dropdown
@@ -37,5 +37,5 @@ body:
     id: cluster
     attributes:
       label: What the cluster says
-      description: Of `consul operator raft list-peers`, of the servers' journal, of `kubectl describe`
+      description: Output of `consul operator raft list-peers`, the servers' journal or `kubectl describe`
       render: text

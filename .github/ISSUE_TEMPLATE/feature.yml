@@ -12,4 +12,4 @@ body:
     id: idea
     attributes:
       label: How it could be, if you have an idea
-      description: A setting, a command, a document
+      description: For example, a setting, a command or a documentation page

@@ -1,10 +1,10 @@
-# One stack: what would happen, then, once somebody has approved it, `pulumi up`.
+# Deploys one stack: runs a preview, waits for approval, then runs `pulumi up`.
 #
-# Needs two environments with the variables and secrets that preview.yml names, both with main as their only deployment
-# branch, so that no other branch's workflow gets the secrets:
-#   `plan-<stack>`: a role and a kubeconfig that may read, and nobody to ask;
-#   `<stack>`: a role and a kubeconfig that may write, and "Required reviewers": that is the approval.
-# The job logs in for three hours and a new role gives one, so let the role that may write give three:
+# Requires two environments with the variables and secrets from preview.yml, both with main as their only deployment
+# branch, so that workflows on other branches cannot read the secrets:
+#   `plan-<stack>`: a read-only role and kubeconfig, and no reviewers;
+#   `<stack>`: a role and a kubeconfig with write access, and "Required reviewers", which provides the approval.
+# The job requests a three-hour session, but a new role allows one hour. Raise the limit on the role with write access:
 #   aliyun ram UpdateRole --RoleName <role> --NewMaxSessionDuration 10800
 name: deploy one stack
 on:
@@ -66,7 +66,7 @@ jobs:
   up:
     needs: plan
     runs-on: ubuntu-24.04
-    # A rolling update waits for each server to be a healthy voter again.
+    # A rolling update waits for each server to become a healthy voter again.
     timeout-minutes: 180
     environment: ${{ inputs.stack }}
     permissions:
@@ -86,7 +86,7 @@ jobs:
         with:
           role-to-assume: ${{ vars.ALIBABA_ROLE_ARN }}
           oidc-provider-arn: ${{ vars.ALIBABA_OIDC_PROVIDER_ARN }}
-          # As long as this job may take: credentials that end in the middle would end the update there.
+          # Matches the job timeout. If the credentials expired earlier, the update would fail partway through.
           role-session-expiration: 10800
       - name: Kubeconfig, where the stack names a context
         env:

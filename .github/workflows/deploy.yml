@@ -1,12 +1,13 @@
-# What is merged is deployed, each stack after the approval that its GitHub environment asks for: dev, then the rehearsal
-# of prod on machines, then prod, then the same with servers and agents as stacks of their own (docs/two-stacks.md). Agents
-# come after their servers, which may not be older. Take away the jobs of stacks that you do not have.
+# Deploys merged changes. Each stack waits for the approval that its GitHub environment requires. The order is dev,
+# staging (a rehearsal of prod on instances), prod, then staging and prod with separate server and agent stacks
+# (docs/two-stacks.md). Agents follow their servers, because servers must not run an older version than agents. Remove
+# the jobs for stacks that you do not have.
 name: deploy
 on:
   push:
     branches: [main]
 permissions: {}
-# One at a time, and never cut off in the middle of an update.
+# Run one deployment at a time, and never cancel an update in progress.
 concurrency:
   group: deploy
   cancel-in-progress: false

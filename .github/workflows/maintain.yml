@@ -1,10 +1,10 @@
-# Each hour, and in the window of consul:maintenance alone: renews what is due, else looks for drift. .ci/maintain says
-# what that is; docs/how-it-works.md how to set it up.
+# Runs hourly, but acts only during the consul:maintenance window: performs any renewals that are due, and otherwise
+# checks for drift. See .ci/maintain for details and docs/how-it-works.md for setup.
 #
-# Needs for each stack an environment `maintain-<stack>` with the variables and secrets that preview.yml names, of a role
-# that may write; main as its only deployment branch, and no reviewers: nobody is there at night. What runs is the commit
-# that was approved and deployed last, and a later patch of Consul than that one where it was merged.
-# The job logs in for three hours and a new role gives one, so let the role give three:
+# Requires a `maintain-<stack>` environment per stack, with the variables and secrets listed in preview.yml and a role
+# with write access. Make main its only deployment branch and require no reviewers, because it runs unattended at night.
+# The job runs the last approved and deployed commit, plus a newer Consul patch release if one has been merged.
+# The job requests a three-hour session, but a new role allows one hour. Raise the role's limit:
 #   aliyun ram UpdateRole --RoleName <role> --NewMaxSessionDuration 10800
 name: maintain
 on:
@@ -12,7 +12,7 @@ on:
     - cron: "23 * * * *"
   workflow_dispatch:
 permissions: {}
-# One stack at a time, and never cut off in the middle of an update.
+# Maintain one stack at a time, and never cancel an update in progress.
 concurrency:
   group: maintain
   cancel-in-progress: false
@@ -41,14 +41,14 @@ jobs:
           status=0
           if [ "$running" = 0 ]; then stacks=$(npm run --silent due -- --open) || status=$?; fi
           echo "stacks=$stacks" >>"$GITHUB_OUTPUT"
-          # A stack file that cannot be read makes this job fail, and keeps no other stack from being looked after.
+          # An unreadable stack file fails this job, but does not block maintenance of the other stacks.
           exit "$status"
 
   maintain:
     needs: window
     if: ${{ !cancelled() && needs.window.outputs.stacks && needs.window.outputs.stacks != '[]' }}
     runs-on: ubuntu-24.04
-    # A rolling update waits for each server to be a healthy voter again.
+    # A rolling update waits for each server to become a healthy voter again.
     timeout-minutes: 180
     strategy:
       fail-fast: false
@@ -65,7 +65,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-          # The commit that was deployed last is somewhere in it.
+          # Fetch the full history, which contains the last deployed commit.
           fetch-depth: 0
       - uses: ./.github/actions/setup
         with:
@@ -75,7 +75,7 @@ jobs:
         with:
           role-to-assume: ${{ vars.ALIBABA_ROLE_ARN }}
           oidc-provider-arn: ${{ vars.ALIBABA_OIDC_PROVIDER_ARN }}
-          # As long as this job may take: credentials that end in the middle would end the update there.
+          # Matches the job timeout. If the credentials expired earlier, the update would fail partway through.
           role-session-expiration: 10800
       - name: Kubeconfig, where the stack names a context
         env:

@@ -1,20 +1,20 @@
-# What a pull request would do: offline for every request, against the real stacks for requests from this repository.
+# Previews every pull request offline. Pull requests from this repository are also previewed against the real stacks.
 #
-# Needs, per stack, a GitHub environment `preview-<stack>` with
-#   vars:    PULUMI_BACKEND_URL (empty for Pulumi Cloud), ALIBABA_ROLE_ARN (may read, nothing more), ALIBABA_OIDC_PROVIDER_ARN
-#   secrets: PULUMI_ACCESS_TOKEN or PULUMI_CONFIG_PASSPHRASE, as the backend wants it; KUBECONFIG, the content of one
-#            (of a user that may read) for a stack with `cluster.context`, such as dev, which needs ALIBABA_* for its
-#            bucket alone
+# Requires a GitHub environment `preview-<stack>` per stack, with:
+#   vars:    PULUMI_BACKEND_URL (empty for Pulumi Cloud), ALIBABA_ROLE_ARN (read-only), ALIBABA_OIDC_PROVIDER_ARN
+#   secrets: PULUMI_ACCESS_TOKEN or PULUMI_CONFIG_PASSPHRASE, depending on the backend; KUBECONFIG, the contents of a
+#            read-only kubeconfig, for a stack with `cluster.context`, such as dev, which needs ALIBABA_* only for
+#            its bucket
 #   "Required reviewers", without "Allow administrators to bypass".
 #
-# The reviewers are what keeps the secrets: a request runs its branch's own program and its branch's own copy of this
-# file, so whoever can push a branch can have the passphrase printed, and all that it decrypts. Whoever approves a run
-# reads the change of the program and of .github first. `offline` needs no secret and waits for nobody.
-# Keep secrets in environments alone: a secret of the repository or the organization is in every branch's reach.
+# Only the reviewers protect the secrets. A pull request runs its branch's own program and its own copy of this file, so
+# whoever can push a branch can have the passphrase printed, along with everything it decrypts. Before you approve a
+# run, review the changes to the program and to .github. The `offline` job needs no secrets and no approval.
+# Store secrets only in environments, because every branch can read repository and organization secrets.
 name: preview
 on:
   pull_request:
-    # The label that allows a replacement is looked at, so its coming and going is a reason to run.
+    # The result depends on the allow-replacement label, so run again when a label is added or removed.
     types: [opened, synchronize, reopened, labeled, unlabeled]
 permissions: {}
 concurrency:
@@ -23,7 +23,7 @@ concurrency:
 
 jobs:
   offline:
-    # No account, no secret: forks get this one.
+    # Needs no cloud account or secrets, so it also runs for forks.
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
@@ -39,7 +39,7 @@ jobs:
       - run: for stack in dev staging prod staging-servers staging-agents prod-servers prod-agents local; do npm run preview -- "$stack"; done
 
   node:
-    # The other versions of Node that the program is to run on: the least one of package.json, and the newest.
+    # The other supported Node versions: the minimum in package.json and the latest.
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:
@@ -58,7 +58,7 @@ jobs:
       - run: npm run test:unit && npm run test:program
 
   preview:
-    # A fork's code never sees a secret.
+    # Never expose secrets to code from a fork.
     if: github.event.pull_request.head.repo.full_name == github.repository
     needs: offline
     runs-on: ubuntu-24.04
@@ -101,7 +101,7 @@ jobs:
           PULUMI_CONFIG_PASSPHRASE: ${{ secrets.PULUMI_CONFIG_PASSPHRASE }}
         run: pulumi preview --stack "$STACK" --non-interactive --json --policy-pack policy >preview.json
       - name: Nothing precious is replaced or deleted
-        # Also after a failed preview: deleting what is protected is such a failure, and the comment then says what it is.
+        # Also runs after a failed preview. Deleting a protected resource fails the preview, and the comment names it.
         if: always() && hashFiles('preview.json') != ''
         env:
           ALLOW: ${{ contains(github.event.pull_request.labels.*.name, 'allow-replacement') && '--allow' || '' }}

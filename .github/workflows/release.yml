@@ -1,5 +1,5 @@
-# What CHANGELOG.md says of a version becomes a release on GitHub, with the package of the outputs' reader, once the tag of
-# that version is pushed. .github/CONTRIBUTING.md has the steps.
+# When a version tag is pushed, publishes a GitHub release with that version's CHANGELOG.md section and the outputs
+# reader package. See .github/CONTRIBUTING.md for the release procedure.
 name: release
 on:
   push:

@@ -1,7 +1,7 @@
-# The documents as a site on GitHub Pages, once they are merged.
+# Publishes the documentation site to GitHub Pages after a merge.
 #
-# Needs Settings > Pages > Source: GitHub Actions, and the variable of the repository
-#   SITE_BASE: where the site is on its host: /<repository>/, or / for a domain of its own. Without it there is no site.
+# Requires Settings > Pages > Source: GitHub Actions, and this repository variable:
+#   SITE_BASE: the site's base path: /<repository>/, or / for a custom domain. If unset, the site is not published.
 name: site
 on:
   push:

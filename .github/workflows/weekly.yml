@@ -1,7 +1,8 @@
-# Each week everything that .ci/run has, and the tests with HashiCorp's own releases of Consul: so a date that runs out, or
-# a new Consul that breaks something, shows here first.
+# Runs all of .ci/run every week, plus the tests against HashiCorp's official Consul releases, to give early warning of
+# an approaching expiry date or a breaking Consul release.
 #
-# GitHub tells whoever changed `cron` last of a run that failed. docs/facts/pipelines.md has what GitHub says of schedules.
+# If a run fails, GitHub notifies the user who last changed `cron`. See docs/facts/pipelines.md for what GitHub
+# documents about schedules.
 name: weekly
 on:
   schedule:
@@ -21,7 +22,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # Commands of .ci.
+        # Scripts in .ci.
         command: [run, with-release 1.22, with-release 2]
     env:
       COMMAND: ${{ matrix.command }}

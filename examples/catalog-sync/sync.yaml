@@ -1,12 +1,12 @@
-# Services of Kubernetes in Consul, by HashiCorp's catalog sync. README.md explains it. Put in: the servers' addresses, the
-# name of the datacenter (twice), the CA's certificate, and the namespaces.
+# Syncs Kubernetes Services to Consul with HashiCorp's catalog sync. See README.md. Set the server addresses, the
+# datacenter name (in two places), the CA certificate and the namespaces.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: catalog-sync
   namespace: consul-sync
 data:
-  # The output caCertificate of the Consul stack.
+  # The caCertificate output of the Consul stack.
   ca.pem: |
     -----BEGIN CERTIFICATE-----
 ---
@@ -16,7 +16,7 @@ metadata:
   name: catalog-sync
   namespace: consul-sync
 ---
-# It asks for the Services of all namespaces, whatever namespaces it registers. It changes nothing.
+# Read-only. The sync lists Services in all namespaces, regardless of which namespaces it registers.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -47,7 +47,7 @@ metadata:
   namespace: consul-sync
   labels: { app.kubernetes.io/name: catalog-sync }
 spec:
-  # Two would write over each other.
+  # Two replicas would overwrite each other's entries.
   replicas: 1
   strategy: { type: Recreate }
   selector:
@@ -70,17 +70,17 @@ spec:
           command: [consul-k8s-control-plane, sync-catalog]
           args:
             - -log-json
-            # One way alone, and of the Services of these namespaces those that say so (README.md).
+            # Sync to Consul only, and only the annotated Services in these namespaces. See README.md.
             - -to-k8s=false
             - -k8s-default-sync=false
             - -allow-k8s-namespace=shop
-            # The token may write names with this prefix alone: no Service takes the name of an application in Consul.
+            # The token can write only names with this prefix, so no Service can take a Consul application's name.
             - -consul-service-prefix=k8s-
             - -add-k8s-namespace-suffix
             - -consul-node-name=k8s-sync
             - -consul-write-interval=10s
           env:
-            # With servers in Kubernetes: consul-server.consul.svc, and nothing in front of it.
+            # If the servers run in Kubernetes, use consul-server.consul.svc with no prefix.
             - { name: CONSUL_ADDRESSES, value: "exec=/bin/echo 10.16.190.28 10.16.190.40 10.16.190.70" }
             - { name: CONSUL_GRPC_PORT, value: "8503" }
             - { name: CONSUL_HTTP_PORT, value: "8501" }
@@ -88,9 +88,9 @@ spec:
             - { name: CONSUL_USE_TLS, value: "true" }
             - { name: CONSUL_TLS_SERVER_NAME, value: server.dc1.consul }
             - { name: CONSUL_CACERT_FILE, value: /consul/ca/ca.pem }
-            # The Secret that consul:apps makes for catalog-sync.
+            # The Secret that consul:apps creates for catalog-sync.
             - { name: CONSUL_ACL_TOKEN, valueFrom: { secretKeyRef: { name: catalog-sync-consul-token, key: token } } }
-          # By itself it goes on while Consul is away: no liveness probe.
+          # No liveness probe: the sync tolerates a Consul outage without a restart.
           readinessProbe:
             httpGet: { path: /health/ready, port: 8080 }
             initialDelaySeconds: 5

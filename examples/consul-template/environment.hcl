@@ -1,12 +1,11 @@
-# Runs an application with keys of Consul in its environment, and starts it again when one of them changes.
-# README.md explains it.
+# Runs an application with Consul KV keys as environment variables, and restarts it when a key changes. See README.md.
 
-# By itself it says nothing of what it renders, and ends upon SIGINT alone.
+# By default, consul-template does not log what it renders and exits only on SIGINT.
 log_level   = "info"
 kill_signal = "SIGTERM"
 
 consul {
-  # 0 is for ever. By default consul-template ends when Consul has not answered twelve times, and the application with it.
+  # 0 retries forever. By default, consul-template exits after twelve failed attempts and stops the application.
   retry {
     attempts    = 0
     max_backoff = "10s"
@@ -21,7 +20,7 @@ wait {
 template {
   destination = "/run/orders/environment"
   perms       = "0600"
-  # config/orders/db-host is DB_HOST. Quoted for the shell, whatever a value has in it.
+  # config/orders/db-host becomes DB_HOST. Values are shell-quoted, so they can contain any character.
   contents = <<-EOT
   {{- range ls "config/orders" }}
   export {{ .Key | replaceAll "-" "_" | toUpper }}='{{ .Value | replaceAll "'" "'\\''" }}'
@@ -31,9 +30,9 @@ template {
 
 exec {
   command = ["sh", "-c", ". /run/orders/environment; exec node server.js"]
-  # The application deregisters and waits for 6 s: until then nothing else may end it.
+  # The application deregisters and waits 6 s. It must not be killed before then.
   kill_signal  = "SIGTERM"
   kill_timeout = "30s"
-  # Instances do not all start again at the same time.
+  # Stagger restarts across instances.
   splay = "10s"
 }

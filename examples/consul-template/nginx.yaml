@@ -1,4 +1,4 @@
-# nginx in front of a service, with instances and settings from Consul. README.md explains it.
+# nginx as a reverse proxy for a service, with instances and settings from Consul. See README.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -6,19 +6,19 @@ metadata:
   namespace: shop
 data:
   consul-template.hcl: |
-    # By itself it says nothing of what it renders, and ends upon SIGINT alone.
+    # By default, consul-template does not log what it renders and exits only on SIGINT.
     log_level   = "info"
     kill_signal = "SIGTERM"
 
     consul {
-      # 0 is for ever. By default consul-template ends when Consul has not answered twelve times.
+      # 0 retries forever. By default, consul-template exits after twelve failed attempts to reach Consul.
       retry {
         attempts    = 0
         max_backoff = "10s"
       }
     }
 
-    # What changes within a second is one reload, and reloads never wait for longer than 5 s.
+    # Batch changes within one second into a single reload, and delay a reload by at most 5 s.
     wait {
       min = "1s"
       max = "5s"
@@ -32,7 +32,7 @@ data:
     }
 
   nginx.conf.ctmpl: |
-    {{- /* Addresses alone: by any other text, who registers an instance would write lines of this file. */ -}}
+    {{- /* Accept only IP addresses. Otherwise, anyone who registers an instance could inject configuration. */ -}}
     {{- define "orders" }}
       {{- range service "orders" }}
         {{- if .Address | regexMatch "^[0-9.]+$" }}
@@ -44,7 +44,7 @@ data:
     pid /run/edge/nginx.pid;
     error_log stderr warn;
     worker_processes 2;
-    # After a reload the workers before end with their last request; one that never ends is cut off then.
+    # After a reload, old workers exit when their requests finish, or are terminated after this timeout.
     worker_shutdown_timeout 60s;
     events {}
     http {
@@ -63,7 +63,7 @@ data:
       proxy_read_timeout {{ keyOrDefault "config/edge/timeout" "30s" }};
 
       {{- if $orders }}
-      # Without an instance there is no such block: nginx refuses one without a server.
+      # Omitted if there are no instances, because nginx rejects an upstream with no servers.
       upstream orders {
         zone orders 64k;
         {{- $orders }}
@@ -89,14 +89,14 @@ data:
     }
 
   reload.sh: |
-    # A rendering that nginx refuses never takes the place of the one before: nginx would not start with it again.
+    # Never replace the current configuration with an invalid one, because nginx could not restart with it.
     cd /run/edge || exit
     if ! nginx -t -q -e stderr -c "$PWD/candidate.conf"; then
       echo "edge: nginx refuses what was rendered, and goes on with the rendering before" >&2
       exit 0
     fi
     cp candidate.conf next.conf && mv next.conf nginx.conf || exit
-    # Where nginx is not there yet, it starts with this file.
+    # If nginx is not running yet, it will start with this file.
     [ ! -s nginx.pid ] || kill -HUP "$(cat nginx.pid)" || echo "edge: nginx is not there, and starts with this" >&2
 ---
 apiVersion: apps/v1
@@ -118,7 +118,7 @@ spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: 40
-      # consul-template sends nginx its SIGHUP.
+      # consul-template sends SIGHUP to nginx.
       shareProcessNamespace: true
       securityContext:
         runAsNonRoot: true
@@ -139,21 +139,21 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: run, mountPath: /run/edge }
-        # In nginx's image, since nginx checks each rendering. With restartPolicy Always it starts before nginx and ends
-        # after it (Kubernetes 1.29 and later).
+        # Uses the nginx image, because nginx validates each rendered file. With restartPolicy Always, this container
+        # starts before nginx and stops after it (Kubernetes 1.29 and later).
         - name: consul-template
           image: &nginx nginx:1.28.0-alpine
           restartPolicy: Always
           command: [sh, -c]
-          # Without the candidate of a container before, it renders and reloads when it starts, whatever was missed.
+          # Remove the previous container's candidate to force a render and reload at startup, in case one was missed.
           args: [rm -f /run/edge/candidate.conf; exec /run/edge/consul-template -config=/etc/edge/consul-template.hcl]
           env:
-            # The output appEnvironment of the Consul stack: the agent of the pod's own node. The order matters.
+            # From the Consul stack's appEnvironment output: the agent on the pod's node. The order matters.
             - { name: HOST_IP, valueFrom: { fieldRef: { fieldPath: status.hostIP } } }
             - { name: CONSUL_HTTP_ADDR, value: "http://$(HOST_IP):8500" }
-            # The Secret that consul:apps makes for edge.
+            # The Secret that consul:apps creates for edge.
             - { name: CONSUL_HTTP_TOKEN, valueFrom: { secretKeyRef: { name: edge-consul-token, key: token } } }
-          # nginx starts once there is a rendering.
+          # nginx starts after the first render.
           startupProbe:
             exec: { command: [test, -s, /run/edge/nginx.conf] }
             periodSeconds: 1
@@ -172,8 +172,8 @@ spec:
           readinessProbe:
             httpGet: { path: /health/ready, port: http }
             periodSeconds: 5
-          # Kubernetes needs a moment until it sends nothing here any more. Then comes the image's own stop signal, SIGQUIT,
-          # upon which nginx ends its requests first.
+          # Give Kubernetes time to stop routing traffic to this pod. nginx then receives the image's stop signal,
+          # SIGQUIT, and finishes in-flight requests before it exits.
           lifecycle:
             preStop: { exec: { command: [sleep, "6"] } }
           resources:

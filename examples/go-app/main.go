@@ -1,4 +1,4 @@
-// A service that registers at the agent of its own node, with Consul's own Go client.
+// A service that registers with the agent on its node, using the official Consul Go client.
 package main
 
 import (
@@ -31,13 +31,13 @@ type configuration struct {
 type app struct {
 	consul        *api.Client
 	address, id   string
-	configuration atomic.Pointer[configuration] // nil until it was read once
+	configuration atomic.Pointer[configuration] // nil until first loaded
 	stopping      atomic.Bool
-	own           sync.Mutex // nothing registers while the instance is deregistered
+	own           sync.Mutex // prevents registration during deregistration
 }
 
 func main() {
-	// Address and token are in CONSUL_HTTP_ADDR and CONSUL_HTTP_TOKEN.
+	// Reads the address and token from CONSUL_HTTP_ADDR and CONSUL_HTTP_TOKEN.
 	client, err := api.NewClient(api.DefaultConfig())
 	if err != nil {
 		log.Fatal(err)
@@ -51,7 +51,7 @@ func main() {
 	go func() {
 		defer close(stopped)
 		a.waitForStop()
-		// Requests under way are answered.
+		// Let in-flight requests finish.
 		ending, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 		defer cancel()
 		if err := server.Shutdown(ending); err != nil {
@@ -76,7 +76,7 @@ func (a *app) register() error {
 }
 
 func (a *app) heartbeat() error {
-	// A question to an agent that hangs must not last: the client by itself has no limit.
+	// The client has no default timeout, so an unresponsive agent would block it indefinitely.
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	return a.consul.Agent().UpdateTTLOpts("service:"+a.id, "", api.HealthPassing, (&api.QueryOptions{}).WithContext(ctx))
@@ -97,7 +97,7 @@ func (a *app) turn() error {
 		return nil
 	}
 	err := a.heartbeat()
-	// The agent knows no such check: a new instance, or an agent that has lost its data.
+	// The check is not registered: either the instance is new or the agent has lost its data.
 	if status := (api.StatusError{}); errors.As(err, &status) && status.Code == http.StatusNotFound {
 		if err := a.register(); err != nil {
 			return err
@@ -110,7 +110,7 @@ func (a *app) turn() error {
 func (a *app) followConfiguration() {
 	key := "config/" + name + "/data"
 	for index := uint64(0); !a.stopping.Load(); {
-		// Answers when the key changes, or after a minute.
+		// Blocks until the key changes, for up to a minute.
 		ctx, cancel := context.WithTimeout(context.Background(), 75*time.Second)
 		options := &api.QueryOptions{WaitIndex: index, WaitTime: time.Minute}
 		pair, meta, err := a.consul.KV().Get(key, options.WithContext(ctx))
@@ -137,7 +137,7 @@ func (a *app) followConfiguration() {
 	}
 }
 
-// waitForStop returns when nobody has the address any more.
+// waitForStop returns after deregistration, once cached DNS responses have expired.
 func (a *app) waitForStop() {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM, os.Interrupt)
@@ -150,7 +150,7 @@ func (a *app) waitForStop() {
 	} else {
 		log.Printf("deregistered %s", a.id)
 	}
-	drain := 6 * time.Second // longer than anybody keeps an address from DNS, which is 5 s
+	drain := 6 * time.Second // longer than the 5 s DNS cache TTL
 	if given, err := time.ParseDuration(os.Getenv("DRAIN_SECONDS") + "s"); err == nil {
 		drain = given
 	}

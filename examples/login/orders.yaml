@@ -1,10 +1,10 @@
-# An application that gets its token by itself: a plain Deployment, with no line in consul:apps. README.md explains it.
+# An application that logs in to get its token: a plain Deployment with no consul:apps entry. See README.md.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: orders
   namespace: shop
-# Nothing but the container that logs in gets a token of this service account.
+# Only the login container gets a token for this service account.
 automountServiceAccountToken: false
 ---
 apiVersion: apps/v1
@@ -29,13 +29,13 @@ spec:
         runAsNonRoot: true
         runAsUser: 100
         runAsGroup: 1000
-        # The token's file belongs to this group: the application may run as another user.
+        # This group owns the token file, so the application can run as a different user.
         fsGroup: 1000
         seccompProfile: { type: RuntimeDefault }
       initContainers:
-        # With restartPolicy Always it starts before the application and is ended after it (Kubernetes 1.29 and later):
-        # the application has its token while it deregisters. A preStop hook would run too early, beside the
-        # application's own.
+        # With restartPolicy Always, this container starts before the application and stops after it (Kubernetes 1.29
+        # and later), so the token is still valid while the application deregisters. A preStop hook would run too early,
+        # concurrently with the application's hook.
         - name: consul-login
           image: hashicorp/consul:1.22.7
           restartPolicy: Always
@@ -44,7 +44,7 @@ spec:
             - |
               token=/run/consul/token
               trap 'consul logout -token-file=$token; exit' TERM
-              # A container that was started anew still has the token of the one before.
+              # A restarted container reuses the existing token.
               until [ -s $token ]; do
                 consul login -method="$CONSUL_LOGIN_METHOD" -bearer-token-file=/run/identity/token \
                   -token-sink-file=$token.new -meta=pod="$POD_NAME" && chmod 0640 $token.new && mv $token.new $token
@@ -60,7 +60,7 @@ spec:
               value: http://$(HOST_IP):8500
             - name: CONSUL_LOGIN_METHOD
               valueFrom: { configMapKeyRef: { name: consul-login, key: method } }
-          # The application starts once there is a token.
+          # The application starts once the token exists.
           startupProbe:
             exec: { command: [test, -s, /run/consul/token] }
             periodSeconds: 1
@@ -76,7 +76,7 @@ spec:
             - { name: token, mountPath: /run/consul }
             - { name: identity, mountPath: /run/identity, readOnly: true }
       containers:
-        # Put your own image here: this one registers itself, answers its check, and deregisters when it is stopped.
+        # Replace with your own image. This one registers itself, sends heartbeats and deregisters when it is stopped.
         - name: orders
           image: hashicorp/consul:1.22.7
           command: [/bin/sh, -c]
@@ -90,8 +90,8 @@ spec:
               service='{"Name": "orders", "ID": "'$id'", "Address": "'$POD_IP'", "Port": 8080,
                 "Check": {"TTL": "30s", "DeregisterCriticalServiceAfter": "10m"}}'
               trap 'put "service/deregister/$id"; exit' TERM
-              # A heartbeat is refused before the service is registered, and after its agent has lost its data. A server may
-              # not know a new token for its first second.
+              # A heartbeat fails before the service is registered and after the agent has lost its data. A server may
+              # not recognize a new token during its first second.
               while :; do
                 put "check/pass/service:$id" || put service/register "$service"
                 sleep 3 & wait $!
@@ -105,7 +105,7 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: CONSUL_HTTP_ADDR
               value: http://$(HOST_IP):8500
-            # Consul's own clients read the token from there.
+            # The official Consul clients read the token from this file.
             - name: CONSUL_HTTP_TOKEN_FILE
               value: /run/consul/token
           resources:
@@ -120,7 +120,7 @@ spec:
       volumes:
         - name: token
           emptyDir: { medium: Memory, sizeLimit: 1Mi }
-        # Whose token Consul is shown: valid for ten minutes, renewed by the kubelet.
+        # The service account token presented to Consul. It is valid for ten minutes, and the kubelet renews it.
         - name: identity
           projected:
             defaultMode: 0440

@@ -25,20 +25,20 @@ if (!/^(10\.(\d|[1-9]\d|1\d\d|2[0-4]\d|25[0-5])|192\.168)$/.test(network)) {
 const vpcCidr = `${network}.0.0/16`;
 const vpc = new Network(name, { vpcName: name, cidrBlock: vpcCidr });
 
-/** A vSwitch in each zone. */
+/** Creates a vSwitch in each zone. */
 const vswitches = (what: string, cidr: (index: number) => string) =>
   zones.map((zoneId, index) => {
     const vswitchName = `${name}-${what}-${zoneId}`;
     return new Switch(vswitchName, { vswitchName, vpcId: vpc.id, zoneId, cidrBlock: cidr(index) });
   });
-// Nodes take 4,096 addresses a zone, servers 32 at the VPC's end: the servers' addresses are fixed, and nothing else
-// takes addresses from these vSwitches.
+// Each zone has 4,096 addresses for nodes, and 32 for servers at the end of the VPC range. Server addresses are fixed,
+// so nothing else allocates from the server vSwitches.
 const nodeVswitches = vswitches("nodes", (index) => `${network}.${index * 16}.0/20`);
 const serverVswitches = vswitches("servers", (index) => `${network}.255.${index * 32}/27`);
 
 /**
- * One way out for machines and nodes. The public address answers nobody: NAT lets in no connection by itself.
- * @returns what has to be there before a machine can download something
+ * Gives instances and nodes one shared outbound route. By default, the public address accepts no connections.
+ * @returns the resources that must exist before an instance can download anything
  */
 function wayOut(): pulumi.Resource[] {
   const gateway = new NatGateway(name, {
@@ -69,7 +69,7 @@ function wayOut(): pulumi.Resource[] {
 }
 
 const out = config.requireBoolean("nat") ? wayOut() : [];
-// Pods and Services have networks outside of the VPC's.
+// Pods and Services use CIDR ranges outside the VPC's range.
 const serviceCidr = "172.21.0.0/20";
 const cluster = new ManagedKubernetes(
   name,
@@ -81,10 +81,10 @@ const cluster = new ManagedKubernetes(
     serviceCidr,
     addons: [{ name: "flannel" }, { name: "csi-plugin" }, { name: "csi-provisioner" }],
     newNatGateway: false,
-    // The kubeconfig that the Consul stack asks for has the public address of the API server.
+    // The kubeconfig that the Consul stack requests uses the API server's public address.
     slbInternetEnabled: true,
     isEnterpriseSecurityGroup: true,
-    // Roles for service accounts; nothing is charged for them, and the switch cannot be turned off again.
+    // RAM roles for service accounts. The feature is free, and cannot be disabled once enabled.
     enableRrsa: true,
   },
   { dependsOn: out },
@@ -108,10 +108,10 @@ const nodes = new NodePool(
 
 /** The VPC of the servers and nodes. */
 export const vpcId = vpc.id;
-/** The ACK cluster, given once its nodes are there. */
+/** The ACK cluster ID. Resolves once the nodes exist. */
 export const ackClusterId = pulumi.all([cluster.id, nodes.id]).apply(([id]) => id);
 
-/** What goes into the Consul stack's file, or into those of servers and agents, below `config:`. */
+/** Settings to add under `config:` in the Consul stack file, or in the server and agent stack files. */
 export const settings = {
   "consul:cluster": { ackClusterId },
   "consul:servers": {

@@ -1,5 +1,5 @@
-// Puts settings, JSON from standard input, into stack files. Each block goes into the files that have it; comments and every
-// other setting stay.
+// Merges JSON settings from standard input into stack files. Each block is written to the files that already contain
+// it. Comments and all other settings are preserved.
 //   pulumi -C examples/network stack output settings --json | node examples/network/into.js Pulumi.staging.yaml
 const { readFileSync, writeFileSync } = require("fs");
 const { isMap, parseDocument } = require("yaml");

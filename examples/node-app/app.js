@@ -1,4 +1,4 @@
-// A service that registers at the agent of its own node, with npm's consul.
+// A service that registers with the agent on its node, using the consul npm package.
 "use strict";
 const Consul = require("consul");
 const { createServer } = require("http");
@@ -8,10 +8,10 @@ const name = "orders";
 const address = process.env.POD_IP;
 const port = 8080;
 const id = `${name}-${address.replaceAll(".", "-")}`;
-/** Milliseconds between deregistering and the end: longer than anybody keeps an address from DNS, which is 5 s. */
+/** Milliseconds between deregistering and exiting: longer than the 5 s DNS cache TTL. */
 const drain = 1000 * Number(process.env.DRAIN_SECONDS ?? 6);
 
-// This client reads no environment: host, port and token have to be handed over.
+// This client ignores environment variables, so pass the host, port and token explicitly.
 const { hostname, port: agentPort } = new URL(process.env.CONSUL_HTTP_ADDR);
 const consul = new Consul({
   host: hostname,
@@ -19,15 +19,15 @@ const consul = new Consul({
   defaults: { token: process.env.CONSUL_HTTP_TOKEN, timeout: 10_000 },
 });
 
-let configuration; // until it was read once
+let configuration; // until first loaded
 let stopping = false;
-/** What was asked of the agent last: nothing registers while the instance is deregistered. */
+/** The most recent request to the agent. Chaining on it prevents registration during deregistration. */
 let turn = Promise.resolve();
 
 async function keepRegistered() {
   if (stopping || configuration === undefined) return;
   await heartbeat().catch(async (error) => {
-    // The agent knows no such check: a new instance, or an agent that has lost its data.
+    // The check is not registered: either the instance is new or the agent has lost its data.
     if (error.response?.statusCode !== 404) throw error;
     await consul.agent.service.register({
       name,
@@ -49,7 +49,7 @@ setInterval(() => {
 
 const watch = consul.watch({
   method: consul.kv.get,
-  // Without a limit of its own the watch waits up to 30 s after an agent was away.
+  // By default, the watch backs off for up to 30 s after an agent outage.
   backoffMax: 2000,
   options: { key: `config/${name}/data`, wait: "60s", timeout: 70_000 },
 });
@@ -81,7 +81,7 @@ const server = createServer((request, response) => {
 });
 server.listen(port, address);
 
-/** Deregisters, waits until nobody has the address any more, and only then closes the port. */
+/** Deregisters, waits for cached DNS responses to expire, then closes the port. */
 async function stop() {
   if (stopping) return;
   stopping = true;
@@ -91,7 +91,7 @@ async function stop() {
     (error) => console.error(`not deregistered: ${error.message}`),
   );
   await new Promise((later) => setTimeout(later, drain));
-  server.close(() => process.exit(0)); // requests under way are answered
+  server.close(() => process.exit(0)); // lets in-flight requests finish
   server.closeIdleConnections();
 }
 process.on("SIGTERM", stop);

@@ -1,5 +1,5 @@
-# An application that no Pulumi program describes. `consul:apps` of the Consul stack has made the ConfigMap and the
-# Secret in this namespace. Roll the Deployment after a new token: kubectl -n shop rollout restart deployment/orders
+# An application that is not managed by Pulumi. The Consul stack's `consul:apps` setting creates the ConfigMap and the
+# Secret in this namespace. After rotating the token, run: kubectl -n shop rollout restart deployment/orders
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,4 +1,4 @@
-# The same for a Helm chart that takes the environment as most charts do. Names of the keys are the chart's own.
+# The equivalent values for a Helm chart with the usual environment settings. Key names vary by chart.
 extraEnvFrom:
   - configMapRef: { name: consul-access }
 extraEnv:

@@ -1,4 +1,4 @@
-"""A service that registers at the agent of its own node, with py-consul."""
+"""A service that registers with the agent on its node, using py-consul."""
 
 import json
 import logging
@@ -16,18 +16,18 @@ NAME = "orders"
 ADDRESS = os.environ["POD_IP"]
 PORT = 8080
 ID = f"{NAME}-{ADDRESS.replace('.', '-')}"
-DRAIN = float(os.environ.get("DRAIN_SECONDS", "6"))  # longer than anybody keeps an address from DNS: 5 s
+DRAIN = float(os.environ.get("DRAIN_SECONDS", "6"))  # longer than the 5 s DNS cache TTL
 
 logging.basicConfig(format="%(asctime)s %(message)s", level=logging.INFO)
 log = logging.getLogger(NAME)
 
-configuration = None  # until it was read once
+configuration = None  # until first loaded
 stopping = threading.Event()
-own = threading.Lock()  # nothing registers while the service is deregistered
+own = threading.Lock()  # prevents registration during deregistration
 
 
 def client():
-    """One for each thread: they share no connection. Address and token are in CONSUL_HTTP_ADDR and CONSUL_HTTP_TOKEN."""
+    """One client per thread, so no connections are shared. Reads CONSUL_HTTP_ADDR and CONSUL_HTTP_TOKEN."""
     return consul.Consul(connections_timeout=10)
 
 
@@ -37,7 +37,7 @@ def register(agent):
         service_id=ID,
         address=ADDRESS,
         port=PORT,
-        # Whoever was killed leaves the catalog after ten minutes; Check.ttl has no argument for this.
+        # Removes a killed instance from the catalog after ten minutes. Check.ttl has no argument for this.
         check={**consul.Check.ttl("30s"), "DeregisterCriticalServiceAfter": "10m"},
     )
     log.info("registered %s", ID)
@@ -48,11 +48,11 @@ def keep_registered():
     while not stopping.wait(3):
         try:
             with own:
-                # False where the agent knows no such check: a new instance, or an agent that has lost its data.
+                # False if the check is not registered: the instance is new or the agent has lost its data.
                 if not stopping.is_set() and configuration is not None and not heartbeat(agent):
                     register(agent)
                     heartbeat(agent)
-        except Exception as error:  # the agent is away, or its server is: the next turn asks again
+        except Exception as error:  # the agent or its server is down; retry on the next iteration
             log.warning("no heartbeat: %s", error)
 
 
@@ -67,7 +67,7 @@ def follow_configuration():
     while not stopping.is_set():
         try:
             seen = index
-            # Answers when the key changes, or after a minute.
+            # Blocks until the key changes, for up to a minute.
             index, entry = agent.kv.get(f"config/{NAME}/data", index=index, wait="60s")
             if entry is None:
                 log.warning("there is no key config/%s/data", NAME)
@@ -115,7 +115,7 @@ class Handler(BaseHTTPRequestHandler):
 
 
 def stop():
-    """Deregisters, waits until nobody has the address any more, and only then closes the port."""
+    """Deregisters, waits for cached DNS responses to expire, then closes the port."""
     stopping.set()
     try:
         with own:
@@ -128,7 +128,7 @@ def stop():
 
 
 server = ThreadingHTTPServer((ADDRESS, PORT), Handler)
-server.daemon_threads = False  # requests under way are answered
+server.daemon_threads = False  # lets in-flight requests finish
 for work in (keep_registered, follow_configuration):
     threading.Thread(target=work, daemon=True).start()
 signal.signal(signal.SIGTERM, lambda *_: threading.Thread(target=stop).start())

@@ -1,4 +1,4 @@
-# The application as pods. Put in your image; `mvn spring-boot:build-image` makes one where Docker runs.
+# Deploys the application. Replace the image with your own; `mvn spring-boot:build-image` builds one (requires Docker).
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -15,26 +15,26 @@ spec:
       labels: { app.kubernetes.io/name: orders }
     spec:
       automountServiceAccountToken: false
-      # 6 s from deregistering to the end of the port, then up to 20 s for requests under way.
+      # 6 s between deregistering and closing the port, then up to 20 s for in-flight requests.
       terminationGracePeriodSeconds: 30
       containers:
         - name: orders
           image: registry.example/shop/orders:1
           env:
-            # The output appEnvironment of the Consul stack: the agent of the pod's own node. The order matters.
+            # From the Consul stack's appEnvironment output: the agent on the pod's node. The order matters.
             - { name: HOST_IP, valueFrom: { fieldRef: { fieldPath: status.hostIP } } }
             - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
             - { name: CONFIG_SERVICE_ENABLED, value: "true" }
             - { name: CONFIG_SERVICE_HOST, value: "$(HOST_IP)" }
             - { name: CONFIG_SERVICE_PORT, value: "8500" }
-            # The Secret that consul:apps makes for orders.
+            # The Secret that consul:apps creates for orders.
             - {
                 name: SPRING_CLOUD_CONSUL_TOKEN,
                 valueFrom: { secretKeyRef: { name: orders-consul-token, key: token } },
               }
           ports:
             - { name: http, containerPort: 8080 }
-          # Never /actuator/health: that is 503 as long as the agent is away, and the kubelet would end a healthy service.
+          # Avoid /actuator/health: it returns 503 while the agent is down, so the kubelet would kill a healthy service.
           startupProbe:
             httpGet: { path: /actuator/health/liveness, port: http }
             periodSeconds: 5

@@ -25,7 +25,7 @@ func program(ctx *pulumi.Context) error {
 	}
 	apps := consul.GetOutput(pulumi.String("apps"))
 	environment := apps.ApplyT(environmentOf).(corev1.EnvVarArrayOutput)
-	// The token's public id: a new token rolls the pods.
+	// The token's accessor ID. Rotating the token triggers a rolling restart of the pods.
 	accessor := apps.ApplyT(accessorOf).(pulumi.StringOutput)
 	labels := pulumi.StringMap{"app.kubernetes.io/name": pulumi.String(name)}
 	metadata := metav1.ObjectMetaArgs{
@@ -57,7 +57,7 @@ func program(ctx *pulumi.Context) error {
 	return err
 }
 
-// accessOf finds the application in the output `apps`.
+// accessOf finds the application in the `apps` output.
 func accessOf(apps interface{}) (map[string]interface{}, error) {
 	all, _ := apps.(map[string]interface{})
 	app, ok := all[name].(map[string]interface{})
@@ -70,7 +70,7 @@ func accessOf(apps interface{}) (map[string]interface{}, error) {
 	return app, nil
 }
 
-// environmentOf gives the environment of the container as a pod spec has it.
+// environmentOf returns the container's environment variables in pod spec format.
 func environmentOf(apps interface{}) ([]corev1.EnvVar, error) {
 	app, err := accessOf(apps)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/pulumi/pulumi/sdk/v3/go/pulumi"
 )
 
-// The cloud of the tests: one Consul stack, and what the program makes.
+// mocks simulates one Consul stack and records the resources that the program creates.
 type mocks struct {
 	outputs map[string]interface{}
 	made    map[string]resource.PropertyMap
@@ -42,7 +42,7 @@ func run(outputs map[string]interface{}) (map[string]resource.PropertyMap, error
 	return m.made, err
 }
 
-// OUTPUTS has a Consul stack's outputs as JSON.
+// OUTPUTS contains a Consul stack's outputs as JSON.
 func given(t *testing.T) map[string]interface{} {
 	var outputs map[string]interface{}
 	if err := json.Unmarshal([]byte(os.Getenv("OUTPUTS")), &outputs); err != nil {

@@ -10,7 +10,7 @@ consul = pulumi.StackReference(config.require("consulStack"))
 
 
 def access_of(apps):
-    """What `orders` needs to reach Consul: the environment of its container, and its token's public id."""
+    """Returns what `orders` needs to reach Consul: its container environment and its token's accessor ID."""
     access = (apps or {}).get(NAME)
     if access is None:
         raise Exception(f'the Consul stack has no token for "{NAME}": add it to consul:apps there')
@@ -29,7 +29,7 @@ Deployment(
         "replicas": 3,
         "selector": {"match_labels": labels},
         "template": {
-            # A new token rolls the pods.
+            # Rotating the token triggers a rolling restart of the pods.
             "metadata": {"labels": labels, "annotations": {"consul-token": access["accessorId"]}},
             "spec": {
                 "automount_service_account_token": False,

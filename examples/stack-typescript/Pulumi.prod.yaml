@@ -1,4 +1,4 @@
-# Beside this, one way into the cluster: context, or `pulumi config set --secret kubeconfig`.
+# Also configure cluster access: either set context or run `pulumi config set --secret kubeconfig`.
 config:
   orders:consulStack: organization/consul/prod
   orders:context: prod

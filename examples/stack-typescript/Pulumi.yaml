@@ -4,7 +4,7 @@ runtime:
   name: nodejs
   options:
     packagemanager: npm
-    # Translated, never checked, when it runs: `npx tsc` does the checking.
+    # Transpile without type checking at run time. Use `npx tsc` to check types.
     typescript: false
     nodeargs: --require sucrase/register/ts
 main: index.ts

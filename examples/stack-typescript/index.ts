@@ -19,7 +19,7 @@ const provider = new Provider("cluster", {
 const labels = { "app.kubernetes.io/name": name };
 const withProvider = { provider };
 
-/** The agent of the pod's own node, and the token that may do what this container does and no more. */
+/** The address of the agent on the pod's node, and a least-privilege token for the container. */
 const environment = (app: string) => appAccess(consul, app).apply(({ environment }) => [...environment]);
 const unprivileged = {
   allowPrivilegeEscalation: false,
@@ -34,13 +34,13 @@ const podDefaults = {
   securityContext: { seccompProfile: { type: "RuntimeDefault" } },
 };
 
-/** Files in a ConfigMap that never changes: other files are another one, which Pulumi names, and pods roll with it. */
+/** Creates an immutable, auto-named ConfigMap. Changing the files replaces it, which rolls the pods. */
 function files(what: string, data: Record<string, string>): ConfigMap {
   return new ConfigMap(`${name}-${what}`, { metadata: { namespace, labels }, data, immutable: true }, withProvider);
 }
 
-// The configuration goes into Consul's KV before any pod starts with it, by a token that may write there and nothing
-// else; the application's own may only read. A changed file is another Job, which runs once.
+// Write the configuration to Consul KV before any pod starts, using a token that can write only those keys. The
+// application's own token can only read them. Changing the file creates a new Job, which runs once.
 const settings = files("settings", { data: readFileSync(join(__dirname, "orders.yaml"), "utf8") });
 const configured = new Job(
   `${name}-configure`,
@@ -89,11 +89,11 @@ const deployment = new Deployment(
       selector: { matchLabels: labels },
       strategy: { type: "RollingUpdate", rollingUpdate: { maxSurge: "25%", maxUnavailable: 0 } },
       template: {
-        // The token's public id: a new token rolls the pods.
+        // The token's accessor ID. Rotating the token triggers a rolling restart of the pods.
         metadata: { labels, annotations: { "consul-token": appAccess(consul, name).accessorId } },
         spec: {
           ...podDefaults,
-          // Deregister, wait until nobody has the address from DNS any more, then stop: see app/server.js.
+          // Deregister, wait for cached DNS responses to expire, then stop. See app/server.js.
           terminationGracePeriodSeconds: 30,
           topologySpreadConstraints: [
             {
@@ -130,7 +130,7 @@ const deployment = new Deployment(
   { provider, dependsOn: [configured] },
 );
 
-/** What the application is called in Consul's DNS. */
+/** The application's name in Consul DNS. */
 export const address = pulumi.interpolate`${deployment.metadata.name}.service.consul`;
-/** The datacenter it is in. */
+/** The application's datacenter. */
 export const datacenter = consul.datacenter;

@@ -1,3 +1,3 @@
-# What the application reads from Consul, as Spring Cloud does: the key config/orders/data, in YAML.
+# The application's configuration. As with Spring Cloud, it is read as YAML from the Consul key config/orders/data.
 greeting: hello from the configuration
 page-size: 20

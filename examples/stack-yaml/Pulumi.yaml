@@ -27,7 +27,7 @@ resources:
         template:
           metadata:
             labels: { app.kubernetes.io/name: orders }
-            # A new token rolls the pods.
+            # Rotating the token triggers a rolling restart of the pods.
             annotations: { consul-token: "${consul.outputs.apps.orders.accessorId}" }
           spec:
             automountServiceAccountToken: false

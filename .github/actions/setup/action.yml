@@ -1,11 +1,11 @@
 name: Set up
-description: Node, the program's packages, and, where asked for, the Pulumi CLI and its plugins; all from caches.
+description: Installs Node, the program's packages and, optionally, the Pulumi CLI and its plugins, using caches.
 inputs:
   pulumi:
-    description: "true to have the Pulumi CLI as well"
+    description: "Set to true to also install the Pulumi CLI"
     default: "false"
   node:
-    description: version of Node
+    description: Node version
     default: "22"
 runs:
   using: composite
@@ -17,7 +17,7 @@ runs:
     - run: npm ci
       shell: bash
     - if: inputs.pulumi == 'true'
-      uses: pulumi/actions@8e5e406f4007fca908480587cb9893c07090f58d # v7.0.0, without a command it only installs the CLI
+      uses: pulumi/actions@8e5e406f4007fca908480587cb9893c07090f58d # v7.0.0, only installs the CLI if given no command
       with:
         pulumi-version: 3.248.0
     - if: inputs.pulumi == 'true'

@@ -1,10 +1,10 @@
-// The part of Consul's HTTP API that an application needs, at the agent of its own node (CONSUL_HTTP_ADDR).
+// A minimal Consul HTTP API client for the agent on the local node (CONSUL_HTTP_ADDR).
 "use strict";
 
 const base = process.env.CONSUL_HTTP_ADDR ?? "http://127.0.0.1:8500";
 const token = process.env.CONSUL_HTTP_TOKEN;
 
-/** @throws where the answer is not a success, with its status and text */
+/** @throws if the response is not successful, with its status and body */
 async function call(method, path, body, seconds = 10) {
   const answer = await fetch(`${base}/v1/${path}`, {
     method,
@@ -19,7 +19,7 @@ async function call(method, path, body, seconds = 10) {
   return { text, index: answer.headers.get("x-consul-index") };
 }
 
-/** Instances of a service that pass their checks: [{ address, port }]. */
+/** Returns the healthy instances of a service: [{ address, port }]. */
 async function find(service) {
   const { text } = await call("GET", `health/service/${encodeURIComponent(service)}?passing`);
   return JSON.parse(text).map(({ Node, Service }) => ({
@@ -28,11 +28,11 @@ async function find(service) {
   }));
 }
 
-/** Calls `changed` with the text of a key, now and whenever it changes; undefined where there is no such key. */
+/** Calls `changed` with a key's value, initially and on every change. Passes undefined if the key does not exist. */
 async function watch(key, changed, stopped) {
   for (let index = "0"; !stopped();) {
     try {
-      // A blocking query: the agent answers when the key changes, or after a minute.
+      // A blocking query: the agent responds when the key changes, or after a minute.
       const answer = await call("GET", `kv/${key}?raw&wait=60s&index=${index}`, undefined, 90);
       if (answer.index !== index) changed(answer.text);
       index = answer.index ?? "0";

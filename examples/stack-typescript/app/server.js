@@ -1,5 +1,5 @@
-// A service as the Spring ones are, in plain Node: registers at the agent of its node, serves, finds others, reads its
-// configuration from Consul's KV and follows its changes, deregisters before it stops.
+// A plain Node equivalent of the Spring services. It registers with the agent on its node, serves requests, discovers
+// other services, loads and watches its configuration in Consul KV, and deregisters before it stops.
 "use strict";
 const { Resolver } = require("dns").promises;
 const { createServer } = require("http");
@@ -7,7 +7,7 @@ const { call, find, watch } = require("./consul");
 
 const { SERVICE_NAME: name = "orders", POD_IP: address = "127.0.0.1" } = process.env;
 const port = Number(process.env.PORT ?? 8080);
-/** Seconds between deregistering and stopping: longer than DNS answers are kept (5 s). */
+/** Seconds between deregistering and stopping: longer than DNS responses are cached (5 s). */
 const drain = Number(process.env.DRAIN_SECONDS ?? 6);
 const id = `${name}-${address.replaceAll(".", "-")}-${port}`;
 const state = { configuration: undefined, registered: false, stopping: false };
@@ -17,15 +17,15 @@ if (process.env.DNS_SERVER) resolver.setServers([process.env.DNS_SERVER]);
 
 const routes = {
   "/": async () => ({ name, id, greeting: setting("greeting") }),
-  /** Alive: this process answers. */
+  /** Liveness: the process responds. */
   "/health/live": async () => ({ id }),
-  /** Ready: configured and not on the way out. What Consul and the kubelet ask. */
+  /** Readiness: configured and not shutting down. Probed by Consul and the kubelet. */
   "/health": async () => {
     if (state.configuration === undefined) throw new Error("no configuration yet");
     if (state.stopping) throw new Error("stopping");
     return { id, registered: state.registered };
   },
-  /** Another service by the HTTP API: which instances there are, and what one of them answers. */
+  /** Discovers a service through the HTTP API. Returns its instances and the response from one of them. */
   "/find/": async (service) => {
     const instances = await find(service);
     const one = instances[Math.floor(Math.random() * instances.length)];
@@ -33,7 +33,7 @@ const routes = {
     const answer = await fetch(`http://${one.address}:${one.port}/`, { signal: AbortSignal.timeout(5000) });
     return { instances, answer: await answer.json() };
   },
-  /** The same by DNS. */
+  /** Discovers a service through DNS. */
   "/resolve/": async (service) => {
     const [instances, addresses] = await Promise.all([
       resolver.resolveSrv(`${service}.service.consul`),
@@ -43,7 +43,7 @@ const routes = {
   },
 };
 
-/** One value of the configuration; flat YAML is enough here, Spring reads the whole language. */
+/** Returns one configuration value. Unlike Spring, this example parses only flat YAML. */
 function setting(key) {
   return new RegExp(`^${key}: *(.*)$`, "m").exec(state.configuration ?? "")?.[1];
 }
@@ -65,7 +65,7 @@ async function register() {
   state.registered = true;
 }
 
-/** An agent whose data was lost does not know its services any more. */
+/** Registers again if the agent has lost its data and forgotten its services. */
 async function keepRegistered() {
   if (state.stopping) return;
   await call("GET", `agent/service/${id}`).catch(async (error) => {

@@ -8,8 +8,9 @@ spring:
   lifecycle:
     timeout-per-shutdown-phase: 20s
   config:
-    # Without "optional:". With it, a service whose agent is away at the start runs with no configuration, and never reads
-    # any. Without it, the service exits and the kubelet starts it again. Where there is no Consul: CONSUL_IMPORT=optional:consul:
+    # Omit "optional:". With it, a service that starts while its agent is down runs with no configuration and never
+    # loads it. Without it, the service exits and the kubelet restarts it.
+    # To run without Consul, set CONSUL_IMPORT=optional:consul:
     import: "${CONSUL_IMPORT:consul:}"
   cloud:
     consul:
@@ -22,21 +23,21 @@ spring:
         prefer-ip-address: true
         ip-address: ${POD_IP:127.0.0.1}
         instance-id: ${spring.application.name}-${POD_IP:local}
-        # An instance that was killed leaves the catalog after this time, and is found by nobody once its TTL is over.
+        # A killed instance drops out of discovery when its TTL expires, and out of the catalog after this time.
         health-check-critical-timeout: 10m
-        # A check by TTL instead of one over HTTP: nobody misses the instance while its agent restarts.
+        # Use a TTL check instead of an HTTP check, so the instance stays discoverable while its agent restarts.
         heartbeat:
           enabled: true
           ttl: 30s
           interval-ratio: 0.1
-          # Not the whole health: Consul's own part of it is down while the agent is away.
+          # Overall health includes the Consul indicator, which is down while the agent is unavailable.
           actuator-health-group: readiness
           reregister-service-on-failure: true
       config:
         enabled: ${CONFIG_SERVICE_ENABLED:false}
         format: yaml
-        # Application and profiles are watched one after another, for up to this many seconds each.
-        # A change of one is seen once the others have been waited for.
+        # The application and profile folders are watched sequentially, for up to this many seconds each. A change in
+        # one is detected only after the watches on the others return.
         watch:
           wait-time: 1
           delay: 100

@@ -9,9 +9,9 @@ import org.springframework.web.bind.annotation.GetMapping;
 import org.springframework.web.bind.annotation.PathVariable;
 import org.springframework.web.bind.annotation.RestController;
 
-/** What the service does: it greets as its configuration says, and finds others. */
+/** The service's endpoints: returns the configured greeting and discovers other services. */
 @RestController
-@RefreshScope // made anew with the next request after a key has changed
+@RefreshScope // recreated on the first request after a key changes
 class Orders {
   private final String name;
   private final String greeting;

@@ -19,8 +19,8 @@ import org.springframework.stereotype.Component;
 import org.springframework.web.client.RestClient;
 
 /**
- * What Spring Cloud Consul does not do: it registers again where the agent has lost its data, and on the way out it
- * deregisters before the port closes.
+ * Adds what Spring Cloud Consul lacks: registers again if the agent has lost its data, and deregisters on shutdown
+ * before the port closes.
  */
 @Component
 @ConditionalOnProperty("spring.cloud.consul.discovery.enabled")
@@ -34,8 +34,7 @@ class Registration {
   private final Duration drain;
 
   /**
-   * @param drain seconds between deregistering and the end of the port: longer than anybody keeps an address from DNS,
-   *     which is 5 s
+   * @param drain seconds between deregistering and closing the port; longer than the 5 s DNS cache TTL
    */
   Registration(
       ApplicationContext context,
@@ -61,8 +60,8 @@ class Registration {
   }
 
   /**
-   * An agent that has lost its data does not know its services any more, and tells nobody. Never while the instance is
-   * being deregistered: it would be registered again.
+   * Registers again if the agent has lost its data, in which case it silently forgets its services. Must not run during
+   * deregistration, or it would register the instance again.
    */
   @Scheduled(fixedDelayString = "5s", initialDelayString = "5s")
   synchronized void keep() {
@@ -79,7 +78,7 @@ class Registration {
     }
   }
 
-  /** The context closes before the web server does, and waits for this. */
+  /** The context closes before the web server, and blocks until this listener returns. */
   @EventListener
   void leave(ContextClosedEvent event) throws InterruptedException {
     if (event.getApplicationContext() != context || !lifecycle.isRunning()) return;
