@@ -1,4 +1,4 @@
-name: Something goes wrong
+name: Bug report
 description: An incorrect validation error, a failed update or an unhealthy cluster
 labels: [bug]
 body:

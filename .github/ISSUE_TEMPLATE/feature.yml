@@ -1,4 +1,4 @@
-name: Something is missing
+name: Feature request
 description: What you cannot do today
 labels: [enhancement]
 body:

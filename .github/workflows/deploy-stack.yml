@@ -38,7 +38,7 @@ jobs:
         with:
           role-to-assume: ${{ vars.ALIBABA_ROLE_ARN }}
           oidc-provider-arn: ${{ vars.ALIBABA_OIDC_PROVIDER_ARN }}
-      - name: Kubeconfig, where the stack names a context
+      - name: Write the kubeconfig if the stack names a context
         env:
           CONTENT: ${{ secrets.KUBECONFIG }}
         run: |
@@ -52,7 +52,7 @@ jobs:
           PULUMI_ACCESS_TOKEN: ${{ secrets.PULUMI_ACCESS_TOKEN }}
           PULUMI_CONFIG_PASSPHRASE: ${{ secrets.PULUMI_CONFIG_PASSPHRASE }}
         run: pulumi preview --stack "$STACK" --non-interactive --json --policy-pack policy >preview.json
-      - name: Nothing precious is replaced or deleted, unless the merged request said so
+      - name: Block destructive changes unless the pull request allowed them
         if: always() && hashFiles('preview.json') != ''
         env:
           GH_TOKEN: ${{ github.token }}
@@ -88,7 +88,7 @@ jobs:
           oidc-provider-arn: ${{ vars.ALIBABA_OIDC_PROVIDER_ARN }}
           # Matches the job timeout. If the credentials expired earlier, the update would fail partway through.
           role-session-expiration: 10800
-      - name: Kubeconfig, where the stack names a context
+      - name: Write the kubeconfig if the stack names a context
         env:
           CONTENT: ${{ secrets.KUBECONFIG }}
         run: |

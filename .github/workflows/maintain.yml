@@ -31,7 +31,7 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - name: Stacks whose window is open, unless a deployment runs
+      - name: List the stacks whose maintenance window is open
         id: open
         env:
           GH_TOKEN: ${{ github.token }}
@@ -77,7 +77,7 @@ jobs:
           oidc-provider-arn: ${{ vars.ALIBABA_OIDC_PROVIDER_ARN }}
           # Matches the job timeout. If the credentials expired earlier, the update would fail partway through.
           role-session-expiration: 10800
-      - name: Kubeconfig, where the stack names a context
+      - name: Write the kubeconfig if the stack names a context
         env:
           CONTENT: ${{ secrets.KUBECONFIG }}
         run: |

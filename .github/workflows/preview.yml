@@ -86,7 +86,7 @@ jobs:
         with:
           role-to-assume: ${{ vars.ALIBABA_ROLE_ARN }}
           oidc-provider-arn: ${{ vars.ALIBABA_OIDC_PROVIDER_ARN }}
-      - name: Kubeconfig, where the stack names a context
+      - name: Write the kubeconfig if the stack names a context
         env:
           CONTENT: ${{ secrets.KUBECONFIG }}
         run: |
@@ -100,7 +100,7 @@ jobs:
           PULUMI_ACCESS_TOKEN: ${{ secrets.PULUMI_ACCESS_TOKEN }}
           PULUMI_CONFIG_PASSPHRASE: ${{ secrets.PULUMI_CONFIG_PASSPHRASE }}
         run: pulumi preview --stack "$STACK" --non-interactive --json --policy-pack policy >preview.json
-      - name: Nothing precious is replaced or deleted
+      - name: Block destructive changes
         # Also runs after a failed preview. Deleting a protected resource fails the preview, and the comment names it.
         if: always() && hashFiles('preview.json') != ''
         env:

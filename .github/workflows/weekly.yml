@@ -33,7 +33,7 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           pulumi: "true"
-      - name: Debian's keys, for the root file system of the test machines
+      - name: Install the Debian keyring for the test machines
         run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring
-      - name: As root, for the system level
+      - name: Run as root, for the system suite
         run: sudo env "PATH=$PATH" "HOME=$HOME" MACHINES=required .ci/$COMMAND
