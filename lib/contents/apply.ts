@@ -1,3 +1,7 @@
+// Carries out a plan, which has one step per item (a KV key, config entry, prepared query or external service). Updates
+// the ledger (the ownership record stored in Consul KV) before and after the writes, so that an interrupted run can
+// resume.
+
 import { chunk } from "../collections";
 import { isSuccess, Response, Send } from "../consul/client";
 import { fingerprint, isEquivalent } from "./compare";
@@ -27,7 +31,8 @@ export interface WriteResult extends Write {
 const writeOrder: readonly Kind[] = ["entries", "queries", "services", "keys"];
 
 /**
- * Carries out a plan: records the intended writes, sends them, and records their results. It can be killed at any point.
+ * Carries out a plan: records the intended writes, sends them, and records their results. It can be killed at any
+ * point.
  * @returns the writes that failed
  */
 export async function applySteps(
@@ -45,7 +50,7 @@ export async function applySteps(
     const record = recordBeforeWrite(owner, step);
     return record && step.live && neighbors.has(step) ? { ...record, pending: fingerprint(step.live) } : record;
   });
-  const prepared = await saveLedger(send, ledger, intended);
+  const ledgerBeforeWrites = await saveLedger(send, ledger, intended);
 
   const results = await sendWrites(send, desired, changes, options);
   const failures = results.filter(({ response }) => !isSuccess(response));
@@ -58,11 +63,11 @@ export async function applySteps(
   // Steps that failed or were not sent keep their pending record, because a failed request may still have been applied.
   const live = await readBack(send, [...written, ...neighbors], results);
   const settled = [...written, ...neighbors].filter((step) => !step.declared || live.has(idOf(step)));
-  const confirmed = replaceRecords(prepared, owner, settled, (step) => {
+  const confirmed = replaceRecords(ledgerBeforeWrites, owner, settled, (step) => {
     const stored = live.get(idOf(step));
     return step.declared && stored && confirmedRecord(owner, step.declared, stored);
   });
-  await saveLedger(send, prepared, confirmed);
+  await saveLedger(send, ledgerBeforeWrites, confirmed);
 
   return failures;
 }
@@ -93,8 +98,8 @@ function replaceRecords(
   return [...untouched, ...steps.flatMap((step) => recordOf(step) ?? [])];
 }
 
-const deletes = ({ steps }: Write): boolean => steps.some(({ action }) => action === "delete");
-const creates = ({ steps }: Write): boolean => steps.some(({ action }) => action === "create");
+const hasDeletion = ({ steps }: Write): boolean => steps.some(({ action }) => action === "delete");
+const hasCreation = ({ steps }: Write): boolean => steps.some(({ action }) => action === "create");
 
 /** Stops after a failure. Deletions follow the other writes of their kind, so a failed rename keeps the old item. */
 async function sendWrites(
@@ -110,13 +115,14 @@ async function sendWrites(
       changes.filter((step) => step.kind === kind),
       desired.items,
     );
-    const stages = [writes.filter((write) => !deletes(write)), writes.filter(deletes)];
+    const stages = [writes.filter((write) => !hasDeletion(write)), writes.filter(hasDeletion)];
 
     for (const batch of stages.flatMap((stage) => chunk(stage, transactionsPerBatch))) {
       const failures = results.filter(({ response }) => !isSuccess(response));
-      const canBeFixed = kind === "entries" && failures.every(dependsOnOtherEntry);
-      const mayBeRename = batch.some(deletes) && failures.some(creates);
-      if (failures.length > 0 && (!canBeFixed || mayBeRename)) return results;
+      const laterWriteMayFix = kind === "entries" && failures.every(dependsOnOtherEntry);
+      const mayBeRename = batch.some(hasDeletion) && failures.some(hasCreation);
+      const canContinueAfterFailure = laterWriteMayFix && !mayBeRename;
+      if (failures.length > 0 && !canContinueAfterFailure) return results;
 
       const responses = await send(
         batch.map(({ request, steps }) => ({ ...request, token: tokens[steps[0]?.folder ?? ""] })),
@@ -133,12 +139,17 @@ async function sendWrites(
   return results;
 }
 
-/** Whether writing or deleting another entry may fix the rejection, as when a protocol changes and its router is removed. */
+/**
+ * Whether writing or deleting another entry may fix the rejection, as when a protocol changes and its router is
+ * removed.
+ */
 export function dependsOnOtherEntry({ response }: WriteResult): boolean {
   return /discovery chain|has protocol|does not have a subset|circular|jwt.provider/i.test(response.text);
 }
 
-/** What Consul stored for the declared items among the steps. Transactions return the index, so their keys are not read. */
+/**
+ * What Consul stored for the declared items among the steps. Transactions return the index, so their keys are not read.
+ */
 async function readBack(
   send: Send,
   steps: readonly Step[],

@@ -1,3 +1,7 @@
+// Updates the ledger (the ownership record stored in Consul KV) when a stack gains a folder, is upgraded from the
+// legacy state format or is renamed. The items themselves (KV keys, config entries, prepared queries and external
+// services) are not written.
+
 import type { Send } from "../consul/client";
 import type { DesiredState } from "./desired";
 import { allShards, loadLedger, saveLedger } from "./ledger";
@@ -37,14 +41,15 @@ export function attachFolder(
 
   return retryTransient(async () => {
     const ledger = await loadLedger(send, allShards);
-    const others = ledger.records.filter((record) => record.owner !== owner);
+    const otherStackRecords = ledger.records.filter((record) => record.owner !== owner);
 
     // A pending record counts only if Consul still has that value. An existing record is newer, and wins.
     const imported = legacy.map((item) => pendingRecord(owner, item, {}));
-    const own = [...indexById([...imported, ...ledger.records.filter((record) => record.owner === owner)]).values()];
-    const released = new Set(own.filter((record) => record.folder === folder && !isDeclared(record)));
+    const existing = ledger.records.filter((record) => record.owner === owner);
+    const ownRecords = [...indexById([...imported, ...existing]).values()];
+    const released = new Set(ownRecords.filter((record) => record.folder === folder && !isDeclared(record)));
 
-    await saveLedger(send, ledger, [...others, ...own.filter((record) => !released.has(record))]);
+    await saveLedger(send, ledger, [...otherStackRecords, ...ownRecords.filter((record) => !released.has(record))]);
     return [...released];
   });
 }

@@ -1,3 +1,7 @@
+// Finds unmanaged data that registering an external service would overwrite: its node, and any check on that node with
+// the same ID. Data is managed if the stack has a record of it in the ledger (the ownership record stored in Consul
+// KV).
+
 import { isDeepStrictEqual } from "util";
 import { groupBy } from "../collections";
 import { changedNodeFields } from "./compare";
@@ -5,8 +9,6 @@ import type { LedgerRecord } from "./ledger";
 import { DeclaredItem, idOf, ItemRef, Json, LiveItem } from "./model";
 import { normalize } from "./normalize";
 import { agentCheckId, Check, checksOf, nodeOf } from "./registration";
-
-// Registering a service also overwrites its node, and any check on that node with the same ID. Those may belong to others.
 
 export interface Collision {
   readonly reason: string;

@@ -1,3 +1,7 @@
+// Loads and validates the desired state: the items (KV keys, config entries, prepared queries and external services)
+// that a stack declares in its folders and in consul:secretKeys. Its `owner` is the stack's ID in the ledger (the
+// ownership record stored in Consul KV).
+
 import { existsSync } from "fs";
 import { relative, resolve } from "path";
 import { findGitIgnored, findNotCheckedOut, gitIgnoredMessage } from "./folder/git";
@@ -46,14 +50,17 @@ export interface DesiredState {
   readonly warnings: readonly string[];
 }
 
+/** The ID of the folder that consul:contents names, as opposed to an application's folder. */
 export const mainFolder = "consul:contents";
 
 export function configuredFolders({ contents, apps = [] }: ContentsSettings, projectDir: string): FolderSource[] {
-  const ofApps = apps.flatMap(({ name, contents, kv }) => {
+  const appFolders = apps.flatMap(({ name, contents, kv }) => {
     if (contents === undefined) return [];
     return [{ id: `app ${name}`, directory: resolve(projectDir, contents), app: { name, prefixes: kv.write } }];
   });
-  return contents === undefined ? ofApps : [{ id: mainFolder, directory: resolve(projectDir, contents) }, ...ofApps];
+  return contents === undefined
+    ? appFolders
+    : [{ id: mainFolder, directory: resolve(projectDir, contents) }, ...appFolders];
 }
 
 export interface LoadArgs extends Pick<DesiredState, "stack" | "owner"> {
@@ -130,7 +137,8 @@ function validateItem(
 ): string | undefined {
   if (isReserved(item)) return "this key is reserved for consul-alicloud";
   if (duplicate) {
-    return `also declared in ${duplicate.file === undefined ? "consul:secretKeys" : duplicate.folder}. Keep one of the two`;
+    const source = duplicate.file === undefined ? "consul:secretKeys" : duplicate.folder;
+    return `also declared in ${source}. Keep one of the two`;
   }
   if (app && item.kind !== "keys") return "an application's folder can contain only keys";
   if (app && !app.prefixes.some((prefix) => item.name.startsWith(prefix))) {
@@ -149,10 +157,10 @@ export type SecretValues = Pick<ContentsSettings<string>, "secretKeys" | "conten
 export function resolveItem(item: DeclaredItem, { secretKeys = {}, contentsSecrets = {} }: SecretValues): DeclaredItem {
   if (!item.secret) return item;
 
-  const value =
-    item.file === undefined
-      ? (secretKeys[item.name] ?? item.value)
-      : (insertSecrets(item.value, contentsSecrets) as Value);
+  const isFromSecretKeys = item.file === undefined;
+  const value = isFromSecretKeys
+    ? (secretKeys[item.name] ?? item.value)
+    : (insertSecrets(item.value, contentsSecrets) as Value);
   if (typeof value === "string") checkValueSize(Buffer.byteLength(value), pathOf(item));
   return { ...item, value };
 }
@@ -167,8 +175,10 @@ export function resolveSecrets(desired: DesiredState, values: SecretValues): Des
 
 /** The folder that an undeclared item belongs in: that of an application that may write it, or else the main one. */
 export function folderFor(folders: readonly StackFolder[], { kind, name }: ItemRef): StackFolder | undefined {
-  const ofApp = folders.find(({ app }) => kind === "keys" && app?.prefixes.some((prefix) => name.startsWith(prefix)));
-  return ofApp ?? folders.find(({ app }) => !app);
+  const appFolder = folders.find(
+    ({ app }) => kind === "keys" && app?.prefixes.some((prefix) => name.startsWith(prefix)),
+  );
+  return appFolder ?? folders.find(({ app }) => !app);
 }
 
 /** Why a managed item that is no longer declared stays in Consul. Undefined if it is to be deleted. */

@@ -1,3 +1,6 @@
+// Reads and writes the ledger, the ownership record stored in Consul KV. It says which stack manages which item (a KV
+// key, config entry, prepared query or external service), and has digests of what that stack last wrote.
+
 import { createHash } from "crypto";
 import { chunk, groupBy } from "../collections";
 import { ConsulClient, ConsulError, Send } from "../consul/client";
@@ -12,8 +15,7 @@ import {
   transactionsPerBatch,
 } from "./transactions";
 
-// The ledger records which stack manages which item, and what it last wrote. It is stored in Consul, so that all stacks
-// and commands share it and a snapshot restores it together with the data.
+// The ledger is stored in Consul so that all stacks and commands share it, and a snapshot restores it with the data.
 //
 // It is split into shards by a hash of the item's ID. A shard is tab-separated text, which scan.sh can read with awk:
 //   OWNER  summary  DIGEST                   one line per owner
@@ -25,8 +27,10 @@ const shardPrefix = `${ledgerRoot}v2/`;
 // Objects are compared on every run. They have their own shards so that this does not load the records of keys.
 const keyShards = 256;
 const objectShards = 16;
+/** The numbers of all shards, for loading the whole ledger. Each shard is one KV key. */
 export const allShards = Array.from({ length: keyShards + objectShards }, (_, shard) => shard);
 
+/** States that one stack, the `owner`, manages one item. */
 export interface LedgerRecord extends ItemRef {
   readonly owner: string;
   readonly folder: string;
@@ -125,7 +129,10 @@ export async function loadLedger(send: Send, shards: readonly number[]): Promise
   return { records, indexes: new Map(keys.map(({ name, index }) => [shardNumber(name), index])) };
 }
 
-/** Replaces the loaded records, writing only the shards that change. @throws a transient error if another run was first */
+/**
+ * Replaces the loaded records, writing only the shards that change.
+ * @throws a transient error if another run was first
+ */
 export async function saveLedger(send: Send, ledger: Ledger, records: readonly LedgerRecord[]): Promise<Ledger> {
   const before = groupBy(ledger.records, shardOf);
   const after = groupBy(records, shardOf);

@@ -1,6 +1,7 @@
-import { canonicalJson, Item } from "./model";
+// Heuristics that keep credentials in the values of items (KV keys, config entries, prepared queries and external
+// services) out of logs and pull request comments. They prefer hiding too much.
 
-// Heuristics that keep credentials in plain files out of logs and pull request comments. They prefer hiding too much.
+import { canonicalJson, Item } from "./model";
 
 export const masked = "[secret]";
 

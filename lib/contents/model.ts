@@ -1,3 +1,6 @@
+// The basic types of contents. An item is a KV key, config entry, prepared query or external service; an object is any
+// item but a key. A declared item comes from a stack's folders or settings, and a live item from Consul.
+
 import { isUtf8 } from "buffer";
 import { createHash } from "crypto";
 

@@ -1,3 +1,6 @@
+// Removes generated fields, defaults and differences in spelling from objects (config entries, prepared queries and
+// external services), so that a file can be compared with what Consul returns.
+
 import { fieldType, typeOf } from "./fields";
 import { canonicalJson, isObject, Item, Json, omit, splitName } from "./model";
 
@@ -22,7 +25,8 @@ export function stripGenerated(item: Item): Json {
 }
 
 /**
- * Removes differences in spelling that Consul is known not to keep. This is a fallback for objects that we have no stored
+ * Removes differences in spelling that Consul is known not to keep. This is a fallback for objects that we have no
+ * stored
  * response for, and it need not be complete: a missing rule causes a conflict that one `push` resolves for good.
  */
 export function normalize(item: Item): Json {

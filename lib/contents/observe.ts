@@ -1,3 +1,7 @@
+// Reads what a sync plan needs: the live state of items (KV keys, config entries, prepared queries and external
+// services) and their records in the ledger (the ownership record stored in Consul KV). The ledger is split into
+// shards, one KV key each, and only those that may need work are loaded.
+
 import { groupBy } from "../collections";
 import type { ConsulClient, Send } from "../consul/client";
 import { findCollisions } from "./collisions";
@@ -24,7 +28,9 @@ export interface ObserveOptions {
   readonly named?: readonly ItemRef[];
 }
 
-/** Reads the live state. A key's value is transferred only if it changed in its folder or in Consul, or has no record. */
+/**
+ * Reads the live state. A key's value is transferred only if it changed in its folder or in Consul, or has no record.
+ */
 export async function observe(
   client: ConsulClient,
   desired: DesiredState,
@@ -39,23 +45,26 @@ export async function observe(
     shardOf,
   );
   const namedShards = new Set(named.map(shardOf));
-  const shards = new Set(
-    allShards.filter((shard) => {
-      if (namedShards.has(shard) || scan.modified.has(shard)) return true;
-      if (!expected.has(shard) && !scan.summaries.has(shard)) return false;
-      return !isKeyShard(shard) || scan.summaries.get(shard) !== summarize(expected.get(shard) ?? []);
-    }),
-  );
+  const needsLoading = (shard: number): boolean => {
+    if (namedShards.has(shard) || scan.modified.has(shard)) return true;
+
+    const isUnused = !expected.has(shard) && !scan.summaries.has(shard);
+    if (isUnused) return false;
+
+    // The scan checks only keys, so other items are always read. Equal summaries mean that the folders did not change.
+    return !isKeyShard(shard) || scan.summaries.get(shard) !== summarize(expected.get(shard) ?? []);
+  };
+  const shards = new Set(allShards.filter(needsLoading));
 
   const ledger = await loadLedger(client.send, [...shards]);
   const records = ledger.records.filter((record) => record.owner === owner);
   const declared = desired.items.filter((item) => shards.has(shardOf(item)));
   const selected = joinItems(desired, declared, records, named).filter(isSelected);
 
-  const suspects = selected.filter((item) => item.declared && scan.modified.has(shardOf(item)));
+  const possiblyModified = selected.filter((item) => item.declared && scan.modified.has(shardOf(item)));
   const modified = await findModifiedKeys(
     client.send,
-    suspects.flatMap(({ record }) => record ?? []),
+    possiblyModified.flatMap(({ record }) => record ?? []),
   );
 
   const isUpToDate = ({ name, declared, record }: ItemState): boolean => {
@@ -89,6 +98,7 @@ async function findModifiedKeys(send: Send, records: readonly LedgerRecord[]): P
   return new Set(failed.map(({ Key }) => Key));
 }
 
+/** Pairs each item's declaration with its ledger record. An item may lack either, or both if it is only `named`. */
 function joinItems(
   desired: DesiredState,
   declared: readonly DeclaredItem[],

@@ -1,3 +1,7 @@
+// Decides on a step, such as create, delete or conflict, for each item (a KV key, config entry, prepared query or
+// external service). It compares what the stack declares, what Consul has (`live`) and the item's records in the ledger
+// (the ownership record stored in Consul KV). It does no I/O.
+
 import { groupBy } from "../collections";
 import { fingerprint, isEquivalent, liveDigest, valueDigest } from "./compare";
 import { DesiredState, reasonToRelease } from "./desired";
@@ -33,16 +37,16 @@ export function planSteps(
   records: readonly LedgerRecord[],
   options: PlanOptions,
 ): Step[] {
-  const ofOtherStacks = groupBy(
+  const otherStackRecordsById = groupBy(
     records.filter(({ owner }) => owner !== desired.owner),
     idOf,
   );
 
   return items.map((item) => {
-    const others = ofOtherStacks.get(idOf(item)) ?? [];
+    const otherStackRecords = otherStackRecordsById.get(idOf(item)) ?? [];
     const decision = item.declared
-      ? planDeclared(item.declared, item, others, options)
-      : planUndeclared(desired, item, others, options);
+      ? planDeclared(item.declared, item, otherStackRecords, options)
+      : planUndeclared(desired, item, otherStackRecords, options);
     return { ...item, ...decision };
   });
 }
@@ -54,7 +58,7 @@ function conflictUnlessForced({ force }: PlanOptions, action: Decision["action"]
 function planDeclared(
   declared: DeclaredItem,
   { record, live, collision }: ItemState,
-  others: readonly LedgerRecord[],
+  otherStackRecords: readonly LedgerRecord[],
   options: PlanOptions,
 ): Decision {
   if (live && isInSync(declared, live, record)) return { action: "adopt" };
@@ -64,7 +68,8 @@ function planDeclared(
   if (collision) return { action: "conflict", reason: collision.reason };
   if (!live) return { action };
 
-  const writer = others.find((other) => matchesRecord(live, other));
+  // Overwriting is safe if this stack wrote the live value, or the stack that wrote it has given the item up (`moved`).
+  const writer = otherStackRecords.find((other) => matchesRecord(live, other));
   if (writer?.moved || matchesRecord(live, record)) return { action };
 
   if (writer) return conflictUnlessForced(options, action, `stack ${writer.owner} manages it with a different value`);
@@ -74,15 +79,16 @@ function planDeclared(
 function planUndeclared(
   desired: DesiredState,
   item: ItemState,
-  others: readonly LedgerRecord[],
+  otherStackRecords: readonly LedgerRecord[],
   options: PlanOptions,
 ): Decision {
   const { record, live } = item;
   const { force, prune = true, named = [] } = options;
 
-  const other = others.find(({ moved }) => !moved);
+  const other = otherStackRecords.find(({ moved }) => !moved);
   if (other) {
-    // A stack whose first write has not succeeded would never delete the item, so this stack keeps its record until then.
+    // A stack whose first write has not succeeded would never delete the item, so this stack keeps its record until
+    // then.
     const action = other.stored === undefined ? "transfer" : "release";
     return { action, reason: `managed by stack ${other.owner}` };
   }
@@ -94,10 +100,13 @@ function planUndeclared(
   if (reason !== undefined) return { action: "release", reason };
 
   if (!live) return { action: "release" };
-  if (force && named.some((other) => idOf(other) === idOf(item))) return { action: "delete" };
+
+  const isNamedByUser = named.some((namedItem) => idOf(namedItem) === idOf(item));
+  if (force && isNamedByUser) return { action: "delete" };
 
   const isUnchanged = matchesRecord(live, record);
-  if (!isUnchanged && record?.stored === undefined) return { action: "release", reason: "not written by this stack" };
+  const hasConfirmedWrite = record?.stored !== undefined;
+  if (!isUnchanged && !hasConfirmedWrite) return { action: "release", reason: "not written by this stack" };
   if (!prune) return { action: "skip", reason: "no longer in the folder; --prune deletes it" };
 
   const hasUnmanagedToken = item.kind === "queries" && (live.value as Json).Token !== undefined && !record?.secret;

@@ -1,6 +1,7 @@
-import { Item, ItemRef, Json, omit, splitName, Value } from "./model";
+// Reads the node and checks of an external service. Such a service is declared as a catalog registration, which also
+// describes the node that it shares with other services.
 
-// An external service is declared as a catalog registration, which also describes the node that it shares with others.
+import { Item, ItemRef, Json, omit, splitName, Value } from "./model";
 
 export const nodeFields = ["ID", "Address", "NodeMeta", "TaggedAddresses", "Locality"];
 

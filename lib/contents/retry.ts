@@ -1,3 +1,6 @@
+// Retries after transient Consul errors, including a concurrent update of the ledger (the ownership record stored in
+// Consul KV).
+
 import { setTimeout as sleep } from "timers/promises";
 import { isTransient } from "../consul/client";
 

@@ -1,3 +1,6 @@
+// Recognizes runtime state: items (KV keys, config entries, prepared queries and external services) that a running
+// program maintains, such as locks and Terraform state. By default, `pull` does not copy them into a folder.
+
 import type { Json, LiveItem } from "./model";
 
 /** The flags with which Consul's client library marks locks and semaphores, also while nobody holds them. */

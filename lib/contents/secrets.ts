@@ -1,3 +1,5 @@
+// Finds and resolves the references to Pulumi secrets (consul:contentsSecrets) in the files of a contents folder.
+
 import { isObject, Value } from "./model";
 
 /** `${pulumi-secret:NAME}` inserts a secret as it is. `${pulumi-secret-json:NAME}` inserts it as a quoted string. */

@@ -1,3 +1,6 @@
+// The types of a sync plan. It has one step per item (a KV key, config entry, prepared query or external service),
+// decided from the folders, Consul and the ledger (the ownership record stored in Consul KV).
+
 import type { Collision } from "./collisions";
 import type { LedgerRecord } from "./ledger";
 import type { DeclaredItem, ItemRef, LiveItem } from "./model";
@@ -20,9 +23,11 @@ type Action =
 /** What the folders, the ledger and Consul have for one item. */
 export interface ItemState extends ItemRef {
   readonly folder: string;
+  /** What the stack declares. Undefined if it does not declare the item. */
   readonly declared?: DeclaredItem | undefined;
-  /** This stack's record. */
+  /** This stack's ledger record. Undefined if it does not manage the item. */
   readonly record?: LedgerRecord | undefined;
+  /** What Consul has. Undefined if the item does not exist, or is ignored and was not read. */
   readonly live?: LiveItem | undefined;
   readonly collision?: Collision | undefined;
 }
@@ -35,6 +40,7 @@ export interface Decision {
   readonly overridden?: string;
 }
 
+/** The plan for one item: its state, and what to do about it. */
 export type Step = ItemState & Decision;
 
 export function isWrite({ action }: Decision): boolean {

@@ -1,3 +1,7 @@
+// Syncs a stack's folders to Consul: plans one step per item (a KV key, config entry, prepared query or external
+// service), checks the plan, and applies it. Drift is detected with the ledger (the ownership record stored in Consul
+// KV).
+
 import { ConsulClient, ConsulError, isTransient } from "../consul/client";
 import { shellQuote } from "../consul/commands";
 import { escapeControlCharacters } from "../escape";
@@ -19,6 +23,7 @@ export interface SyncOptions extends ObserveOptions, PlanOptions, Pick<ApplyOpti
 }
 
 export interface SyncResult {
+  /** Items that were created, updated or deleted. */
   readonly written: readonly Step[];
   /** Items that are no longer declared and were not deleted, each with its reason. */
   readonly kept: readonly Step[];
@@ -51,6 +56,8 @@ export async function sync(
     const plan = await planSync(client, desired, options);
     if (attempts++ === 0) options.review?.(plan.steps);
     checkPlan(desired, plan, options);
+
+    // Conflicts were rejected above, so a remaining reason says why an item is not deleted.
     for (const step of plan.steps) if (step.reason !== undefined) kept.set(idOf(step), step);
 
     const writtenBefore = written.size;

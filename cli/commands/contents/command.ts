@@ -1,3 +1,6 @@
+// Defines the `contents` command, which copies and compares items (KV keys, config entries, prepared queries and
+// external services) between Consul and the folders that declare them.
+
 import { Argument, Command } from "@commander-js/extra-typings";
 import type { TransportOptions } from "../../deployment/server-transport";
 import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
@@ -11,8 +14,8 @@ const description = `Manage KV and config entries as code. See docs/contents.md.
   diff  show how Consul differs from the folder
   push  write each PATH to Consul, overwriting drift
 
-FOLDER defaults to consul:contents and the folders of consul:apps. A PATH is an item, file or directory in a folder, such \
-as kv/config/orders, entries/web.hcl or entries/service-defaults/web. If a PATH names exactly one item \
+FOLDER defaults to consul:contents and the folders of consul:apps. A PATH is an item, file or directory in a folder, \
+such as kv/config/orders, entries/web.hcl or entries/service-defaults/web. If a PATH names exactly one item \
 and that item has no file, push deletes it.`;
 
 const examples = formatExamples(

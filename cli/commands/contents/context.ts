@@ -1,3 +1,6 @@
+// Sets up what `pull`, `diff` and `push` share: a Consul client, the items (KV keys, config entries, prepared queries
+// and external services) that the stack's folders declare, and the selection of them from the command line.
+
 import { existsSync } from "fs";
 import { join, relative, resolve, sep } from "path";
 import type { ConsulClient } from "../../../lib/consul/client";
@@ -91,21 +94,27 @@ export function loadFolders(
   );
 }
 
-/** Catches a PATH that lacks `kv/` or has something before it. `pull` would copy the whole store into a directory of that name. */
+/**
+ * Catches a PATH that was read as a FOLDER, because it lacks `kv/` or has something before it. `pull` would copy the
+ * whole store into a directory of that name.
+ */
 function checkFolderArgument(argument: string, configured: readonly FolderSource[]): void {
   for (const { directory } of configured) {
     if (resolve(argument).startsWith(directory + sep)) {
       throw new Error(`a PATH is relative to its folder. Did you mean ${relative(directory, argument)}?`);
     }
 
-    const meant = [join(argument), join("kv", argument)].find((path) => existsSync(join(directory, path)));
-    if (!existsSync(argument) && meant !== undefined) {
-      throw new Error(`${argument} is not a folder. Did you mean ${meant}?`);
+    const suggestion = [join(argument), join("kv", argument)].find((path) => existsSync(join(directory, path)));
+    if (!existsSync(argument) && suggestion !== undefined) {
+      throw new Error(`${argument} is not a folder. Did you mean ${suggestion}?`);
     }
   }
 }
 
-/** Limits a plan to the selected items of the loaded folders. */
+/**
+ * The options that limit a sync plan to the selected items of the loaded folders. `named` adds the items that a PATH
+ * names exactly but no folder declares, which a plan reads only if they are managed or listed here.
+ */
 export function planScope({ desired, selection }: Context): ObserveOptions {
   return {
     isSelected: (item) => selection.includes(item) && desired.folders.some(({ id }) => id === item.folder),

@@ -1,3 +1,7 @@
+// `contents diff`: plans a sync and reports it without writing. The plan has one step per item (a KV key, config entry,
+// prepared query or external service), with what the folder declares, what Consul has (`live`) and its `record` in the
+// ledger (the ownership record stored in Consul KV).
+
 import { formatChanges, formatList, toChange } from "../../../lib/contents/format";
 import { pathOf } from "../../../lib/contents/model";
 import { retryTransient } from "../../../lib/contents/retry";
@@ -13,12 +17,14 @@ export async function diff(context: Context, namesOnly: boolean): Promise<Report
 
   const { steps } = await retryTransient(() => planSync(client, desired, planScope(context)));
   const undeclared = await countUndeclared(context, steps);
-  selection.assertMatches([...steps.filter(({ live, record }) => live ?? record), ...undeclared]);
+  const inConsulOrLedger = steps.filter(({ live, record }) => live ?? record);
+  selection.assertMatches([...inConsulOrLedger, ...undeclared]);
 
   return desired.folders.map(({ id, directory: folder }) => {
     const drift = steps.filter((step) => {
-      const isManaged = step.declared !== undefined || step.record !== undefined;
-      return step.folder === id && isManaged && (isWrite(step) || step.action === "conflict");
+      const isDeclaredOrManaged = step.declared !== undefined || step.record !== undefined;
+      const differs = isWrite(step) || step.action === "conflict";
+      return step.folder === id && isDeclaredOrManaged && differs;
     });
     const onlyInConsul = undeclared.reduce((sum, group) => sum + (group.folder === id ? group.count : 0), 0);
     const ok = drift.length === 0;

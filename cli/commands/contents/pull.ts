@@ -1,3 +1,7 @@
+// `contents pull`: copies items (KV keys, config entries, prepared queries and external services) from Consul into
+// files. By default it skips runtime state (data of running programs, such as locks) and items that another stack
+// manages according to the ledger (the ownership record stored in Consul KV).
+
 import { relative } from "path";
 import { groupBy } from "../../../lib/collections";
 import { getAll } from "../../../lib/consul/client";
@@ -28,8 +32,10 @@ interface Omission {
 /** What Consul has, without the values of keys. */
 interface Inventory {
   readonly keys: readonly ItemRef[];
+  /** The items that are not keys: config entries, prepared queries and external services. */
   readonly objects: readonly LiveItem[];
-  readonly records: ReadonlyMap<string, readonly LedgerRecord[]>;
+  /** By item ID, one ledger record for each stack that manages the item. */
+  readonly ledgerRecords: ReadonlyMap<string, readonly LedgerRecord[]>;
 }
 
 /** Copies the selected items from Consul into the folders. Writes nothing to Consul. */
@@ -51,14 +57,20 @@ async function listInventory({ client: { send }, selection }: Context): Promise<
   const vaultPrefixes = selection.keyPrefixes.flatMap((prefix) =>
     [...prefix.matchAll(/\//g)].map(({ index }) => `${prefix.slice(0, index)}/core/`),
   );
-  const names = await getAll<string[]>(
+  const namesByPrefix = await getAll<string[]>(
     send,
     [...selection.keyPrefixes, ...vaultPrefixes].map((prefix) => `kv/${encodeKey(prefix)}?keys`),
   );
+  const keyNames = new Set(namesByPrefix.flatMap((names = []) => names));
+  const objects = await listObjects(send, selection.kinds);
+
+  // The ledger is split over many KV keys, its shards. Any of them may have a record of a selected item.
+  const ledger = await loadLedger(send, allShards);
+
   return {
-    keys: [...new Set(names.flatMap((list = []) => list))].map((name) => ({ kind: "keys", name })),
-    objects: await listObjects(send, selection.kinds),
-    records: groupBy((await loadLedger(send, allShards)).records, idOf),
+    keys: [...keyNames].map((name) => ({ kind: "keys", name })),
+    objects,
+    ledgerRecords: groupBy(ledger.records, idOf),
   };
 }
 
@@ -66,49 +78,65 @@ async function listInventory({ client: { send }, selection }: Context): Promise<
 async function download(
   { client, desired, selection }: Context,
   folder: StackFolder,
-  { keys, objects, records }: Inventory,
+  { keys, objects, ledgerRecords }: Inventory,
 ): Promise<{ items: LiveItem[]; skipped: Omission[] }> {
-  const declared = indexById(desired.items);
+  const declaredById = indexById(desired.items);
   const ignore = createIgnoreRules(folder.ignore.text, keys.map(pathOf));
   const skipped: Omission[] = [];
 
-  const belongsHere = (item: ItemRef): boolean => {
-    const destination = declared.get(idOf(item))?.folder ?? folderFor(desired.folders, item)?.id;
-    const isListed = ignore.isListed(pathOf(item)) || folder.ignoredIds.has(idOf(item));
-    return destination === folder.id && selection.includes(item) && !isReserved(item) && !isListed;
+  const belongsInFolder = (item: ItemRef): boolean => {
+    const destination = declaredById.get(idOf(item))?.folder ?? folderFor(desired.folders, item)?.id;
+    const isInConsulignore = ignore.isListed(pathOf(item)) || folder.ignoredIds.has(idOf(item));
+    const isPullable = !isReserved(item) && !isInConsulignore;
+    return destination === folder.id && selection.includes(item) && isPullable;
   };
-  const accept = (item: ItemRef, reason: string | undefined): boolean => {
+
+  /** Accepts the item if there is no reason to skip it. Otherwise adds it to `skipped`, for the report. */
+  const acceptOrSkip = (item: ItemRef, reason: string | undefined): boolean => {
     if (reason !== undefined) skipped.push({ path: pathOf(item), reason });
     return reason === undefined;
   };
-  const acceptByName = (item: ItemRef): boolean => {
-    const existing = declared.get(idOf(item));
-    if (existing) return accept(item, existing.file === undefined ? "set in consul:secretKeys" : undefined);
-    return accept(item, reasonToSkip(desired, ignore, item, records.get(idOf(item)) ?? []));
-  };
-  const acceptByValue = (item: LiveItem): boolean => {
-    const existing = declared.get(idOf(item));
-    // A file that refers to secrets is compared, but never overwritten.
-    if (existing?.secret) return true;
 
-    const isRecordedSecret = records.get(idOf(item))?.some(({ secret }) => secret) ?? false;
-    if (isRecordedSecret || containsKnownSecret(textOfItem(storablePart(item)), desired.secrets)) {
-      return accept(item, "contains a Pulumi secret");
+  const acceptByName = (item: ItemRef): boolean => {
+    const declared = declaredById.get(idOf(item));
+    if (declared) {
+      // Items are declared either in a file or in the consul:secretKeys setting, so no file means the setting.
+      const isFromSecretKeys = declared.file === undefined;
+      return acceptOrSkip(item, isFromSecretKeys ? "set in consul:secretKeys" : undefined);
+    }
+    return acceptOrSkip(item, reasonToSkip(desired, ignore, item, ledgerRecords.get(idOf(item)) ?? []));
+  };
+
+  const acceptByValue = (item: LiveItem): boolean => {
+    const declared = declaredById.get(idOf(item));
+    // A file that refers to secrets is compared, but never overwritten.
+    if (declared?.secret) return true;
+
+    const isSecretInLedger = ledgerRecords.get(idOf(item))?.some(({ secret }) => secret) ?? false;
+    if (isSecretInLedger || containsKnownSecret(textOfItem(storablePart(item)), desired.secrets)) {
+      return acceptOrSkip(item, "contains a Pulumi secret");
     }
 
-    const isWanted = existing !== undefined || (ignore.isIncluded(pathOf(item)) && item.name !== item.queryId);
-    return isWanted || accept(item, runtimeStateReason(item));
+    if (declared !== undefined) return true;
+
+    // Runtime state, such as a lock, is skipped unless a `!` line in .consulignore opts in to it. That does not apply
+    // to a prepared query without a name, which is listed under its ID: a file must name its query.
+    const isUnnamedQuery = item.name === item.queryId;
+    const isOptedIn = ignore.isIncluded(pathOf(item));
+    if (isOptedIn && !isUnnamedQuery) return true;
+    return acceptOrSkip(item, runtimeStateReason(item));
   };
 
   const names = keys
-    .filter(belongsHere)
+    .filter(belongsInFolder)
     .filter(acceptByName)
     .map(({ name }) => name);
   showProgress(`downloading keys: ${names.length}`, true);
-  const items = [...(await getKeys(client.send, names)), ...objects.filter(belongsHere).filter(acceptByName)];
+  const items = [...(await getKeys(client.send, names)), ...objects.filter(belongsInFolder).filter(acceptByName)];
   return { items: items.filter(acceptByValue), skipped };
 }
 
+/** Why an item that the loaded folders do not declare is not pulled, judged without its value. Undefined if it is. */
 function reasonToSkip(
   desired: DesiredState,
   ignore: IgnoreRules,
@@ -118,17 +146,20 @@ function reasonToSkip(
   const otherFolder = desired.elsewhere.get(idOf(item));
   if (otherFolder !== undefined) return `declared in ${otherFolder}`;
 
-  const other = records.find(({ owner, moved }) => owner !== desired.owner && !moved);
-  if (other && !ignore.isIncluded(pathOf(item))) return `managed by stack ${other.owner}`;
+  // A record marked `moved` does not count: its stack is transferring the item to another one.
+  const otherStackRecord = records.find(({ owner, moved }) => owner !== desired.owner && !moved);
+  const isOptedIn = ignore.isIncluded(pathOf(item)); // By a `!` line in .consulignore.
+  if (otherStackRecord && !isOptedIn) return `managed by stack ${otherStackRecord.owner}`;
+
   return ignore.reasonFor(pathOf(item)) ?? invalidKeyReason(item);
 }
 
 /** Compares as a sync does, so that a file is not rewritten only because Consul normalized it. */
-function differsFromFolder(desired: DesiredState, { records }: Inventory): (live: LiveItem) => boolean {
+function differsFromFolder(desired: DesiredState, { ledgerRecords }: Inventory): (live: LiveItem) => boolean {
   const declaredById = indexById(desired.items);
   return (live) => {
     const declared = declaredById.get(idOf(live));
-    const record = records.get(idOf(live))?.find(({ owner }) => owner === desired.owner);
+    const record = ledgerRecords.get(idOf(live))?.find(({ owner }) => owner === desired.owner);
     return !declared || !isInSync(declared, live, record);
   };
 }
@@ -154,7 +185,7 @@ function omittedParts(item: LiveItem): Omission[] {
   return item.kind === "queries" && (item.value as Json).Token ? [{ path, reason: "Token" }] : [];
 }
 
-interface Pulled {
+interface PulledItems {
   readonly items: readonly LiveItem[];
   /** The items that the folder lacks or declares differently. */
   readonly changed: readonly LiveItem[];
@@ -164,7 +195,7 @@ interface Pulled {
 function writeAndReport(
   { stack }: DesiredState,
   folder: StackFolder,
-  { items, changed, skipped }: Pulled,
+  { items, changed, skipped }: PulledItems,
   overwrite: boolean,
 ): Report {
   const { directory } = folder;
@@ -178,6 +209,7 @@ function writeAndReport(
   );
   const secrets = files.filter(looksSecret).map(pathOf);
   const omitted = items.flatMap(omittedParts);
+  const namesTooLong = written.unnamed;
 
   const lines = [
     `${stack}: pulled into ${directory}: ${written.added.length} added, ${written.changed.length} changed`,
@@ -198,14 +230,18 @@ function writeAndReport(
         : "These files differ from Consul and were not changed. Use --overwrite to replace them:",
       written.different,
     ),
-    ...formatSection("These names are too long for a file:", written.unnamed),
+    ...formatSection("These names are too long for a file:", namesTooLong),
     ...formatSection(`Each of these files is ${gitIgnoredMessage}:`, gitIgnored),
   ];
-  if (folder.id !== mainFolder && !folder.app && folder.items.length === 0) {
+
+  // The settings name a folder in consul:contents (`mainFolder`) or in an entry of consul:apps (`folder.app`).
+  const isInSettings = folder.id === mainFolder || folder.app !== undefined;
+  const wasEmpty = folder.items.length === 0;
+  if (!isInSettings && wasEmpty) {
     lines.push(`To manage this folder, set consul:contents: ${relative(".", directory)} in Pulumi.${stack}.yaml.`);
   }
 
-  const isComplete = written.different.length + written.unnamed.length + gitIgnored.length === 0;
+  const isComplete = written.different.length + namesTooLong.length + gitIgnored.length === 0;
   return {
     status: isComplete ? 0 : 1,
     lines,

@@ -1,3 +1,5 @@
+// Parses the operands of `contents`, loads the stack and its folders, and runs `pull`, `diff` or `push`.
+
 import { formatSection } from "../../../lib/contents/format";
 import { TransportOptions } from "../../deployment/server-transport";
 import { readStack, StackOptions } from "../../deployment/stack";
@@ -45,9 +47,13 @@ export function parseOperands(action: Action, operands: readonly string[], stack
   return { stack: startsWithStack ? first : undefined, folder: folders[0], paths };
 }
 
-/** The first operand is a stack unless it is a PATH. A stack that is named like one, such as `services`, wins. */
+/**
+ * Whether the first operand names a stack. It does unless it looks like a PATH. If it is both, as with an existing
+ * stack called `services`, it is read as the stack.
+ */
 function isStackOperand(operand: string): boolean {
-  return kindOfPath(operand) === undefined || listStackNames().includes(operand);
+  const looksLikePath = kindOfPath(operand) !== undefined;
+  return !looksLikePath || listStackNames().includes(operand);
 }
 
 /** @returns one report per folder */

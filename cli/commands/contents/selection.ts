@@ -1,3 +1,6 @@
+// Turns the PATH arguments and --without into a filter on items (KV keys, config entries, prepared queries and external
+// services). An item is declared if a file or consul:secretKeys defines it.
+
 import { distance } from "fastest-levenshtein";
 import type { DesiredState } from "../../../lib/contents/desired";
 import { decodeFileName } from "../../../lib/contents/folder/names";
@@ -9,6 +12,7 @@ export interface Selection {
   readonly kinds: readonly Kind[];
   /** Every selected key starts with one of these. */
   readonly keyPrefixes: readonly string[];
+  /** The key prefixes that --without excludes. */
   readonly without: readonly string[];
   readonly includes: (item: ItemRef) => boolean;
   /** The items that paths name exactly, for paths that match nothing declared. */
@@ -34,7 +38,7 @@ export function select(desired: DesiredState, paths: readonly string[], without:
     kind === "keys" && without.some((prefix) => name.startsWith(prefix));
 
   const selected = paths.length === 0 ? Object.values(directories) : paths;
-  const unmatched = paths.filter((path) => !desired.items.some((item) => matches(item, path)));
+  const undeclaredPaths = paths.filter((path) => !desired.items.some((item) => matches(item, path)));
   const keyPaths = selected.filter((path) => kindOfPath(path) === "keys");
 
   return {
@@ -45,24 +49,25 @@ export function select(desired: DesiredState, paths: readonly string[], without:
     }),
     without,
     includes: (item) => !isExcluded(item) && selected.some((path) => matches(item, path)),
-    undeclared: unmatched.flatMap(toItemRef),
+    undeclared: undeclaredPaths.flatMap(toItemRef),
     assertMatches: (found) => {
       // A whole directory such as `queries` is not a typo, even if it is empty.
-      const path = unmatched.find((path) => splitName(path)[1] !== "" && !found.some((item) => matches(item, path)));
+      const path = undeclaredPaths.find(
+        (path) => splitName(path)[1] !== "" && !found.some((item) => matches(item, path)),
+      );
       if (path === undefined) return;
 
       const candidates = desired.items.flatMap((item) => [pathOf(item), item.file ?? ""]);
       const similar = candidates.find((candidate) => distance(path, candidate) <= 2);
+      const hint = similar ? `. Did you mean ${similar}?` : "";
       throw new Error(
-        escapeControlCharacters(
-          `${path} matches nothing in the folders or in Consul, or is ignored${similar ? `. Did you mean ${similar}?` : ""}`,
-          "",
-        ),
+        escapeControlCharacters(`${path} matches nothing in the folders or in Consul, or is ignored${hint}`, ""),
       );
     },
   };
 }
 
+/** The item that a path names exactly. Empty if it can only be a directory, such as entries/service-defaults. */
 function toItemRef(path: string): ItemRef[] {
   const kind = kindOfPath(path);
   const [, name] = splitName(path);

@@ -1,3 +1,6 @@
+// Finds files of a contents folder that git ignores or has not checked out. A sync from a checkout that lacks them
+// would delete their data from Consul.
+
 import { spawnSync } from "child_process";
 import { existsSync } from "fs";
 import { join } from "path";

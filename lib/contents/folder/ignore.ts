@@ -1,3 +1,7 @@
+// Decides which items (KV keys, config entries, prepared queries and external services) are not managed: those in
+// .consulignore, default exclusions such as editor files, and reserved keys such as the ledger (the ownership record
+// stored in Consul KV).
+
 import ignore, { Ignore } from "ignore";
 import { snapshotMetricsKey } from "../../consul/applications";
 import { ledgerRoot } from "../ledger";
@@ -41,7 +45,7 @@ export interface IgnoreRules {
   readonly text: string;
   /** Why a path is ignored. Undefined if it is not. */
   readonly reasonFor: (path: string) => string | undefined;
-  /** Whether the ignore file lists the path. */
+  /** Whether the ignore file excludes the path. Unlike `reasonFor`, this disregards the default exclusions. */
   readonly isListed: (path: string) => boolean;
   /** Whether a `!` line includes the path or a directory above it, which overrides the defaults. */
   readonly isIncluded: (path: string) => boolean;

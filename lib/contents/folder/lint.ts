@@ -1,3 +1,6 @@
+// Checks the names and values of items (KV keys, config entries, prepared queries and external services) in a folder.
+// The `check` functions throw; `lintItem` returns warnings.
+
 import { extname } from "path";
 import { parseAllDocuments } from "yaml";
 import { looksSecret, textOfItem } from "../mask";

@@ -1,3 +1,5 @@
+// Keeps the external services of a folder consistent if they share a catalog node: same node fields, unique check IDs.
+
 import { isDeepStrictEqual } from "util";
 import { groupBy } from "../../collections";
 import type { FileItem, Item, Json } from "../model";
@@ -28,7 +30,9 @@ export function shareNodeFields(items: readonly FileItem[], errors: string[]): F
   });
 }
 
-/** Check IDs are unique per node. Of two checks with one ID, Consul keeps the last, and the other service looks healthy. */
+/**
+ * Check IDs are unique per node. Of two checks with one ID, Consul keeps the last, and the other service looks healthy.
+ */
 export function findCheckCollisions(items: readonly FileItem[]): string[] {
   const seen = new Map<string, { readonly file: string; readonly check: Check }>();
   const errors: string[] = [];

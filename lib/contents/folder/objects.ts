@@ -1,3 +1,6 @@
+// Validates the objects (config entries, prepared queries and external services) in a file, and converts them to the
+// form that Consul's API accepts.
+
 import { extname } from "path";
 import { entryKinds, nearest, ReportError, toApiObject, typeOf } from "../fields";
 import { Item, Json, Kind, omit } from "../model";

@@ -1,3 +1,5 @@
+// Parses the HCL, JSON and YAML files that declare config entries, prepared queries and external services.
+
 import { randomUUID } from "crypto";
 import { parseAllDocuments, visit } from "yaml";
 import { Literal } from "../fields";
@@ -80,7 +82,9 @@ function lineAt(text: string, index: number): number {
   return text.slice(0, index).split("\n").length;
 }
 
-/** Neither parser exposes the source of a number, so those that parsing would alter pass through it as marked strings. */
+/**
+ * Neither parser exposes the source of a number, so those that parsing would alter pass through it as marked strings.
+ */
 function keepNumberSpelling(text: string, toJson: (text: string) => string): unknown {
   const marker = randomUUID();
   const marked = text.replace(token, (match, _: unknown, number: string | undefined) => {

@@ -1,3 +1,6 @@
+// Reads a contents folder into items (KV keys, config entries, prepared queries and external services), and collects
+// errors and warnings with the path of their file.
+
 import { Dirent, existsSync, readdirSync, readFileSync, statSync } from "fs";
 import { join } from "path";
 import { formatList } from "../format";
@@ -142,10 +145,11 @@ function readBytes(path: string, entry: Dirent): Buffer {
 /** Top-level files and directories that were probably meant to be read. */
 function findUnexpectedFiles(directory: string): string[] {
   const expected: readonly string[] = Object.values(directories);
+  const isExpected = (entry: Dirent): boolean =>
+    entry.isDirectory() ? expected.includes(entry.name) : /\.md$|^(LICENSE|README)/i.test(entry.name);
+
   return listDirectory(directory)
-    .filter(
-      (entry) => !(entry.isDirectory() ? expected.includes(entry.name) : /\.md$|^(LICENSE|README)/i.test(entry.name)),
-    )
+    .filter((entry) => !isExpected(entry))
     .filter(({ name }) => !name.startsWith("."))
     .map(({ name }) => `${name}: only ${expected.join("/, ")}/ are read. Keys belong in kv/`);
 }

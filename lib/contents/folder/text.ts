@@ -1,3 +1,5 @@
+// Converts between a file's bytes and a KV value: encodings, line endings and the final newline.
+
 import { TextDecoder } from "util";
 import { bytesOf, KeyValue, toKeyValue } from "../model";
 import { referencedSecrets } from "../secrets";
@@ -87,8 +89,8 @@ function looksLikeGbk(text: string): boolean {
 }
 
 /**
- * The value of a key's file. Editors end a file with a newline, which is dropped from a single line. Longer text keeps it,
- * as with `consul kv put KEY @FILE`.
+ * The value of a key's file. Editors end a file with a newline, which is dropped from a single line. Longer text keeps
+ * it, as with `consul kv put KEY @FILE`.
  */
 export function readValue(bytes: Buffer, exact: boolean): KeyValue {
   const text = exact ? undefined : decodeText(bytes);

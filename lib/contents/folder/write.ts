@@ -1,3 +1,6 @@
+// Writes the items (KV keys, config entries, prepared queries and external services) that `contents pull` downloaded to
+// the files of a folder.
+
 import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, rmSync, writeFileSync } from "fs";
 import { dirname, join } from "path";
 import { groupBy } from "../../collections";
@@ -53,7 +56,8 @@ export function writeFolder(
       }
 
       const isOccupied = path !== old?.file && existsSync(join(directory, path));
-      const isProtected = old !== undefined && (!overwrite || old.secret || itemsByFile.get(old.file)?.length !== 1);
+      const sharesFile = old !== undefined && itemsByFile.get(old.file)?.length !== 1;
+      const isProtected = old !== undefined && (!overwrite || old.secret || sharesFile);
       if (isOccupied || isProtected) {
         result.different.push(old?.file ?? path);
         continue;

@@ -1,3 +1,5 @@
+// Reads config entries, and turns plan steps (one change each) into check-and-set requests in dependency order.
+
 import { getAll, Request, Send } from "../../consul/client";
 import { entryKinds } from "../fields";
 import { ItemRef, Json, LiveItem, splitName } from "../model";

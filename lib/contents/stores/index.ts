@@ -1,3 +1,6 @@
+// Reads items (KV keys, config entries, prepared queries and external services) through the store, or API adapter, of
+// their kind. An object is any item but a key.
+
 import { groupBy } from "../../collections";
 import { mergeConcurrentCalls, Send } from "../../consul/client";
 import { indexById, Kind, LiveItem } from "../model";

@@ -1,3 +1,5 @@
+// Reads KV keys, and turns plan steps (one change each) into check-and-set transactions.
+
 import { groupBy } from "../../collections";
 import { bytesOf } from "../model";
 import type { Step } from "../step";

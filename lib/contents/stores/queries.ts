@@ -1,3 +1,6 @@
+// Reads prepared queries, and turns plan steps (one change each) into requests. Files identify a query by name, and the
+// API by ID.
+
 import { getAll, Request, Send } from "../../consul/client";
 import { idOf, Json, LiveItem, omit } from "../model";
 import { stripGenerated } from "../normalize";

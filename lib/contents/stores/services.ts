@@ -1,7 +1,10 @@
+// Reads external services (those on catalog nodes without a Consul agent), and turns plan steps (one change each) into
+// register and deregister requests.
+
 import { getAll, parseResponse, Request, Send } from "../../consul/client";
 import { DeclaredItem, Json, LiveItem, omit, splitName } from "../model";
 import { stripGenerated } from "../normalize";
-import { agentCheckId, checksOf, nodeOf } from "../registration";
+import { agentCheckId, Check, checksOf, nodeOf } from "../registration";
 import type { Step } from "../step";
 import type { Store } from "./store";
 
@@ -92,13 +95,14 @@ function removeObsoleteChecks(step: Step, services: readonly DeclaredItem[]): Re
   const onNode = services.filter((service) => nodeOf(service) === nodeOf(step));
   const wanted = new Set(onNode.flatMap(({ value }) => checksOf(value)).map(({ CheckID }) => CheckID.toLowerCase()));
 
-  return (
-    checksOf(step.live?.value)
-      .filter(({ CheckID }) => !wanted.has(CheckID.toLowerCase()))
-      // Deregistering a service removes its own checks.
-      .filter(({ CheckID, ServiceID }) => (ServiceID ? step.declared : step.record?.nodeChecks?.includes(CheckID)))
-      .map(({ CheckID }) => deregister({ Node: splitName(step.name)[0], CheckID }))
-  );
+  // Deregistering a service removes its own checks, so those need a request only if the service stays.
+  const isRemovable = ({ CheckID, ServiceID }: Check): boolean =>
+    Boolean(ServiceID ? step.declared : step.record?.nodeChecks?.includes(CheckID));
+
+  return checksOf(step.live?.value)
+    .filter(({ CheckID }) => !wanted.has(CheckID.toLowerCase()))
+    .filter(isRemovable)
+    .map(({ CheckID }) => deregister({ Node: splitName(step.name)[0], CheckID }));
 }
 
 function deregister(body: Json): Request {
