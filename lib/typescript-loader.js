@@ -1,5 +1,5 @@
-// Lets Node load TypeScript through Sucrase, which preserves line numbers. Sucrase is slow to load, so its output is cached
-// in node_modules/.cache until the source changes.
+// Lets Node load TypeScript through Sucrase, which preserves line numbers. Sucrase is slow to load, so its output is
+// cached in node_modules/.cache until the source changes.
 "use strict";
 const { createHash } = require("crypto");
 const { mkdirSync, readFileSync, renameSync, writeFileSync } = require("fs");

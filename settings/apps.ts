@@ -1,6 +1,6 @@
 import { dirname } from "path/posix";
 import { z } from "zod";
-import { snapshotMetricsKey } from "../lib/consul/applications";
+import { snapshotMetricsKey } from "../lib/consul/application-acl";
 import { reservedServices } from "../lib/consul/logins";
 import { contents } from "./contents";
 import { reportDuplicates, rule } from "./validation";

@@ -5,7 +5,7 @@ import { ClusterAccess } from "../components/kubernetes/cluster";
 import { createLoginConfigMaps, createLogins } from "../components/kubernetes/logins";
 import { createMonitoring } from "../components/kubernetes/monitoring";
 import { createSnapshotCronJob } from "../components/snapshots/cron-job";
-import { buildAppRules, metricsRules, snapshotRules } from "../lib/consul/applications";
+import { buildAppRules, metricsRules, snapshotRules } from "../lib/consul/application-acl";
 import { Settings } from "../settings";
 import { connectToConsul } from "./contents";
 import { ConsulOutputs } from "./outputs";

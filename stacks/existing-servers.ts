@@ -3,7 +3,7 @@ import { AccessTokens, TokenJobArgs } from "../components/kubernetes/access-toke
 import { ClusterAccess } from "../components/kubernetes/cluster";
 import { createRandomToken } from "../components/random";
 import { buildAgentRules } from "../lib/consul/acl";
-import { buildGrantObjects } from "../lib/consul/applications";
+import { buildGrantObjects } from "../lib/consul/application-acl";
 import { ports } from "../lib/consul/config";
 import { mergeConfig } from "../lib/consul/config-tree";
 import { buildAgentOverrides } from "../lib/consul/existing-servers";

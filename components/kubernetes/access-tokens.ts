@@ -3,7 +3,7 @@ import { Secret } from "@pulumi/kubernetes/core/v1/secret";
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
 import { AclObject, deriveAccessorId } from "../../lib/consul/acl";
-import { buildGrantObjects, getGrantOwner, StackName } from "../../lib/consul/applications";
+import { buildGrantObjects, getGrantOwner, StackName } from "../../lib/consul/application-acl";
 import { ports } from "../../lib/consul/config";
 import { podLayout } from "../../lib/consul/pod/pod";
 import { readApiScript } from "../../lib/consul/scripts";

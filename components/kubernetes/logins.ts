@@ -6,7 +6,7 @@ import { Role } from "@pulumi/kubernetes/rbac/v1/role";
 import { RoleBinding } from "@pulumi/kubernetes/rbac/v1/roleBinding";
 import * as pulumi from "@pulumi/pulumi";
 import { AclObject } from "../../lib/consul/acl";
-import { StackName } from "../../lib/consul/applications";
+import { StackName } from "../../lib/consul/application-acl";
 import { buildLoginObjects, getAuthMethodName } from "../../lib/consul/logins";
 import { ClusterAccess } from "./cluster";
 import { buildLabels, Component, createComponent } from "./objects";

@@ -7,7 +7,7 @@ import { readFileSync } from "fs";
 import { isIP } from "net";
 import { join } from "path";
 import { parse } from "yaml";
-import { snapshotMetricsKey } from "../../lib/consul/applications";
+import { snapshotMetricsKey } from "../../lib/consul/application-acl";
 import { ports } from "../../lib/consul/config";
 import { JoinConfig } from "../agent-node";
 import { TokenReference } from "./app-access";

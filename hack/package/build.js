@@ -1,5 +1,5 @@
-// Builds dist/ for the npm package: JavaScript, the public types, and the files that are read at run time. npm runs this as
-// `prepare`, before it packs a tarball or installs from a git URL. A clone does not need dist/.
+// Builds dist/ for the npm package: JavaScript, the public types, and the files that are read at run time. npm runs
+// this as `prepare`, before it packs a tarball or installs from a git URL. A clone does not need dist/.
 "use strict";
 const { spawnSync } = require("child_process");
 const { cpSync, readdirSync, readFileSync, rmSync } = require("fs");

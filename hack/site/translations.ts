@@ -7,8 +7,8 @@ import { programDir } from "../../cli/project/paths";
 import { isUserPath } from "../user-folders";
 import { uiStrings } from "./ui-strings";
 
-// A translation starts with a comment that names the revision of its English source. A commit may change only the English
-// page. The translation is then stale: the site says so, and a release is blocked until it is updated.
+// A translation starts with a comment that names the revision of its English source. A commit may change only the
+// English page. The translation is then stale: the site says so, and a release is blocked until it is updated.
 
 const revisionHeader = /^<!-- translates \S+ at (\w+) -->\n\n/;
 

@@ -37,7 +37,8 @@ export function buildKeyringInstallCommand(layout: NodeLayout): string {
 }
 
 /**
- * Returns a pattern for scripts/outdated-nodes.sh that matches `node_meta.trust` on nodes that can gossip with these keys:
+ * Returns a pattern for scripts/outdated-nodes.sh that matches `node_meta.trust` on nodes that can gossip with these
+ * keys:
  * the node's primary key is one of `keys`, and the node accepts the first of `keys`.
  */
 export function buildGossipPattern(keys: GossipKeys): string {

@@ -1,5 +1,5 @@
 import { AclObject, appendOwner, buildAclObject, buildPolicy } from "./acl";
-import { AppPermissions, buildAppRules, deriveStackId, getGrantOwner, StackName } from "./applications";
+import { AppPermissions, buildAppRules, deriveStackId, getGrantOwner, StackName } from "./application-acl";
 
 /** The permissions that service accounts get when they log in through the Kubernetes auth method. */
 export interface Login extends Pick<AppPermissions, "kv" | "policy"> {

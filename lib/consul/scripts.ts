@@ -5,8 +5,8 @@ import { join } from "path";
 export type ScriptPath = `${string}/${string}.sh`;
 
 /**
- * Reads a script and replaces each line `# @include PATH` with that script. The result is self-contained, so it also runs
- * on a host that an older release deployed.
+ * Reads a script and replaces each line `# @include PATH` with that script. The result is self-contained, so it also
+ * runs on a host that an older release deployed.
  */
 export function readScript(path: ScriptPath): string {
   const text = readFileSync(join(__dirname, path), "utf8");

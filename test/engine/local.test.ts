@@ -99,8 +99,9 @@ describe("the local stack", function () {
     deepEqual(changed, ["gossipKey", "gossipKeys"]);
   });
 
-  // The `pulumi` commands in the docs run against this stack, in the order of `commandGroups`. Excluded are commands for
-  // other projects (`-C`) or backends, commands that are only mentioned, and `pulumi destroy`, which the last test runs.
+  // The `pulumi` commands in the docs run against this stack, in the order of `commandGroups`. Excluded are commands
+  // for other projects (`-C`) or backends, commands that are only mentioned, and `pulumi destroy`, which the last test
+  // runs.
   const excluded = /^pulumi (.*-C |cancel|destroy|login|new|package add|stack import|stack init$|state delete)/;
   const commandGroups: readonly (readonly [string, ...string[]])[] = [
     ["pulumi stack init"],

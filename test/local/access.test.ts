@@ -18,7 +18,7 @@ import {
   snapshotMetricsKey,
   snapshotRules,
   StackName,
-} from "../../lib/consul/applications";
+} from "../../lib/consul/application-acl";
 import { ports } from "../../lib/consul/config";
 import { readApiScript } from "../../lib/consul/scripts";
 import { testedVersion } from "../support/consul-binary";

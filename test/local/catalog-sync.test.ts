@@ -9,7 +9,7 @@ import { parse, parseAllDocuments } from "yaml";
 import { Api, ApiError } from "../../cli/local-cluster/api";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
-import { buildAppRules, buildGrantObjects } from "../../lib/consul/applications";
+import { buildAppRules, buildGrantObjects } from "../../lib/consul/application-acl";
 import { ports } from "../../lib/consul/config";
 import { readApiScript } from "../../lib/consul/scripts";
 import { apps } from "../../settings/apps";

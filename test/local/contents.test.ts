@@ -5,7 +5,7 @@ import { push } from "../../cli/commands/contents/push";
 import { select } from "../../cli/commands/contents/selection";
 import { createLocalClient, createLocalTransport, getLocalServers } from "../../cli/local-cluster/contents";
 import { loopbackConfig } from "../../cli/local-cluster/supervisor";
-import { buildAppRules, buildGrantObjects } from "../../lib/consul/applications";
+import { buildAppRules, buildGrantObjects } from "../../lib/consul/application-acl";
 import type { ConsulClient } from "../../lib/consul/client";
 import { renderInstanceCommand } from "../../lib/consul/commands";
 import { renameOwner } from "../../lib/contents/attach";

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { promisify } from "util";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
-import { buildAppRules, buildGrantObjects } from "../../lib/consul/applications";
+import { buildAppRules, buildGrantObjects } from "../../lib/consul/application-acl";
 import { ports } from "../../lib/consul/config";
 import { resolvePodEnv } from "../support/local/app-pod";
 

@@ -6,7 +6,7 @@ import { createLocalClient, getLocalServers } from "../../cli/local-cluster/cont
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { syncGrants } from "../../components/servers/grants";
 import { deriveAccessorId } from "../../lib/consul/acl";
-import { buildAppRules, buildGrantObjects, getGrantOwner, Grant, StackName } from "../../lib/consul/applications";
+import { buildAppRules, buildGrantObjects, getGrantOwner, Grant, StackName } from "../../lib/consul/application-acl";
 import type { Send } from "../../lib/consul/client";
 import { cloudAssistantLimits } from "../../lib/transport/batch-requests";
 import { NonRetryableError } from "../../lib/transport/transport";

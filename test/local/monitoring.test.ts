@@ -8,7 +8,7 @@ import { parse } from "yaml";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { logToStderr } from "../../cli/tools/progress";
 import { buildTool } from "../../hack/tools/build";
-import { snapshotMetricsKey } from "../../lib/consul/applications";
+import { snapshotMetricsKey } from "../../lib/consul/application-acl";
 import { ports } from "../../lib/consul/config";
 import { stableJson } from "../../lib/consul/node";
 import { extractSection } from "../support/documents";

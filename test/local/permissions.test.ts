@@ -14,7 +14,7 @@ import {
   metricsRules,
   snapshotMetricsKey,
   snapshotRules,
-} from "../../lib/consul/applications";
+} from "../../lib/consul/application-acl";
 import { buildLoginObjects, getAuthMethodName } from "../../lib/consul/logins";
 import { supportsPolicyBinding } from "../../lib/consul/releases";
 import { extractSection } from "../support/documents";

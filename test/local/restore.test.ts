@@ -11,7 +11,7 @@ import { promisify } from "util";
 import { Resolver } from "../../cli/local-cluster/dns";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { LoadGenerator } from "../../hack/harness/load";
-import { buildAppRules, buildGrantObjects, snapshotMetricsKey, snapshotRules } from "../../lib/consul/applications";
+import { buildAppRules, buildGrantObjects, snapshotMetricsKey, snapshotRules } from "../../lib/consul/application-acl";
 import { ports } from "../../lib/consul/config";
 import { stableJson } from "../../lib/consul/node";
 import { queryDns } from "../support/local/dns-client";

@@ -3,7 +3,7 @@ import { deepEqual, equal, match, notEqual, ok, rejects } from "assert/strict";
 import { FixtureProviders, runFixture } from "../../cli/mocks/fixtures";
 import { ProgramRun, runProgram } from "../../cli/mocks/run-program";
 import { deriveAccessorId } from "../../lib/consul/acl";
-import { getGrantOwner } from "../../lib/consul/applications";
+import { getGrantOwner } from "../../lib/consul/application-acl";
 import { appAccess, consulOutputs } from "../../stacks/outputs";
 import { disableFeatures } from "../support/program/edit";
 

@@ -7,7 +7,7 @@ import { RegisteredResource } from "../../cli/mocks/resource-recorder";
 import { ProgramRun } from "../../cli/mocks/run-program";
 import { buildAppAccess } from "../../components/kubernetes/app-environment";
 import { deriveAccessorId } from "../../lib/consul/acl";
-import { getGrantOwner } from "../../lib/consul/applications";
+import { getGrantOwner } from "../../lib/consul/application-acl";
 import { decompressUserData } from "../../lib/consul/instance/boothook";
 import { disableFeatures, editConfigBlock } from "../support/program/edit";
 import { decodeBase64, findResource, getResource, listResources, readSecretData } from "../support/program/resources";

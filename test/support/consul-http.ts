@@ -48,7 +48,8 @@ export class ConsulHttp {
     // Raft refuses a snapshot until an entry has been applied after the last membership change.
     await this.request("DELETE", "kv/snapshot-barrier");
 
-    // A follower streams snapshots to and from the leader over a separate connection, and does not retry if that is reset.
+    // A follower streams snapshots to and from the leader over a separate connection, and does not retry if that is
+    // reset.
     const snapshot = await eventually("the snapshot is not saved", () => this.request("GET", "snapshot"), 60);
     return () => eventually("the snapshot is not restored", () => this.put("snapshot", snapshot), 60);
   }

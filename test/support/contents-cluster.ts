@@ -16,7 +16,9 @@ export interface ContentsCluster {
   reset: () => Promise<void>;
 }
 
-/** Runs a real cluster for the enclosing suite, and resets it before each test. The fields are set by a `before` hook. */
+/**
+ * Runs a real cluster for the enclosing suite, and resets it before each test. The fields are set by a `before` hook.
+ */
 export function useContentsCluster(config: Readonly<Record<string, string>>): ContentsCluster {
   const context = {} as ContentsCluster;
 

@@ -1,7 +1,9 @@
 import { writeFileSync } from "fs";
 import { join } from "path";
 
-/** Writes a fake kubectl for a cluster with one agent pod. `exec` runs a local shell that reaches Consul at `address`. */
+/**
+ * Writes a fake kubectl for a cluster with one agent pod. `exec` runs a local shell that reaches Consul at `address`.
+ */
 export function fakeAgentKubectl(directory: string, address: string, isReady = true): void {
   const conditions = [{ type: "Ready", status: isReady ? "True" : "False" }];
   const items = [{ metadata: { name: "consul-agent-x7k2p" }, status: { conditions } }];

@@ -6,8 +6,8 @@ import { join } from "path";
 export interface FakeCommands {
   readonly directory: string;
   /**
-   * The environment for the script. The fake commands come first on PATH, FAKE_DIR and TMPDIR point to the directory, and
-   * the Consul address and token are placeholders.
+   * The environment for the script. The fake commands come first on PATH, FAKE_DIR and TMPDIR point to the directory,
+   * and the Consul address and token are placeholders.
    */
   readonly environment: Readonly<Record<string, string>>;
   /** Writes a file in the directory and returns its path. */

@@ -2,8 +2,8 @@ import { chmodSync, writeFileSync } from "fs";
 import { join } from "path";
 
 /**
- * Writes a fake `pulumi` executable into a directory on PATH. It prints a stack's config, outputs and state, as the real
- * one does with --show-secrets.
+ * Writes a fake `pulumi` executable into a directory on PATH. It prints a stack's config, outputs and state, as the
+ * real one does with --show-secrets.
  * @param script shell commands to run first
  */
 export function fakePulumi(

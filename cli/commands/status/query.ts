@@ -149,8 +149,8 @@ function parseDate(text: string | undefined): Date | undefined {
 }
 
 /**
- * Parses the combined output of agents.sh, outdated-nodes.sh and without-token.sh. outdated-nodes.sh prints bare node names, and the
- * others print a key followed by its values.
+ * Parses the combined output of agents.sh, outdated-nodes.sh and without-token.sh. outdated-nodes.sh prints bare node
+ * names, and the others print a key followed by its values.
  */
 export function parseAgentSummary(output: string, serverNames: readonly string[]): AgentSummary {
   const rows = output

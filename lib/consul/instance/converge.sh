@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2154 # user-data.ts sets the variables listed below.
 # The last part of a server's user data. Applies the files in $stage at each boot, and on a running instance if
-# CONSUL_APPLY is set (apply.sh). Uses the variables of staged-files.sh, config and start (digests), units (a list), lib and
-# acl (directories), left_marker (a path) and legacy_servers (a count).
+# CONSUL_APPLY is set (apply.sh). Uses the variables of staged-files.sh, config and start (digests), units (a list), lib
+# and acl (directories), left_marker (a path) and legacy_servers (a count).
 log() { echo "consul-converge: $*"; }
 
 if [ -n "${CONSUL_APPLY:-}" ] && [ -e "$left_marker" ]; then

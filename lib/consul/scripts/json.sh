@@ -1,7 +1,7 @@
 # shellcheck shell=sh
 # JSON parsing for scripts that run on several platforms. The Consul image has jq but no Python. An instance has Python
-# 3.6 or later, which cloud-init needs, but may not have jq. test/unit/lib/consul/scripts/json.test.ts checks that both give the same
-# output.
+# 3.6 or later, which cloud-init needs, but may not have jq. test/unit/lib/consul/scripts/json.test.ts checks that both
+# give the same output.
 
 # Sets json_parser, or fails with an error.
 find_json_parser() {

@@ -1,6 +1,6 @@
 # shellcheck shell=sh
-# stale-credentials.sh OWNER ACCESSOR SHA256[,...]: prints one word for each stale credential that an unfinished rotation left
-# behind.
+# stale-credentials.sh OWNER ACCESSOR SHA256[,...]: prints one word for each stale credential that an unfinished
+# rotation left behind.
 #   key     an installed gossip key whose SHA-256 is not in the list
 #   token   a token labeled with OWNER (lib/consul/acl.ts), other than the one with this accessor ID
 # A failed query prints nothing; the next `pulumi up` checks again.

@@ -3,7 +3,7 @@
 // stored in Consul KV).
 
 import ignore, { Ignore } from "ignore";
-import { snapshotMetricsKey } from "../../consul/applications";
+import { snapshotMetricsKey } from "../../consul/application-acl";
 import { ledgerRoot } from "../ledger";
 import { directories, ItemRef } from "../model";
 

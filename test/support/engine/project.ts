@@ -66,7 +66,9 @@ export function checkOutCommit(commit: string, directory: string): string {
   return target;
 }
 
-/** Returns a JavaScript expression that evaluates to `[cloud, pods]`, the fake transports of a module in this folder. */
+/**
+ * Returns a JavaScript expression that evaluates to `[cloud, pods]`, the fake transports of a module in this folder.
+ */
 export function formatFakeTransports(module = "region"): string {
   return `require(${JSON.stringify(join(__dirname, module))}).createFakeTransports()`;
 }

@@ -5,8 +5,8 @@ import { LocalProviders } from "../../../cli/local-cluster/providers";
 import { unwrapSecrets } from "../../../cli/mocks/secret-values";
 import { readRegion, updateRegion } from "./region";
 
-// A fake of Pulumi's provider plugins for the engine suite. Keys and certificates are real. It accepts any Alibaba Cloud
-// or Kubernetes resource, and records instances in the fake region (region.ts).
+// A fake of Pulumi's provider plugins for the engine suite. Keys and certificates are real. It accepts any Alibaba
+// Cloud or Kubernetes resource, and records instances in the fake region (region.ts).
 
 const regionFile = process.env.REGION_FILE ?? "";
 const instanceResource = "alicloud:ecs/instance:Instance";

@@ -13,7 +13,7 @@ import { programDir } from "../../../cli/project/paths";
 import { logToStderr } from "../../../cli/tools/progress";
 import { EnvVar } from "../../../components/kubernetes/app-access";
 import { buildExample, Example, ToolchainMissingError } from "../../../hack/tools/examples";
-import { buildAppRules, buildGrantObjects } from "../../../lib/consul/applications";
+import { buildAppRules, buildGrantObjects } from "../../../lib/consul/application-acl";
 import { ports } from "../../../lib/consul/config";
 import { buildAppEnv, httpGet, Pod, resolvePodEnv } from "./app-pod";
 import { queryDns } from "./dns-client";

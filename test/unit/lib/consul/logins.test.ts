@@ -1,5 +1,5 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
-import { getGrantOwner } from "../../../../lib/consul/applications";
+import { getGrantOwner } from "../../../../lib/consul/application-acl";
 import { buildLoginObjects, getAuthMethodName, Login } from "../../../../lib/consul/logins";
 import { pinnedVersion } from "../../../../lib/consul/releases";
 import { parseSettings, SettingsError } from "../../../../settings";

@@ -1,6 +1,6 @@
 import { deepEqual, equal, match } from "assert/strict";
 import { deriveAccessorId } from "../../../../lib/consul/acl";
-import { buildAppRules, buildGrantObjects, getGrantOwner } from "../../../../lib/consul/applications";
+import { buildAppRules, buildGrantObjects, getGrantOwner } from "../../../../lib/consul/application-acl";
 import { parseSettings, SettingsError } from "../../../../settings";
 
 const prodStack = { project: "consul", stack: "prod" };
