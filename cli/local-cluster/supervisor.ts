@@ -342,7 +342,7 @@ export class Cluster {
 
   /** @throws before the first run of the program */
   private get spec(): ClusterSpec {
-    if (!this.currentSpec) throw new Error("the Pulumi program has not been run yet");
+    if (!this.currentSpec) throw new Error("internal error: the local cluster was used before it was started");
     return this.currentSpec;
   }
 

@@ -12,22 +12,30 @@ import { resolveOutput } from "../resolve-output";
 import type { ContentsFolder } from "./folder";
 import { beforeChange, throwRunError } from "./hooks";
 
+// The Pulumi side of "contents" (docs/contents.md): KV entries and config entries that are declared as files in one or
+// more folders and written to Consul during `pulumi up`. The sync itself is in lib/contents/.
+
 type SecretInputs = Readonly<Record<string, pulumi.Input<string>>>;
 
 export interface ContentsSyncArgs {
   readonly desired: DesiredState;
   readonly folders: readonly ContentsFolder[];
+  /** KV entries whose values come from secret config instead of a file. */
   readonly secretKeys: SecretInputs;
+  /** Secrets that the files refer to by name. */
   readonly contentsSecrets: SecretInputs;
-  /** Applications' ACL tokens by folder ID. */
+  /** The ACL token of each application that has its own folder, by that folder's ID. */
   readonly tokens: SecretInputs;
   /** Undefined for a local cluster, which `npm start` syncs. */
   readonly connect: (() => Promise<ConsulClient>) | undefined;
-  /** Resolves when the rest of the cluster is updated. Drift fails the update, and must not interrupt a rollout. */
+  /**
+   * Resolves when the rest of the cluster is updated. The sync waits for it: it fails if someone has changed a managed
+   * key in Consul, and that failure must not interrupt a server rollout.
+   */
   readonly clusterUpdated: pulumi.Output<unknown>;
 }
 
-/** All inputs are secret, so that Pulumi's own diff cannot print a password in a plain file. */
+/** All inputs are secret, because an ordinary file may contain a password that Pulumi's diff would print. */
 interface Inputs extends SecretValues {
   /** The declared items as JSON. */
   readonly items: string;
@@ -69,8 +77,9 @@ export class ContentsSync extends pulumi.ComponentResource {
 }
 
 /**
- * Whether the engine has accepted this revision. Hooks are also skipped for a changed resource that `--target` or
- * `--exclude` leaves out, and only a custom resource reveals that, by returning its old state. Mocks set no `output`.
+ * Whether this update includes the given revision. Pulumi skips the hook both if nothing changed and if `--target` or
+ * `--exclude` leaves the resource out. A Stash tells the two apart: if it is left out, it returns its old input.
+ * Under Pulumi's mocks a Stash has no `output`, so the result is false.
  */
 function trackRevision(name: string, revision: pulumi.Output<string>, parent: pulumi.Resource): pulumi.Output<boolean> {
   const stash = new pulumi.Stash(name, { input: revision }, { parent });
@@ -93,7 +102,7 @@ async function runSync(name: string, client: ConsulClient, args: ContentsSyncArg
 function previousRevision(old: Partial<Inputs>, { desired, folders }: ContentsSyncArgs): Revision {
   if (old.items !== undefined) return { ...old, items: JSON.parse(old.items) as DeclaredItem[] };
 
-  // The migration from format 1 deletes nothing.
+  // State from an earlier release keeps the items in each folder's resource. Migrating it deletes nothing.
   const declared = new Set(desired.items.map(idOf));
   return { items: folders.flatMap(({ legacy }) => legacy).filter((item) => declared.has(idOf(item))) };
 }

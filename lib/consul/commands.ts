@@ -159,7 +159,9 @@ function renderCall(call: ScriptCall, { encryptFiles }: { encryptFiles: boolean 
   if (files === undefined) return [run];
 
   if (encryptFiles && managementToken === undefined) {
-    throw new Error(`${script}: cannot send secret files unencrypted, because Cloud Assistant stores commands`);
+    throw new Error(
+      `${script}: no management token to encrypt its secret files with, and Cloud Assistant stores commands`,
+    );
   }
   const passphrase = encryptFiles ? managementToken : undefined;
   const writeFiles = Object.entries(files).flatMap(([name, text]) => renderSecretFile(name, text, passphrase));

@@ -1,6 +1,7 @@
 /**
  * Returns the values that without-token.sh printed with this label, with JSON escapes decoded. `output` may also
  * contain lines from other scripts.
+ * @param label "without-token" for a service that has no ACL token, "abandoned" for an orphaned instance
  */
 export function parseLabeledLines(label: "without-token" | "abandoned", output: string): string[] {
   const lines = output.matchAll(new RegExp(`^${label} (.+)$`, "gm"));

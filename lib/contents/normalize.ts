@@ -1,5 +1,5 @@
-// Removes generated fields, defaults and differences in spelling from objects (config entries, prepared queries and
-// external services), so that a file can be compared with what Consul returns.
+// Removes generated fields, defaults and differences in case, duration units and order from config entries, prepared
+// queries and external services, so that a file can be compared with what Consul returns.
 
 import { fieldType, typeOf } from "./fields";
 import { canonicalJson, isObject, Item, Json, omit, splitName } from "./model";
@@ -25,9 +25,9 @@ export function stripGenerated(item: Item): Json {
 }
 
 /**
- * Removes differences in spelling that Consul is known not to keep. This is a fallback for objects that we have no
- * stored
- * response for, and it need not be complete: a missing rule causes a conflict that one `push` resolves for good.
+ * Applies the normalizations that Consul is known to apply on write. Usually a sync compares Consul with the response
+ * that it recorded after its last write; this is the fallback if there is no such record. It need not be complete: if a
+ * rule is missing, the object is reported as differing from its file until one `contents push` records it.
  */
 export function normalize(item: Item): Json {
   const rule: FieldRule = (value, field, struct) => dropDefault(dropGenerated(value, field, struct), field, struct);
@@ -40,7 +40,10 @@ function apiTypeOf({ kind, name }: Item): string {
   return typeOf(splitName(name)[0]) ?? "unknown";
 }
 
-/** Applies a rule to struct fields only. Entries of maps such as Meta and Config are the user's data. */
+/**
+ * Applies a rule to struct fields only. Entries of maps such as Meta and Config are the user's data.
+ * @param type as in api-types.json: a struct name, `[T]` for a list of T, or `{T}` for a map of T
+ */
 function transform(value: unknown, type: string, rule: FieldRule): unknown {
   if (type === "any") return value;
 

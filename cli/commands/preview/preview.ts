@@ -22,15 +22,11 @@ export function toPolicyResource({ type, name, urn, inputs, secretInputs, option
 
 /**
  * Runs the program for a stack against mock providers.
- * @param snapshot the resources to compare with, in the format of test/expected
+ * @param golden the golden file from test/expected to compare with
  * @param directory holds Pulumi.yaml and the stack file
  * @throws if the stack has no file or its settings are invalid
  */
-export async function preview(
-  stack: string,
-  snapshot = readGoldenFile(stack),
-  directory = projectDir,
-): Promise<Preview> {
+export async function preview(stack: string, golden = readGoldenFile(stack), directory = projectDir): Promise<Preview> {
   const { config, unresolved } = readStackFile(stack, directory);
   const userProgram = findUserProgram(directory, stack);
 
@@ -55,7 +51,7 @@ export async function preview(
     stack,
     unread: unresolved,
     resources: userProgram === undefined ? resources : maskSecretInputs(resources, run),
-    differences: snapshot === undefined ? undefined : diffResources(parseResources(snapshot, secrets), resources),
+    differences: golden === undefined ? undefined : diffResources(parseResources(golden, secrets), resources),
     violations: findViolations(run.resources.map(toPolicyResource), settings),
   };
 }
@@ -118,8 +114,8 @@ function mapStrings(value: unknown, transform: (text: string) => string): unknow
   return Object.fromEntries(Object.entries(value).map(([key, entry]) => [key, mapStrings(entry, transform)]));
 }
 
-function diffResources(snapshot: readonly PreviewResource[], current: readonly PreviewResource[]): ResourceDiff[] {
-  const oldByUrn = new Map(snapshot.map((resource) => [resource.urn, resource]));
+function diffResources(golden: readonly PreviewResource[], current: readonly PreviewResource[]): ResourceDiff[] {
+  const oldByUrn = new Map(golden.map((resource) => [resource.urn, resource]));
   const newByUrn = new Map(current.map((resource) => [resource.urn, resource]));
   const urns = [...new Set([...oldByUrn.keys(), ...newByUrn.keys()])].sort();
 

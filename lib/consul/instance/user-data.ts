@@ -105,7 +105,10 @@ function buildServerFiles(server: ServerInstanceConfig): ConsulFile[] {
   ];
 }
 
-/** A policy holds no secret, so it is compressed. The agents' policy grows quadratically with the servers' names. */
+/**
+ * Only files that are not marked as secret are compressed (boothook.ts). Policies hold no secret and can be large: the
+ * agents' policy has a rule for each prefix of each server's name.
+ */
 function buildAclFile({ file, content }: AclObject): ConsulFile {
   return { path: `${aclDir}/${file}`, mode: "0600", content, secret: !file.startsWith("policy.") };
 }

@@ -26,8 +26,8 @@ is_leader() {
   [ "$leader" = "\"$SNAPSHOT_SERVER:8300\"" ]
 }
 
-# Leadership may move to a server that has already checked, from one that has not checked yet or has crashed. So a
-# follower checks again after any election has finished.
+# Every server runs this at the same time, and only the leader takes the snapshot. During an election, each could see
+# itself as a follower, so a follower checks again once the election has had time to finish.
 if [ -n "${SNAPSHOT_SERVER:-}" ] && ! is_leader && sleep 30 && ! is_leader; then
   echo "consul-snapshot: skipped, the leader is $leader"
   exit 0

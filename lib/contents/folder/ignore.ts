@@ -76,7 +76,10 @@ export function createIgnoreRules(text: string, paths: readonly string[]): Ignor
   };
 }
 
-/** Rejects a pattern that can never match. Its author would remove the file next, and the item would be deleted. */
+/**
+ * Rejects a pattern that can never match. Otherwise a user would believe an item is ignored, delete its file, and the
+ * next sync would delete the item from Consul.
+ */
 export function checkPatterns(text: string): void {
   const roots: readonly string[] = Object.values(directories);
 

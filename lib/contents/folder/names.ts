@@ -41,7 +41,9 @@ function decodeSegment(name: string): string {
     try {
       return decodeURIComponent(codes);
     } catch {
-      throw new Error(`${codes} in its name is no character: a percent sign itself is written %25`);
+      throw new Error(
+        `${codes} in the file name is not valid percent-encoded UTF-8; write a literal percent sign as %25`,
+      );
     }
   });
 }

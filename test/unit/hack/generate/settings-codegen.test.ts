@@ -81,7 +81,7 @@ describe("files generated from the settings schema", () => {
   it("link to documents and escape Markdown in descriptions", () => {
     const tables = readSettingsTables();
 
-    match(tables.get("version")?.[2] ?? "", /\[settings\.md\]\(settings\.md#which-version\)/);
+    match(tables.get("version")?.[2] ?? "", /\[settings\.md\]\(settings\.md#choose-a-consul-version\)/);
     match(tables.get("downloadMirror")?.[2] ?? "", /consul\\_\\<version>\\_linux\\_/);
   });
 

@@ -122,7 +122,7 @@ describe("the contents folder", () => {
     const expected = [
       /^keys: only kv\/, entries\/, queries\/, services\/ are read\. Keys belong in kv\/$/,
       /^orders\.yml: only/,
-      /^kv\/a%FF: %FF in its name is no character: a percent sign itself is written %25$/,
+      /^kv\/a%FF: %FF in the file name is not valid percent-encoded UTF-8; write a literal percent sign as %25$/,
       /^kv\/big: the value has 524289 bytes, and Consul accepts 524288 \(512 KB\)$/,
       /^kv\/latin: line 2 is not UTF-8.*Save it as UTF-8/,
       /^kv\/link: it is a symbolic link/,
