@@ -76,17 +76,17 @@ list_snapshots | grep -vxF "$name" | prune "$((keep - 1))"
 
 [ -z "$bucket" ] || sh "$(dirname "$0")/oss-put.sh" "$bucket" "$prefix" "$directory/$name" "$name"
 
+# print_gauge NAME VALUE HELP. Not a heredoc, because lines that start with # are stripped when the script is deployed.
+print_gauge() {
+  printf '# HELP %s %s\n# TYPE %s gauge\n%s %s\n' "$1" "$3" "$1" "$1" "$2"
+}
+
 # The metrics are stored in Consul KV, so Prometheus can scrape them from any server with GET /v1/kv/...?raw. They are
 # updated only after the snapshot has reached every destination.
-consul kv put consul-snapshot/metrics - >/dev/null <<METRICS
-# HELP consul_snapshot_last_success_timestamp_seconds When the last snapshot was taken, checked and stored.
-# TYPE consul_snapshot_last_success_timestamp_seconds gauge
-consul_snapshot_last_success_timestamp_seconds $(date +%s)
-# HELP consul_snapshot_interval_seconds How far apart snapshots are meant to be.
-# TYPE consul_snapshot_interval_seconds gauge
-consul_snapshot_interval_seconds $((every_hours * 3600))
-# HELP consul_snapshot_size_bytes Size of the last snapshot.
-# TYPE consul_snapshot_size_bytes gauge
-consul_snapshot_size_bytes $(wc -c <"$directory/$name")
-METRICS
+{
+  print_gauge consul_snapshot_last_success_timestamp_seconds "$(date +%s)" \
+    "When the last snapshot was taken, checked and stored."
+  print_gauge consul_snapshot_interval_seconds "$((every_hours * 3600))" "How far apart snapshots are meant to be."
+  print_gauge consul_snapshot_size_bytes "$(wc -c <"$directory/$name")" "Size of the last snapshot."
+} | consul kv put consul-snapshot/metrics - >/dev/null
 echo "consul-snapshot: $directory/$name, raft index $index${bucket:+, and a copy in $bucket/$prefix}"

@@ -8,7 +8,7 @@ import { buildServerNode } from "../../../../../lib/consul/config";
 import { decompressUserData, userDataLimit } from "../../../../../lib/consul/instance/boothook";
 import { getInstanceLayout } from "../../../../../lib/consul/instance/layout";
 import { renderUserData } from "../../../../../lib/consul/instance/user-data";
-import { readScript } from "../../../../../lib/consul/scripts";
+import { readScript, stripComments } from "../../../../../lib/consul/scripts";
 import { buildSnapshotFiles, formatCronSchedule } from "../../../../../lib/consul/snapshots/snapshots";
 
 const pem = (lines: number) =>
@@ -110,7 +110,7 @@ describe("snapshot.sh", () => {
       }
       const { status, stdout, stderr } = spawnSync("sh", ["-s", "--", join(directory, "snapshots"), "3", "6"], {
         encoding: "utf8",
-        input: readScript("snapshots/snapshot.sh"),
+        input: stripComments(readScript("snapshots/snapshot.sh")),
         env: {
           PATH: `${join(directory, "bin")}:${process.env.PATH ?? ""}`,
           CONSUL_HTTP_ADDR: "http://127.0.0.1:8500",
@@ -136,6 +136,15 @@ describe("snapshot.sh", () => {
     equal(kept.length, 3);
     deepEqual(kept.slice(1), later.slice(1));
     ok(!later.includes(kept[0] ?? ""));
+  });
+
+  it("keeps the HELP and TYPE lines of its metrics, although comments are stripped", () => {
+    const consul = `case $2 in save) echo new >"$3" ;; inspect) echo "Index 5" ;; put) cat >&2 ;; esac`;
+
+    const { stderr } = run({ curl: `echo '"10.0.0.1:8300"'`, consul });
+
+    match(stderr, /^# HELP (consul_snapshot_interval_seconds) .+\n# TYPE \1 gauge\n\1 21600$/m);
+    match(stderr, /^consul_snapshot_size_bytes +4$/m);
   });
 
   it("suggests what to check if a partitioned leader returns no snapshot", () => {
