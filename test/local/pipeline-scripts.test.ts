@@ -93,7 +93,7 @@ describe("CI pipeline scripts", () => {
 
   it("write the kubeconfig with mode 0600, and only if the secret is set", () => {
     const steps = jobs.flatMap(({ id, job }) =>
-      (job.steps ?? []).filter(({ name }) => name?.startsWith("Kubeconfig")).map((step) => ({ id, ...step })),
+      (job.steps ?? []).filter(({ name }) => name?.startsWith("Write the kubeconfig")).map((step) => ({ id, ...step })),
     );
     deepEqual(
       steps.map(({ id }) => id),
