@@ -3,6 +3,7 @@
 import assert from "assert/strict";
 import { Resolver } from "../../cli/local-cluster/dns";
 import type { Cluster } from "../../cli/local-cluster/supervisor";
+import { chunk } from "../../lib/collections";
 import { elementAt, eventually, listNodeNames, ObservableCluster } from "../harness/health";
 import { formatErrorWithCause, LoadGenerator, lookUpWithRetry, RequestStats } from "../harness/load";
 
@@ -92,15 +93,23 @@ export async function registerServices(
 ): Promise<void> {
   const register = ({ service, node }: ServiceTarget) =>
     cluster.api(node).put("agent/service/register", { ID: service, Name: service, Port: 8080, Check: check });
-  await Promise.all(targets.map(register));
+  await sendInBatches(targets, register);
   await waitForCatalog(cluster, targets, "present");
 }
 
 /** Deregisters services and waits until they have left the catalog. */
 export async function deregisterServices(cluster: Cluster, targets: readonly ServiceTarget[]): Promise<void> {
   const deregister = ({ service, node }: ServiceTarget) => cluster.api(node).put(`agent/service/deregister/${service}`);
-  await Promise.all(targets.map(deregister));
+  await sendInBatches(targets, deregister);
   await waitForCatalog(cluster, targets, "absent");
+}
+
+/** An agent syncs with the servers during each request. With a hundred at once, the last ones can time out. */
+async function sendInBatches(
+  targets: readonly ServiceTarget[],
+  send: (target: ServiceTarget) => Promise<unknown>,
+): Promise<void> {
+  for (const batch of chunk(targets, 10)) await Promise.all(batch.map(send));
 }
 
 /** Waits until all of the services are present in the catalog, or all are absent. */
