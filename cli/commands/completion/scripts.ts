@@ -1,3 +1,4 @@
+import { shellQuote } from "../../../lib/consul/commands";
 import type { Subcommand } from "../../framework/command";
 
 // Commander has no shell completion, so these static scripts are generated from its command definitions. They start no
@@ -36,10 +37,6 @@ export function describeCommands(subcommands: readonly Subcommand[]): CommandSpe
       })),
     };
   });
-}
-
-function shellQuote(text: string): string {
-  return `'${text.replaceAll("'", "'\\''")}'`;
 }
 
 function generateBash(commands: readonly CommandSpec[]): string {

@@ -1,3 +1,4 @@
+import { shellQuote } from "../../../lib/consul/commands";
 import { ports } from "../../../lib/consul/config";
 import { formatTable } from "../../framework/output";
 import type { Member } from "../../local-cluster/api";
@@ -71,5 +72,5 @@ async function servesUi(url: string): Promise<boolean> {
 }
 
 function quoteIfNeeded(word: string): string {
-  return /^[\w./:-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
+  return /^[\w./:-]+$/.test(word) ? word : shellQuote(word);
 }
