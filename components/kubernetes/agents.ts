@@ -3,10 +3,11 @@ import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
 import { ports } from "../../lib/consul/config";
 import { resolveConsulImage } from "../../lib/consul/pod/image";
-import { buildLeaderProbe, buildPodCommand, podLayout } from "../../lib/consul/pod/pod";
+import { buildPodCommand, podLayout } from "../../lib/consul/pod/pod";
 import { readScript, stripComments } from "../../lib/consul/scripts";
 import { KubernetesAgentsSettings, Settings } from "../../settings";
 import { describeAgent, JoinConfig } from "../agent-node";
+import { buildAgentProbes } from "./agent-probes";
 import { buildFieldRefEnvVar } from "./app-environment";
 import { ClusterAccess } from "./cluster";
 import { createComponent, createNodeLocalService, createServiceAccount, getNodeFiles } from "./objects";
@@ -14,7 +15,6 @@ import {
   buildNodeAffinity,
   buildPodMetadata,
   buildPodSpec,
-  buildReadinessProbe,
   containerSecurityContext,
   createFileMounts,
   Mount,
@@ -124,11 +124,7 @@ function buildAgentPodSpec(
       containerPort: port,
       hostPort: port,
     })),
-    // No liveness probe: an agent that is waiting for its certificate opens no port, and must not be killed.
-    readinessProbe: buildReadinessProbe(buildLeaderProbe(`http://$HOST_IP:${ports.http}`), {
-      periodSeconds: 5,
-      failureThreshold: 3,
-    }),
+    ...buildAgentProbes(),
     securityContext: { ...containerSecurityContext, runAsNonRoot: true, runAsUser: user, runAsGroup: group },
   });
 }
