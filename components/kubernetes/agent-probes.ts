@@ -1,12 +1,41 @@
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import { ports } from "../../lib/consul/config";
-import { buildLeaderProbe } from "../../lib/consul/pod/pod";
-import { buildReadinessProbe } from "./pod";
+import { readScript, stripComments } from "../../lib/consul/scripts";
+import { dnsServiceName } from "./dns";
 
 type Probes = Pick<inputs.core.v1.Container, "startupProbe" | "readinessProbe" | "livenessProbe">;
 
-/** Returns the probes of the agent container. */
+/** The largest failure threshold that Kubernetes accepts. */
+const unlimitedFailures = 2 ** 31 - 1;
+
+function buildScriptCommand(name: "agent-started.sh" | "agent-ready.sh", ...args: string[]): string[] {
+  return ["/bin/sh", "-c", stripComments(readScript(`pod/${name}`)), name, ...args];
+}
+
+/** Returns the probes of the agent container, which must set `CONSUL_HTTP_ADDR` (docs/dns.md, "Agent probes"). */
 export function buildAgentProbes(): Probes {
-  const command = buildLeaderProbe(`http://$HOST_IP:${ports.http}`);
-  return { readinessProbe: buildReadinessProbe(command, { periodSeconds: 5, failureThreshold: 3 }) };
+  return {
+    // An agent that is waiting for its certificate opens no port, and must not be killed however long that takes.
+    startupProbe: {
+      exec: { command: buildScriptCommand("agent-started.sh") },
+      periodSeconds: 2,
+      timeoutSeconds: 150,
+      failureThreshold: unlimitedFailures,
+    },
+    readinessProbe: {
+      exec: { command: buildScriptCommand("agent-ready.sh", `http://${dnsServiceName}:${ports.http}`) },
+      periodSeconds: 3,
+      timeoutSeconds: 10,
+      failureThreshold: 2,
+    },
+    // The agent serves `/` without a server or a token. After 30 to 35 s without a response it gets SIGTERM, which a
+    // hung process ignores, and 5 s later SIGKILL.
+    livenessProbe: {
+      httpGet: { path: "/", port: ports.http },
+      periodSeconds: 5,
+      timeoutSeconds: 5,
+      failureThreshold: 6,
+      terminationGracePeriodSeconds: 5,
+    },
+  };
 }

@@ -1,28 +1,43 @@
 import { ConfigMapPatch } from "@pulumi/kubernetes/core/v1/configMapPatch";
+import { Service } from "@pulumi/kubernetes/core/v1/service";
 import * as pulumi from "@pulumi/pulumi";
 import { ports } from "../../lib/consul/config";
 import { DnsSettings } from "../../settings";
 import { ClusterAccess } from "./cluster";
-import { buildLabels, createComponent, createNodeLocalService } from "./objects";
+import { buildLabels, createComponent, skipAwait } from "./objects";
 import { renderStubDomain, renderStubDomainSnippet } from "./stub-domain";
 
+export const dnsServiceName = "consul-dns";
+
 /**
- * Resolves `.consul` names for pods. CoreDNS forwards these queries to the node-local `consul-dns` Service, so the
- * agent on the CoreDNS pod's node answers, not the agent on the querying pod's node (docs/dns.md).
+ * Resolves `.consul` names for pods. CoreDNS forwards these queries to the `consul-dns` Service, so any ready agent
+ * answers, not necessarily the agent on the querying pod's node (docs/dns.md).
  * @returns the configuration to add to CoreDNS manually. Empty if `pulumi up` adds it.
  */
 export function createClusterDns(settings: DnsSettings, cluster: ClusterAccess): pulumi.Output<string> {
-  // The Service selects the agents' pods.
-  const component = { ...createComponent("ClusterDns", "dns", cluster), labels: buildLabels("agent") };
-  const { name, parent } = component;
+  const { name, namespace, parent } = createComponent("ClusterDns", "dns", cluster);
+  const labels = buildLabels("agent");
 
-  const service = createNodeLocalService(component, "consul-dns", {
-    clusterIP: settings.clusterIp,
-    ports: [
-      { name: "dns-tcp", protocol: "TCP", port: 53, targetPort: ports.dns },
-      { name: "dns-udp", protocol: "UDP", port: 53, targetPort: ports.dns },
-    ],
-  });
+  const service = new Service(
+    `${name}-service`,
+    {
+      metadata: { name: dnsServiceName, namespace, labels, annotations: skipAwait },
+      spec: {
+        selector: labels,
+        clusterIP: settings.clusterIp,
+        internalTrafficPolicy: "Cluster",
+        publishNotReadyAddresses: false,
+        ports: [
+          { name: "dns-tcp", protocol: "TCP", port: 53, targetPort: ports.dns },
+          { name: "dns-udp", protocol: "UDP", port: 53, targetPort: ports.dns },
+          // Only for the agents' readiness probe. Applications must register with the agent on their own node.
+          { name: "probe", protocol: "TCP", port: ports.http, targetPort: ports.http },
+        ],
+      },
+    },
+    { parent },
+  );
+
   const stubDomain = service.spec.clusterIP.apply((address) => ({ address, port: settings.port }));
   if (settings.coredns !== "patch") return stubDomain.apply(renderStubDomainSnippet);
 

@@ -58,14 +58,14 @@ export function createServiceAccount(component: Component, name: string, protect
 /**
  * Creates a Service that routes only to the agent on the caller's node.
  *
- * It publishes addresses that are not ready, for two reasons. Without a leader no agent is ready, but each can still
- * serve stale reads. And while an agent restarts, callers get "connection refused" at once. Without an endpoint,
+ * It publishes addresses that are not ready, for two reasons. An agent that is not ready may still accept registrations
+ * and heartbeats. And while an agent restarts, callers get "connection refused" at once. Without an endpoint,
  * kube-proxy would drop their packets and they would wait for a timeout.
  */
 export function createNodeLocalService(
   component: Component,
   name: string,
-  spec: Pick<inputs.core.v1.ServiceSpec, "ports" | "clusterIP">,
+  spec: Pick<inputs.core.v1.ServiceSpec, "ports">,
 ): Service {
   const { namespace, labels, parent } = component;
   return new Service(

@@ -1,0 +1,27 @@
+#!/bin/sh
+# agent-started.sh: the startup probe of an agent. Succeeds once the agent has a leader and has run its health checks.
+#
+# Consul restores HTTP, TCP and gRPC checks as critical, and first runs each after a random part of its interval. Until
+# then the node's instances are missing from discovery, so a rollout must not continue with the next node.
+
+# The checks that have not run yet. TTL checks keep their status across a restart.
+not_run='Status == critical and Output == "" and Type matches "^(http|h2ping|grpc|tcp|udp)$"'
+
+# A check with a long interval delays the rollout by at most two minutes.
+deadline=$(($(date +%s) + 120))
+
+while :; do
+  # Exit code 28 is a timeout: the agent is hung. The liveness probe restarts it, but runs only after this one succeeds.
+  curl -s -o /dev/null --max-time 5 "$CONSUL_HTTP_ADDR/"
+  [ $? -ne 28 ] || exit 0
+
+  # Without a leader, the response is an empty string with status 200.
+  if ! curl -sf --max-time 5 "$CONSUL_HTTP_ADDR/v1/status/leader" | grep -q :; then
+    echo "the agent is waiting for the Consul servers to be reachable and have a leader"
+    exit 1
+  fi
+
+  checks=$(curl -sfG --max-time 5 --data-urlencode "filter=$not_run" "$CONSUL_HTTP_ADDR/v1/agent/checks")
+  if [ "$checks" = '{}' ] || [ "$(date +%s)" -ge "$deadline" ]; then exit 0; fi
+  sleep 1
+done
