@@ -1,10 +1,11 @@
 import { dirname } from "path/posix";
 import { z } from "zod";
-import { snapshotMetricsKey } from "../lib/consul/application-acl";
+import { listAppServices, snapshotMetricsKey } from "../lib/consul/application-acl";
 import { reservedServices } from "../lib/consul/logins";
+import { normalizeSpringServiceName } from "../lib/consul/presets";
 import { contents } from "./contents";
 import { reportDuplicates, rule } from "./validation";
-import { dnsLabel, flag, generation, list, text } from "./values";
+import { dnsLabel, flag, generation, list, oneOf, text } from "./values";
 
 /** Compares case-insensitively, as Consul's catalog does. */
 function matchesReservedService(pattern: string): boolean {
@@ -42,7 +43,22 @@ export const permissions = {
     .prefault({})
     .describe("KV permissions of the application."),
   policy: text("a string of Consul ACL rules").optional().describe("Additional rules in Consul's ACL policy language."),
+  preset: oneOf("spring")
+    .optional()
+    .describe(
+      "Adds the permissions that a framework needs for each service. `spring` can register NAME and NAME-management, and read Spring Cloud Consul's shared configuration and that of NAME, with all profiles.",
+    ),
 };
+
+/** Why a preset cannot be applied to a service. Undefined if it can. */
+export function validatePresetService(name: string): string | undefined {
+  if (name.endsWith("*")) {
+    return "must be an exact name with `preset`, because a prefix could match another application's configuration. List each spring.application.name";
+  }
+  const registeredName = normalizeSpringServiceName(name);
+  if (!matchesReservedService(registeredName)) return undefined;
+  return `cannot be used with \`preset\`: it would register the reserved service ${registeredName}. Choose another name`;
+}
 
 const app = z.strictObject({
   name: dnsLabel
@@ -60,10 +76,11 @@ const app = z.strictObject({
   services: permissions.services
     .default([])
     .describe(
-      "Services that the application can register, as names or prefixes ending in `*`. It can always discover all services.",
+      "Services that the application can register, as names or prefixes ending in `*`. With `preset`, defaults to the application's name. It can always discover all services.",
     ),
   kv: permissions.kv,
   policy: permissions.policy,
+  preset: permissions.preset,
   contents: contents
     .optional()
     .describe(
@@ -82,5 +99,13 @@ export const apps = list(app, "a list of applications").check(
   rule((entries, report) => {
     const names = entries.map(({ name }, i) => [[i, "name"], name] as const);
     reportDuplicates(names, report, ["apps"]);
+
+    for (const [i, entry] of entries.entries()) {
+      if (entry.preset === undefined) continue;
+      for (const [j, service] of listAppServices(entry).entries()) {
+        const error = validatePresetService(service);
+        if (error !== undefined) report(entry.services.length > 0 ? [i, "services", j] : [i, "name"], error);
+      }
+    }
   }),
 );

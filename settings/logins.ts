@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { maxLoginNameLength, reservedServices } from "../lib/consul/logins";
-import { permissions } from "./apps";
+import { permissions, validatePresetService } from "./apps";
 import { reportDuplicates, rule } from "./validation";
 import { dnsLabel, list, text } from "./values";
 
@@ -20,6 +20,7 @@ const login = z
       .describe("Services that each service account can register. Defaults to the service with the account's name."),
     kv: permissions.kv,
     policy: permissions.policy,
+    preset: permissions.preset,
   })
   .check(
     rule(({ namespace, serviceAccounts, services }, report) => {
@@ -33,6 +34,16 @@ const login = z
         if (namespace.length + name.length > maxLoginNameLength) {
           report(path, `the namespace and service account names must total at most ${maxLoginNameLength} characters`);
         }
+      }
+    }),
+    rule(({ serviceAccounts, services, preset }, report) => {
+      if (preset === undefined) return;
+      if (services === undefined && serviceAccounts.length === 0) {
+        report(["preset"], "requires `serviceAccounts` or `services`, because its rules contain the service names");
+      }
+      for (const [i, service] of (services ?? []).entries()) {
+        const error = validatePresetService(service);
+        if (error !== undefined) report(["services", i], error);
       }
     }),
   );

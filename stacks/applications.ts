@@ -5,7 +5,7 @@ import { ClusterAccess } from "../components/kubernetes/cluster";
 import { createLoginConfigMaps, createLogins } from "../components/kubernetes/logins";
 import { createMonitoring } from "../components/kubernetes/monitoring";
 import { createSnapshotCronJob } from "../components/snapshots/cron-job";
-import { buildAppRules, metricsRules, snapshotRules } from "../lib/consul/application-acl";
+import { buildAppRules, listAppServices, metricsRules, snapshotRules } from "../lib/consul/application-acl";
 import { Settings } from "../settings";
 import { connectToConsul } from "./contents";
 import { ConsulOutputs } from "./outputs";
@@ -56,7 +56,7 @@ export function createTokens({ settings, scope, cluster }: Stack, servers: Serve
 function buildAppTokenHolder(app: NonNullable<Settings["apps"]>[number]): TokenHolder {
   return {
     name: app.name,
-    rules: buildAppRules(app),
+    rules: buildAppRules({ ...app, services: listAppServices(app) }),
     namespace: app.namespace,
     secretName: `${app.name}-consul-token`,
     generation: app.tokenGeneration,

@@ -1,4 +1,5 @@
 import { AclObject, buildPolicy, buildToken } from "./acl";
+import { getSpringPermissions, PresetPermissions } from "./presets";
 import { digest } from "./secrets";
 
 export interface AppPermissions {
@@ -8,6 +9,8 @@ export interface AppPermissions {
   readonly kv: { readonly read: readonly string[]; readonly write: readonly string[] };
   /** Additional ACL rules in HCL. */
   readonly policy?: string | undefined;
+  /** Adds what this framework needs for each of `services`, which must be exact names. */
+  readonly preset?: "spring" | undefined;
 }
 
 /** An ACL policy and the tokens that are linked to it. */
@@ -26,15 +29,31 @@ function formatServiceWriteRule(name: string): string {
   return `service "${name}" { policy = "write" }`;
 }
 
-export function buildAppRules({ services, kv, policy }: AppPermissions): string[] {
+/** With a preset, an application that lists no services registers under its own name. */
+export function listAppServices(
+  app: Pick<AppPermissions, "services" | "preset"> & { name: string },
+): readonly string[] {
+  return app.preset !== undefined && app.services.length === 0 ? [app.name] : app.services;
+}
+
+function appendMissing(values: readonly string[], additions: readonly string[]): string[] {
+  return [...values, ...new Set(additions.filter((value) => !values.includes(value)))];
+}
+
+export function buildAppRules({ services, kv, policy, preset }: AppPermissions): string[] {
+  const implied: PresetPermissions =
+    preset === "spring" ? getSpringPermissions(services) : { services: [], prefixes: [], keys: [] };
+
   // The longest matching prefix wins, so a read rule inside a writable prefix would remove write access there.
-  const readOnlyPrefixes = kv.read.filter((prefix) => !kv.write.some((writable) => prefix.startsWith(writable)));
+  const isReadOnly = (path: string) => !kv.write.some((writable) => path.startsWith(writable));
+  const readOnlyPrefixes = appendMissing(kv.read, implied.prefixes).filter(isReadOnly);
 
   const rules = [
-    ...services.map(formatServiceWriteRule),
+    ...appendMissing(services, implied.services).map(formatServiceWriteRule),
     'service_prefix "" { policy = "read" }',
     'node_prefix "" { policy = "read" }',
     ...readOnlyPrefixes.map((prefix) => `key_prefix "${prefix}" { policy = "read" }`),
+    ...implied.keys.filter(isReadOnly).map((key) => `key "${key}" { policy = "read" }`),
     ...kv.write.map((prefix) => `key_prefix "${prefix}" { policy = "write" }`),
   ];
   if (policy !== undefined) rules.push(policy.trim());

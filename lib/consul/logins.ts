@@ -2,7 +2,7 @@ import { AclObject, appendOwner, buildAclObject, buildPolicy } from "./acl";
 import { AppPermissions, buildAppRules, deriveStackId, getGrantOwner, StackName } from "./application-acl";
 
 /** The permissions that service accounts get when they log in through the Kubernetes auth method. */
-export interface Login extends Pick<AppPermissions, "kv" | "policy"> {
+export interface Login extends Pick<AppPermissions, "kv" | "policy" | "preset"> {
   readonly namespace: string;
   /** If empty, matches all current and future service accounts in the namespace. */
   readonly serviceAccounts: readonly string[];
@@ -54,7 +54,7 @@ export function buildLoginObjects(
 }
 
 function buildLoginBindings(stackName: StackName, login: Login): AclObject[] {
-  const { namespace, serviceAccounts, services, kv, policy } = login;
+  const { namespace, serviceAccounts, services } = login;
   const inNamespace = `serviceaccount.namespace=="${namespace}"`;
 
   if (serviceAccounts.length > 0) {
@@ -62,14 +62,13 @@ function buildLoginBindings(stackName: StackName, login: Login): AclObject[] {
       // Kubernetes names cannot contain an underscore, so this name is unique.
       const name = `${namespace}_${account}`;
       const selector = `${inNamespace} and serviceaccount.name=="${account}"`;
-      return buildPolicyBinding(stackName, name, selector, { services: services ?? [account], kv, policy });
+      return buildPolicyBinding(stackName, name, selector, { ...login, services: services ?? [account] });
     });
   }
 
   const namespaceBinding = buildPolicyBinding(stackName, namespace, inNamespace, {
+    ...login,
     services: services ?? [],
-    kv,
-    policy,
   });
   if (services !== undefined) return namespaceBinding;
 

@@ -41,6 +41,23 @@ describe("buildAppRules", () => {
       ['key_prefix "config/" { policy = "read" }', 'key_prefix "state/" { policy = "write" }'],
     );
   });
+
+  it("adds the Spring preset to the explicit rules, without duplicates or loss of write access", () => {
+    const kv = { read: ["config/application/"], write: ["config/order_api"] };
+    deepEqual(buildAppRules({ services: ["order_api"], kv, preset: "spring" }), [
+      'service "order_api" { policy = "write" }',
+      'service "order-api" { policy = "write" }',
+      'service "order-api-management" { policy = "write" }',
+      'service_prefix "" { policy = "read" }',
+      'node_prefix "" { policy = "read" }',
+      'key_prefix "config/application/" { policy = "read" }',
+      'key_prefix "config/application," { policy = "read" }',
+      'key "config/application.yml" { policy = "read" }',
+      'key "config/application.yaml" { policy = "read" }',
+      'key "config/application.properties" { policy = "read" }',
+      'key_prefix "config/order_api" { policy = "write" }',
+    ]);
+  });
 });
 
 describe("buildGrantObjects", () => {
@@ -139,6 +156,26 @@ describe("settings for applications, backups and monitoring", () => {
       "ACL rules injected through a service name",
       { apps: [{ ...app, services: ['a" { policy'] }] },
       /services\[0\]: .*must be a service name or a prefix ending in/,
+    ],
+    [
+      "a preset for a service prefix",
+      { apps: [{ ...app, preset: "spring", services: ["orders", "orders-*"] }] },
+      /apps\[0\]\.services\[1\]: "orders-\*" - must be an exact name with `preset`/,
+    ],
+    [
+      "a preset for an application named consul",
+      { apps: [{ ...app, preset: "spring", name: "consul" }] },
+      /apps\[0\]\.name: .*reserved service consul\./,
+    ],
+    [
+      "a preset for a name that Spring turns into a reserved one",
+      { apps: [{ ...app, preset: "spring", services: ["consul_members"] }] },
+      /services\[0\]: .*reserved service consul-members/,
+    ],
+    [
+      "a preset for logins whose service names are unknown",
+      { logins: { apiServer: "https://10.0.0.1:6443", namespaces: [{ namespace: "shop", preset: "spring" }] } },
+      /namespaces\[0\]\.preset: .*requires `serviceAccounts` or `services`/,
     ],
     ["an empty KV prefix", { apps: [{ ...app, kv: { read: [""] } }] }, /kv\.read\[0\]: "" - must be a KV prefix/],
     ["a KV prefix with a leading slash", { apps: [{ ...app, kv: { write: ["/a/"] } }] }, /kv\.write\[0\]: "\/a\/" - /],
