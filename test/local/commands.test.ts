@@ -165,7 +165,7 @@ describe("documented commands on a local cluster", function () {
     .filter((document) => !/\/facts\/|origins\.md$/.test(document))
     .flatMap(readRunbook)
     .filter(({ command }) => /(^|\| |&& )([A-Z_]+=\S+ )?(consul|curl) /.test(command))
-    .filter(({ command }) => !mention.test(command) && !command.includes("/agent/service/maintenance/"));
+    .filter(({ command }) => !mention.test(command));
 
   const documentedCommands = new Set(
     operatorCommands
@@ -192,23 +192,6 @@ describe("documented commands on a local cluster", function () {
       documents.flatMap(readRunbook).filter(({ command }) => tokenArgument.test(command)),
       [],
     );
-  });
-
-  it("include a preStop hook that works with the environment of an application pod", async () => {
-    const id = "orders-10-0-0-7";
-    const agentApi = api("agent-1");
-    await agentApi.put("agent/service/register", { ID: id, Name: "orders" });
-    const { SecretID } = await api().put<{ SecretID: string }>("acl/token", {
-      ServiceIdentities: [{ ServiceName: "orders" }],
-    });
-    await writeFile(join(directory, "pod.env"), `CONSUL_HTTP_ADDR=${agentApi.address} CONSUL_HTTP_TOKEN=${SecretID}\n`);
-    const { command } = findCommand("examples/README.md", "An instance without code for its end", "curl");
-
-    await cluster.waitFor("the instance is not in maintenance", async () => {
-      await shell(`. ./pod.env; ${command}`);
-      ok(`_service_maintenance:${id}` in (await agentApi.get<object>("agent/checks")));
-    });
-    await agentApi.put(`agent/service/deregister/${id}`);
   });
 
   it("include an export from an old pod that passes the token through kubectl", async () => {

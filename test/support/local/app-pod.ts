@@ -43,7 +43,10 @@ export async function httpGet(address: string, path: string, port = 8080): Promi
   return { status: response.statusCode ?? 0, body };
 }
 
-/** A container that is restarted when it exits, with the kubelet's backoff: immediately, then after 10 s, 20 s, ... */
+/** The kubelet's delay before it restarts a container: none at first, then 10 s, 20 s, ... */
+const kubeletBackoffMs = (starts: number): number => (starts === 1 ? 0 : 10_000 * 2 ** (starts - 2));
+
+/** A container that is restarted when it exits. */
 export class Pod {
   logs = "";
   /** How many times the container has started. */
@@ -55,6 +58,7 @@ export class Pod {
   constructor(
     private readonly command: readonly string[],
     private readonly env: Record<string, string>,
+    private readonly backoffMs = kubeletBackoffMs,
   ) {
     this.start();
   }
@@ -72,7 +76,7 @@ export class Pod {
     child.once("error", (error) => (this.logs += error.message));
     child.once("exit", () => {
       if (this.stopping) return;
-      this.restartTimer = setTimeout(() => this.start(), this.starts === 1 ? 0 : 10_000 * 2 ** (this.starts - 2));
+      this.restartTimer = setTimeout(() => this.start(), this.backoffMs(this.starts));
     });
   }
 
