@@ -51,6 +51,11 @@ export const dns = z.strictObject({
     .default("consul.server")
     .describe("Key in `dns.configMap` that this stack manages. Cannot be `Corefile`."),
   port: integer(1, 65535).default(53).describe("Port on which CoreDNS listens, as set in its Corefile."),
+  ipv6: flag
+    .default(false)
+    .describe(
+      "Forward AAAA queries to the agents, for services with IPv6 addresses. Lookups from musl (Alpine) then fail while all servers are down.",
+    ),
   clusterIp: ipv4
     .optional()
     .describe(

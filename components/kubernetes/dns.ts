@@ -38,7 +38,7 @@ export function createClusterDns(settings: DnsSettings, cluster: ClusterAccess):
     { parent },
   );
 
-  const stubDomain = service.spec.clusterIP.apply((address) => ({ address, port: settings.port }));
+  const stubDomain = service.spec.clusterIP.apply((address) => ({ address, port: settings.port, ipv6: settings.ipv6 }));
   if (settings.coredns !== "patch") return stubDomain.apply(renderStubDomainSnippet);
 
   // Add a separate key to a ConfigMap that CoreDNS imports. Never patch the Corefile: it is a single field, so

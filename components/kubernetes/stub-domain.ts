@@ -1,28 +1,44 @@
-import { serviceTtl } from "../../lib/consul/config";
+import { maxStale, serviceTtl } from "../../lib/consul/config";
 
 interface StubDomain {
   /** The IPv4 address of the consul-dns Service, with `:port` unless that is 53. CoreDNS does not accept a DNS name. */
   readonly address: string;
   /** The port that CoreDNS listens on, as set in its Corefile. Almost always 53. */
   readonly port: number;
+  /** Whether to forward AAAA queries to the agents. */
+  readonly ipv6?: boolean;
 }
 
 /**
- * Renders the CoreDNS server block that forwards `.consul` queries to the agents. NXDOMAIN is cached for only 1 s, so a
- * service that has just started is found quickly. If no agent responds, CoreDNS serves stale answers for 30 s.
+ * Answers AAAA queries with "no records". During an outage they would get SERVFAIL, and musl then fails the whole lookup
+ * even though the A query succeeds. The SOA record's TTL of 0 keeps these answers from evicting others from the cache.
+ */
+const emptyIpv6Answers = `    template IN AAAA {
+        authority "consul. 0 IN SOA ns.consul. hostmaster.consul. 1 3600 600 86400 0"
+    }
+`;
+
+/**
+ * Renders the CoreDNS server block that forwards `.consul` queries to the agents (docs/dns.md).
+ *
+ * - `serve_stale` returns the last answer if the agents or all servers are down. With `verify`, it does so only then.
+ * - `denial` has a minimum TTL of 0, as Consul's negative answers do, so they are not cached. A cached NXDOMAIN would
+ *   hide the service's later addresses from `serve_stale`.
+ * - `cancel` stops retrying after two timeouts of 2 s, so that the stale answer arrives before clients give up at 5 s.
  *
  * Be careful when adding an option. An unknown one crashes CoreDNS at its next start, which takes down the cluster's
  * DNS. CoreDNS 1.9.2 supports all options used here (docs/facts/cloud.md).
  */
-export function renderStubDomain({ address, port }: StubDomain): string {
+export function renderStubDomain({ address, port, ipv6 = false }: StubDomain): string {
   return `consul:${port} {
     errors
+    cancel 3s
     cache {
         success 9984 ${serviceTtl} 0
         denial 9984 1 0
-        serve_stale 30s verify
+        serve_stale ${maxStale} verify
     }
-    forward . ${address}
+${ipv6 ? "" : emptyIpv6Answers}    forward . ${address}
     loadbalance
 }
 `;
@@ -34,6 +50,7 @@ export function renderStubDomainSnippet(domain: StubDomain): string {
 # Where it goes depends on who runs the cluster's CoreDNS:
 # - unmanaged, as on ACK by default: at the end of Corefile in the ConfigMap kube-system/coredns; it is read again by itself
 # - managed by ACK: as a zone of the CustomDNSConfig "default", name: consul, forward.upstreams: [${domain.address}]
+#   It takes no cache settings, so see docs/dns.md for lookups during an outage of all servers.
 # - with \`import custom/*.server\` in its Corefile: consul:dns.coredns: patch lets \`pulumi up\` put it into coredns-custom
 ${renderStubDomain(domain)}`;
 }

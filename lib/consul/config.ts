@@ -71,11 +71,11 @@ export function deriveAgentNodeId(name: string): string {
 }
 
 /** Keeps DNS available without a leader. At 10s, lookups failed 10 seconds into an outage (test/local/dns.test.ts). */
-const maxStale = "24h";
+export const maxStale = "24h";
 
 /**
- * How long an agent caches the result of a prepared query. Consul does not refresh these results in the background, so
- * without a limit they never expire. Service lookups are refreshed, and the limit does not apply to them (docs/dns.md).
+ * How long an agent caches the result of a prepared query if `extraConfig` enables `dns_config.use_cache`. Consul does
+ * not refresh these results in the background, so without a limit they never expire (docs/dns.md).
  */
 const preparedQueryMaxAge = "2s";
 
@@ -282,8 +282,9 @@ function buildAgentConfig(config: AgentConfig, layout: NodeLayout) {
   return {
     ...common,
     server: false,
-    // Without the agent cache, one lookup in twenty failed when the leader was killed.
-    dns_config: { ...common.dns_config, use_cache: true, cache_max_age: preparedQueryMaxAge },
+    // The agent cache is unbounded: each name, even an unknown one, holds memory and a blocking query on a server for
+    // three days. CoreDNS caches answers instead (docs/dns.md).
+    dns_config: { ...common.dns_config, use_cache: false, cache_max_age: preparedQueryMaxAge },
     discovery_max_stale: maxStale,
     // With streaming, one server stop in ten left names unresolvable for up to 7 seconds: a stream that is interrupted
     // as it starts restarts from an empty result.
