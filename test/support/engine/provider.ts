@@ -43,6 +43,7 @@ interface InstanceInputs {
   readonly instanceType: string;
   readonly instanceName: string;
   readonly privateIp: string;
+  readonly userData: string;
   readonly tags: Record<string, string>;
 }
 
@@ -70,7 +71,7 @@ function listReplacingInputs(type: string, olds: unknown, news: unknown): string
   return paths.filter((path) => getJsonAt(olds, path) !== getJsonAt(news, path));
 }
 
-class FakeProvider implements provider.Provider {
+export class FakeProvider implements provider.Provider {
   readonly version = (require(`@pulumi/${process.env.FAKE_PLUGIN}/package.json`) as { version: string }).version;
 
   /** Keeps secret inputs wrapped, so that the engine encrypts them in the state. */
@@ -127,7 +128,7 @@ class FakeProvider implements provider.Provider {
 }
 
 async function createInstance(id: string, inputs: InstanceInputs) {
-  const { instanceName: name, privateIp: address, tags } = inputs;
+  const { instanceName: name, privateIp: address, tags, userData } = inputs;
   updateRegion(regionFile, ({ instances, log, unavailable = [] }) => {
     if (unavailable.includes(inputs.imageId)) throw new Error("ErrorCode: InvalidImageId.NotFound");
     if (unavailable.includes(inputs.instanceType)) throw new Error("ErrorCode: OperationDenied.NoStock");
@@ -137,7 +138,7 @@ async function createInstance(id: string, inputs: InstanceInputs) {
       );
     }
     const [configDigest, version] = [tags["consul-config"] ?? "", tags["consul-version"] ?? ""];
-    instances[id] = { name, address, status: "Running", tags, configDigest, version, disks: [] };
+    instances[id] = { name, address, status: "Running", tags, configDigest, version, userData, disks: [] };
     log.push(`${name}: created`);
   });
 
@@ -157,4 +158,4 @@ function updateInstance(id: string, keys: readonly string[], { tags }: InstanceI
   });
 }
 
-void provider.main(new FakeProvider(), process.argv.slice(2));
+if (require.main === module) void provider.main(new FakeProvider(), process.argv.slice(2));

@@ -22,6 +22,8 @@ export interface FakeInstance {
   version: string;
   /** A version that is installed, and runs after the next restart. */
   installedVersion?: string;
+  /** The user data that the instance was created with, in base64. */
+  readonly userData?: string;
   readonly disks: string[];
 }
 
