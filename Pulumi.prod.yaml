@@ -47,7 +47,6 @@ config:
       team: platform
   consul:agents:
     updatePace:
-      maxUnavailable: 1
       minReadySeconds: 10
   # `patch` requires an existing ConfigMap that CoreDNS imports. Use `snippet` to configure CoreDNS manually.
   consul:dns:

@@ -50,8 +50,10 @@ const kubernetesAgents = z.strictObject({
   updatePace: z
     .strictObject({
       maxUnavailable: maxUnavailable
-        .default(1)
-        .describe("Maximum number or percentage of agents that can be unavailable during an update."),
+        .optional()
+        .describe(
+          "Maximum number or percentage of agents that restart at once during an update. If not set, one canary restarts first, then up to 5% of the agents at once. With a value above 1, there is no canary.",
+        ),
       minReadySeconds: integer(0, 3600, "seconds")
         .default(10)
         .describe(

@@ -9,7 +9,7 @@ import { Servers } from "./server-types";
 import { Stack } from "./stack";
 
 export interface Agents {
-  /** Resolves when every agent runs the desired configuration. */
+  /** Resolves when the agent on every working node runs the desired configuration. */
   readonly ready: pulumi.Output<unknown>;
   /** The configuration to add to CoreDNS manually. Empty if there is nothing to add. */
   readonly dnsSnippet: pulumi.Output<string>;
@@ -22,8 +22,8 @@ export function createAgents({ settings, cluster }: Stack, servers: Servers): Ag
   if (agents?.platform === "kubernetes" && cluster) {
     const agentSettings = { ...agents, extraConfig: getAgentExtraConfig(settings) };
     // Wait for the servers: an agent may run an older Consul version than its servers, but not a newer one.
-    const daemonSet = createKubernetesAgents(agentSettings, cluster, servers.outputs, servers.ready);
-    return { ready: daemonSet.id, dnsSnippet: createClusterDns(dns, cluster) };
+    const ready = createKubernetesAgents(agentSettings, cluster, servers.outputs, servers.ready);
+    return { ready, dnsSnippet: createClusterDns(dns, cluster) };
   }
 
   if (agents?.platform === "local") {

@@ -8,9 +8,10 @@ import { readScript, stripComments } from "../../lib/consul/scripts";
 import { KubernetesAgentsSettings, Settings } from "../../settings";
 import { describeAgent, JoinConfig } from "../agent-node";
 import { buildAgentProbes } from "./agent-probes";
+import { createAgentRollout } from "./agent-rollout";
 import { buildFieldRefEnvVar } from "./app-environment";
 import { ClusterAccess } from "./cluster";
-import { createComponent, createNodeLocalService, createServiceAccount, getNodeFiles } from "./objects";
+import { createComponent, createNodeLocalService, createServiceAccount, getNodeFiles, skipAwait } from "./objects";
 import {
   buildNodeAffinity,
   buildPodMetadata,
@@ -31,13 +32,16 @@ const clientPorts = [
 const { user, group, dataDir } = podLayout;
 const nodeNameEnvVar = buildFieldRefEnvVar("NODE_NAME", "spec.nodeName");
 
-/** Runs a Consul client agent on every node except virtual ones, on the host network and with its data on the host. */
+/**
+ * Runs a Consul client agent on every node except virtual ones, on the host network and with its data on the host.
+ * @returns an output that resolves when the agents have been rolled out
+ */
 export function createKubernetesAgents(
   agents: KubernetesAgentsSettings,
   cluster: ClusterAccess,
   servers: JoinConfig,
   dependsOn: pulumi.Input<pulumi.Resource[]>,
-): DaemonSet {
+): pulumi.Output<unknown> {
   const { settings } = cluster;
   const component = createComponent("KubernetesAgents", "agent", cluster);
   const { name, namespace, labels, parent } = component;
@@ -60,28 +64,28 @@ export function createKubernetesAgents(
   const podSpec = buildAgentPodSpec(settings, agents, command, mounts, serviceAccountName);
 
   const { maxUnavailable, minReadySeconds } = agents.updatePace;
+  const rollout = createAgentRollout(component, cluster, maxUnavailable);
   const daemonSet = new DaemonSet(
     name,
     {
-      metadata: { name: "consul-agent", namespace, labels },
+      metadata: { name: "consul-agent", namespace, labels, annotations: skipAwait },
       spec: {
         selector: { matchLabels: labels },
         minReadySeconds,
         revisionHistoryLimit: 10,
-        updateStrategy: { type: "RollingUpdate", rollingUpdate: { maxUnavailable, maxSurge: 0 } },
+        // By default, Kubernetes itself stops a bad change at one node. The rollout speeds up after that canary.
+        updateStrategy: { type: "RollingUpdate", rollingUpdate: { maxUnavailable: maxUnavailable ?? 1, maxSurge: 0 } },
         template: { metadata: buildPodMetadata(labels, cluster.podMetadata, agents), spec: podSpec },
       },
     },
-    // One node at a time, a rollout takes a few minutes for 11 nodes and an hour for 100. A NotReady node stalls it.
-    // Pulumi must then time out before the CI pipeline kills `pulumi up`, which happens after three hours.
-    { parent, dependsOn, customTimeouts: { create: "30m", update: "2h", delete: "10m" } },
+    { parent, dependsOn, hooks: rollout.hooks, customTimeouts: { delete: "10m" } },
   );
 
   // For applications that prefer a DNS name to the host IP.
   const servicePorts = clientPorts.map((port) => ({ ...port, targetPort: port.name }));
   createNodeLocalService(component, "consul-agent", { ports: servicePorts });
 
-  return daemonSet;
+  return rollout.waitFor(daemonSet);
 }
 
 function buildAgentPodSpec(

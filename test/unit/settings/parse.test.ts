@@ -100,7 +100,7 @@ describe("parseSettings", () => {
     equal(settings.servers.metadataTokens, "required");
     equal(settings.servers.dataDisk.size, 100);
     equal(settings.agents.leaveOnStop, false);
-    equal(settings.agents.updatePace.maxUnavailable, 1);
+    equal(settings.agents.updatePace.minReadySeconds, 10);
     equal(settings.protect, true, "prod is protected");
     equal(parseSettings({ ...createInput(), environment: "dev" }).protect, false);
   });

@@ -1,0 +1,81 @@
+import type { DaemonSet } from "@pulumi/kubernetes/apps/v1/daemonSet";
+import * as pulumi from "@pulumi/pulumi";
+import { AgentDaemonSet } from "../../lib/agent-rollout/daemon-set";
+import { findBrokenNodes } from "../../lib/agent-rollout/plan";
+import { rollOutAgents } from "../../lib/agent-rollout/rollout";
+import { connectToApi } from "../../lib/kubernetes/api";
+import { createResourceHook } from "../hook";
+import { logProgress } from "../progress";
+import { resolveOutput } from "../resolve-output";
+import { ClusterAccess } from "./cluster";
+import { Component } from "./objects";
+
+interface Metadata {
+  readonly name: string;
+  readonly namespace: string;
+  readonly uid?: string;
+}
+
+export interface AgentRollout {
+  /** For the DaemonSet's options. */
+  readonly hooks: pulumi.ResourceHookBinding;
+  /** Resolves to the DaemonSet's ID when every working node runs its current revision. */
+  readonly waitFor: (daemonSet: DaemonSet) => pulumi.Output<string>;
+}
+
+/**
+ * Replaces the provider's wait for the DaemonSet, which never ends if a node is NotReady. This one runs in every
+ * update, even if the DaemonSet is unchanged, so that it resumes an interrupted rollout and reports a failed one.
+ */
+export function createAgentRollout(
+  { name, labels }: Component,
+  cluster: ClusterAccess,
+  maxUnavailable: number | string | undefined,
+): AgentRollout {
+  const isPreview = pulumi.runtime.isDryRun();
+  let brokenBeforeUpdate: string[] | undefined;
+
+  /** Only an object in a real cluster has a UID. Under mocks, no kubeconfig must be read. */
+  async function connect(output: pulumi.Input<Metadata | undefined>): Promise<AgentDaemonSet | undefined> {
+    const metadata = await resolveOutput(pulumi.output(output));
+    if (metadata?.uid === undefined) return undefined;
+
+    const api = await connectToApi(await cluster.getKubectlOptions());
+    return new AgentDaemonSet(api, { name: metadata.name, namespace: metadata.namespace, labels });
+  }
+
+  // Kubernetes replaces failing pods as soon as the DaemonSet changes. They would then look like a failed canary.
+  const recordBrokenNodes = createResourceHook(`${name}-broken-nodes`, async ({ oldOutputs }) => {
+    if (isPreview) return;
+
+    try {
+      const daemonSet = await connect(oldOutputs?.metadata as pulumi.Input<Metadata | undefined>);
+      const state = await daemonSet?.poll();
+      brokenBeforeUpdate = state && findBrokenNodes(state);
+    } catch (error) {
+      // The rollout reports the same problem if it persists.
+      await pulumi.log.debug(`cannot read the agents before the update: ${(error as Error).message}`);
+    }
+  });
+
+  async function rollOut(resource: DaemonSet): Promise<void> {
+    const onWarning = (message: string) => void pulumi.log.warn(message, resource);
+    try {
+      const daemonSet = await connect(resource.metadata);
+      if (!daemonSet) return;
+
+      await rollOutAgents(daemonSet, { maxUnavailable, brokenBeforeUpdate, onProgress: logProgress, onWarning });
+    } catch (error) {
+      throw new pulumi.RunError((error as Error).message);
+    }
+  }
+
+  return {
+    hooks: { beforeUpdate: [recordBrokenNodes] },
+    waitFor: (daemonSet) =>
+      daemonSet.id.apply(async (id) => {
+        if (!isPreview) await rollOut(daemonSet);
+        return id;
+      }),
+  };
+}

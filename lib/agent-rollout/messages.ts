@@ -1,0 +1,88 @@
+import { DaemonSetRef } from "./daemon-set";
+import { Agent, Plan } from "./plan";
+
+const maxListed = 10;
+const permissionsPage = 'docs/change.md, "Agent rollouts"';
+
+export const nodesDeniedWarning =
+  "cannot list and watch Kubernetes nodes, so a NotReady node is recognized only once its agent's pod fails to " +
+  `terminate. Grant the permissions in ${permissionsPage}`;
+
+export function formatDeniedWarning(reason: string): string {
+  return (
+    `${reason}. Kubernetes updates the agents on its own: one at a time by default, and not while a node is ` +
+    `NotReady. Grant the permissions in ${permissionsPage}`
+  );
+}
+
+export function formatPlacementWarning(reason: string, window: number): string {
+  const consequence =
+    window === 1
+      ? "Restarting one agent at a time."
+      : `Restarting ${window} agents at a time. A service whose instances are all on those nodes can be empty for a ` +
+        "few seconds. To rule that out, set consul:agents.updatePace.maxUnavailable to 1.";
+  return `cannot query Consul for the nodes of each service: ${reason}. ${consequence} See ${permissionsPage}`;
+}
+
+export function formatProgress({ updated, outdated, restarting, skipped }: Plan): string {
+  const total = updated.length + outdated.length + restarting.length;
+  const parts = [`agents: ${updated.length} of ${total} updated`];
+  if (skipped.length > 0) parts.push(`${skipped.length} skipped`);
+
+  const slowest = restarting.find(({ pod }) => pod?.phase === "error") ?? restarting[0];
+  if (slowest) {
+    const others = restarting.length > 1 ? ` and ${restarting.length - 1} more` : "";
+    parts.push(`waiting for ${slowest.node} (${slowest.pod?.detail ?? "no pod yet"})${others}`);
+  }
+  return parts.join(", ");
+}
+
+export function formatSkippedWarning(skipped: readonly Agent[]): string {
+  return [
+    "did not wait for the agents on these nodes:",
+    ...listAgents(skipped),
+    "Kubernetes starts the current agent on each node when it recovers. If a node is gone for good, remove it with " +
+      "`kubectl delete node NODE`.",
+  ].join("\n");
+}
+
+export function formatFailure(failed: readonly Agent[], plan: Plan, { namespace, name }: DaemonSetRef): string {
+  const kubectl = `kubectl -n ${namespace}`;
+  const pod = failed[0]?.pod?.name;
+  const isCanary = plan.updated.length === 0 && plan.outdated.length > 0;
+  const title = isCanary ? "the agent rollout stopped at the canary" : "the agent rollout stopped";
+
+  const lines = [
+    `${title} (${plan.updated.length} updated, ${plan.outdated.length} still on the previous revision):`,
+    ...listAgents(failed),
+    pod === undefined
+      ? `For the cause, see the events in \`${kubectl} describe daemonset ${name}\`.`
+      : `For the cause, run \`${kubectl} describe pod ${pod}\` and \`${kubectl} logs ${pod}\`.`,
+    "Fix or revert the change, then run `pulumi up` again to resume.",
+  ];
+
+  const nextPod = plan.outdated[0]?.pod?.name;
+  if (isCanary && nextPod !== undefined) {
+    lines.push(`If only that node is at fault, first try another canary: \`${kubectl} delete pod ${nextPod}\`.`);
+  }
+  return lines.join("\n");
+}
+
+export function formatStall(detail: string, { namespace, name }: DaemonSetRef): string {
+  return (
+    `the agent rollout is making no progress (${detail}). For the cause, see the events in ` +
+    `\`kubectl -n ${namespace} describe daemonset ${name}\`, and look for NotReady nodes in \`kubectl get nodes\`. ` +
+    "Then run `pulumi up` again to resume."
+  );
+}
+
+function listAgents(agents: readonly Agent[]): string[] {
+  const lines = agents.slice(0, maxListed).map((agent) => `  ${agent.node}: ${describeAgent(agent)}`);
+  const others = agents.slice(maxListed).map(({ node }) => node);
+  return others.length === 0 ? lines : [...lines, `  and ${others.length} more: ${others.join(", ")}`];
+}
+
+function describeAgent({ nodeReady, pod }: Agent): string {
+  if (!nodeReady) return "the node is NotReady";
+  return pod === undefined ? "Kubernetes has not created the pod" : `pod ${pod.name}: ${pod.detail}`;
+}

@@ -1,0 +1,135 @@
+import { KubernetesObject } from "../kubernetes/object-cache";
+
+export interface Condition {
+  readonly type: string;
+  readonly status: string;
+  readonly reason?: string;
+  readonly message?: string;
+  readonly lastTransitionTime?: string;
+}
+
+interface ContainerStatus {
+  readonly state?: {
+    readonly running?: object;
+    readonly waiting?: { readonly reason?: string; readonly message?: string };
+    readonly terminated?: { readonly reason?: string; readonly exitCode: number };
+  };
+}
+
+interface NodeSelectorTerm {
+  readonly matchFields?: readonly { readonly values: readonly string[] }[];
+}
+
+/** The fields of a pod that a rollout reads. */
+export interface Pod {
+  readonly metadata: KubernetesObject["metadata"] & {
+    readonly uid: string;
+    readonly labels: Readonly<Record<string, string>>;
+    readonly creationTimestamp: string;
+    readonly deletionTimestamp?: string;
+  };
+  readonly spec: {
+    readonly nodeName?: string;
+    readonly affinity?: {
+      readonly nodeAffinity?: {
+        readonly requiredDuringSchedulingIgnoredDuringExecution?: { readonly nodeSelectorTerms: NodeSelectorTerm[] };
+      };
+    };
+  };
+  readonly status: {
+    readonly phase?: string;
+    readonly reason?: string;
+    readonly message?: string;
+    readonly startTime?: string;
+    readonly conditions?: readonly Condition[];
+    readonly initContainerStatuses?: readonly ContainerStatus[];
+    readonly containerStatuses?: readonly ContainerStatus[];
+  };
+}
+
+export type PodPhase = "terminating" | "starting" | "error" | "unready" | "ready";
+
+export interface PodStatus {
+  readonly phase: PodPhase;
+  /** The phase in words, with Kubernetes' reason if there is one. */
+  readonly detail: string;
+}
+
+/** An agent's pod at one moment. */
+export interface AgentPod extends PodStatus {
+  readonly name: string;
+  readonly uid: string;
+  /** The hash of the pod template. */
+  readonly revision: string;
+  readonly ageSeconds: number;
+  /** How long it has been ready. Zero if it is not. */
+  readonly readySeconds: number;
+  /** Whether it is or has ever been ready. */
+  readonly wasReady: boolean;
+  /** Whether it should have terminated a while ago, which means that its kubelet is not acting. */
+  readonly overdue: boolean;
+}
+
+const overdueAfterSeconds = 30;
+const normalWaitingReasons = ["ContainerCreating", "PodInitializing"];
+
+/** @param now the API server's clock */
+export function summarizePod(pod: Pod, now: number): AgentPod {
+  const { metadata, status } = pod;
+  const secondsSince = (time: string | undefined) => (time === undefined ? 0 : (now - Date.parse(time)) / 1000);
+  const podStatus = getPodStatus(pod);
+  const isReady = podStatus.phase === "ready";
+
+  // The Ready condition of a pod that has never been ready dates from the pod's start.
+  const transitionSeconds = secondsSince(findCondition(status.conditions, "Ready")?.lastTransitionTime);
+  const changedAfterStart = secondsSince(status.startTime) - transitionSeconds > 5;
+
+  return {
+    ...podStatus,
+    name: metadata.name,
+    uid: metadata.uid,
+    revision: metadata.labels["controller-revision-hash"] ?? "",
+    ageSeconds: secondsSince(metadata.creationTimestamp),
+    readySeconds: isReady ? Math.max(0, transitionSeconds) : 0,
+    wasReady: isReady || changedAfterStart,
+    // The deletion timestamp is the end of the grace period.
+    overdue: secondsSince(metadata.deletionTimestamp) > overdueAfterSeconds,
+  };
+}
+
+/** Until a DaemonSet's pod is scheduled, only its affinity names its node. */
+export function getNodeName({ spec }: Pod): string {
+  const required = spec.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution;
+  return spec.nodeName ?? required?.nodeSelectorTerms[0]?.matchFields?.[0]?.values[0] ?? "";
+}
+
+export function findCondition(conditions: readonly Condition[] | undefined, type: string): Condition | undefined {
+  return conditions?.find((condition) => condition.type === type);
+}
+
+function getPodStatus({ metadata, status }: Pod): PodStatus {
+  if (metadata.deletionTimestamp !== undefined) return { phase: "terminating", detail: "Terminating" };
+  if (findCondition(status.conditions, "Ready")?.status === "True") return { phase: "ready", detail: "Ready" };
+  if (status.phase === "Failed") return describeError(status);
+
+  const scheduled = findCondition(status.conditions, "PodScheduled");
+  if (scheduled?.status === "False") return describeError(scheduled);
+
+  const { initContainerStatuses = [], containerStatuses = [] } = status;
+  for (const { state } of [...initContainerStatuses, ...containerStatuses]) {
+    const { waiting, terminated } = state ?? {};
+    if (waiting?.reason !== undefined && !normalWaitingReasons.includes(waiting.reason)) return describeError(waiting);
+    if (terminated && terminated.exitCode !== 0) {
+      return describeError({ reason: terminated.reason, message: `exit code ${terminated.exitCode}` });
+    }
+  }
+
+  if (containerStatuses.some(({ state }) => state?.running !== undefined)) {
+    return { phase: "unready", detail: "running but not ready, usually because the agent sees no leader" };
+  }
+  return { phase: "starting", detail: "Pending, usually because the image is being pulled" };
+}
+
+function describeError({ reason = "Failed", message }: Pick<Condition, "reason" | "message">): PodStatus {
+  return { phase: "error", detail: message === undefined ? reason : `${reason}: ${message}` };
+}

@@ -1,0 +1,133 @@
+import type { KubeConfig } from "@kubernetes/client-node";
+import { existsSync } from "fs";
+import * as http from "http";
+import * as https from "https";
+import { homedir } from "os";
+import { delimiter, join } from "path";
+import { getProxyForUrl } from "proxy-from-env";
+import { buffer } from "stream/consumers";
+import { gunzipSync } from "zlib";
+import type { KubectlOptions } from "../transport/kubectl";
+
+export interface ApiResponse {
+  readonly body: string;
+  /** The API server's clock, in milliseconds since the epoch. */
+  readonly time: number;
+}
+
+/** Sends a request to the Kubernetes API server. Throws ApiError if the response is not a success. */
+export type KubernetesApi = (method: "GET" | "DELETE", path: string, body?: object) => Promise<ApiResponse>;
+
+export class ApiError extends Error {
+  constructor(
+    readonly status: number,
+    message: string,
+  ) {
+    super(message);
+  }
+}
+
+export function hasStatus(error: unknown, ...statuses: number[]): error is ApiError {
+  return error instanceof ApiError && statuses.includes(error.status);
+}
+
+const requestTimeoutMs = 60_000;
+const idleTimeoutMs = 15_000;
+
+/**
+ * Connects to the same cluster as Pulumi's provider. The client library only supplies the credentials: its generated
+ * methods have no timeout and no compression, and do not return the server's clock.
+ */
+export async function connectToApi(options: Pick<KubectlOptions, "kubeconfig" | "context">): Promise<KubernetesApi> {
+  const config = await loadKubeconfig(options.kubeconfig);
+  if (options.context !== undefined) config.setCurrentContext(options.context);
+
+  const cluster = config.getCurrentCluster();
+  if (!cluster) {
+    throw new Error(`the kubeconfig has no context "${config.getCurrentContext()}". Check consul:cluster.context`);
+  }
+  config.clusters = [{ ...cluster, proxyUrl: cluster.proxyUrl ?? findProxy(cluster.server) }];
+
+  return async (method, path, body) => {
+    const url = new URL(cluster.server.replace(/\/$/, "") + path);
+    const payload = body === undefined ? "" : JSON.stringify(body);
+    const headers = {
+      "Accept-Encoding": "gzip",
+      "Content-Type": "application/json",
+      "Content-Length": Buffer.byteLength(payload),
+    };
+
+    const request = { method, headers, timeout: idleTimeoutMs, signal: AbortSignal.timeout(requestTimeoutMs) };
+    await config.applyToHTTPSOptions(request);
+    return readResponse(await send(url, request, payload));
+  };
+}
+
+/** @param kubeconfig the contents or the path of a kubeconfig. Defaults to the files that kubectl reads. */
+async function loadKubeconfig(kubeconfig: string | undefined): Promise<KubeConfig> {
+  // Loading the library takes about a second, which previews and stacks without agents do not need to spend.
+  const { KubeConfig } = await import("@kubernetes/client-node");
+  const merged = new KubeConfig();
+
+  try {
+    if (kubeconfig !== undefined && !existsSync(kubeconfig)) {
+      merged.loadFromString(kubeconfig);
+      return merged;
+    }
+
+    // The first definition of a name wins, as in kubectl. The library's own merge rejects duplicates.
+    for (const file of kubeconfig === undefined ? listDefaultKubeconfigs() : [kubeconfig]) {
+      const config = new KubeConfig();
+      config.loadFromFile(file);
+      merged.clusters.push(...config.clusters);
+      merged.users.push(...config.users);
+      merged.contexts.push(...config.contexts);
+      merged.currentContext ||= config.currentContext;
+    }
+    return merged;
+  } catch (error) {
+    // The other lines of a YAML error quote the file, which contains credentials.
+    const [summary] = (error as Error).message.split("\n");
+    // eslint-disable-next-line preserve-caught-error
+    throw new Error(`cannot read the kubeconfig: ${summary}`);
+  }
+}
+
+function listDefaultKubeconfigs(): string[] {
+  const listed = (process.env.KUBECONFIG ?? "").split(delimiter).filter((file) => file !== "");
+  const files = listed.length > 0 ? listed : [join(homedir(), ".kube", "config")];
+  return files.filter((file) => existsSync(file));
+}
+
+/** The proxy in HTTPS_PROXY, if it applies. Like Go programs, never uses one for a loopback address. */
+function findProxy(server: string): string | undefined {
+  const isLoopback = /^(localhost|127\.[\d.]+|\[::1\])$/.test(new URL(server).hostname);
+  const proxy = isLoopback ? "" : getProxyForUrl(server);
+  return proxy === "" ? undefined : proxy;
+}
+
+function send(url: URL, options: https.RequestOptions, payload: string): Promise<http.IncomingMessage> {
+  return new Promise((resolve, reject) => {
+    const request = (url.protocol === "http:" ? http : https).request(url, options, resolve);
+    request.on("timeout", () => request.destroy(new Error(`no response from ${url.host}`)));
+    request.on("error", reject);
+    request.end(payload);
+  });
+}
+
+async function readResponse(response: http.IncomingMessage): Promise<ApiResponse> {
+  const { statusCode = 0, headers } = response;
+  const bytes = await buffer(response);
+  const body = (headers["content-encoding"] === "gzip" ? gunzipSync(bytes) : bytes).toString();
+  if (statusCode >= 300) throw new ApiError(statusCode, parseErrorMessage(body) ?? `HTTP status ${statusCode}`);
+
+  return { body, time: headers.date === undefined ? Date.now() : Date.parse(headers.date) };
+}
+
+function parseErrorMessage(body: string): string | undefined {
+  try {
+    return (JSON.parse(body) as { message?: string }).message;
+  } catch {
+    return undefined;
+  }
+}
