@@ -3,6 +3,7 @@ import { runCliAndExit, Subcommand } from "../cli/framework/command";
 
 /** The development commands, by npm script name. Only the one that runs is loaded. */
 export const devCommands: Readonly<Record<string, () => Promise<{ readonly command: Subcommand }>>> = {
+  availability: () => import("./availability/command"),
   bench: () => import("./bench/command"),
   "check:shell": () => import("./check-shell"),
   drill: () => import("./drills/command"),

@@ -107,6 +107,8 @@ export interface Machine {
    * the host.
    */
   powerOff(): Promise<void>;
+  /** Unplugs or plugs in the network cable. Without it, a stopped machine's address still refuses connections. */
+  setConnected(connected: boolean): Promise<void>;
   /** Like ReplaceSystemDisk: keeps the instance ID, address and data disks. The machine must be stopped. */
   replaceSystemDisk(release?: DebianRelease): Promise<void>;
   /** Like AttachDisk and DetachDisk. The machine may be running or stopped. */
@@ -131,6 +133,8 @@ export interface Network {
   /** Identifies the network's resources on the host. */
   readonly id: string;
   readonly mirror: Mirror;
+  /** For adding hosts other than machines to the network. */
+  readonly sandbox: SandboxContext;
   createMachine(options: MachineOptions): Promise<Machine>;
   /** Creates an empty disk; `size` is in MiB. Two disks may share a serial, but not within one machine. */
   createDisk(options: { serial: string; size: number }): Promise<Disk>;
@@ -215,7 +219,7 @@ SYSTEMD_VIRTUALIZATION=vm:kvm exec /lib/systemd/system-generators/cloud-init-gen
 
 const capabilities = "CAP_NET_ADMIN,CAP_IPC_LOCK,CAP_BPF,CAP_PERFMON,CAP_SYSLOG";
 
-function execute(command: string, argv: readonly string[], input = ""): Promise<ExecResult> {
+export function execute(command: string, argv: readonly string[], input = ""): Promise<ExecResult> {
   return new Promise((resolve, reject) => {
     const child = execFile(command, argv, { maxBuffer: 1 << 28 }, (error, stdout, stderr) => {
       if (error && typeof error.code !== "number") {
@@ -228,7 +232,7 @@ function execute(command: string, argv: readonly string[], input = ""): Promise<
 }
 
 /** Returns the first child of a process, if it has any. */
-function findChild(pid: number): number | undefined {
+export function findChild(pid: number): number | undefined {
   for (const entry of readdirSync("/proc")) {
     if (!/^\d+$/.test(entry)) continue;
     try {
@@ -261,7 +265,7 @@ const hasExited = (child: ChildProcess): boolean => child.exitCode !== null || c
 const formatAddress = (n: number): string => [24, 16, 8, 0].map((shift) => Math.floor(n / 2 ** shift) % 256).join(".");
 
 /** The gateway of a vSwitch is the third address from its end. */
-const getGateway = (cidr: string): string => formatAddress(getAddressRange(cidr)[1] - 2);
+export const getGateway = (cidr: string): string => formatAddress(getAddressRange(cidr)[1] - 2);
 
 /**
  * Creates a routed network with a bridge per vSwitch, DHCP, a fake metadata service and a download mirror.
@@ -360,6 +364,7 @@ export async function createNetwork(
 
     const context: SandboxContext = {
       id,
+      pid,
       directory,
       root,
       runInSandbox,
@@ -370,6 +375,7 @@ export async function createNetwork(
     return {
       id,
       mirror,
+      sandbox: context,
       destroy,
       createDisk: (disk) => createDisk(context, disk),
       createMachine: (machineOptions) => {
@@ -408,8 +414,10 @@ const getNetmask = (cidr: string): string => {
 };
 
 /** Shared by the machines and disks of a network. */
-interface SandboxContext {
+export interface SandboxContext {
   readonly id: string;
+  /** The host PID of the sandbox's first process. */
+  readonly pid: number;
   /** Scratch directory: a tmpfs that only the sandbox sees. */
   readonly directory: string;
   /** The sandbox's root directory as a path on the host. */
@@ -469,6 +477,7 @@ async function createMachine(
 ): Promise<Machine> {
   const { name, address } = options;
   const home = `${sandbox.directory}/machines/${name}`;
+  const bridgePort = `to-${address.split(".").slice(2).join("-")}`;
   const disks = new Map<string, Disk>();
   let nspawn: ChildProcess | undefined;
   let output = "";
@@ -581,6 +590,9 @@ async function createMachine(
       if (init) process.kill(init, "SIGKILL");
       if (!(await waitForExit(30))) throw new Error(`${name} is still running after SIGKILL`);
     },
+    async setConnected(connected) {
+      await sandbox.runInSandbox(`ip link set ${bridgePort} ${connected ? `master ${bridge}` : "nomaster"}`);
+    },
     async replaceSystemDisk(release = options.release ?? "trixie") {
       if (nspawn && !hasExited(nspawn)) {
         throw new Error(`${name} is running: shut it down before replacing its system disk`);
@@ -644,7 +656,7 @@ async function createMachine(
      ip link add "$2" master "$3" type veth peer name eth0 address "$4" netns "$1"
      ip link set "$2" up`,
     name,
-    `to-${address.split(".").slice(2).join("-")}`,
+    bridgePort,
     bridge,
     metadata.mac,
   );

@@ -41,7 +41,7 @@ const packages = [
 const cloudConfig = "ssh_deletekeys: false\nssh_genkeytypes: []\nlocale: false\nresize_rootfs: false\n";
 
 /** Part of the cache key: any change rebuilds the root file systems. */
-const mmdebstrapArgs = [
+const machineArgs = [
   "--mode=root",
   "--variant=minbase",
   `--include=${packages.join(",")}`,
@@ -107,12 +107,23 @@ function getLastErrorLine(error: unknown): string {
   return text.trim().split("\n").at(-1) ?? text;
 }
 
+/** Returns the root file system of a test machine. It is never written to: machines mount an overlay on it. */
+export function getRootfs(release: DebianRelease = "trixie", progress: Progress = logToStderr): Promise<string> {
+  return buildRootfs("systemd and cloud-init", release, machineArgs, progress);
+}
+
 /**
- * Returns the directory of a root file system. It is never written to: machines mount an overlay on it. mmdebstrap
- * builds it once (40 s), and it is cached under a hash of the build inputs.
+ * Builds a root file system with mmdebstrap, and caches it under a hash of the build inputs.
+ * @param contents describes the file system in the progress message
+ * @returns its directory
  * @throws with the last lines of mmdebstrap's output, if the build fails
  */
-export async function getRootfs(release: DebianRelease = "trixie", progress: Progress = logToStderr): Promise<string> {
+export async function buildRootfs(
+  contents: string,
+  release: DebianRelease,
+  mmdebstrapArgs: readonly string[],
+  progress: Progress = logToStderr,
+): Promise<string> {
   const cache = join(process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache"), "consul-alicloud", "rootfs");
   const key = createHash("sha256")
     .update(JSON.stringify([release, process.arch, mmdebstrapArgs]))
@@ -122,7 +133,7 @@ export async function getRootfs(release: DebianRelease = "trixie", progress: Pro
   if (existsSync(dir)) return dir;
 
   mkdirSync(cache, { recursive: true });
-  progress(`building a root file system: Debian ${release} with systemd and cloud-init (once, about a minute)`);
+  progress(`building a root file system: Debian ${release} with ${contents} (once, about a minute)`);
 
   // The lock lets one process build while the others wait for the result. An interrupted build leaves only the .new
   // directory, which the next build removes.

@@ -1,0 +1,56 @@
+import { logToStderr } from "../../cli/tools/progress";
+import { findClusterSkipReason } from "../../test/support/e2e/prerequisites";
+import { scenarios } from "../../test/support/e2e/scenarios";
+import { formatResult, runScenario, Scenario, ScenarioResult } from "../../test/support/e2e/scenarios/scenario";
+import { Deployment, Site, startTestbed } from "../../test/support/e2e/testbed";
+import { deployTwoStacks } from "../../test/support/e2e/two-stacks";
+import { deployBaseline } from "./baseline";
+import { Row } from "./table";
+
+/**
+ * Runs the scenarios on two clusters at the same time: one with this program, and one with the baseline.
+ * @param words selects the scenarios whose name contains one of them; all if empty
+ */
+export async function measureAvailability(words: readonly string[]): Promise<Row[]> {
+  const selected = selectScenarios(words);
+  const skipReason = await findClusterSkipReason();
+  if (skipReason !== undefined) throw new Error(skipReason);
+
+  const [results, baselines] = await Promise.all([
+    runAll("this program", deployTwoStacks, selected),
+    runAll("hand-built", deployBaseline, selected),
+  ]);
+  return [...results].map(([event, result]) => ({ event, result, baseline: baselines.get(event) }));
+}
+
+function selectScenarios(words: readonly string[]): readonly Scenario[] {
+  if (words.length === 0) return scenarios;
+
+  const matches = (word: string) => scenarios.filter(({ name }) => name.toLowerCase().includes(word.toLowerCase()));
+  const unknown = words.find((word) => matches(word).length === 0);
+  if (unknown !== undefined) {
+    throw new Error(`no event contains "${unknown}". The events are:\n${scenarios.map(({ name }) => name).join("\n")}`);
+  }
+  return scenarios.filter((scenario) => words.some((word) => matches(word).includes(scenario)));
+}
+
+async function runAll(
+  label: string,
+  deploy: (site: Site) => Promise<Deployment>,
+  selected: readonly Scenario[],
+): Promise<Map<string, ScenarioResult>> {
+  logToStderr(`${label}: starting the cluster and deploying Consul`);
+  const testbed = await startTestbed(deploy);
+  const results = new Map<string, ScenarioResult>();
+
+  try {
+    for (const scenario of selected.filter((candidate) => candidate.appliesTo?.(testbed) ?? true)) {
+      const result = await runScenario(scenario, testbed);
+      results.set(scenario.name, result);
+      logToStderr(`${label}: ${scenario.name}: ${formatResult(result)}`);
+    }
+    return results;
+  } finally {
+    await testbed.destroy();
+  }
+}

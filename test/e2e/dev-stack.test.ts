@@ -1,0 +1,120 @@
+import assert from "assert/strict";
+import { readFileSync } from "fs";
+import { join } from "path";
+import { parse } from "yaml";
+import { programDir } from "../../cli/project/paths";
+import { eventually } from "../../hack/harness/health";
+import { testedVersion } from "../support/consul-binary";
+import { Cluster, startCluster, waitForNode } from "../support/e2e/cluster";
+import { imageRegistry } from "../support/e2e/images";
+import { requireCluster } from "../support/e2e/prerequisites";
+import { combine, formatChanges, readSamples, summarize } from "../support/e2e/samples";
+import { createStacks, StackConfig, Stacks } from "../support/e2e/stacks";
+import { consulNamespace, waitUntilCorrect } from "../support/e2e/testbed";
+import { apps, createAppNamespace, deployWorkload, ordersConfig } from "../support/e2e/workload";
+
+const storageClassName = "alicloud-disk-topology-alltype";
+
+/** Pulumi.dev.yaml, with this cluster's registry and context, and tokens for the workload. */
+function buildDevConfig(): StackConfig {
+  const { config } = parse(readFileSync(join(programDir, "Pulumi.dev.yaml"), "utf8")) as { config: StackConfig };
+  return {
+    ...config,
+    "consul:version": testedVersion,
+    "consul:imageRegistry": imageRegistry,
+    "consul:cluster": { context: "e2e" },
+    "consul:dns": { coredns: "patch" },
+    "consul:apps": apps,
+  };
+}
+
+/** Replaces ACK's disks by a local volume on each node, under the same StorageClass name. */
+async function createVolumes({ kubectl, nodes }: Cluster): Promise<void> {
+  await kubectl.apply({
+    apiVersion: "storage.k8s.io/v1",
+    kind: "StorageClass",
+    metadata: { name: storageClassName },
+    provisioner: "kubernetes.io/no-provisioner",
+    volumeBindingMode: "WaitForFirstConsumer",
+  });
+
+  for (const node of nodes) {
+    await node.run("mkdir /var/lib/volume");
+    const matchExpressions = [{ key: "kubernetes.io/hostname", operator: "In", values: [node.name] }];
+    const spec = {
+      storageClassName,
+      capacity: { storage: "20Gi" },
+      accessModes: ["ReadWriteOnce"],
+      local: { path: "/var/lib/volume" },
+      nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions }] } },
+    };
+    await kubectl.apply({ apiVersion: "v1", kind: "PersistentVolume", metadata: { name: node.name }, spec });
+  }
+}
+
+describe("the dev stack, with servers and agents in one Kubernetes cluster", function () {
+  let cluster: Cluster;
+  let stacks: Stacks;
+
+  const runConsul = (...args: string[]): Promise<string> =>
+    cluster.kubectl.run(["exec", "-n", consulNamespace, "consul-server-0", "-c", "consul", "--", "consul", ...args]);
+
+  before(async function () {
+    await requireCluster(this);
+    cluster = await startCluster();
+    await createVolumes(cluster);
+    await createAppNamespace(cluster.kubectl);
+
+    stacks = await createStacks(cluster, []);
+    await stacks.create("dev", buildDevConfig());
+  });
+
+  afterEach(async function () {
+    if (this.currentTest?.isFailed()) console.error(await cluster.describe());
+  });
+
+  after(async () => {
+    await (cluster as Cluster | undefined)?.destroy();
+    (stacks as Stacks | undefined)?.remove();
+  });
+
+  it("deploys in one update, after which pods on every node find each other", async () => {
+    await stacks.up("dev");
+
+    await runConsul("kv", "put", ordersConfig.key, ordersConfig.value);
+    await cluster.kubectl.restart("kube-system", "deployment/coredns");
+    await deployWorkload(cluster.kubectl);
+    await waitUntilCorrect(cluster);
+  });
+
+  it("has no changes in the next preview", async () => {
+    await stacks.pulumi("preview -s dev --expect-no-changes");
+  });
+
+  if (process.env.E2E_SCOPE === "core") return;
+
+  it("restarts all servers and agents without a failed call or DNS lookup", async () => {
+    const start = Date.now();
+
+    stacks.configure("dev", { "consul:logLevel": "info" });
+    await stacks.up("dev");
+    await waitUntilCorrect(cluster);
+
+    const probes = cluster.nodes.map((node) => readSamples(node, start));
+    const { failedCalls, failedDns } = combine(probes.map(summarize));
+    const timeline = probes.flatMap(formatChanges).join("\n");
+    assert.deepEqual({ failedCalls, failedDns }, { failedCalls: 0, failedDns: 0 }, timeline);
+  });
+
+  it("recovers with its data after every node has lost power", async () => {
+    await runConsul("kv", "put", "before-power-loss", "kept");
+
+    for (const node of cluster.nodes) await node.powerOff();
+    for (const node of cluster.nodes) await node.powerOn();
+    for (const node of cluster.nodes) await waitForNode(cluster, node, "Ready");
+
+    await waitUntilCorrect(cluster, { seconds: 600 });
+    const value = await eventually("the key cannot be read", () => runConsul("kv", "get", "before-power-loss"));
+    assert.equal(value, "kept\n");
+  });
+});

@@ -1,0 +1,32 @@
+import assert from "assert/strict";
+import { requireCluster } from "../support/e2e/prerequisites";
+import { scenarios } from "../support/e2e/scenarios";
+import { formatResult, runScenario } from "../support/e2e/scenarios/scenario";
+import { startTestbed, Testbed } from "../support/e2e/testbed";
+import { deployTwoStacks } from "../support/e2e/two-stacks";
+
+const selected = scenarios.filter(({ core }) => core === true || process.env.E2E_SCOPE !== "core");
+
+describe("discovery from pods, with servers on ECS and agents in a second stack", function () {
+  let testbed: Testbed;
+
+  before(async function () {
+    await requireCluster(this);
+    testbed = await startTestbed(deployTwoStacks);
+  });
+
+  afterEach(async function () {
+    if (this.currentTest?.isFailed()) console.error(await testbed.describe());
+  });
+
+  after(() => (testbed as Testbed | undefined)?.destroy());
+
+  for (const scenario of selected) {
+    it(`meets its targets: ${scenario.name}`, async () => {
+      const result = await runScenario(scenario, testbed);
+
+      console.log(`    ${formatResult(result)}`);
+      assert.deepEqual(result.missedTargets, [], `${formatResult(result)}\n${result.timeline}`);
+    });
+  }
+});

@@ -1,0 +1,133 @@
+/** A three-node Kubernetes cluster in the same simulated VPC as the test machines. Requires root. */
+import { mkdtempSync, rmSync } from "fs";
+import { copyFile, mkdir, writeFile } from "fs/promises";
+import { tmpdir } from "os";
+import { join } from "path";
+import { logToStderr } from "../../../cli/tools/progress";
+import { eventually } from "../../../hack/harness/health";
+import { buildTool } from "../../../hack/tools/build";
+import { buildExample } from "../../../hack/tools/examples";
+import { findTool } from "../../../hack/tools/find";
+import { resolveTestedConsul } from "../consul-binary";
+import { createNetwork, getGateway, Network } from "../system/machine";
+import { apiServerPort, clusterDnsAddress, startControlPlane } from "./control-plane";
+import { buildCoreDnsManifests } from "./coredns";
+import { forwardPort } from "./forward";
+import { writeImageArchive } from "./images";
+import { Kubectl } from "./kubectl";
+import { createNode, KubeNode } from "./node";
+
+export const vpcCidr = "10.18.0.0/16";
+const nodeCidr = "10.18.1.0/24";
+
+/** Where the three ECS servers are, one in each zone. */
+export const serverPlacements = [1, 2, 3].map((n) => ({
+  name: `consul-${n}`,
+  vswitchCidr: `10.18.${189 + n}.0/24`,
+  address: `10.18.${189 + n}.10`,
+}));
+
+const nodePlacements = [1, 2, 3].map((n) => ({
+  name: `node-${n}`,
+  address: `10.18.1.${n}`,
+  podSubnet: `10.244.${n}.0/24`,
+}));
+
+const kubeletConfig = {
+  apiVersion: "kubelet.config.k8s.io/v1beta1",
+  kind: "KubeletConfiguration",
+  clusterDNS: [clusterDnsAddress],
+  clusterDomain: "cluster.local",
+  cgroupDriver: "cgroupfs",
+  failSwapOn: false,
+  oomScoreAdj: 0,
+  // Only the sandbox can reach the kubelet.
+  authentication: { anonymous: { enabled: true }, webhook: { enabled: false } },
+  authorization: { mode: "AlwaysAllow" },
+  // The state of the host's disk must not evict pods or delete images.
+  evictionHard: { "nodefs.available": "0%" },
+  imageGCHighThresholdPercent: 100,
+  localStorageCapacityIsolation: false,
+};
+
+export interface Cluster {
+  readonly network: Network;
+  /** CoreDNS runs on the first node. */
+  readonly nodes: readonly [KubeNode, KubeNode, KubeNode];
+  readonly kubectl: Kubectl;
+  /** Describes the pods, recent events and nodes, for a failure report. */
+  describe(): Promise<string>;
+  destroy(): Promise<void>;
+}
+
+/** Starts the cluster, and waits until its nodes and CoreDNS are ready. */
+export async function startCluster(): Promise<Cluster> {
+  const network = await createNetwork({ vswitches: [nodeCidr, ...serverPlacements.map((s) => s.vswitchCidr)] });
+  const { sandbox } = network;
+  const gateway = getGateway(nodeCidr);
+  const sharedDir = `${sandbox.directory}/cluster`;
+
+  const hostDir = mkdtempSync(join(tmpdir(), "consul-e2e-"));
+  const apiForward = await forwardPort(`/proc/${sandbox.pid}/ns/net`, gateway, apiServerPort);
+  const destroy = async (): Promise<void> => {
+    apiForward.close();
+    await network.destroy();
+    rmSync(hostDir, { recursive: true, force: true });
+  };
+
+  try {
+    await mkdir(`${sandbox.root}${sharedDir}/bin`, { recursive: true });
+    const [renderKubeconfig] = await Promise.all([
+      startControlPlane(sandbox, sharedDir, gateway),
+      writeNodeFiles(`${sandbox.root}${sharedDir}`),
+    ]);
+
+    const kubectl = new Kubectl(await findTool("kubectl"), join(hostDir, "kubeconfig"));
+    await writeFile(kubectl.kubeconfigFile, renderKubeconfig(`https://127.0.0.1:${apiForward.port}`), { mode: 0o600 });
+
+    const nodeNetwork = { sandbox, bridge: "vsw0", gateway, sharedDir, nodes: nodePlacements };
+    const created = await Promise.all(nodePlacements.map((placement) => createNode(nodeNetwork, placement)));
+    const nodes = created as [KubeNode, KubeNode, KubeNode];
+    const cluster = { network, nodes, kubectl, destroy, describe: () => describeCluster(kubectl) };
+
+    for (const node of nodes) await node.powerOn();
+    for (const node of nodes) await waitForNode(cluster, node, "Ready");
+
+    await kubectl.apply(...buildCoreDnsManifests(nodes[0].name));
+    await kubectl.waitForRollout("kube-system", "deployment/coredns");
+    return cluster;
+  } catch (error) {
+    await destroy();
+    throw error;
+  }
+}
+
+export async function waitForNode({ kubectl }: Cluster, node: KubeNode, state: "Ready" | "NotReady"): Promise<void> {
+  const condition = `--for=condition=Ready=${state === "Ready" ? "True" : "Unknown"}`;
+  const wait = () => kubectl.run(["wait", `node/${node.name}`, "--for=create", condition, "--timeout=20s"]);
+
+  await eventually(`${node.name} is not ${state}`, wait, 300).catch(async (error: unknown) => {
+    const log = await node.run("tail -n 20 /var/log/kubelet.log").catch(String);
+    throw new Error(`${String(error)}\n${node.console()}\n${log}`);
+  });
+}
+
+async function writeNodeFiles(directory: string): Promise<void> {
+  for (const tool of ["kubelet", "kube-proxy"] as const) {
+    await copyFile(await findTool(tool), join(directory, "bin", tool));
+  }
+  await writeFile(join(directory, "kubelet.json"), JSON.stringify(kubeletConfig));
+  await writeImageArchive(directory, {
+    consul: await resolveTestedConsul(),
+    // The image needs a statically linked build.
+    coredns: await buildTool("coredns", logToStderr),
+    nodeApp: await buildExample("node-app", logToStderr),
+  });
+}
+
+async function describeCluster(kubectl: Kubectl): Promise<string> {
+  const objects = await kubectl.run(["get", "nodes,pods", "--all-namespaces", "--output=wide"]).catch(String);
+  const eventArgs = ["get", "events", "--all-namespaces", "--field-selector=type=Warning", "--sort-by=lastTimestamp"];
+  const warnings = await kubectl.run(eventArgs).catch(String);
+  return `${objects}\n${warnings.split("\n").slice(-20).join("\n")}`;
+}

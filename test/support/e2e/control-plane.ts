@@ -1,0 +1,91 @@
+/** etcd, the API server, the controllers and the scheduler, inside the sandbox of the test machines' network. */
+import { spawn } from "child_process";
+import { randomBytes } from "crypto";
+import { closeSync, openSync } from "fs";
+import { readFile, writeFile } from "fs/promises";
+import { findTool } from "../../../hack/tools/find";
+import { SandboxContext } from "../system/machine";
+
+export const apiServerPort = 6443;
+export const clusterDnsAddress = "172.21.0.10";
+const serviceCidr = "172.21.0.0/16";
+const apiServiceAddress = "172.21.0.1";
+
+/**
+ * Starts the control plane, and writes an administrator's kubeconfig to `directory`. Its processes end with the sandbox.
+ * @param directory a path in the sandbox, for keys, data and logs
+ * @returns a function that renders the same kubeconfig for another URL
+ */
+export async function startControlPlane(
+  sandbox: SandboxContext,
+  directory: string,
+  address: string,
+): Promise<(server: string) => string> {
+  const onHost = `${sandbox.root}${directory}`;
+  const [key, certificate, kubeconfig] = [`${directory}/key`, `${directory}/certificate`, `${directory}/kubeconfig`];
+
+  await sandbox.runInSandbox(
+    'openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=kubernetes -keyout "$1" -out "$2" -addext "$3"',
+    key,
+    certificate,
+    `subjectAltName=IP:${address},IP:${apiServiceAddress},IP:127.0.0.1`,
+  );
+  const ca = await readFile(`${sandbox.root}${certificate}`, "base64");
+  const token = randomBytes(16).toString("hex");
+  await writeFile(`${onHost}/tokens`, `${token},admin,1,system:masters\n`);
+  await writeFile(`${sandbox.root}${kubeconfig}`, renderKubeconfig(`https://${address}:${apiServerPort}`, ca, token));
+
+  const start = async (tool: Parameters<typeof findTool>[0], args: readonly string[]): Promise<void> => {
+    const argv = [...sandbox.nsenterArgs, "--", await findTool(tool), ...args];
+    const log = openSync(`${onHost}/${tool}.log`, "a");
+    const env = { PATH: process.env.PATH, ETCD_UNSUPPORTED_ARCH: process.arch };
+    spawn("nsenter", argv, { env, stdio: ["ignore", log, log], detached: true }).unref();
+    closeSync(log);
+  };
+
+  await start("etcd", [`--data-dir=${directory}/etcd`]);
+  await start("kube-apiserver", [
+    "--etcd-servers=http://127.0.0.1:2379",
+    `--advertise-address=${address}`,
+    `--tls-cert-file=${certificate}`,
+    `--tls-private-key-file=${key}`,
+    `--token-auth-file=${directory}/tokens`,
+    "--authorization-mode=RBAC",
+    `--service-account-key-file=${key}`,
+    `--service-account-signing-key-file=${key}`,
+    "--service-account-issuer=https://kubernetes.default.svc",
+    `--service-cluster-ip-range=${serviceCidr}`,
+    "--kubelet-preferred-address-types=InternalIP",
+    // etcd 3.4 is too old for WatchList.
+    "--feature-gates=WatchList=false",
+  ]);
+
+  // The controller manager exits if the API server is not up within ten seconds.
+  await sandbox.runInSandbox(
+    'for _ in $(seq 600); do curl -sf --noproxy "*" --cacert "$1" "$2" && exit; sleep 0.3; done; tail "$3" >&2; exit 1',
+    certificate,
+    `https://${address}:${apiServerPort}/readyz`,
+    `${directory}/kube-apiserver.log`,
+  );
+
+  const clientArgs = [`--kubeconfig=${kubeconfig}`, "--leader-elect=false", "--secure-port=0"];
+  await start("kube-scheduler", clientArgs);
+  await start("kube-controller-manager", [
+    ...clientArgs,
+    `--root-ca-file=${certificate}`,
+    `--service-account-private-key-file=${key}`,
+  ]);
+
+  return (server) => renderKubeconfig(server, ca, token);
+}
+
+function renderKubeconfig(server: string, ca: string, token: string): string {
+  return JSON.stringify({
+    apiVersion: "v1",
+    kind: "Config",
+    clusters: [{ name: "e2e", cluster: { server, "certificate-authority-data": ca } }],
+    users: [{ name: "e2e", user: { token } }],
+    contexts: [{ name: "e2e", context: { cluster: "e2e", user: "e2e" } }],
+    "current-context": "e2e",
+  });
+}

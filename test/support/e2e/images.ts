@@ -1,0 +1,104 @@
+/** The root file system of the Kubernetes nodes, and the container images that they run. No registry is involved. */
+import { execFile } from "child_process";
+import { createHash } from "crypto";
+import { createReadStream } from "fs";
+import { mkdir, rm, writeFile } from "fs/promises";
+import { join } from "path";
+import { pipeline } from "stream/promises";
+import { promisify } from "util";
+import { testedVersion } from "../consul-binary";
+import { buildRootfs } from "../system/rootfs";
+
+const run = promisify(execFile);
+
+export const imageRegistry = "registry.invalid/e2e";
+
+export const images = {
+  pause: `${imageRegistry}/pause:1`,
+  consul: `${imageRegistry}/consul:${testedVersion}`,
+  coredns: `${imageRegistry}/coredns:1`,
+  node: `${imageRegistry}/node:1`,
+} as const;
+
+/** Paths on the host. */
+export interface ImageContents {
+  readonly consul: string;
+  readonly coredns: string;
+  /** examples/node-app with its dependencies. */
+  readonly nodeApp: string;
+}
+
+const commonArgs = [
+  "--mode=root",
+  '--aptopt=Acquire::Languages "none"',
+  "--dpkgopt=path-exclude=/usr/share/man/*",
+  "--dpkgopt=path-exclude=/usr/share/doc/*",
+  "--dpkgopt=path-exclude=/usr/share/locale/*",
+];
+
+export function getNodeRootfs(): Promise<string> {
+  const packages = "containerd,runc,containernetworking-plugins,conntrack,iproute2,iptables,procps,tini,tzdata";
+  return buildRootfs("containerd", "trixie", [...commonArgs, "--variant=minbase", `--include=${packages}`]);
+}
+
+/** Like the official Consul image, this has BusyBox, curl and jq, and neither bash nor Python. */
+export function getImageRootfs(): Promise<string> {
+  const packages = "base-files,busybox,curl,jq,libstdc++6,netbase";
+  return buildRootfs("BusyBox", "trixie", [...commonArgs, "--variant=extract", `--include=${packages}`]);
+}
+
+const baseLayerScript = `
+  mkdir -p links/usr/bin
+  for applet in $(chroot "$1" /usr/bin/busybox --list); do
+    [ -e "$1/usr/bin/$applet" ] || ln -s busybox "links/usr/bin/$applet"
+  done
+  tar -cf base.tar --exclude=./var/cache --exclude=./var/lib/apt --exclude=./usr/share/locale --exclude=./usr/share/doc \\
+    --exclude='./dev/*' --exclude=./etc/resolv.conf --exclude=./etc/apt -C links usr/bin -C "$1" .`;
+
+/** Writes all images to `directory/images.tar`, in the format of `docker save`. */
+export async function writeImageArchive(directory: string, contents: ImageContents): Promise<void> {
+  const work = join(directory, "layers");
+  await mkdir(work, { recursive: true });
+  await run("sh", ["-euc", baseLayerScript, "sh", await getImageRootfs()], { cwd: work });
+  const base = { file: "base.tar", digest: await hashFile(join(work, "base.tar")) };
+
+  const filesByImage: Record<keyof typeof images, Record<string, string>> = {
+    pause: {},
+    consul: { "usr/local/bin/consul": contents.consul },
+    coredns: { "usr/local/bin/coredns": contents.coredns },
+    node: { "usr/local/bin/node": process.execPath, orders: contents.nodeApp, workload: join(__dirname, "pods") },
+  };
+
+  const manifest = [];
+  for (const name of Object.keys(images) as (keyof typeof images)[]) {
+    const layers = [base, await writeLayer(work, name, filesByImage[name])];
+    const config = {
+      architecture: process.arch === "arm64" ? "arm64" : "amd64",
+      os: "linux",
+      config: { Env: ["PATH=/usr/local/bin:/usr/bin"], Cmd: ["sleep", "infinity"] },
+      rootfs: { type: "layers", diff_ids: layers.map(({ digest }) => digest) },
+    };
+    await writeFile(join(work, `${name}.json`), JSON.stringify(config));
+    manifest.push({ Config: `${name}.json`, RepoTags: [images[name]], Layers: layers.map(({ file }) => file) });
+  }
+
+  await writeFile(join(work, "manifest.json"), JSON.stringify(manifest));
+  await run("sh", ["-euc", "tar -cf ../images.tar *.json *.tar"], { cwd: work });
+  await rm(work, { recursive: true });
+}
+
+/** @param files maps paths in the image to paths on the host */
+async function writeLayer(work: string, name: string, files: Readonly<Record<string, string>>) {
+  await mkdir(join(work, name, "usr/local/bin"), { recursive: true });
+  for (const [target, source] of Object.entries(files)) await run("cp", ["-RH", source, join(work, name, target)]);
+
+  const file = `${name}.tar`;
+  await run("tar", ["-cf", file, "--mode=a+rX", "-C", name, "."], { cwd: work });
+  return { file, digest: await hashFile(join(work, file)) };
+}
+
+async function hashFile(path: string): Promise<string> {
+  const hash = createHash("sha256");
+  await pipeline(createReadStream(path), hash);
+  return `sha256:${hash.digest("hex")}`;
+}

@@ -1,0 +1,75 @@
+import * as provider from "@pulumi/pulumi/provider";
+import { setTimeout as sleep } from "timers/promises";
+import { unwrapSecrets } from "../../../cli/mocks/secret-values";
+import { FakeProvider } from "../engine/provider";
+import { Kubectl } from "./kubectl";
+
+// Replaces Pulumi's Kubernetes provider if that is not installed. It applies the program's manifests to a real cluster
+// with server-side apply, and waits for workloads unless they have the skipAwait annotation.
+
+interface KubeObject {
+  readonly apiVersion: string;
+  readonly kind: string;
+  readonly metadata: {
+    readonly name: string;
+    readonly namespace?: string;
+    readonly annotations?: Readonly<Record<string, string>>;
+  };
+  readonly status?: { readonly conditions?: readonly { readonly type: string; readonly status: string }[] };
+}
+
+/** A resource's outputs: the live object, and the inputs that it was applied from. */
+type State = KubeObject & { readonly __inputs: KubeObject };
+
+const kubectl = new Kubectl("kubectl", process.env.KUBECONFIG ?? "");
+const fake = new FakeProvider();
+
+const isPatch = (urn: string): boolean => urn.split("::")[2]?.endsWith("Patch") ?? false;
+
+async function apply(urn: string, news: unknown): Promise<State> {
+  const inputs = unwrapSecrets(news) as KubeObject;
+  const manager = `--field-manager=${isPatch(urn) ? "pulumi-patch" : "pulumi"}`;
+  const args = ["apply", "--server-side", manager, "--filename=-"];
+
+  const live = await kubectl.json<KubeObject>(args, JSON.stringify(inputs));
+  if (inputs.metadata.annotations?.["pulumi.com/skipAwait"] !== "true") await waitUntilReady(live);
+  return { ...live, __inputs: inputs };
+}
+
+async function waitUntilReady({ kind, metadata: { name, namespace = "" } }: KubeObject): Promise<void> {
+  if (["DaemonSet", "Deployment", "StatefulSet"].includes(kind)) {
+    await kubectl.waitForRollout(namespace, `${kind.toLowerCase()}/${name}`);
+  }
+
+  while (kind === "Job") {
+    const { status } = await kubectl.json<KubeObject>(["get", "job", "-n", namespace, name]);
+    const conditions = status?.conditions?.filter(({ status }) => status === "True").map(({ type }) => type) ?? [];
+    if (conditions.includes("Complete")) return;
+    if (conditions.includes("Failed")) throw new Error(await kubectl.run(["logs", "-n", namespace, `job/${name}`]));
+    await sleep(1000);
+  }
+}
+
+const kubernetesProvider: provider.Provider = {
+  version: fake.version,
+  check: (urn, olds, news) => fake.check(urn, olds, news),
+  diff: (id, urn, olds, news) => fake.diff(id, urn, (unwrapSecrets(olds) as State).__inputs, news),
+
+  async create(urn, news) {
+    const outs = await apply(urn, news);
+    return { id: [outs.metadata.namespace, outs.metadata.name].filter(Boolean).join("/"), outs };
+  },
+
+  update: async (_id, urn, _olds, news) => ({ outs: await apply(urn, news) }),
+
+  async delete(_id, urn, state) {
+    const { apiVersion, kind, metadata } = (unwrapSecrets(state) as State).__inputs;
+    const identity = { apiVersion, kind, metadata: { name: metadata.name, namespace: metadata.namespace } };
+
+    // Applying no fields releases the ones that the patch owned.
+    if (isPatch(urn)) await apply(urn, identity);
+    else await kubectl.run(["delete", "--ignore-not-found", "--filename=-"], JSON.stringify(identity));
+  },
+};
+
+void provider.main(kubernetesProvider, process.argv.slice(2));

@@ -1,0 +1,122 @@
+/** Turns the samples that pods/probe.js records into the figures of the availability table. */
+import { existsSync, readFileSync } from "fs";
+import { join } from "path";
+import { KubeNode } from "./node";
+
+const secondsPerSample = 0.5;
+
+export interface Outcome {
+  readonly addresses?: readonly string[];
+  readonly error?: string;
+}
+
+/** One round of a probe. */
+export interface Sample {
+  readonly time: number;
+  /** The status of each recently seen address. Null if it does not respond. */
+  readonly instances: Readonly<Record<string, { readonly id: string; readonly draining: boolean } | null>>;
+  readonly dns: Outcome;
+  readonly http: Outcome;
+  readonly call: Outcome;
+}
+
+export interface Figures {
+  /** The number of rounds. Each has one call, one DNS lookup and one HTTP lookup. */
+  readonly samples: number;
+  readonly failedCalls: number;
+  /** Includes NXDOMAIN. */
+  readonly failedDns: number;
+  readonly failedHttp: number;
+  /** Seconds in which a lookup succeeded but lacked a responding instance that it had returned before. */
+  readonly missingSeconds: number;
+  /** Seconds in which a lookup found no instance at all. */
+  readonly emptySeconds: number;
+  /** Seconds in which a lookup returned an address that does not respond. */
+  readonly deadSeconds: number;
+}
+
+/** Returns a node's samples that started at or after `since`, in order. */
+export function readSamples(node: KubeNode, since: number): Sample[] {
+  const file = join(node.varLib, "probe/samples.jsonl");
+  if (!existsSync(file)) return [];
+
+  // The last line is empty or still being written.
+  const lines = readFileSync(file, "utf8").split("\n").slice(0, -1);
+  const samples = lines.map((line) => JSON.parse(line) as Sample);
+  return samples.filter(({ time }) => time >= since).sort((a, b) => a.time - b.time);
+}
+
+/** Computes the figures of one probe. */
+export function summarize(samples: readonly Sample[]): Figures {
+  const count = (predicate: (sample: Sample) => boolean) => samples.filter(predicate).length;
+  const missing = new Set([...listMissing(samples, "dns"), ...listMissing(samples, "http")]);
+
+  const isEmpty = ({ dns, http }: Sample) => dns.error === "ENOTFOUND" || http.addresses?.length === 0;
+  const hasDead = ({ dns, http, instances }: Sample) =>
+    [...(dns.addresses ?? []), ...(http.addresses ?? [])].some((address) => instances[address] === null);
+
+  return {
+    samples: samples.length,
+    failedCalls: count(({ call }) => call.error !== undefined),
+    failedDns: count(({ dns }) => dns.error !== undefined),
+    failedHttp: count(({ http }) => http.error !== undefined),
+    missingSeconds: missing.size * secondsPerSample,
+    emptySeconds: count(isEmpty) * secondsPerSample,
+    deadSeconds: count(hasDead) * secondsPerSample,
+  };
+}
+
+function listMissing(samples: readonly Sample[], kind: "dns" | "http"): Sample[] {
+  const foundIds = new Set<string>();
+
+  return samples.filter(({ instances, [kind]: outcome }) => {
+    const addresses = outcome.error === "ENOTFOUND" ? [] : outcome.addresses;
+    if (addresses === undefined) return false;
+
+    let isMissing = false;
+    for (const [address, status] of Object.entries(instances)) {
+      if (status === null || status.draining) continue;
+      if (addresses.includes(address)) foundIds.add(status.id);
+      else isMissing ||= foundIds.has(status.id);
+    }
+    return isMissing;
+  });
+}
+
+/** Combines the figures of several probes: counts are added, and durations are those of the worst probe. */
+export function combine(all: readonly Figures[]): Figures {
+  const sum = (key: keyof Figures) => all.reduce((total, figures) => total + figures[key], 0);
+  const max = (key: keyof Figures) => Math.max(0, ...all.map((figures) => figures[key]));
+
+  return {
+    samples: sum("samples"),
+    failedCalls: sum("failedCalls"),
+    failedDns: sum("failedDns"),
+    failedHttp: sum("failedHttp"),
+    missingSeconds: max("missingSeconds"),
+    emptySeconds: max("emptySeconds"),
+    deadSeconds: max("deadSeconds"),
+  };
+}
+
+/** Whether every operation succeeded, and both lookups returned exactly these addresses. */
+export function isCorrect({ dns, http, call }: Sample, addresses: readonly string[]): boolean {
+  const expected = [...addresses].sort().join();
+  return (
+    call.error === undefined && [dns, http].every((lookup) => [...(lookup.addresses ?? [])].sort().join() === expected)
+  );
+}
+
+/** Lists each change in a probe's results, for a failure report. */
+export function formatChanges(samples: readonly Sample[]): string[] {
+  const format = ({ addresses, error }: Outcome) => error ?? `[${[...(addresses ?? [])].sort().join()}]`;
+  const start = samples[0]?.time ?? 0;
+  let previous = "";
+
+  return samples.flatMap(({ time, dns, http, call }) => {
+    const state = `dns ${format(dns)}, http ${format(http)}, call ${call.error ?? "ok"}`;
+    const changed = state !== previous;
+    previous = state;
+    return changed ? [`${((time - start) / 1000).toFixed(1)} s: ${state}`] : [];
+  });
+}

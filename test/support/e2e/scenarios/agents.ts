@@ -1,0 +1,144 @@
+import { setTimeout as sleep } from "timers/promises";
+import { waitForNode } from "../cluster";
+import { isPodReady } from "../kubectl";
+import { consulNamespace, Testbed } from "../testbed";
+import { appNamespace } from "../workload";
+import { findAgentPid, listAgentPods, refuseRpc } from "./faults";
+import { expectNoImpact, Scenario, timeUntil } from "./scenario";
+
+export const hungAgent: Scenario = {
+  name: "The agent on CoreDNS's node hangs",
+  core: true,
+  async run({ nodes: [node] }) {
+    const pid = await findAgentPid(node);
+    await node.run(`kill -STOP ${pid}`);
+
+    const seconds = await timeUntil(async () => ![pid, undefined].includes(await findAgentPid(node)), 90);
+    if (seconds === undefined) await node.run(`kill -CONT ${pid}`);
+
+    return {
+      faultyNode: node,
+      note: seconds === undefined ? "not restarted in 90 s" : `restarted after ${seconds} s`,
+      targets: { "the agent is restarted within 60 s": seconds !== undefined && seconds <= 60 },
+    };
+  },
+  targets: (all, others) => ({
+    ...expectNoImpact(all),
+    "no HTTP lookup fails on other nodes": others.failedHttp === 0,
+  }),
+};
+
+export const isolatedAgent: Scenario = {
+  name: "That agent cannot reach any server",
+  async run({ nodes: [node], servers }) {
+    const undo = await refuseRpc(node, servers);
+    await sleep(30_000);
+    await undo();
+    return { faultyNode: node };
+  },
+  targets: (all, others) => ({
+    ...expectNoImpact(all),
+    "no HTTP lookup fails on other nodes": others.failedHttp === 0,
+  }),
+};
+
+const unknownNameCount = 16_000;
+
+export const unknownNames: Scenario = {
+  name: "16,000 unknown names are resolved",
+  async run(testbed) {
+    const { kubectl } = testbed;
+    const before = await readMemory(testbed);
+
+    const command = ["node", "/workload/unknown-names.js", String(unknownNameCount)];
+    const notFound = await kubectl.run([
+      "exec",
+      "-n",
+      appNamespace,
+      "daemonset/orders",
+      "-c",
+      "probe",
+      "--",
+      ...command,
+    ]);
+
+    const after = await readMemory(testbed);
+    const growth = Math.max(...after.map((mebibytes, index) => mebibytes - (before[index] ?? 0)));
+    return {
+      note: `memory grew by at most ${growth} MiB`,
+      targets: {
+        "every name is NXDOMAIN": Number(notFound) === unknownNameCount,
+        "no agent or server grows by 50 MiB": growth < 50,
+      },
+    };
+  },
+  targets: expectNoImpact,
+};
+
+/** Returns the private memory of each agent and server, in MiB. */
+function readMemory({ nodes, servers }: Testbed): Promise<number[]> {
+  const command = 'grep RssAnon "/proc/$(pgrep --oldest --exact consul)/status"';
+  return Promise.all(
+    [...nodes, ...servers].map(async (host) => Math.round(Number(/\d+/.exec(await host.run(command))?.[0]) / 1024)),
+  );
+}
+
+export const agentRollout: Scenario = {
+  name: "Agent rollout",
+  core: true,
+  async run({ deployment }) {
+    const start = Date.now();
+    await deployment.updateAgents();
+    return { note: `took ${Math.round((Date.now() - start) / 1000)} s` };
+  },
+  targets: expectNoImpact,
+};
+
+export const rolloutWithNotReadyNode: Scenario = {
+  name: "Agent rollout while a node is NotReady",
+  core: true,
+  async run(testbed) {
+    const { deployment, kubectl, nodes } = testbed;
+    const node = nodes[2];
+    const oldPods = new Set((await listAgentPods(testbed)).map(({ metadata }) => metadata?.uid));
+
+    await node.run("pkill -STOP --exact kubelet");
+    await waitForNode(testbed, node, "NotReady");
+    const output = await deployment.updateAgents({ seconds: 180 }).catch(() => undefined);
+    const updated = (await listAgentPods(testbed)).filter((pod) => isPodReady(pod) && !oldPods.has(pod.metadata?.uid));
+
+    await node.run("pkill -CONT --exact kubelet");
+    await waitForNode(testbed, node, "Ready");
+    await kubectl.waitForRollout(consulNamespace, deployment.agentDaemonSet);
+
+    return {
+      note: `${updated.length} of 2 healthy nodes updated`,
+      targets: {
+        "the healthy nodes are updated": updated.length === 2,
+        "the update finishes and names the node": output?.includes(node.name) ?? false,
+      },
+    };
+  },
+  targets: expectNoImpact,
+};
+
+export const badImage: Scenario = {
+  name: "Agent rollout of a bad image, then a rollback",
+  async run(testbed) {
+    const { deployment, nodes } = testbed;
+
+    const output = await deployment.deployBadImage();
+    const broken = (await listAgentPods(testbed)).filter((pod) => !isPodReady(pod));
+    const canary = nodes.find(({ name }) => name === broken[0]?.spec?.nodeName);
+    await deployment.revertImage();
+
+    return {
+      note: `stopped at ${broken.length} of 3 nodes`,
+      targets: {
+        "the rollout stops at one node": broken.length === 1,
+        "the error names that node": canary !== undefined && output.includes(canary.name),
+      },
+    };
+  },
+  targets: expectNoImpact,
+};

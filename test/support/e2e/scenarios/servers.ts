@@ -1,0 +1,84 @@
+import { setTimeout as sleep } from "timers/promises";
+import { Machine } from "../../system/machine";
+import { findLeader, runConsul, Testbed, waitUntilCorrect } from "../testbed";
+import { appNamespace } from "../workload";
+import { cutPower, findAgentPid, pinAgentsTo, restorePower } from "./faults";
+import { expectNoImpact, Scenario, timeUntil } from "./scenario";
+
+export const leaderPowerFailure: Scenario = {
+  name: "The leader loses power",
+  prepare: async (testbed) => pinAgentsTo(await findLeader(testbed), testbed),
+  async run(testbed) {
+    const leader = await findLeader(testbed);
+    await cutPower(leader);
+    await sleep(30_000);
+    await restorePower(leader);
+    return {};
+  },
+  targets: expectNoImpact,
+};
+
+async function findFollower(testbed: Testbed): Promise<Machine> {
+  const leader = await findLeader(testbed);
+  return testbed.servers.find((server) => server !== leader) ?? leader;
+}
+
+/** Writes more to the Raft log than its file has free pages for. */
+async function growRaftLog(testbed: Testbed, leader: Machine): Promise<void> {
+  await leader.run("head -c 400000 /dev/urandom >/run/ballast");
+  for (let count = 0; count < 20; count++) await runConsul(testbed, leader, "kv put ballast @/run/ballast");
+}
+
+export const fullDisk: Scenario = {
+  name: "A follower's disk fills, and an instance is replaced",
+  core: true,
+  prepare: async (testbed) => pinAgentsTo(await findFollower(testbed), testbed),
+  async run(testbed) {
+    const { kubectl } = testbed;
+    const [leader, follower] = [await findLeader(testbed), await findFollower(testbed)];
+
+    // The second write takes the blocks that delayed allocation had reserved for the first.
+    await follower.run("for _ in 1 2; do cat /dev/zero >>/opt/consul/filler 2>/dev/null; sync -f /opt/consul; done; :");
+    await growRaftLog(testbed, leader);
+
+    const [pod] = await kubectl.listPods(appNamespace, "app=stock");
+    await kubectl.run(["delete", "pod", "-n", appNamespace, pod?.metadata?.name ?? ""]);
+    const recovered = await waitUntilCorrect(testbed, { seconds: 90 }).then(
+      () => true,
+      () => false,
+    );
+
+    await follower.run("rm /opt/consul/filler");
+    return {
+      note: recovered ? "" : "wrong until space was freed",
+      targets: { "discovery is correct while the disk is still full": recovered },
+    };
+  },
+  targets: ({ failedDns, deadSeconds }) => ({
+    "no DNS lookup fails": failedDns === 0,
+    "a dead instance is served for at most 30 s": deadSeconds <= 30,
+  }),
+};
+
+export const totalOutage: Scenario = {
+  name: "All servers lose power for 90 s, and an agent restarts",
+  core: true,
+  async run(testbed) {
+    const { servers, nodes } = testbed;
+    const [node] = nodes;
+
+    await Promise.all(servers.map(cutPower));
+    await sleep(20_000);
+    await node.run(`kill -KILL ${await findAgentPid(node)}`);
+    await sleep(70_000);
+
+    await Promise.all(servers.map(restorePower));
+    const [server] = servers as [Machine];
+    await server.waitUntil("curl -sf http://127.0.0.1:8500/v1/status/leader | grep -q :", 300);
+
+    const query = `curl -sf --max-time 2 http://${node.address}:8500/v1/status/leader`;
+    const seconds = await timeUntil(async () => (await server.exec(query)).stdout.includes(":"), 300);
+    return { note: `the agent returned ${seconds} s after the servers` };
+  },
+  targets: expectNoImpact,
+};

@@ -1,0 +1,71 @@
+import { setTimeout as sleep } from "timers/promises";
+import { waitForNode } from "../cluster";
+import { KubeNode } from "../node";
+import { Credential, Testbed } from "../testbed";
+import { appNamespace } from "../workload";
+import { expectNoImpact, Scenario } from "./scenario";
+
+/** Returns a node that runs an instance of `stock`, but not CoreDNS. */
+async function findStockNode({ kubectl, nodes: [, second, third] }: Testbed): Promise<KubeNode> {
+  const pods = await kubectl.listPods(appNamespace, "app=stock");
+  return pods.some(({ spec }) => spec?.nodeName === third.name) ? third : second;
+}
+
+export const nodePowerFailure: Scenario = {
+  name: "A node loses power, and returns",
+  async run(testbed) {
+    const node = await findStockNode(testbed);
+
+    await node.powerOff();
+    await sleep(40_000);
+    await node.powerOn();
+    await waitForNode(testbed, node, "Ready");
+    return { faultyNode: node };
+  },
+  targets: (_, others) => ({
+    "no lookup fails on other nodes": others.failedDns + others.failedHttp === 0,
+    "the service is never empty on other nodes": others.emptySeconds === 0,
+    "a dead instance is served for at most 30 s": others.deadSeconds <= 30,
+  }),
+};
+
+const expectNoDeadInstance: Scenario["targets"] = (all) => ({
+  ...expectNoImpact(all),
+  "no HTTP lookup fails": all.failedHttp === 0,
+  "no dead instance is served": all.deadSeconds === 0,
+});
+
+export const nodeDrain: Scenario = {
+  name: "Node drain",
+  async run(testbed) {
+    const { kubectl } = testbed;
+    const { name } = await findStockNode(testbed);
+
+    await kubectl.run(["drain", name, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=300s"]);
+    await kubectl.waitForRollout(appNamespace, "deployment/stock");
+    await kubectl.run(["uncordon", name]);
+    return {};
+  },
+  targets: expectNoDeadInstance,
+};
+
+export const applicationRollout: Scenario = {
+  name: "Application rollout",
+  async run({ kubectl }) {
+    await kubectl.restart(appNamespace, "deployment/stock");
+    return {};
+  },
+  targets: expectNoDeadInstance,
+};
+
+export function buildRotation(credential: Credential): Scenario {
+  return {
+    name: `Rotation of the ${credential}`,
+    appliesTo: ({ deployment }) => deployment.rotate !== undefined,
+    async run({ deployment }) {
+      await deployment.rotate?.(credential);
+      return {};
+    },
+    targets: expectNoImpact,
+  };
+}
