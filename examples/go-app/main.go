@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,7 @@ import (
 const (
 	name = "orders"
 	port = 8080
+	key  = "config/" + name + "/data"
 )
 
 type configuration struct {
@@ -32,8 +34,10 @@ type app struct {
 	consul        *api.Client
 	address, id   string
 	configuration atomic.Pointer[configuration] // nil until first loaded
+	registered    atomic.Bool                   // stays true, so that readiness does not depend on the agent
 	stopping      atomic.Bool
-	own           sync.Mutex // prevents registration during deregistration
+	registration  sync.Mutex // prevents registration during deregistration
+	discovery     *discovery
 }
 
 func main() {
@@ -44,18 +48,18 @@ func main() {
 	}
 	address := os.Getenv("POD_IP")
 	a := &app{consul: client, address: address, id: name + "-" + strings.ReplaceAll(address, ".", "-")}
+	a.discovery = newDiscovery(client)
 	server := &http.Server{Addr: address + ":8080", Handler: a.routes()}
 	stopped := make(chan struct{})
-	go a.followConfiguration()
-	go a.keepRegistered()
+	go a.watchConfiguration()
 	go func() {
 		defer close(stopped)
 		a.waitForStop()
 		// Let in-flight requests finish.
-		ending, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 		defer cancel()
-		if err := server.Shutdown(ending); err != nil {
-			log.Printf("requests were cut off: %v", err)
+		if err := server.Shutdown(ctx); err != nil {
+			log.Printf("failed to finish in-flight requests: %v", err)
 		}
 	}()
 	if err := server.ListenAndServe(); !errors.Is(err, http.ErrServerClosed) {
@@ -64,76 +68,107 @@ func main() {
 	<-stopped
 }
 
-func (a *app) register() error {
-	err := a.consul.Agent().ServiceRegister(&api.AgentServiceRegistration{
+// withTimeout limits a request. By default, the client waits indefinitely for an unresponsive agent.
+func withTimeout(timeout time.Duration) (*api.QueryOptions, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	return (&api.QueryOptions{}).WithContext(ctx), cancel
+}
+
+func hasStatus(err error, code int) bool {
+	var status api.StatusError
+	return errors.As(err, &status) && status.Code == code
+}
+
+func (a *app) sendHeartbeats() {
+	for ; ; time.Sleep(3 * time.Second) {
+		err := a.sendHeartbeat()
+		switch {
+		case err == nil:
+			a.registered.Store(true)
+		case hasStatus(err, http.StatusForbidden):
+			log.Printf("failed to register or send a heartbeat: %v. "+
+				"Check that the token is current and that consul:apps lists %s in its services", err, name)
+		default:
+			log.Printf("failed to register or send a heartbeat: %v", err)
+		}
+	}
+}
+
+func (a *app) sendHeartbeat() error {
+	a.registration.Lock()
+	defer a.registration.Unlock()
+	if a.stopping.Load() {
+		return nil
+	}
+
+	options, cancel := withTimeout(10 * time.Second)
+	defer cancel()
+	err := a.consul.Agent().UpdateTTLOpts("service:"+a.id, "", api.HealthPassing, options)
+	if !hasStatus(err, http.StatusNotFound) {
+		return err
+	}
+
+	// The check is not registered: either the instance is new or the agent has lost its data.
+	err = a.consul.Agent().ServiceRegisterOpts(&api.AgentServiceRegistration{
 		ID: a.id, Name: name, Address: a.address, Port: port,
-		Check: &api.AgentServiceCheck{TTL: "30s", DeregisterCriticalServiceAfter: "10m"},
-	})
+		Check: &api.AgentServiceCheck{TTL: "30s", Status: api.HealthPassing, DeregisterCriticalServiceAfter: "10m"},
+	}, api.ServiceRegisterOpts{}.WithContext(options.Context()))
 	if err == nil {
 		log.Printf("registered %s", a.id)
 	}
 	return err
 }
 
-func (a *app) heartbeat() error {
-	// The client has no default timeout, so an unresponsive agent would block it indefinitely.
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	return a.consul.Agent().UpdateTTLOpts("service:"+a.id, "", api.HealthPassing, (&api.QueryOptions{}).WithContext(ctx))
-}
-
-func (a *app) keepRegistered() {
-	for range time.Tick(3 * time.Second) {
-		if err := a.turn(); err != nil {
-			log.Printf("no heartbeat: %v", err)
-		}
-	}
-}
-
-func (a *app) turn() error {
-	a.own.Lock()
-	defer a.own.Unlock()
-	if a.stopping.Load() || a.configuration.Load() == nil {
-		return nil
-	}
-	err := a.heartbeat()
-	// The check is not registered: either the instance is new or the agent has lost its data.
-	if status := (api.StatusError{}); errors.As(err, &status) && status.Code == http.StatusNotFound {
-		if err := a.register(); err != nil {
-			return err
-		}
-		return a.heartbeat()
-	}
-	return err
-}
-
-func (a *app) followConfiguration() {
-	key := "config/" + name + "/data"
-	for index := uint64(0); !a.stopping.Load(); {
+func (a *app) watchConfiguration() {
+	for index := uint64(0); ; {
 		// Blocks until the key changes, for up to a minute.
-		ctx, cancel := context.WithTimeout(context.Background(), 75*time.Second)
-		options := &api.QueryOptions{WaitIndex: index, WaitTime: time.Minute}
-		pair, meta, err := a.consul.KV().Get(key, options.WithContext(ctx))
+		options, cancel := withTimeout(75 * time.Second)
+		options.WaitIndex, options.WaitTime = index, time.Minute
+		pair, meta, err := a.consul.KV().Get(key, options)
 		cancel()
-		switch {
-		case err != nil:
-			log.Printf("configuration not read: %v", err)
-		case pair == nil:
-			log.Printf("there is no key %s", key)
-		case meta.LastIndex == index:
-			continue
-		default:
+
+		if err != nil {
+			log.Printf("failed to read %s: %v", key, err)
+			index = 0
+			time.Sleep(time.Second)
+		} else if meta.LastIndex != index {
 			index = meta.LastIndex
-			read := &configuration{}
-			if err := yaml.Unmarshal(pair.Value, read); err != nil {
-				log.Printf("%s is left as it was: %v", key, err)
-				continue
+			if err := a.applyConfiguration(pair); err != nil {
+				log.Printf("ignoring %s: %v", key, err)
 			}
-			a.configuration.Store(read)
-			continue
 		}
-		index = 0
-		time.Sleep(time.Second)
+	}
+}
+
+func (a *app) applyConfiguration(pair *api.KVPair) error {
+	if pair == nil {
+		return errors.New("the key does not exist")
+	}
+	// A value that is empty or only a comment is valid, and sets nothing.
+	parsed := &configuration{}
+	if err := yaml.Unmarshal(pair.Value, parsed); err != nil {
+		return err
+	}
+	if previous := a.configuration.Swap(parsed); previous == nil {
+		go a.sendHeartbeats()
+	}
+	return nil
+}
+
+// deregister retries for 10 s, because the agent may be restarting.
+func (a *app) deregister() {
+	a.registration.Lock()
+	defer a.registration.Unlock()
+	options, cancel := withTimeout(10 * time.Second)
+	defer cancel()
+
+	for ; options.Context().Err() == nil; time.Sleep(500 * time.Millisecond) {
+		err := a.consul.Agent().ServiceDeregisterOpts(a.id, options)
+		if err == nil || hasStatus(err, http.StatusNotFound) {
+			log.Printf("deregistered %s", a.id)
+			return
+		}
+		log.Printf("failed to deregister: %v", err)
 	}
 }
 
@@ -143,67 +178,51 @@ func (a *app) waitForStop() {
 	signal.Notify(signals, syscall.SIGTERM, os.Interrupt)
 	<-signals
 	a.stopping.Store(true)
-	a.own.Lock()
-	defer a.own.Unlock()
-	if err := a.consul.Agent().ServiceDeregister(a.id); err != nil {
-		log.Printf("not deregistered: %v", err)
-	} else {
-		log.Printf("deregistered %s", a.id)
-	}
+	a.deregister()
+
 	drain := 6 * time.Second // longer than the 5 s DNS cache TTL
-	if given, err := time.ParseDuration(os.Getenv("DRAIN_SECONDS") + "s"); err == nil {
-		drain = given
+	if seconds, err := time.ParseDuration(os.Getenv("DRAIN_SECONDS") + "s"); err == nil {
+		drain = seconds
 	}
 	time.Sleep(drain)
 }
 
-type instance struct {
-	Address string `json:"address"`
-	Port    int    `json:"port"`
-}
-
-func (a *app) find(service string) ([]instance, error) {
-	entries, _, err := a.consul.Health().Service(service, "", true, nil)
-	found := []instance{}
-	for _, entry := range entries {
-		address := entry.Service.Address
-		if address == "" {
-			address = entry.Node.Address
-		}
-		found = append(found, instance{address, entry.Service.Port})
-	}
-	return found, err
-}
+var serviceName = regexp.MustCompile(`^[\w.-]+$`)
 
 func (a *app) routes() http.Handler {
 	routes := http.NewServeMux()
-	routes.HandleFunc("GET /health/live", func(w http.ResponseWriter, _ *http.Request) { answer(w, 200, a.id) })
+	routes.HandleFunc("GET /health/live", func(w http.ResponseWriter, _ *http.Request) { respond(w, 200, a.id) })
 	routes.HandleFunc("GET /health/ready", func(w http.ResponseWriter, _ *http.Request) {
-		if a.stopping.Load() || a.configuration.Load() == nil {
-			answer(w, 503, a.id)
+		if a.stopping.Load() || !a.registered.Load() {
+			respond(w, 503, a.id)
 			return
 		}
-		answer(w, 200, a.id)
+		respond(w, 200, a.id)
 	})
 	routes.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
 		greeting := ""
-		if read := a.configuration.Load(); read != nil {
-			greeting = read.Greeting
+		if current := a.configuration.Load(); current != nil {
+			greeting = current.Greeting
 		}
-		answer(w, 200, map[string]string{"name": name, "greeting": greeting})
+		respond(w, 200, map[string]string{"name": name, "greeting": greeting})
 	})
 	routes.HandleFunc("GET /find/{service}", func(w http.ResponseWriter, r *http.Request) {
-		found, err := a.find(r.PathValue("service"))
-		if err != nil {
-			answer(w, 503, err.Error())
+		service := strings.ToLower(r.PathValue("service"))
+		if !serviceName.MatchString(service) {
+			http.NotFound(w, r)
 			return
 		}
-		answer(w, 200, found)
+		found, err := a.discovery.find(service)
+		if err != nil {
+			respond(w, 503, err.Error())
+			return
+		}
+		respond(w, 200, found)
 	})
 	return routes
 }
 
-func answer(w http.ResponseWriter, status int, body any) {
+func respond(w http.ResponseWriter, status int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	if err := json.NewEncoder(w).Encode(body); err != nil {

@@ -2,11 +2,13 @@
 "use strict";
 const Consul = require("consul");
 const { createServer } = require("http");
+const { setTimeout: sleep } = require("timers/promises");
 const { parse } = require("yaml");
 
 const name = "orders";
 const address = process.env.POD_IP;
 const port = 8080;
+const key = `config/${name}/data`;
 const id = `${name}-${address.replaceAll(".", "-")}`;
 /** Milliseconds between deregistering and exiting: longer than the 5 s DNS cache TTL. */
 const drain = 1000 * Number(process.env.DRAIN_SECONDS ?? 6);
@@ -19,61 +21,96 @@ const consul = new Consul({
   defaults: { token: process.env.CONSUL_HTTP_TOKEN, timeout: 10_000 },
 });
 
-let configuration; // until first loaded
-let stopping = false;
-/** The most recent request to the agent. Chaining on it prevents registration during deregistration. */
-let turn = Promise.resolve();
+let configuration; // undefined until first loaded
+let registered = false; // stays true, so that readiness does not depend on the agent
+let heartbeats; // starts once the configuration is loaded
+const shutdown = new AbortController();
 
-async function keepRegistered() {
-  if (stopping || configuration === undefined) return;
-  await heartbeat().catch(async (error) => {
+async function sendHeartbeat() {
+  try {
+    await consul.agent.check.pass(`service:${id}`);
+  } catch (error) {
     // The check is not registered: either the instance is new or the agent has lost its data.
     if (error.response?.statusCode !== 404) throw error;
-    await consul.agent.service.register({
-      name,
-      id,
-      address,
-      port,
-      check: { ttl: "30s", deregistercriticalserviceafter: "10m" },
-    });
+    const check = { ttl: "30s", status: "passing", deregistercriticalserviceafter: "10m" };
+    await consul.agent.service.register({ name, id, address, port, check });
     console.log(`registered ${id}`);
-    await heartbeat();
-  });
+  }
+  registered = true;
 }
 
-const heartbeat = () => consul.agent.check.pass(`service:${id}`);
+async function sendHeartbeats() {
+  while (!shutdown.signal.aborted) {
+    await sendHeartbeat().catch((error) => {
+      const hint = `Check that the token is current and that consul:apps lists ${name} in its services`;
+      const cause = error.response?.statusCode === 403 ? `403 ${error.response.body}. ${hint}` : error.message;
+      console.error(`failed to register or send a heartbeat: ${cause}`);
+    });
+    await sleep(3000, undefined, { signal: shutdown.signal }).catch(() => {});
+  }
+}
 
-setInterval(() => {
-  turn = turn.then(keepRegistered).catch((error) => console.error(`no heartbeat: ${error.message}`));
-}, 3000);
+function applyConfiguration(entry) {
+  if (!entry) throw new Error("the key does not exist");
+  // A value that is empty or only a comment is valid, and sets nothing.
+  const parsed = parse(entry.Value ?? "") ?? {};
+  if (typeof parsed !== "object" || Array.isArray(parsed)) throw new Error("the value is not a YAML mapping");
+  configuration = parsed;
+  heartbeats ??= sendHeartbeats();
+}
 
 const watch = consul.watch({
   method: consul.kv.get,
   // By default, the watch backs off for up to 30 s after an agent outage.
   backoffMax: 2000,
-  options: { key: `config/${name}/data`, wait: "60s", timeout: 70_000 },
+  options: { key, wait: "60s", timeout: 70_000 },
 });
 watch.on("change", (entry) => {
-  if (entry) configuration = parse(entry.Value);
-  else console.error(`there is no key config/${name}/data`);
+  try {
+    applyConfiguration(entry);
+  } catch (error) {
+    console.error(`ignoring ${key}: ${error.message}`);
+  }
 });
-watch.on("error", (error) => console.error(`configuration not read: ${error.message}`));
+watch.on("error", (error) => console.error(`failed to read ${key}: ${error.message}`));
 
-async function find(service) {
-  const instances = await consul.health.service({ service, passing: true });
-  return instances.map(({ Node, Service }) => ({ address: Service.Address || Node.Address, port: Service.Port }));
+/** The last known instances by service. Names without instances are not stored, so the catalog bounds its size. */
+const lastKnown = new Map();
+/** The queries in progress by service. Concurrent lookups share one. */
+const queries = new Map();
+
+async function queryInstances(service) {
+  const entries = await consul.health.service({ service, passing: true });
+  const found = entries.map(({ Node, Service }) => ({ address: Service.Address || Node.Address, port: Service.Port }));
+  if (found.length > 0) lastKnown.set(service, found);
+  else lastKnown.delete(service);
+  return found;
 }
 
-async function answer(url) {
+/** Returns the healthy instances, or the last known ones if the query fails or takes longer than 500 ms. */
+async function find(service) {
+  if (!queries.has(service)) {
+    const result = queryInstances(service).finally(() => queries.delete(service));
+    result.catch((error) => console.error(`failed to look up ${service}: ${error.message}`));
+    queries.set(service, { result, deadline: sleep(500) });
+  }
+
+  const { result, deadline } = queries.get(service);
+  await Promise.race([result, deadline]).catch(() => {});
+  return lastKnown.get(service) ?? result;
+}
+
+async function route(url) {
   if (url === "/health/live") return [200, { id }];
-  if (url === "/health/ready") return [configuration === undefined || stopping ? 503 : 200, { id }];
+  if (url === "/health/ready") return [registered && !shutdown.signal.aborted ? 200 : 503, { id }];
   if (url === "/") return [200, { name, greeting: configuration?.greeting ?? "" }];
-  if (url.startsWith("/find/")) return [200, await find(url.slice("/find/".length))];
-  return [404, {}];
+
+  const service = /^\/find\/([\w.-]+)$/.exec(url)?.[1];
+  return service ? [200, await find(service.toLowerCase())] : [404, {}];
 }
 
 const server = createServer((request, response) => {
-  void answer(request.url)
+  void route(request.url)
     .catch((error) => [503, { error: error.message }])
     .then(([status, body]) => {
       response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body));
@@ -81,16 +118,27 @@ const server = createServer((request, response) => {
 });
 server.listen(port, address);
 
+/** Retries for 10 s, because the agent may be restarting. */
+async function deregister() {
+  for (const deadline = Date.now() + 10_000; Date.now() < deadline; await sleep(500)) {
+    try {
+      await consul.agent.service.deregister(id);
+      console.log(`deregistered ${id}`);
+      return;
+    } catch (error) {
+      if (error.response?.statusCode === 404) return;
+      console.error(`failed to deregister: ${error.message}`);
+    }
+  }
+}
+
 /** Deregisters, waits for cached DNS responses to expire, then closes the port. */
 async function stop() {
-  if (stopping) return;
-  stopping = true;
-  await turn;
-  await consul.agent.service.deregister(id).then(
-    () => console.log(`deregistered ${id}`),
-    (error) => console.error(`not deregistered: ${error.message}`),
-  );
-  await new Promise((later) => setTimeout(later, drain));
+  if (shutdown.signal.aborted) return;
+  shutdown.abort();
+  await heartbeats; // a heartbeat in progress could register the instance again
+  await deregister();
+  await sleep(drain);
   server.close(() => process.exit(0)); // lets in-flight requests finish
   server.closeIdleConnections();
 }
