@@ -1,88 +1,107 @@
-import { deepEqual } from "assert/strict";
-import { spawn } from "child_process";
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { deepEqual, ok } from "assert/strict";
+import { rmSync, writeFileSync } from "fs";
+import { createServer } from "net";
 import { delimiter, dirname, join } from "path";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { setTimeout as sleep } from "timers/promises";
 import { programDir } from "../../cli/project/paths";
-import { logToStderr } from "../../cli/tools/progress";
+import { ports } from "../../lib/consul/config";
 import { resolveTestedConsul } from "../support/consul-binary";
+import { Pod } from "../support/local/app-pod";
+import { Instance, Placement } from "../support/local/conformance/example";
+import { describeConformance } from "../support/local/conformance/suite";
 
 // Runs examples/docker against a real agent. A fake docker reads containers from a file: ID, service and published
-// port.
+// port. Without the file, it reports that the Docker daemon is down.
 
-describe("examples/docker/register.sh", function () {
-  this.timeout(600_000);
-  const directory = mkdtempSync(join(tmpdir(), "docker-register-"));
-  const containers = join(directory, "containers");
-  let cluster: Cluster;
-
-  before(async function () {
-    this.timeout(1_800_000); // may build Consul
-    cluster = await startCluster({ dir: join(directory, "run"), config: loopbackConfig("127.68.0") }, logToStderr);
-
-    const docker = `#!/bin/sh
-[ -e '${containers}' ] || { echo "Cannot connect to the Docker daemon" >&2; exit 1; }
+const fakeDocker = `#!/bin/sh
+[ -e "$CONTAINERS" ] || { echo "Cannot connect to the Docker daemon" >&2; exit 1; }
 case $1 in
-  ps) cut -d' ' -f1 '${containers}' ;;
-  inspect) for _ in ipv4 ipv6; do cut -d' ' -f2,3 '${containers}'; echo; done ;;
+  ps) cut -d' ' -f1 "$CONTAINERS" ;;
+  inspect) for _ in ipv4 ipv6; do cut -d' ' -f2,3 "$CONTAINERS"; echo; done ;;
 esac
 `;
-    writeFileSync(join(directory, "docker"), docker);
-    chmodSync(join(directory, "docker"), 0o755);
-  });
-  after(async () => {
-    await (cluster as Cluster | undefined)?.stop();
-    rmSync(directory, { recursive: true, force: true });
-  });
 
-  it("tracks running containers across its own restart, and keeps registrations while Docker is down", async () => {
-    const consul = await resolveTestedConsul();
-    const start = () =>
-      spawn(join(programDir, "examples/docker/register.sh"), {
-        stdio: "ignore",
-        env: {
-          PATH: [directory, dirname(consul), process.env.PATH].join(delimiter),
-          CONSUL_HTTP_ADDR: `http://127.68.0.21:8500`,
-          CONSUL_HTTP_TOKEN: cluster.managementToken,
-          STATE: join(directory, "state"),
-          INTERVAL: "0.2",
-        },
-      });
+/** Starts register.sh on a host with one container. The port is below the range that outgoing connections use. */
+function launchHost(consul: string, { node, agent, pod, token, directory }: Placement): Instance {
+  const port = 26_000 + Number(pod.split(".").at(-1));
+  const container = createServer((socket) => socket.destroy()).listen(port, "127.0.0.1");
+  const env = {
+    PATH: [directory, dirname(consul), process.env.PATH].join(delimiter),
+    CONSUL_HTTP_ADDR: `http://${node}:${ports.http}`,
+    CONSUL_HTTP_TOKEN: token,
+    CONTAINERS: join(directory, "containers"),
+    STATE: join(directory, "state"),
+    INTERVAL: "0.5",
+  };
+  writeFileSync(join(directory, "docker"), fakeDocker, { mode: 0o755 });
+  writeFileSync(env.CONTAINERS, `aaa orders ${port}\n`);
+  const script = new Pod([join(programDir, "examples/docker/register.sh")], env);
 
-    const waitForServices = async (...expected: string[]) => {
-      await cluster.waitFor("unexpected set of registered services", async () => {
-        const services = await cluster.api("agent-1").get<Record<string, unknown>>("agent/services");
-        deepEqual(
-          Object.keys(services)
-            .filter((id) => id.startsWith("docker-"))
-            .sort(),
-          expected,
-        );
-      });
-    };
+  /** SIGTERM stops the container, and then the script once it has deregistered it. SIGKILL kills both. */
+  async function stop(signal: NodeJS.Signals) {
+    container.close();
+    if (signal === "SIGTERM") {
+      writeFileSync(env.CONTAINERS, "");
+      const deadline = Date.now() + 120_000;
+      while (!script.logs.includes("Deregistered") && Date.now() < deadline) await sleep(100);
+    }
+    return script.stop(signal);
+  }
 
-    writeFileSync(containers, "aaa web 32001\nbbb web 32002\n");
-    let script = start();
-    try {
-      await waitForServices("docker-web-32001", "docker-web-32002");
+  return {
+    address: agent,
+    port,
+    env,
+    process: {
+      stop,
+      get logs() {
+        return script.logs;
+      },
+      get starts() {
+        return script.starts;
+      },
+    },
+  };
+}
 
-      // Without the file, the fake reports that the Docker daemon is down.
+describeConformance(
+  {
+    title: "docker",
+    prefix: "127.68.0",
+    capabilities: [],
+    async prepare() {
+      const consul = await resolveTestedConsul();
+      return (placement) => launchHost(consul, placement);
+    },
+  },
+  (fixture) => {
+    it("tracks containers across its own restart, and keeps registrations while Docker is down", async () => {
+      const listIds = async () =>
+        Object.keys(await fixture.cluster.api("agent-1").get<object>("agent/services"))
+          .filter((id) => id.startsWith("docker-orders-32"))
+          .sort();
+      const waitForIds = (...expected: string[]) =>
+        fixture.waitFor("the wrong services are registered", async () => deepEqual(await listIds(), expected));
+
+      const pod = fixture.allocateAddress();
+      const first = fixture.start({ pod });
+      const containers = first.env.CONTAINERS ?? "";
+      writeFileSync(containers, "aaa orders 32001\nbbb orders 32002\n");
+      await waitForIds("docker-orders-32001", "docker-orders-32002");
+
       rmSync(containers);
-      await new Promise((resolve) => setTimeout(resolve, 1000));
-      await waitForServices("docker-web-32001", "docker-web-32002");
+      await fixture.waitFor("the script has not polled Docker twice", () =>
+        Promise.resolve(ok(/Docker daemon[^]*Docker daemon/.test(first.process.logs))),
+      );
+      deepEqual(await listIds(), ["docker-orders-32001", "docker-orders-32002"]);
 
-      const exited = new Promise((resolve) => script.once("close", resolve));
-      script.kill();
-      await exited;
-      writeFileSync(containers, "bbb web 32002\n");
-      script = start();
-      await waitForServices("docker-web-32002");
+      await first.process.stop("SIGKILL");
+      fixture.start({ pod });
+      writeFileSync(containers, "bbb orders 32002\n");
+      await waitForIds("docker-orders-32002");
 
       writeFileSync(containers, "");
-      await waitForServices();
-    } finally {
-      script.kill();
-    }
-  });
-});
+      await waitForIds();
+    });
+  },
+);

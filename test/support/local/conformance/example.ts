@@ -14,6 +14,8 @@ export type Capability =
 /** Where an instance runs, and its ACL token. */
 export interface Placement {
   /** The address of its node's agent. */
+  readonly agent: string;
+  /** The address at which it reaches that agent. It differs if a test has put a proxy in between. */
   readonly node: string;
   readonly pod: string;
   readonly token: string;

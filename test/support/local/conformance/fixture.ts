@@ -18,8 +18,10 @@ export const tokens = {
 };
 
 interface StartOptions {
-  /** The address of its agent. Defaults to that of agent-1. */
-  readonly node?: string;
+  /** Defaults to agent-1. */
+  readonly agentName?: string;
+  /** The address of a proxy for that agent. */
+  readonly proxy?: string;
   /** Defaults to an unused address. */
   readonly pod?: string;
   readonly token?: string;
@@ -106,12 +108,12 @@ export class Fixture {
 
   start(options: StartOptions = {}): Instance {
     ok(this.running, "the cluster has not started");
-    const { node = this.cluster.node("agent-1").address, pod = this.allocateAddress() } = options;
+    const { agentName = "agent-1", proxy, pod = this.allocateAddress(), token = tokens.orders } = options;
+    const agent = this.cluster.node(agentName).address;
     const directory = join(this.directory, pod);
     mkdirSync(directory, { recursive: true });
 
-    const token = options.token ?? tokens.orders;
-    const instance = this.running.launch({ node, pod, token, directory });
+    const instance = this.running.launch({ agent, node: proxy ?? agent, pod, token, directory });
     this.instances.push(instance);
     return instance;
   }
@@ -135,10 +137,10 @@ export class Fixture {
     return entries.some((entry) => isEntryOf(instance, entry));
   }
 
-  /** Returns the instance's service ID, or undefined if it is not registered with the agent. */
-  async findServiceId(instance: Instance, agent = "agent-1"): Promise<string | undefined> {
-    const services = await this.cluster.api(agent).get<Record<string, HealthEntry["Service"]>>("agent/services");
-    const Node = { Address: this.cluster.node(agent).address };
+  /** Returns the instance's service ID, or undefined if it is not registered with agent-1. */
+  async findServiceId(instance: Instance): Promise<string | undefined> {
+    const services = await this.cluster.api("agent-1").get<Record<string, HealthEntry["Service"]>>("agent/services");
+    const Node = { Address: this.cluster.node("agent-1").address };
     return Object.values(services).find((Service) => isEntryOf(instance, { Service, Node }))?.ID;
   }
 

@@ -73,9 +73,9 @@ async function runDocumentedHook(hook: "preStop" | "startupProbe", { env }: Inst
 /** Defines the tests of a graceful shutdown. */
 export function testShutdown(fixture: Fixture): void {
   it("deregisters when stopped, even if its agent is briefly unreachable, and can restart at that address", async () => {
-    const placement = { node: fixture.allocateAddress(), pod: fixture.allocateAddress() };
+    const placement = { proxy: fixture.allocateAddress(), pod: fixture.allocateAddress() };
     const agent = fixture.cluster.node("agent-1").address;
-    let stopProxy = await startProxy(placement.node, agent);
+    let stopProxy = await startProxy(placement.proxy, agent);
 
     try {
       const instance = fixture.start(placement);
@@ -85,7 +85,7 @@ export function testShutdown(fixture: Fixture): void {
       stopProxy();
       const exited = instance.process.stop("SIGTERM");
       await sleep(1000);
-      stopProxy = await startProxy(placement.node, agent);
+      stopProxy = await startProxy(placement.proxy, agent);
       const exitCode = await exited;
       const failedCalls = (await stopClient?.()) ?? [];
 
@@ -129,12 +129,12 @@ export function testShutdown(fixture: Fixture): void {
 export function testCrash(fixture: Fixture, otherTests: () => void): void {
   describe("while an instance on another node is dead", () => {
     const impostor = createServer((socket) => socket.on("error", () => undefined).end("HTTP/1.0 200 OK\r\n\r\n"));
-    let placement: { node: string; pod: string };
+    let placement: { agentName: string; pod: string };
     let killed: Instance;
     let undiscoverable: Promise<void>;
 
     before(async () => {
-      placement = { node: fixture.cluster.node("agent-2").address, pod: fixture.allocateAddress() };
+      placement = { agentName: "agent-2", pod: fixture.allocateAddress() };
       killed = fixture.start(placement);
       await fixture.waitUntilServing(killed);
       await killed.process.stop("SIGKILL");

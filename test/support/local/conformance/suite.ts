@@ -11,8 +11,9 @@ import { testStartup } from "./startup";
 /**
  * Defines the conformance tests for an example's capabilities. They share one real cluster and use a token like those
  * that `consul:apps` creates. Each can run alone, with --grep.
+ * @param ownTests defines further tests that use the same cluster
  */
-export function describeConformance(example: ConformingExample): void {
+export function describeConformance(example: ConformingExample, ownTests?: (fixture: Fixture) => void): void {
   describe(`examples/${example.title}`, function () {
     this.timeout(600_000);
     const fixture = new Fixture(example);
@@ -42,6 +43,7 @@ export function describeConformance(example: ConformingExample): void {
     });
     describe("registration", () => testRegistration(fixture));
     if (fixture.has("lookup")) testLookups(fixture);
+    if (ownTests) describe("this example only", () => ownTests(fixture));
 
     describe("logs", () => {
       it("never contain a token", async () => {
