@@ -2,7 +2,7 @@ import { execFile, spawn } from "child_process";
 import { createHash } from "crypto";
 import { existsSync, readFileSync, rmSync } from "fs";
 import { mkdir, readdir, readFile, rename, rm, writeFile } from "fs/promises";
-import { constants, homedir, setPriority } from "os";
+import { constants, getPriority, homedir, setPriority } from "os";
 import { isAbsolute, join } from "path";
 import { createInterface } from "readline";
 import { promisify } from "util";
@@ -283,7 +283,8 @@ async function runGo(args: readonly string[], options: GoOptions): Promise<numbe
   const { pid } = child;
 
   // A build uses every core for minutes, so let other processes take priority.
-  if (pid !== undefined) setPriority(pid, constants.priority.PRIORITY_BELOW_NORMAL);
+  // Never raise the priority, which only root may do.
+  if (pid !== undefined) setPriority(pid, Math.max(getPriority(), constants.priority.PRIORITY_BELOW_NORMAL));
 
   function killProcessGroup(): void {
     if (pid !== undefined) process.kill(-pid, "SIGKILL");

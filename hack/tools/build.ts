@@ -6,17 +6,13 @@ import { Progress } from "../../cli/tools/progress";
 export type Tool =
   | "consul"
   | "consul-previous"
-  | "kube-apiserver"
-  | "kube-controller-manager"
-  | "kube-scheduler"
   | "kwok"
   | "coredns"
   | "coredns-oldest"
   | "promtool"
-  | "compose"
-  | "actionlint"
   | "crane"
   | "porcupine"
+  | "pulumi"
   | "consul-template"
   | "consul-fields";
 
@@ -24,18 +20,9 @@ type Recipe = Omit<GoTool, "name">;
 
 const inModule = (name: string) => join(__dirname, name);
 
-const kubernetesRecipe = (name: string): Recipe => ({
-  moduleDir: inModule("kubernetes"),
-  package: `k8s.io/kubernetes/cmd/${name}`,
-  versionVariable: "k8s.io/component-base/version.gitVersion",
-});
-
 const recipes: Readonly<Record<Tool, Recipe>> = {
   consul: consulTool,
   "consul-previous": { moduleDir: inModule("consul-previous"), package: "github.com/hashicorp/consul" },
-  "kube-apiserver": kubernetesRecipe("kube-apiserver"),
-  "kube-controller-manager": kubernetesRecipe("kube-controller-manager"),
-  "kube-scheduler": kubernetesRecipe("kube-scheduler"),
   kwok: { moduleDir: inModule("kwok"), package: "sigs.k8s.io/kwok/cmd/kwok" },
   coredns: { moduleDir: inModule("coredns"), package: "github.com/coredns/coredns", main: "main.go" },
   "coredns-oldest": { moduleDir: inModule("coredns-oldest"), package: "github.com/coredns/coredns", main: "main.go" },
@@ -45,11 +32,14 @@ const recipes: Readonly<Record<Tool, Recipe>> = {
     package: "github.com/prometheus/prometheus/cmd/promtool",
     tags: "remove_all_sd,enable_consul_sd",
   },
-  compose: { moduleDir: inModule("compose"), package: "github.com/compose-spec/compose-go/v2/cmd" },
   crane: craneTool,
-  actionlint: { moduleDir: inModule("actionlint"), package: "github.com/rhysd/actionlint/cmd/actionlint" },
   // Porcupine is a library. main.go defines the model that it checks.
   porcupine: { moduleDir: inModule("porcupine"), package: "github.com/anishathalye/porcupine", main: "main.go" },
+  pulumi: {
+    moduleDir: inModule("pulumi"),
+    package: "github.com/pulumi/pulumi/pkg/v3/cmd/pulumi",
+    versionVariable: "github.com/pulumi/pulumi/sdk/v3/go/common/version.Version",
+  },
   // Its output is committed.
   "consul-fields": {
     moduleDir: inModule("consul-fields"),
@@ -58,6 +48,10 @@ const recipes: Readonly<Record<Tool, Recipe>> = {
   },
   "consul-template": { moduleDir: inModule("consul-template"), package: "github.com/hashicorp/consul-template" },
 };
+
+export function isGoTool(name: string): name is Tool {
+  return Object.hasOwn(recipes, name);
+}
 
 /** Builds a tool, or takes it from the cache. @returns the path of the binary */
 export function buildTool(name: Tool, progress?: Progress, downloadTimeoutMs?: number): Promise<string> {
@@ -71,12 +65,12 @@ export function readToolVersion(name: Tool): string {
 
 if (require.main === module) {
   const [tool = ""] = process.argv.slice(2);
-  if (!Object.hasOwn(recipes, tool)) {
+  if (!isGoTool(tool)) {
     console.error(`usage: node --require sucrase/register/ts hack/tools/build.ts ${Object.keys(recipes).join("|")}`);
     process.exit(2);
   }
 
-  buildTool(tool as Tool, (line) => console.error(line)).then(console.log, (error: unknown) => {
+  buildTool(tool, (line) => console.error(line)).then(console.log, (error: unknown) => {
     console.error(error instanceof Error ? error.message : error);
     process.exit(1);
   });

@@ -6,10 +6,9 @@ import { join } from "path";
 import { promisify } from "util";
 import { parse } from "yaml";
 import { composeCommand } from "../../cli/commands/compose/command";
-import { logToStderr } from "../../cli/tools/progress";
-import { buildTool } from "../../hack/tools/build";
 import { pinnedVersion } from "../../lib/consul/releases";
 import { runCommand } from "../support/run-command";
+import { findToolOrSkip } from "../support/tools";
 
 interface Service {
   image: string;
@@ -73,10 +72,10 @@ describe("npm run compose", function () {
     }
   });
 
-  it("passes the Compose Specification's own validator", async function () {
-    this.timeout(600_000);
-    const validator = await buildTool("compose", logToStderr);
-    const validate = (file: string) => promisify(execFile)(validator, ["--format", "json", file], { cwd: dir() });
+  it("is valid for Docker Compose", async function () {
+    const compose = await findToolOrSkip(this, "docker-compose");
+    const validate = (file: string) =>
+      promisify(execFile)(compose, ["--file", file, "config", "--format", "json"], { cwd: dir() });
     const { stdout } = await validate("compose.yaml");
     const project = JSON.parse(stdout) as { services: object; secrets: Record<string, { file: string }> };
     deepEqual(Object.keys(project.services).sort(), ["acl", "agent-1", "server-1", "server-2", "server-3"]);
@@ -84,7 +83,7 @@ describe("npm run compose", function () {
 
     // Verify that the validator rejects an invalid file.
     writeFileSync(join(dir(), "broken.yaml"), read().replace("healthcheck:", "healthchecks:"));
-    await rejects(validate("broken.yaml"), /services\.server-1\.healthchecks/);
+    await rejects(validate("broken.yaml"), /services\.server-1\b.*healthchecks/);
   });
 
   it("defines every service, file, network and volume that it refers to", () => {

@@ -3,7 +3,7 @@ import { spawnSync } from "child_process";
 import { readdirSync, readFileSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
-import { buildTool } from "../../hack/tools/build";
+import { findToolOrSkip } from "../support/tools";
 
 /** actionlint checks the workflow syntax, expression contexts, and the inputs of each action. */
 describe("actionlint on the GitHub Actions workflows", function () {
@@ -18,8 +18,8 @@ describe("actionlint on the GitHub Actions workflows", function () {
       encoding: "utf8",
     });
 
-  before(async () => {
-    actionlint = await buildTool("actionlint", (line) => console.error(line));
+  before(async function () {
+    actionlint = await findToolOrSkip(this, "actionlint");
   });
 
   for (const file of readdirSync(directory)) {

@@ -2,33 +2,31 @@
 import "reflect-metadata"; // @peculiar/x509 needs this to be loaded first
 import * as k8s from "@kubernetes/client-node";
 import * as x509 from "@peculiar/x509";
-import { ChildProcess, execFile, spawn } from "child_process";
+import { ChildProcess, spawn } from "child_process";
 import { generateKeyPairSync, webcrypto } from "crypto";
-import { closeSync, existsSync, openSync, readFileSync, rmSync } from "fs";
-import { mkdir, mkdtemp, readdir, rename, rm, writeFile } from "fs/promises";
+import { closeSync, openSync, readFileSync, rmSync } from "fs";
+import { mkdtemp, rm, writeFile } from "fs/promises";
 import { AddressInfo, createServer } from "net";
-import { homedir, tmpdir } from "os";
-import { delimiter, join } from "path";
+import { tmpdir } from "os";
+import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { promisify } from "util";
-import { getCacheHome } from "../../../cli/tools/go-build";
-import { buildTool, Tool } from "../../../hack/tools/build";
+import { findTool, ToolName } from "../../../hack/tools/find";
 import { buildKwokConfig, Manifest, KubeletDelays, realNodes, virtualNodes } from "./kube-objects";
+import { skipFor } from "../tools";
 import { logToStderr } from "../../../cli/tools/progress";
-
-const run = promisify(execFile);
 
 type Progress = (line: string) => void;
 
 /** Absolute paths of the cluster's binaries, by name. */
-type Binaries = Readonly<Record<(typeof builtTools)[number] | "etcd", string>>;
+type Binaries = Readonly<Record<(typeof clusterTools)[number], string>>;
 
-const builtTools = [
+const clusterTools = [
+  "etcd",
   "kube-apiserver",
   "kube-controller-manager",
   "kube-scheduler",
   "kwok",
-] as const satisfies readonly Tool[];
+] as const satisfies readonly ToolName[];
 
 /** A running cluster. Its nodes are `realNodes` and `virtualNodes`. */
 export interface Kube {
@@ -81,12 +79,9 @@ export async function findKubeSkipReason(progress: Progress = logToStderr): Prom
 
 /** For a `before` hook: starts a cluster, or skips the suite and prints the reason. */
 export async function startKubeOrSkip(context: Mocha.Context): Promise<Kube> {
-  context.timeout("40m"); // a fresh host builds Kubernetes first
+  context.timeout("40m"); // a fresh host builds kwok first
   const skipReason = await findKubeSkipReason();
-  if (skipReason !== undefined) {
-    console.error(`skipped: ${skipReason}`);
-    context.skip();
-  }
+  if (skipReason !== undefined) skipFor(context, skipReason);
 
   return startKube();
 }
@@ -173,7 +168,7 @@ async function startIn(
     "--enable-admission-plugins=NodeRestriction,PodSecurity",
     "--allow-privileged=true",
     "--anonymous-auth=false",
-    // Debian's etcd (3.4.23) is too old for WatchList, and kwok's watches do not fall back by themselves.
+    // etcd 3.4, which Debian and conda-forge have, is too old for WatchList, and kwok's watches do not fall back by themselves.
     "--feature-gates=WatchList=false",
   ]);
 
@@ -418,46 +413,10 @@ const signals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 /** Finds or builds all binaries. Only the first call is slow. */
 async function resolveBinaries(progress: Progress): Promise<Binaries> {
   if (process.platform !== "linux") throw new Error(`Linux is required, but this is ${process.platform}`);
-  const found: Record<string, string> = { etcd: await resolveEtcd(progress) };
-  for (const tool of builtTools) found[tool] = await buildTool(tool, progress);
+
+  const found: Record<string, string> = {};
+  for (const tool of clusterTools) found[tool] = await findTool(tool, progress);
   return found as Binaries;
-}
-
-/**
- * Finds etcd on PATH, or extracts it from Debian's package into the cache. The package is not installed, so no service
- * starts and root is not required.
- */
-async function resolveEtcd(progress: Progress): Promise<string> {
-  const installed = (process.env.PATH ?? "")
-    .split(delimiter)
-    .map((folder) => join(folder, "etcd"))
-    .find(existsSync);
-
-  if (installed !== undefined) return installed;
-  const home = join(getCacheHome(process.env, homedir()), "consul-alicloud", "etcd");
-  const cached = join(home, "usr/bin/etcd");
-  if (existsSync(cached)) return cached;
-  progress("downloading etcd from Debian's etcd-server package (first run only)");
-  await mkdir(join(home, ".."), { recursive: true });
-  const work = await mkdtemp(`${home}.`);
-
-  try {
-    const download = () => run("apt-get", ["download", "etcd-server"], { cwd: work });
-    await download().catch(() => run("apt-get", ["update"]).then(download));
-    const [archive = ""] = await readdir(work);
-    await run("dpkg-deb", ["--extract", archive, "root"], { cwd: work });
-    await rename(join(work, "root"), home).catch((error: unknown) => {
-      if (!existsSync(cached)) throw error; // another process was faster
-    });
-
-    return cached;
-  } catch (error) {
-    throw new Error(`etcd is not on PATH, and apt-get failed (${describeError(error)}). Install etcd-server.`, {
-      cause: error,
-    });
-  } finally {
-    await rm(work, { recursive: true, force: true });
-  }
 }
 
 /** Returns distinct free loopback ports. */

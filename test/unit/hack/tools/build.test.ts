@@ -39,7 +39,7 @@ describe("building Go tools", () => {
     const modules = ["cli/tools", "hack/tools"]
       .flatMap((folder) => readdirSync(join(programDir, folder)).map((name) => `${folder}/${name}`))
       .filter((folder) => existsSync(join(programDir, folder, "go.mod")));
-    assert.ok(modules.length > 10);
+    assert.ok(modules.length > 5);
     assert.ok(modules.includes("cli/tools/consul"));
 
     for (const folder of modules) {

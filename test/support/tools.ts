@@ -1,0 +1,29 @@
+import { logToStderr } from "../../cli/tools/progress";
+import { findTool, ToolMissingError, ToolName } from "../../hack/tools/find";
+
+/**
+ * Skips the test or suite because of a missing prerequisite, and prints which.
+ * @throws instead of skipping if MACHINES=required. The weekly pipelines set it, so that they cannot pass by skipping.
+ */
+export function skipFor(context: Pick<Mocha.Context, "skip">, reason: string): never {
+  if (process.env.MACHINES === "required") throw new Error(`${reason}; MACHINES=required does not allow skipping`);
+
+  console.log(`    skipped: ${reason}`);
+  context.skip();
+}
+
+/** Returns the path of a tool. Skips the test or suite if this machine has no source for it. */
+export async function findToolOrSkip(context: Mocha.Context, name: ToolName): Promise<string> {
+  // A file that runs on its own may have to build the tool first.
+  const timeout = context.timeout();
+  context.timeout("30m");
+
+  try {
+    return await findTool(name, logToStderr);
+  } catch (error) {
+    if (!(error instanceof ToolMissingError)) throw error;
+    return skipFor(context, error.message);
+  } finally {
+    context.timeout(timeout);
+  }
+}
