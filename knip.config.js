@@ -17,7 +17,7 @@ module.exports = {
     "hack/site/.vitepress/config.mjs",
     "test/**/*.test.ts",
     "test/support/prepare-tools.ts",
-    "test/support/engine/{durations,provider,region,slow-region}.ts",
+    "test/support/engine/{durations,language-host,provider,region,slow-region}.ts",
     "test/support/program/{dynamic-resource,failing-update}.ts",
   ],
   project: [

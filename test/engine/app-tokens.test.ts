@@ -6,7 +6,7 @@ import { getLocalServers } from "../../cli/local-cluster/contents";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
 import { resolveTestedConsul } from "../support/consul-binary";
-import { Project, skipUnlessInstalled } from "../support/engine/project";
+import { Project, requirePulumi } from "../support/engine/project";
 
 /** A program that issues tokens for applications outside Kubernetes, using the local servers. */
 const program = `
@@ -43,7 +43,7 @@ describe("ACL tokens for applications outside Kubernetes", function () {
   let token = "";
 
   before(async function () {
-    skipUnlessInstalled(this, "pulumi");
+    await requirePulumi(this);
     cluster = await startCluster({
       dir: directory,
       config: loopbackConfig("127.98.0", 3, 1),

@@ -1,10 +1,12 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { writeFileSync } from "fs";
-import { join } from "path";
+import { dirname, join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { findPlugin, Project, skipUnlessInstalled } from "../support/engine/project";
+import { Project, requirePulumi } from "../support/engine/project";
+import { appendToPath } from "../support/engine/pulumi-cli";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { buildZonalVolumes } from "../support/system/kube-objects";
+import { findToolOrSkip } from "../support/tools";
 
 // Deploys the dev stack to a real API server with its controllers. kwok simulates the kubelets, so no container runs:
 // these tests cover what `up` does to the cluster and to the Pulumi state.
@@ -15,8 +17,9 @@ describe("the dev stack on Kubernetes", function () {
   let kube: Kube;
 
   before(async function () {
-    skipUnlessInstalled(this, "pulumi", "kubectl");
-    const kubernetes = findPlugin(this, "kubernetes");
+    await requirePulumi(this);
+    const kubernetes = await findToolOrSkip(this, "pulumi-resource-kubernetes");
+    appendToPath(dirname(await findToolOrSkip(this, "kubectl")));
     kube = await startKubeOrSkip(this);
     await kube.apply(buildZonalVolumes("alicloud-disk-topology-alltype", "20Gi", 2));
     project = new Project("dev", { KUBECONFIG: kube.kubeconfigFile }, { realPlugins: { kubernetes } });

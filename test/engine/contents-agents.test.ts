@@ -8,7 +8,7 @@ import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/s
 import { deriveAccessorId } from "../../lib/consul/acl";
 import { formatTokenUuid } from "../../lib/consul/secrets";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
-import { Project, skipUnlessInstalled } from "../support/engine/project";
+import { Project, requirePulumi } from "../support/engine/project";
 import { fakeAgentKubectl } from "../support/fake-agent-kubectl";
 
 // A stack of agents for existing servers: `up` writes to Consul through an agent pod. A fake kubectl runs the pod's
@@ -31,7 +31,7 @@ describe("contents on existing servers", function () {
   const readKey = (key: string) => cluster.api("server-1").get<string>(`kv/${key}?raw&consistent`);
 
   before(async function () {
-    skipUnlessInstalled(this, "pulumi");
+    await requirePulumi(this);
     const config = loopbackConfig("127.63.0", 3, 1);
     cluster = await startCluster({ dir: join(directory, "run"), config, binary: await resolveTestedConsul() });
     const { managementToken, runningNodes } = cluster;

@@ -10,14 +10,14 @@ import { formatReport } from "../../policy/check-preview";
 import { extractContentsDiff } from "../../policy/contents";
 import { testedVersion } from "../support/consul-binary";
 import { useContentsCluster } from "../support/contents-cluster";
-import { checkOutCommit, Project, skipUnlessInstalled } from "../support/engine/project";
+import { checkOutCommit, Project, requirePulumi } from "../support/engine/project";
 import { fakeAgentKubectl } from "../support/fake-agent-kubectl";
 import { Files, writeFiles } from "../support/files";
 
 describe("contents with the real engine", function () {
   this.timeout(900_000);
-  before(function () {
-    skipUnlessInstalled(this, "pulumi");
+  before(async function () {
+    await requirePulumi(this);
   });
 
   describe("and real Consul", () => {

@@ -1,7 +1,8 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { setTimeout as sleep } from "timers/promises";
-import { Project, skipUnlessInstalled } from "../support/engine/project";
+import { Project, requirePulumi } from "../support/engine/project";
 import { drainLog, readRegion, setInstanceStatus, updateRegion } from "../support/engine/region";
+import { itInFullRun } from "../support/scope";
 
 // Deploys prod-servers to a fake region. These tests cover the order in which the engine, the quorum gate's hooks and
 // the provider change servers, and recovery from a killed `up`.
@@ -16,7 +17,7 @@ describe("the prod-servers stack on ECS", function () {
   let upDurationMs = 0;
 
   before(async function () {
-    skipUnlessInstalled(this, "pulumi");
+    await requirePulumi(this);
     project = new Project("prod-servers");
     region = project.useFakeServers();
     project.editConfig((config) => (config["consul:gate"] = { waitMinutes: 1 }));
@@ -148,7 +149,7 @@ describe("the prod-servers stack on ECS", function () {
     }
   }
 
-  it("resumes an update that was killed at any point", async () => {
+  itInFullRun("resumes an update that was killed at any point", async () => {
     const kills = 6;
     for (let i = 1; i <= kills; i++) {
       await setConfig("consul:logLevel", i % 2 === 0 ? "warn" : "info");
@@ -161,7 +162,7 @@ describe("the prod-servers stack on ECS", function () {
     }
   });
 
-  it("recovers by following the error hints, whenever the first `up` is killed", async () => {
+  itInFullRun("recovers by following the error hints, whenever the first `up` is killed", async () => {
     const kills = 8;
     let totalOrphans = 0;
     for (let i = 1; i <= kills; i++) {

@@ -3,7 +3,7 @@ import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
 import { createFakePodTransport } from "../../cli/mocks/fake-cloud";
 import { ConsulCluster } from "../../stacks/component";
 import { readClusterArgs } from "../support/cluster-args";
-import { formatFakeTransports, Project, skipUnlessInstalled } from "../support/engine/project";
+import { formatFakeTransports, Project, requirePulumi } from "../support/engine/project";
 import { drainLog, readRegion, RegionCloud, setInstanceStatus } from "../support/engine/region";
 
 describe("ConsulCluster in a user's program, with a fake cloud", function () {
@@ -13,7 +13,7 @@ describe("ConsulCluster in a user's program, with a fake cloud", function () {
   let args: Record<string, unknown> & { servers: { nodes: Record<string, unknown>[] } };
 
   before(async function () {
-    skipUnlessInstalled(this, "pulumi");
+    await requirePulumi(this);
     project = new Project("prod-servers");
     region = project.useFakeServers();
     args = { ...readClusterArgs("prod-servers", project.workDir), gate: { waitMinutes: 1 } };

@@ -7,7 +7,8 @@ import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { secretOutputs } from "../../stacks/outputs";
 import { listDocumentedCommands } from "../support/documents";
-import { Project, skipUnlessInstalled } from "../support/engine/project";
+import { Project, requireLanguageHost, requirePulumi } from "../support/engine/project";
+import { itInFullRun } from "../support/scope";
 
 /** Adds options to a shell command, before any input redirection. */
 function withOptions(command: string, ...options: readonly string[]): string {
@@ -29,7 +30,7 @@ describe("the local stack", function () {
     ((await stack.exportStack()).deployment as { resources?: { urn: string; type: string }[] }).resources ?? [];
 
   before(async function () {
-    skipUnlessInstalled(this, "pulumi");
+    await requirePulumi(this);
     // A documented command reads a secret from $KUBECONFIG. Any file will do.
     project = new Project("local", { KUBECONFIG: join(programDir, "package.json") });
     const { workDir, envVars } = project;
@@ -127,10 +128,20 @@ describe("the local stack", function () {
     deepEqual(untested, []);
   });
 
+  const policyCommands = commands.filter((command) => command.includes("--policy-pack"));
+  const plainCommands = commands.filter((command) => !policyCommands.includes(command));
+
+  itInFullRun("runs the documented previews with the policy pack", function () {
+    requireLanguageHost(this, "nodejs");
+
+    ok(policyCommands.length > 0);
+    for (const command of policyCommands) pulumi(command.replace(/ -s \S+/, " -s local"));
+  });
+
   for (const [prefix, ...options] of commandGroups) {
-    it(`runs the documented \`${prefix}\` commands`, async () => {
+    itInFullRun(`runs the documented \`${prefix}\` commands`, async () => {
       const urn = (await listResources()).find(({ type }) => type.startsWith("random:"))?.urn ?? "";
-      for (const command of commands.filter((candidate) => candidate.startsWith(prefix))) {
+      for (const command of plainCommands.filter((candidate) => candidate.startsWith(prefix))) {
         const concrete = command.replace(/ -s \S+/, "").replace("<urn>", urn);
         if (prefix === "pulumi stack init") pulumi(concrete.replace(/\S+$/, "another-$&"));
         else pulumi(withOptions(concrete, "--stack", "local", ...options), randomBytes(32).toString("base64"));

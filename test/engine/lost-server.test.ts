@@ -1,5 +1,5 @@
 import { deepEqual, equal, match } from "assert/strict";
-import { Project, skipUnlessInstalled } from "../support/engine/project";
+import { Project, requirePulumi } from "../support/engine/project";
 import { drainLog, readRegion, updateRegion } from "../support/engine/region";
 
 // Each test recovers the way an operator would, by following the error messages.
@@ -10,7 +10,7 @@ describe("a server whose instance was deleted outside Pulumi", function () {
   let region: string;
 
   before(async function () {
-    skipUnlessInstalled(this, "pulumi");
+    await requirePulumi(this);
     project = new Project("prod-servers");
     region = project.useFakeServers();
     project.editConfig((config) => (config["consul:gate"] = { waitMinutes: 1 }));

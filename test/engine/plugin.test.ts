@@ -1,13 +1,21 @@
 import { equal, match } from "assert/strict";
-import { execFileSync, spawnSync } from "child_process";
+import { execFileSync } from "child_process";
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { join, relative, sep } from "path";
 import { parse, stringify } from "yaml";
 import { programDir } from "../../cli/project/paths";
+import { findOnPath } from "../../cli/tools/consul-binary";
 import { readClusterArgs } from "../support/cluster-args";
 import { GitServer } from "../support/engine/git-server";
-import { formatFakeTransports, isDeploymentFile, Project, skipUnlessInstalled } from "../support/engine/project";
+import {
+  formatFakeTransports,
+  isDeploymentFile,
+  Project,
+  requireLanguageHost,
+  requirePulumi,
+} from "../support/engine/project";
 import { readRegion, setInstanceStatus } from "../support/engine/region";
+import { skipFor } from "../support/tools";
 
 // ConsulCluster in Python and YAML programs. The engine fetches this repository as a plugin. The cloud is fake.
 
@@ -21,7 +29,7 @@ pulumi.export("retryJoin", cluster.retry_join)
 pulumi.export("managementToken", cluster.management_token)
 `;
 
-/** Converts the getTopLevelName-level keys to snake case. Nested keys keep their names. */
+/** Converts the top-level keys to snake case. Nested keys keep their names. */
 const toPythonArgs = (args: object) =>
   Object.fromEntries(
     Object.entries(args).map(([key, value]) => [key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`), value]),
@@ -35,15 +43,15 @@ describe("the ConsulCluster plugin in other languages", function () {
   let args: object;
 
   before(async function () {
-    skipUnlessInstalled(this, "pulumi");
-    if (spawnSync("sh", ["-c", "command -v python3 && command -v pulumi-language-python"]).status !== 0) {
-      console.log("    skipped: python3 or pulumi-language-python is not on PATH: install both");
-      this.skip();
-    }
+    await requirePulumi(this);
+    // Pulumi's Node.js host installs and runs the plugin.
+    requireLanguageHost(this, "nodejs");
+    requireLanguageHost(this, "python");
+    if (findOnPath("python3") === undefined) skipFor(this, "python3 is not on PATH: install it");
     if (process.getuid?.() !== 0) {
-      console.log("    skipped: the git server needs root to listen on port 443: sudo npm run test:engine");
-      this.skip();
+      skipFor(this, "the git server needs root to listen on port 443: sudo npm run test:engine");
     }
+
     project = new Project("prod-servers");
     region = project.useFakeServers();
     const { config } = parse(readFileSync(project.stackFile, "utf8")) as { config: Record<string, unknown> };
@@ -117,10 +125,7 @@ describe("the ConsulCluster plugin in other languages", function () {
   });
 
   it("declares the same resources from YAML", async function () {
-    if (spawnSync("sh", ["-c", "command -v pulumi-language-yaml"]).status !== 0) {
-      console.log("      skipped: pulumi-language-yaml, 1.36 or later, is not on PATH: install it");
-      this.skip();
-    }
+    requireLanguageHost(this, "yaml");
     const file = join(project.workDir, "Pulumi.yaml");
     const pythonProject = readFileSync(file);
     const resources = { consul: { type: "consul-alicloud:index:ConsulCluster", properties: args } };

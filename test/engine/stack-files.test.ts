@@ -5,7 +5,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { readStackFile } from "../../cli/project/stack-file";
-import { skipUnlessInstalled } from "../support/engine/project";
+import { requirePulumi } from "../support/engine/project";
 import { invalidStackFiles, spellings } from "../support/yaml-spellings";
 
 describe("stack file parsing, compared with the Pulumi CLI", function () {
@@ -24,8 +24,8 @@ describe("stack file parsing, compared with the Pulumi CLI", function () {
     });
   const write = (name: string, text: string | Buffer) => writeFileSync(join(directory, name), text);
 
-  before(function () {
-    skipUnlessInstalled(this, "pulumi");
+  before(async function () {
+    await requirePulumi(this);
     directory = mkdtempSync(join(tmpdir(), "engine-stack-"));
     for (const name of ["backend", "node_modules/@pulumi"]) mkdirSync(join(directory, name), { recursive: true });
     // Links only the SDK. With the provider packages, the engine would look for their plugins.

@@ -5,7 +5,7 @@ import { join } from "path";
 import { parse } from "yaml";
 import { programDir } from "../../cli/project/paths";
 import { GitServer } from "../support/engine/git-server";
-import { Project, skipUnlessInstalled } from "../support/engine/project";
+import { Project, requirePulumi } from "../support/engine/project";
 
 describe("`pulumi new` with the project template", function () {
   this.timeout(300_000);
@@ -15,7 +15,7 @@ describe("`pulumi new` with the project template", function () {
   let gitServer: GitServer;
 
   before(async function () {
-    skipUnlessInstalled(this, "pulumi");
+    await requirePulumi(this);
     project = new Project("prod");
     gitServer = await GitServer.start(directory, "v9.9.9");
   });

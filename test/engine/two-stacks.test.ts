@@ -4,7 +4,8 @@ import { dirname, join } from "path";
 import { parse, stringify } from "yaml";
 import { programDir } from "../../cli/project/paths";
 import { pinnedVersion } from "../../lib/consul/releases";
-import { findPlugin, Project, skipUnlessInstalled } from "../support/engine/project";
+import { Project, requireLanguageHost, requirePulumi } from "../support/engine/project";
+import { findToolOrSkip } from "../support/tools";
 
 // prod-servers and prod-agents share a backend, with the same passphrase or different ones.
 
@@ -16,7 +17,7 @@ describe("separate stacks for servers and agents", function () {
   const up = (stack: string) => command("up --yes --skip-preview", stack);
 
   before(async function () {
-    skipUnlessInstalled(this, "pulumi");
+    await requirePulumi(this);
     project = new Project("prod-servers");
     project.useFakeServers();
     project.editConfig((config) =>
@@ -70,13 +71,10 @@ describe("separate stacks for servers and agents", function () {
   });
 
   it("passes environment variables and a token to a YAML application stack", async function () {
-    if ((await project.run("command -v pulumi-language-yaml")).status !== 0) {
-      console.log("      skipped: pulumi-language-yaml is not on PATH: install it");
-      this.skip();
-    }
+    requireLanguageHost(this, "yaml");
 
     // The real provider is needed for the Deployment schema. It only renders manifests, and contacts no cluster.
-    const kubernetes = dirname(findPlugin(this, "kubernetes"));
+    const kubernetes = dirname(await findToolOrSkip(this, "pulumi-resource-kubernetes"));
     const [app, manifests] = ["app", "manifests"].map((name) => join(project.workDir, name)) as [string, string];
     cpSync(join(programDir, "examples/stack-yaml"), app, { recursive: true });
     mkdirSync(manifests);

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
-import { checkOutCommit, Project, skipUnlessInstalled } from "../support/engine/project";
+import { checkOutCommit, Project, requirePulumi } from "../support/engine/project";
 import { drainLog } from "../support/engine/region";
 
 // A stack that an earlier release deployed upgrades with a single `pulumi up`. The earlier releases come from the git
@@ -34,8 +34,8 @@ describe("upgrading a stack from an earlier release", function () {
   this.timeout(900_000);
   let directory: string;
 
-  before(function () {
-    skipUnlessInstalled(this, "pulumi");
+  before(async function () {
+    await requirePulumi(this);
     directory = mkdtempSync(join(tmpdir(), "earlier-"));
   });
 

@@ -1,12 +1,14 @@
 import { equal, notEqual } from "assert/strict";
 import { spawn, spawnSync } from "child_process";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
-import { homedir, tmpdir } from "os";
-import { delimiter, join, relative, sep } from "path";
+import { tmpdir } from "os";
+import { join, relative, sep } from "path";
 import { parse, stringify } from "yaml";
 import { programDir } from "../../../cli/project/paths";
 import { pinnedVersion } from "../../../lib/consul/releases";
 import { copyStackFiles } from "../project-files";
+import { findToolOrSkip, skipFor } from "../tools";
+import { addPulumiToPath, hasLanguageHost } from "./pulumi-cli";
 
 const currentFolders = ["cli", "components", "lib", "monitoring", "policy", "settings", "stacks"];
 /** Folders that the releases in the upgrade tests also need. */
@@ -18,17 +20,17 @@ export function isDeploymentFile(name: string): boolean {
   return isProjectFile || currentFolders.includes(name) || legacyFolders.includes(name);
 }
 
-/** For a `before` hook: skips the tests, and prints why, if a program is missing or does not run. */
-export function skipUnlessInstalled(context: Mocha.Context, ...programs: readonly string[]): void {
-  for (const program of programs) {
-    const args = program === "kubectl" ? ["version", "--client"] : ["version"];
-    const { error, status, stderr } = spawnSync(program, args, { encoding: "utf8" });
-    if (!error && status === 0) continue;
+/** For a `before` hook: puts the Pulumi CLI on PATH, or skips the tests if it can be neither found nor built. */
+export async function requirePulumi(context: Mocha.Context): Promise<void> {
+  await findToolOrSkip(context, "pulumi");
+  await addPulumiToPath();
+}
 
-    const reason = error ? `${program} is not on PATH: install ${program}` : `${program} version: ${stderr}`;
-    console.log(`    skipped: ${reason}`);
-    context.skip();
-  }
+/** Skips the tests unless Pulumi's own host for a language is installed. A CLI built from its Go module has none. */
+export function requireLanguageHost(context: Mocha.Context, language: string): void {
+  if (hasLanguageHost(language)) return;
+
+  skipFor(context, `pulumi-language-${language} is missing: install a Pulumi release, which includes it`);
 }
 
 /** The plugins that provider.ts fakes. The engine never downloads one. */
@@ -36,19 +38,6 @@ const fakePlugins = ["alicloud", "kubernetes", "random", "tls"];
 
 function getPluginVersion(name: string): string {
   return (require(`@pulumi/${name}/package.json`) as { version: string }).version;
-}
-
-/** For a `before` hook: finds a real plugin on PATH or in Pulumi's plugin cache. Skips the tests if it is missing. */
-export function findPlugin(context: Mocha.Context, name: string): string {
-  const home = process.env.PULUMI_HOME ?? join(homedir(), ".pulumi");
-  const cacheDir = join(home, `plugins/resource-${name}-v${getPluginVersion(name)}`);
-  const directories = [...(process.env.PATH ?? "").split(delimiter), cacheDir];
-  const plugin = directories.map((dir) => join(dir, `pulumi-resource-${name}`)).find((file) => existsSync(file));
-  if (plugin) return plugin;
-
-  const hint = `pulumi plugin install resource ${name} ${getPluginVersion(name)}`;
-  console.log(`    skipped: pulumi-resource-${name} is not installed: ${hint}`);
-  context.skip();
 }
 
 /**

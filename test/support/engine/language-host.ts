@@ -1,0 +1,102 @@
+import * as grpc from "@grpc/grpc-js";
+import { ILanguageRuntimeServer, LanguageRuntimeService } from "@pulumi/pulumi/proto/language_grpc_pb";
+import * as language from "@pulumi/pulumi/proto/language_pb";
+import { PluginInfo } from "@pulumi/pulumi/proto/plugin_pb";
+import { version } from "@pulumi/pulumi/version";
+import { ChildProcess, spawn } from "child_process";
+import { once } from "events";
+import { Empty } from "google-protobuf/google/protobuf/empty_pb";
+
+// A minimal Node.js language host, for a Pulumi CLI that was built from its Go module and therefore has none. It only
+// starts the SDK's own program runner. It does not install dependencies, run plugins or policy packs, or tell the engine
+// which providers to download.
+
+/** The runner's exit code after it has reported an error to the engine itself. */
+const errorReportedExitCode = 32;
+
+/** The `runtime.options` of Pulumi.yaml that affect how a program starts. */
+interface RuntimeOptions {
+  readonly typescript?: boolean;
+  readonly nodeargs?: string;
+}
+
+/** The engine passes its address as the last argument. */
+const engineAddress = process.argv.at(-1) ?? "";
+
+let runner: ChildProcess | undefined;
+
+async function runProgram(request: language.RunRequest): Promise<language.RunResponse> {
+  const info = request.getInfo() ?? new language.ProgramInfo();
+  const { typescript = true, nodeargs } = (info.getOptions()?.toJavaScript() ?? {}) as RuntimeOptions;
+  const directory = info.getProgramDirectory();
+
+  const args = [
+    ...(nodeargs?.split(" ") ?? []),
+    require.resolve("@pulumi/pulumi/cmd/run", { paths: [directory] }),
+    ...["--monitor", request.getMonitorAddress()],
+    ...["--engine", engineAddress],
+    ...["--organization", request.getOrganization()],
+    ...["--project", request.getProject()],
+    ...["--root-directory", info.getRootDirectory()],
+    ...["--stack", request.getStack()],
+    ...["--pwd", directory],
+    ...["--parallel", String(request.getParallel())],
+    ...(request.getDryrun() ? ["--dry-run"] : []),
+    info.getEntryPoint(),
+  ];
+  const env = {
+    ...process.env,
+    PULUMI_CONFIG: JSON.stringify(Object.fromEntries(request.getConfigMap().toArray())),
+    PULUMI_CONFIG_SECRET_KEYS: JSON.stringify(request.getConfigsecretkeysList()),
+    PULUMI_NODEJS_TYPESCRIPT: typescript ? "true" : undefined,
+  };
+
+  runner = spawn(process.execPath, args, { cwd: directory, env, stdio: ["ignore", "inherit", "inherit"] });
+  const [code, signal] = (await once(runner, "exit")) as [number | null, string | null];
+
+  const response = new language.RunResponse();
+  if (code === errorReportedExitCode) response.setBail(true);
+  else if (code !== 0) response.setError(`Program exited with non-zero exit code: ${code ?? signal ?? ""}`);
+  return response;
+}
+
+/** Like Pulumi's own host, gives the program five seconds to exit. */
+function interruptProgram(): void {
+  const interrupted = runner;
+  interrupted?.kill("SIGINT");
+  setTimeout(() => interrupted?.kill("SIGKILL"), 5000);
+}
+
+/** Other methods fail with UNIMPLEMENTED. */
+const handlers: Partial<ILanguageRuntimeServer> = {
+  handshake: (_, respond) => respond(null, new language.LanguageHandshakeResponse()),
+  getPluginInfo: (_, respond) => respond(null, new PluginInfo().setVersion(version)),
+  getRequiredPackages: (_, respond) => respond(null, new language.GetRequiredPackagesResponse()),
+  getProgramDependencies: (_, respond) => respond(null, new language.GetProgramDependenciesResponse()),
+  about: (_, respond) => respond(null, new language.AboutResponse()),
+  cancel: (_, respond) => {
+    interruptProgram();
+    respond(null, new Empty());
+  },
+  run: ({ request }, respond) => {
+    runProgram(request).then(
+      (response) => respond(null, response),
+      (error: unknown) => respond(error as Error),
+    );
+  },
+};
+
+const server = new grpc.Server({ "grpc.max_receive_message_length": 400 * 1024 * 1024 });
+server.addService(LanguageRuntimeService, handlers as grpc.UntypedServiceImplementation);
+
+// The engine reads the port from the first line of output.
+server.bindAsync("127.0.0.1:0", grpc.ServerCredentials.createInsecure(), (error, port) => {
+  if (error) throw error;
+  console.log(String(port));
+});
+
+// Tests kill the engine, which then cannot stop its plugins.
+const enginePid = process.ppid;
+setInterval(() => {
+  if (process.ppid !== enginePid) process.exit(1);
+}, 1000);
