@@ -15,8 +15,8 @@ spec:
       labels: { app.kubernetes.io/name: orders }
     spec:
       automountServiceAccountToken: false
-      # 6 s between deregistering and closing the port, then up to 20 s for in-flight requests.
-      terminationGracePeriodSeconds: 30
+      # Up to 10 s to deregister, 6 s before closing the port, then up to 20 s for in-flight requests.
+      terminationGracePeriodSeconds: 40
       containers:
         - name: orders
           image: registry.example/shop/orders:1

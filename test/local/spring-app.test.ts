@@ -1,4 +1,25 @@
+import { deepEqual, equal, match, ok } from "assert/strict";
+import { once } from "events";
+import { mkdtempSync, rmSync } from "fs";
+import { createServer } from "http";
+import { tmpdir } from "os";
+import { join } from "path";
+import { setTimeout as sleep } from "timers/promises";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { logToStderr } from "../../cli/tools/progress";
+import { buildExample, ToolchainMissingError } from "../../hack/tools/examples";
+import { AppPermissions, buildAppRules, buildGrantObjects } from "../../lib/consul/application-acl";
+import { httpGet, Pod, resolvePodEnv } from "../support/local/app-pod";
 import { describeClientApp } from "../support/local/client-suite";
+
+const buildCommand = (jar: string) => [
+  "java",
+  "-XX:TieredStopAtLevel=1",
+  "-Xmx128m",
+  "-Dspring.profiles.active=prod",
+  "-jar",
+  jar,
+];
 
 describeClientApp({
   example: "spring-app",
@@ -6,6 +27,155 @@ describeClientApp({
   manifest: "spring-app/kubernetes.yaml",
   // A Spring profile has its own KV prefix.
   key: "config/orders,prod/data",
-  command: (jar) => ["java", "-XX:TieredStopAtLevel=1", "-Xmx128m", "-Dspring.profiles.active=prod", "-jar", jar],
+  command: buildCommand,
   exitCode: 143, // the JVM's exit code after SIGTERM
+});
+
+describe("examples/spring-app with a profile and an actuator port", function () {
+  this.timeout(600_000);
+  const prefix = "127.75.1";
+  const address = `${prefix}.101`;
+  const paymentsAddress = `${prefix}.102`;
+  const tokens = {
+    preset: "0de50000-0000-4000-8000-0000000000d1",
+    withoutProfiles: "0de50000-0000-4000-8000-0000000000d2",
+    withoutManagement: "0de50000-0000-4000-8000-0000000000d3",
+  };
+  const cleanups: (() => unknown)[] = [];
+  let cluster: Cluster;
+  let command: readonly string[];
+  let pod: Pod | undefined;
+
+  function buildGrant(name: keyof typeof tokens, read: string[], preset?: AppPermissions["preset"]) {
+    const rules = buildAppRules({ services: ["orders"], kv: { read, write: [] }, preset });
+    return { name, rules, secrets: [tokens[name]] };
+  }
+
+  before(async function () {
+    this.timeout(1_800_000); // Consul and the example may have to be built first
+    try {
+      command = buildCommand(await buildExample("spring-app", logToStderr));
+    } catch (error) {
+      if (!(error instanceof ToolchainMissingError)) throw error;
+      console.log(`      skipped: ${error.message}`);
+      return this.skip();
+    }
+
+    const dir = mkdtempSync(join(tmpdir(), "consul-spring-"));
+    cleanups.push(() => rmSync(dir, { recursive: true, force: true }));
+    cluster = await startCluster({ dir, config: loopbackConfig(prefix, 3, 2) });
+    cleanups.push(() => cluster.stop());
+
+    const grants = [
+      buildGrant("preset", [], "spring"),
+      buildGrant("withoutProfiles", ["config/application/", "config/orders/"]),
+      buildGrant("withoutManagement", ["config/"]),
+    ];
+    await cluster.applyAcl(buildGrantObjects({ project: "consul", stack: "test" }, grants));
+    await cluster.api("server-1").put("kv/config/application,prod/data", "greeting: shared by prod\n");
+  });
+  afterEach(function () {
+    if (this.currentTest?.state === "failed") console.log(`application log: ${pod?.logs.slice(-5000) ?? ""}`);
+  });
+  after(async () => {
+    await pod?.stop("SIGKILL");
+    for (const cleanup of cleanups.reverse()) await cleanup();
+  });
+
+  async function replacePod(token: string, extraEnv: Record<string, string> = {}): Promise<Pod> {
+    await pod?.stop("SIGKILL");
+    const env = resolvePodEnv({ node: cluster.node("agent-1").address, pod: address, token });
+    pod = new Pod(command, { ...env, MANAGEMENT_SERVER_PORT: "8081", MANAGEMENT_SERVER_ADDRESS: address, ...extraEnv });
+    return pod;
+  }
+
+  /** Waits until the application exits during startup. @returns the causes that it printed */
+  async function waitForStartupFailure(failing: Pod): Promise<string> {
+    await cluster.waitFor("the application did not exit", () => Promise.resolve(ok(failing.starts > 1)), 300);
+    await failing.stop("SIGKILL");
+    return failing.logs.match(/^Startup failed: .*/gm)?.join("\n") ?? "";
+  }
+
+  async function assertBothServicesPassing(): Promise<void> {
+    const checks = await cluster.api("agent-1").get<Record<string, Record<string, string>>>("agent/checks");
+    const statuses = Object.values(checks).map(({ ServiceName, Status }) => [ServiceName, Status]);
+    deepEqual(Object.fromEntries(statuses), { orders: "passing", "orders-management": "passing" });
+  }
+
+  it("exits with the cause and the fix if its token cannot read a profile's configuration", async () => {
+    const causes = await waitForStartupFailure(await replacePod(tokens.withoutProfiles));
+    match(causes, /config\/application,prod\/: Permission denied.*preset: spring/);
+  });
+
+  it("exits with the cause and the fix if it is named orders-api and its token is for orders", async () => {
+    const causes = await waitForStartupFailure(
+      await replacePod(tokens.preset, { SPRING_APPLICATION_NAME: "orders-api" }),
+    );
+    match(causes, /'service:write' on "orders-api".*spring\.application\.name in `services`/);
+  });
+
+  it("exits with the cause and the fix if its token cannot register the actuator port", async () => {
+    const causes = await waitForStartupFailure(await replacePod(tokens.withoutManagement));
+    match(causes, /'service:write' on "orders-management".*preset: spring/);
+  });
+
+  it("loads shared profile configuration and registers both ports with preset: spring", async () => {
+    await replacePod(tokens.preset);
+    await cluster.waitFor("the services are not passing", assertBothServicesPassing, 300);
+
+    deepEqual(JSON.parse((await httpGet(address, "/")).body), { name: "orders", greeting: "shared by prod" });
+    equal((await httpGet(address, "/actuator/health/readiness", 8081)).status, 200);
+  });
+
+  it("fails no load-balanced call while its agent hangs and then restarts without its data", async () => {
+    const payments = createServer((_, response) => response.end("paid"));
+    await once(payments.listen(8080, paymentsAddress), "listening");
+    cleanups.push(() => payments.close().closeAllConnections());
+    const register = (id: string, port: number, status: string) =>
+      cluster.api("agent-2").put("agent/service/register", {
+        ID: id,
+        Name: "payments",
+        Address: paymentsAddress,
+        Port: port,
+        Check: { TTL: "1h", Status: status },
+      });
+    await register("healthy", 8080, "passing");
+    await register("dead", 8081, "critical");
+
+    const assertCallSucceeds = async () =>
+      deepEqual(await httpGet(address, "/payments"), { status: 200, body: "paid" });
+    await cluster.waitFor("payments cannot be called", assertCallSucceeds);
+
+    const caller = { stopped: false, durations: [] as number[], failures: [] as string[] };
+    const calling = (async () => {
+      while (!caller.stopped) {
+        const startedAt = Date.now();
+        await assertCallSucceeds().catch((error: unknown) => caller.failures.push(String(error)));
+        caller.durations.push(Date.now() - startedAt);
+        await sleep(50);
+      }
+    })();
+    try {
+      // Both faults outlast the load balancer's cache.
+      cluster.pause("agent-1");
+      await sleep(5000);
+      await cluster.kill("agent-1");
+      cluster.wipe("agent-1");
+      await sleep(5000);
+      cluster.start("agent-1");
+      await cluster.waitFor("the services were not registered again", assertBothServicesPassing);
+    } finally {
+      caller.stopped = true;
+      await calling;
+    }
+
+    console.log(`      ${caller.durations.length} calls, the slowest took ${Math.max(...caller.durations)} ms`);
+    deepEqual(caller.failures, []);
+    equal(pod?.starts, 1, "the application was restarted");
+  });
+
+  it("deregisters both ports on SIGTERM", async () => {
+    equal(await pod?.stop("SIGTERM"), 143);
+    deepEqual(await cluster.api("agent-1").get("agent/checks"), {});
+  });
 });

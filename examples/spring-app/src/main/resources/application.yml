@@ -13,6 +13,10 @@ spring:
     # To run without Consul, set CONSUL_IMPORT=optional:consul:
     import: "${CONSUL_IMPORT:consul:}"
   cloud:
+    loadbalancer:
+      cache:
+        # The default of 35 s outlasts the 6 s for which a stopping instance still accepts calls.
+        ttl: 2s
     consul:
       enabled: ${CONFIG_SERVICE_ENABLED:false}
       host: ${CONFIG_SERVICE_HOST:127.0.0.1}
@@ -20,6 +24,8 @@ spring:
       token: ${SPRING_CLOUD_CONSUL_TOKEN:}
       discovery:
         enabled: ${CONFIG_SERVICE_ENABLED:false}
+        # By default, lookups also return instances whose checks are failing.
+        query-passing: true
         prefer-ip-address: true
         ip-address: ${POD_IP:127.0.0.1}
         instance-id: ${spring.application.name}-${POD_IP:local}
