@@ -3,10 +3,12 @@ import { PodDisruptionBudget } from "@pulumi/kubernetes/policy/v1/podDisruptionB
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
 import { ports, ServerConfig } from "../../lib/consul/config";
+import { buildHostMetricsFiles } from "../../lib/consul/host-metrics";
 import { ConsulNode } from "../../lib/consul/node";
 import { resolveConsulImage } from "../../lib/consul/pod/image";
 import { buildPodCommand, podLayout, serverStatefulSetName } from "../../lib/consul/pod/pod";
 import { readApiScript, readScript, stripComments } from "../../lib/consul/scripts";
+import { buildWatchdogArgs, watchdogDir } from "../../lib/consul/watchdog";
 import { Transport } from "../../lib/transport/transport";
 import { KubernetesServersSettings } from "../../settings";
 import { describeServer } from "../server-node";
@@ -44,6 +46,14 @@ export interface KubernetesServers {
   readonly retire: (after: pulumi.Output<unknown>) => pulumi.Output<void>;
 }
 
+/** An emptyDir outlives the container, so the restarted container knows that the watchdog stopped Consul. */
+const watchdogMount: Mount = {
+  name: "watchdog",
+  path: watchdogDir,
+  writable: true,
+  volume: { emptyDir: { medium: "Memory" } },
+};
+
 /** Runs the Consul servers as a StatefulSet, with their data in PersistentVolumeClaims that outlive it. */
 export function createKubernetesServers(args: KubernetesServersArgs): KubernetesServers {
   const { cluster, servers, trust, transport, config } = args;
@@ -56,11 +66,16 @@ export function createKubernetesServers(args: KubernetesServersArgs): Kubernetes
   const podNames = trust.servers.map((server) => server.name);
   const nodes = podNames.map((podName) => describeServer(trust, podName, config, identity, podLayout));
   // The command is the same for every server.
-  const command = pulumi.unsecret(pulumi.all(nodes).apply(([node]) => (node ? buildPodCommand(node) : [])));
+  const command = pulumi.unsecret(pulumi.all(nodes).apply(([node]) => (node ? buildServerCommand(node) : [])));
 
   const { headless, api } = createServerServices(component, servers);
   const storage = createStorage(component, servers.storage, podNames, cluster.adoptingProvider);
-  const mounts = [...createServerFileMounts(component, trust, nodes), storage.mount, buildTmpMount()];
+  const mounts = [
+    ...createServerFileMounts(component, trust, nodes, config.version),
+    storage.mount,
+    buildTmpMount(),
+    watchdogMount,
+  ];
   const serviceAccountName = createServiceAccount(component, serverStatefulSetName);
 
   // A server in consul:gate.skip may never become ready, and dependent resources must not wait for it.
@@ -103,6 +118,11 @@ export function createKubernetesServers(args: KubernetesServersArgs): Kubernetes
   return { ready, retire: (after) => rollout.cleanUpOldSecrets([ready, after]) };
 }
 
+function buildServerCommand(node: ConsulNode): string[] {
+  const watchdogArgs = buildWatchdogArgs(node.name, podLayout);
+  return ["/bin/sh", `${podLayout.configDir}/start-server.sh`, ...watchdogArgs, ...buildPodCommand(node)];
+}
+
 function createDisruptionBudget({ name, namespace, labels, parent }: Component): void {
   const metadata = { name: serverStatefulSetName, namespace, labels };
   const spec = { maxUnavailable: 1, selector: { matchLabels: labels } };
@@ -113,10 +133,15 @@ function createServerFileMounts(
   component: Component,
   { servers, managementToken }: Trust,
   nodes: readonly pulumi.Output<ConsulNode>[],
+  version: string,
 ): Mount[] {
+  const hostMetricsFiles = buildHostMetricsFiles(version, podLayout);
+
   // The public files are the same for every server.
   const files = pulumi.output(nodes[0]).apply((node) => ({
-    ...(node && getNodeFiles(node, "public")),
+    ...(node && getNodeFiles({ ...node, files: [...node.files, ...hostMetricsFiles] }, "public")),
+    "start-server.sh": stripComments(readScript("pod/start-server.sh")),
+    "watchdog.sh": stripComments(readScript("scripts/watchdog.sh")),
     "ready.sh": stripComments(readScript("pod/ready.sh")),
     "before-stop.sh": readApiScript("pod/before-stop.sh"),
   }));
@@ -193,7 +218,7 @@ function buildServerPodSpec(
     },
     imagePullPolicy: "IfNotPresent",
     ports: getServerPorts(servers.grpc).map(({ name, protocol, port }) => ({ name, protocol, containerPort: port })),
-    // No liveness probe: restarting a server that has no leader does not help.
+    // No liveness probe: restarting a server that has no leader does not help, and watchdog.sh handles a failed disk.
     readinessProbe: buildReadinessProbe(buildScriptCommand("ready.sh"), { periodSeconds: 3, failureThreshold: 2 }),
     lifecycle: { preStop: { exec: { command: buildScriptCommand("before-stop.sh") } } },
   });

@@ -46,7 +46,10 @@ export interface Sample {
   readonly runs: string;
   /** Autopilot's min_quorum, or 0 if unknown. */
   readonly minQuorum: number;
-  /** The systemd state of consul.service, such as "start-pre" or "absent". Set only if Consul does not respond. */
+  /**
+   * The systemd state of consul.service, such as "start-pre" or "absent", or why the watchdog has stopped Consul, such
+   * as "disk-full". Set only if Consul does not respond.
+   */
   readonly unit?: string;
 }
 
@@ -136,12 +139,24 @@ export const serverConnectivityHint =
 
 const diskAndNetworkHint = `check that its disk is not full and that ${serverConnectivityHint}`;
 const journalHint = "check its logs with `journalctl -u consul -u consul-disk`";
+const brokenDiskHint = "check `dmesg` on its host, and repair or replace the disk (docs/servers.md)";
 
-/** Why Consul does not respond on a running host, by the state of consul.service. */
+/** Why Consul does not respond on a running host, by `Sample.unit`. */
 const unitStateDiagnoses: Readonly<Record<string, Omit<Blocker, "server">>> = {
   "start-pre": { message: "is installing Consul", hint: journalHint },
   "auto-restart": { message: "has Consul in a restart loop", hint: journalHint },
   dead: { message: "has not started Consul yet", hint: journalHint },
+  "disk-full": {
+    message: "was stopped because its data disk is full",
+    hint: "free space or inodes, or expand the disk; Consul then starts automatically (docs/servers.md)",
+  },
+  "disk-read-only": { message: "was stopped because its data disk is read-only", hint: brokenDiskHint },
+  "disk-error": { message: "was stopped because writes to its data disk fail", hint: brokenDiskHint },
+  "disk-hung": { message: "was stopped because writes to its data disk hang", hint: brokenDiskHint },
+  stuck: {
+    message: "was stopped because it did not store the Raft log",
+    hint: "check Consul's log for errors from Raft; Consul restarts within 5 minutes (docs/servers.md)",
+  },
   left: {
     message: "has left the cluster",
     hint: `remove it from consul:servers.nodes, or rejoin as root: \`rm ${leftMarker} && systemctl start consul\``,

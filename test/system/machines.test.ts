@@ -1,8 +1,9 @@
 import assert from "assert";
 import { readFileSync } from "fs";
 import { MockProviders } from "../../cli/mocks/run-program";
-import { applyUserData, renderInstanceCommand } from "../../lib/consul/commands";
+import { applyUserData, probeQuorum, renderInstanceCommand } from "../../lib/consul/commands";
 import { decompressUserData } from "../../lib/consul/instance/boothook";
+import { supportsConfigKey } from "../../lib/consul/versioned-keys";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { findCommand, toScript } from "../support/runbook";
 import { createNetwork, Disk, findOrphanedResources, Machine, Network } from "../support/system/machine";
@@ -110,6 +111,7 @@ describe("servers booted from the program's user data", function () {
     for (const machine of machines) {
       assert.equal(await machine.run("hostname"), `${machine.name}\n`);
       await machine.waitUntil("systemctl is-active consul.service consul-acl.service");
+      await machine.waitUntil("systemctl is-active consul-watchdog.service");
       assert.equal(await machine.run("systemctl --failed --plain --no-legend"), "");
       assert.equal(await machine.run("systemctl show -P NRestarts consul.service"), "0\n");
       assert.match(await machine.run("consul version"), new RegExp(`^Consul v${version}\n`));
@@ -239,6 +241,9 @@ describe("servers booted from the program's user data", function () {
             .map((name) => [`/etc/consul.acl/${name}`, "600 root root"]),
         ),
         "/etc/consul.d": "750 root consul",
+        ...(supportsConfigKey(version, "telemetry.enable_host_metrics") && {
+          "/etc/consul.d/00-host-metrics.json": "640 root consul",
+        }),
         "/etc/consul.d/ca.pem": "640 root consul",
         "/etc/consul.d/consul.json": "640 root consul",
         "/etc/consul.d/gossip.keyring": "640 root consul",
@@ -250,9 +255,11 @@ describe("servers booted from the program's user data", function () {
         "/etc/systemd/system/consul-disk.service": "644 root root",
         "/etc/systemd/system/consul-grow.service": "644 root root",
         "/etc/systemd/system/consul-grow.timer": "644 root root",
+        "/etc/systemd/system/consul-watchdog.service": "644 root root",
         "/etc/systemd/system/consul.service": "644 root root",
         "/etc/systemd/system/consul.service.d": "755 root root",
         "/etc/systemd/system/consul.service.d/leave.conf": "644 root root",
+        "/etc/systemd/system/consul.service.d/watchdog.conf": "644 root root",
         "/opt/consul": "755 root root",
         "/opt/consul/data": "700 consul consul",
         "/usr/local/bin/consul": "777 root root",
@@ -265,6 +272,7 @@ describe("servers booted from the program's user data", function () {
         [`/usr/local/lib/consul/versions/${version}`]: "755 root root",
         [`/usr/local/lib/consul/versions/${version}/consul`]: "755 root root",
         "/usr/local/lib/consul/wanted": "644 root root",
+        "/usr/local/lib/consul/watchdog.sh": "755 root root",
       };
 
       const roots =
@@ -330,6 +338,30 @@ describe("servers booted from the program's user data", function () {
 
     await last.run(toScript(findCommand("docs/servers.md", "Rejoin after leaving", "systemctl start")));
     await waitUntilHealthy(server1);
+  });
+
+  it("stops a server whose disk is full, and starts it again once there is space", async () => {
+    const leader = await server1.waitUntil("curl -sf http://127.0.0.1:8500/v1/status/leader | grep :8300");
+    const [follower, writer] = leader.includes(`"${server3.address}:`) ? [server2, server3] : [server3, server2];
+    await follower.run("! cat /dev/zero >/opt/consul/filler");
+
+    // Raft's files have unused space, so the server falls behind only after some writes.
+    const put = `head -c 400000 /dev/zero | ${withManagementToken} consul kv put large - >/dev/null`;
+    await writer.waitUntil(`${put}; ! curl -s -o /dev/null -k https://${follower.address}:8501`, 120);
+    await follower.waitUntil("grep -x disk-full /run/consul-watchdog/stopped");
+
+    // Wait longer than the unit's RestartSec.
+    assert.notEqual((await follower.exec("sleep 7; systemctl is-active consul")).code, 0);
+    assert.match(await follower.run("sh", { input: renderInstanceCommand(probeQuorum(1)) }), /"unit":"disk-full"/);
+
+    const { digest, text } = recomputeDigest(servers.find(({ name }) => name === follower.name)?.userData ?? "");
+    follower.setUserData(text);
+    const apply = renderInstanceCommand(applyUserData(digest, "restart"));
+    assert.match(await follower.run("sh", { input: apply }), /restarted\n$/, "an update must not wait for the disk");
+
+    await follower.run("rm /opt/consul/filler");
+    await waitUntilHealthy(follower);
+    await writer.waitUntil(`${withManagementToken} consul kv delete large`);
   });
 
   it("rejoins after a reboot with the same node ID and data", async () => {

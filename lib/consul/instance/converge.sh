@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2154 # user-data.ts sets the variables listed below.
 # The last part of a server's user data. Applies the files in $stage at each boot, and on a running instance if
 # CONSUL_APPLY is set (apply.sh). Uses the variables of staged-files.sh, config and start (digests), units (a list), lib
-# and acl (directories), left_marker (a path) and legacy_servers (a count).
+# and acl (directories), left_marker and watchdog_marker (paths) and legacy_servers (a count).
 log() { echo "consul-converge: $*"; }
 
 if [ -n "${CONSUL_APPLY:-}" ] && [ -e "$left_marker" ]; then
@@ -13,10 +13,13 @@ validate_config
 running_digests=$(cat /run/consul.runs 2>/dev/null) || running_digests=
 needs_restart() { [ "${running_digests#* }" != "$start" ] || ! systemctl is-active --quiet consul.service; }
 
-# If Consul is not installed, as after a first boot with a wrong mirror, a restart interrupts nothing.
-not_installed=
-if [ ! -x "$consul" ] && ! systemctl is-active --quiet consul.service; then not_installed=yes; fi
-if [ "${CONSUL_APPLY:-}" = reload ] && [ -z "$not_installed" ] && needs_restart; then
+# If Consul is not installed, as after a first boot with a wrong mirror, or the watchdog has stopped it, a restart
+# interrupts nothing.
+cannot_start=
+if [ ! -x "$consul" ] || [ -e "$watchdog_marker" ]; then
+  systemctl is-active --quiet consul.service || cannot_start=yes
+fi
+if [ "${CONSUL_APPLY:-}" = reload ] && [ -z "$cannot_start" ] && needs_restart; then
   echo "restart needed"
   exit 0
 fi
@@ -36,8 +39,13 @@ if [ -z "${CONSUL_APPLY:-}" ]; then
   exit 0
 fi
 
-if [ -n "$not_installed" ]; then
-  # The unit installs Consul from the new mirror and waits for the other servers.
+if has_changed "$lib/watchdog.sh" || has_changed /etc/systemd/system/consul-watchdog.service ||
+  ! systemctl is-active --quiet consul-watchdog.service; then
+  systemctl restart --no-block consul-watchdog.service
+fi
+
+if [ -n "$cannot_start" ]; then
+  # The unit installs Consul from the new mirror, and waits for the watchdog and the other servers.
   systemctl restart --no-block consul.service
   echo restarted
   exit 0

@@ -30,6 +30,9 @@ get_unit_state() {
   state=$(systemctl show --property SubState consul.service 2>/dev/null) || state=
   # The unit does not exist until user data has run at the first boot.
   case $(systemctl show --property LoadState consul.service 2>/dev/null) in *not-found) state=absent ;; esac
+  # Why watchdog.sh has stopped Consul, on an instance or in a pod. Consul's user can write this file.
+  cause=$(head -c 32 /run/consul-watchdog/stopped 2>/dev/null) || cause=
+  case $cause in disk-full | disk-read-only | disk-error | disk-hung | stuck) echo "$cause" && return ;; esac
   if [ -e /opt/consul/left-cluster ]; then state=left; fi
   printf '%s' "${state#SubState=}"
 }

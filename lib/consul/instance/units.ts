@@ -1,6 +1,8 @@
+import { basename } from "path/posix";
 import { aclOwners } from "../acl";
 import { buildKeyringInstallCommand } from "../gossip";
 import { ConsulFile, ConsulNode } from "../node";
+import { buildWatchdogArgs, watchdogDir, watchdogMarker } from "../watchdog";
 import { aclDir, dataMount, getInstanceLayout, leftMarker, scriptDir, unitFile } from "./layout";
 
 // Comments inside the unit texts are part of the user data. Editing those in consul.service restarts every server.
@@ -15,12 +17,38 @@ export function buildServerUnits(server: ServerUnitArgs): ConsulFile[] {
   return [
     unitFile("consul.service", renderConsulUnit(server)),
     unitFile("consul.service.d/leave.conf", leaveDropIn),
+    unitFile("consul.service.d/watchdog.conf", watchdogDropIn),
+    unitFile("consul-watchdog.service", renderWatchdogUnit(server)),
     unitFile("consul-disk.service", renderDiskUnit(server)),
     unitFile("consul-grow.service", growUnit),
     unitFile("consul-grow.timer", growTimer),
     unitFile("consul-acl.service", aclUnit),
   ];
 }
+
+const sandbox = `CapabilityBoundingSet=
+NoNewPrivileges=yes
+ProtectSystem=strict
+ReadWritePaths=-${dataMount}
+ProtectHome=yes
+PrivateTmp=yes
+PrivateDevices=yes
+ProtectClock=yes
+ProtectControlGroups=yes
+ProtectHostname=yes
+ProtectKernelLogs=yes
+ProtectKernelModules=yes
+ProtectKernelTunables=yes
+LockPersonality=yes
+MemoryDenyWriteExecute=yes
+RestrictAddressFamilies=AF_INET AF_INET6 AF_NETLINK AF_UNIX
+RestrictNamespaces=yes
+RestrictRealtime=yes
+RestrictSUIDSGID=yes
+SystemCallArchitectures=native
+SystemCallFilter=@system-service
+SystemCallFilter=~@privileged
+UMask=0077`;
 
 /**
  * Renders the `[Service]` and `[Install]` sections of consul.service, for both servers and agents.
@@ -53,29 +81,7 @@ Restart=always
 RestartSec=5
 LimitNOFILE=65536
 
-CapabilityBoundingSet=
-NoNewPrivileges=yes
-ProtectSystem=strict
-ReadWritePaths=-${dataMount}
-ProtectHome=yes
-PrivateTmp=yes
-PrivateDevices=yes
-ProtectClock=yes
-ProtectControlGroups=yes
-ProtectHostname=yes
-ProtectKernelLogs=yes
-ProtectKernelModules=yes
-ProtectKernelTunables=yes
-LockPersonality=yes
-MemoryDenyWriteExecute=yes
-RestrictAddressFamilies=AF_INET AF_INET6 AF_NETLINK AF_UNIX
-RestrictNamespaces=yes
-RestrictRealtime=yes
-RestrictSUIDSGID=yes
-SystemCallArchitectures=native
-SystemCallFilter=@system-service
-SystemCallFilter=~@privileged
-UMask=0077
+${sandbox}
 # The metadata service would hand this machine's user data, and its role, to anyone who asks from here.
 IPAddressDeny=100.100.100.200
 
@@ -115,6 +121,40 @@ ConditionPathExists=!${leftMarker}
 RestartPreventExitStatus=0
 ExecStopPost=+/bin/sh -c 'if [ "$$EXIT_STATUS" = 0 ]; then touch ${leftMarker} && sync -f ${leftMarker}; fi'
 `;
+
+/** Starts the watchdog with Consul, and keeps Consul from restarting while the watchdog wants it stopped. */
+const watchdogDropIn = `[Unit]
+Wants=consul-watchdog.service
+
+[Service]
+ExecStartPre=/bin/sh -c 'while [ -e ${watchdogMarker} ]; do sleep 1; done'
+`;
+
+/**
+ * Runs watchdog.sh with Consul's user and sandbox. Stopping the unit removes the marker, which releases Consul. The
+ * condition disables the unit after a rollback to a release that does not have the script.
+ */
+function renderWatchdogUnit({ node, version }: ServerUnitArgs): string {
+  return `[Unit]
+Description=Watchdog of Consul's Raft log
+Requires=consul-disk.service
+After=consul-disk.service opt-consul.mount
+ConditionPathExists=${scriptDir}/watchdog.sh
+
+[Service]
+User=consul
+Group=consul
+Environment=CONSUL_HTTP_ADDR=http://127.0.0.1:8500
+ExecStart=${scriptDir}/watchdog.sh ${buildWatchdogArgs(node.name, getInstanceLayout(version)).join(" ")}
+Restart=always
+RestartSec=5
+RuntimeDirectory=${basename(watchdogDir)}
+RuntimeDirectoryPreserve=restart
+${sandbox}
+IPAddressDeny=any
+IPAddressAllow=localhost
+`;
+}
 
 /**
  * Mounts the data disk. This needs a separate unit: a sandboxed unit has a private mount namespace and cannot see

@@ -1,10 +1,12 @@
 import { AclObject } from "../acl";
 import { ConfigTree } from "../config-tree";
+import { buildHostMetricsFiles } from "../host-metrics";
 import { ConsulFile, ConsulNode, secretFile, stableJson } from "../node";
 import { selectRestartConfig } from "../reload";
 import { readApiScript } from "../scripts";
 import { digest, fingerprint, splitFingerprints } from "../secrets";
 import { buildSnapshotFiles, SnapshotConfig } from "../snapshots/snapshots";
+import { watchdogMarker } from "../watchdog";
 import { checkUserDataSize, renderBoothookBody } from "./boothook";
 import {
   aclDir,
@@ -68,7 +70,7 @@ export function renderUserData(server: ServerInstanceConfig): UserData {
   ];
   const setup = [
     `lib=${scriptDir} etc=${etcDir} acl=${aclDir} consul=${getInstanceLayout(server.version).consul}`,
-    `left_marker=${leftMarker} legacy_servers=${server.migration?.servers.length ?? 0}`,
+    `left_marker=${leftMarker} watchdog_marker=${watchdogMarker} legacy_servers=${server.migration?.servers.length ?? 0}`,
     `units="${units.join(" ")}"`,
     `install -d -m 0700 ${aclDir}`,
   ];
@@ -94,9 +96,11 @@ function buildServerFiles(server: ServerInstanceConfig): ConsulFile[] {
   const { node, snapshots } = server;
   return [
     ...node.files,
+    ...buildHostMetricsFiles(server.version, getInstanceLayout(server.version)),
     scriptFile("instance/install.sh"),
     buildMirrorFile(server),
     scriptFile("instance/disk.sh"),
+    scriptFile("scripts/watchdog.sh"),
     scriptFile("scripts/acl.sh", readApiScript("scripts/acl.sh")),
     secretFile("/etc/consul.management-token", "0600", `${server.managementToken}\n`),
     ...server.acl.map(buildAclFile),

@@ -85,6 +85,7 @@ const messagesByUnitState = {
   "start-pre": /^consul-2 is installing Consul: check its logs with `journalctl -u consul -u consul-disk`$/,
   "auto-restart": /^consul-2 has Consul in a restart loop: check its logs/,
   dead: /^consul-2 has not started Consul yet: check its logs/,
+  "disk-full": /^consul-2 was stopped because its data disk is full: free space or inodes, or expand the disk/,
   left: /^consul-2 has left the cluster: remove it from .* `rm \/opt\/consul\/left-cluster && /,
   absent: /^consul-2 has not run its user data: the image's cloud-init cannot .* a different consul:servers\.imageId/,
   running: /^consul-2 is running, but Consul is not responding: restart it: /,
