@@ -107,7 +107,7 @@ tests:
           - exp_labels: { consul_datacenter: dc1, instance: b, job: consul-servers, severity: critical }
             exp_annotations:
               summary: "Consul server b is not responding"
-              action: "Start the instance, or check `journalctl -u consul` on it. Do not restart or change other servers until it is back"
+              action: "Run `consul-alicloud status` for the cause, such as a stopped instance or a full disk. Do not restart or change other servers until it is back"
       - eval_time: 1600m
         alertname: ConsulFailureToleranceZero
         exp_alerts:
@@ -203,3 +203,145 @@ tests:
             exp_annotations:
               summary: "Consul datacenter dc1 has no leader: registrations and writes are failing"
               action: "Start the stopped servers to regain quorum. If a majority is permanently lost, see docs/restore.md"
+
+  - name: ConsulServerStuck ignores an idle cluster and a server that is catching up
+    interval: 1m
+    input_series:
+      - series: 'consul_raft_applied_index{job="consul-servers", instance="a", consul_datacenter="dc1"}'
+        values: "100x10 110+10x10"
+      - series: 'consul_raft_applied_index{job="consul-servers", instance="b", consul_datacenter="dc1"}'
+        values: "100x21"
+      - series: 'consul_raft_applied_index{job="consul-servers", instance="c", consul_datacenter="dc1"}'
+        values: "1+2x21"
+      - series: 'consul_raft_applied_index{job="consul-servers", instance="d", consul_datacenter="dc2"}'
+        values: "5x21"
+    alert_rule_test:
+      - { eval_time: 10m, alertname: ConsulServerStuck, exp_alerts: [] }
+      - eval_time: 12m
+        alertname: ConsulServerStuck
+        exp_alerts:
+          - exp_labels: { consul_datacenter: dc1, instance: b, job: consul-servers, severity: critical }
+            exp_annotations:
+              summary: "Consul server b has stopped applying the Raft log and serves outdated data"
+              action: "The watchdog has not stopped it, so it may be needed for quorum. Check its disk and its log for errors from Raft, see docs/servers.md"
+
+  - name: Consul's host metrics warn about a disk that fills steadily, and replace the kubelet's
+    interval: 1m
+    input_series:
+      - series: 'up{job="consul-servers", instance="a"}'
+        values: "1x1000"
+      - series: 'consul_host_disk_used_percent{job="consul-servers", instance="a", namespace="consul"}'
+        values: "100x1000"
+      - series: 'consul_host_disk_used_percent{job="consul-servers", instance="a", namespace="consul", path="/consul/data"}'
+        values: "60x100 60+0.125x300"
+      - series: 'kubelet_volume_stats_available_bytes{namespace="consul", persistentvolumeclaim="data-consul-server-0"}'
+        values: "1x1000"
+      - series: 'kubelet_volume_stats_capacity_bytes{namespace="consul", persistentvolumeclaim="data-consul-server-0"}'
+        values: "100x1000"
+    alert_rule_test:
+      - { eval_time: 100m, alertname: ConsulServerDiskAlmostFull, exp_alerts: [] }
+      - { eval_time: 100m, alertname: ConsulServerDiskFillingUp, exp_alerts: [] }
+      - { eval_time: 100m, alertname: ConsulServerDiskUnmonitored, exp_alerts: [] }
+      - eval_time: 160m
+        alertname: ConsulServerDiskFillingUp
+        exp_alerts:
+          - exp_labels:
+              {
+                instance: a,
+                job: consul-servers,
+                namespace: consul,
+                path: /consul/data,
+                resource: space,
+                severity: warning,
+              }
+            exp_annotations:
+              summary: "The data disk of Consul server a will run out of space within 24 hours at this rate"
+              action: "Free space or expand the disk, see docs/servers.md. A server whose disk is full is stopped"
+      - eval_time: 381m
+        alertname: ConsulServerDiskAlmostFull
+        exp_alerts:
+          - exp_labels:
+              {
+                instance: a,
+                job: consul-servers,
+                namespace: consul,
+                path: /consul/data,
+                resource: space,
+                severity: critical,
+              }
+            exp_annotations:
+              summary: "The data disk of Consul server a has 5% of its space left"
+              action: "Free space or expand the disk, see docs/servers.md. A server whose disk is full is stopped"
+
+  - name: ConsulServerDiskAlmostFull reads space and inodes from each source, and ignores other disks
+    interval: 1m
+    input_series:
+      - series: 'consul_host_disk_inodes_percent{job="consul-servers", instance="a", path="/opt/consul/data"}'
+        values: "98x5"
+      - series: 'kubelet_volume_stats_available_bytes{namespace="consul", persistentvolumeclaim="data-consul-server-1"}'
+        values: "5x5"
+      - series: 'kubelet_volume_stats_capacity_bytes{namespace="consul", persistentvolumeclaim="data-consul-server-1"}'
+        values: "100x5"
+      - series: 'kubelet_volume_stats_inodes_free{namespace="consul", persistentvolumeclaim="data-consul-server-1"}'
+        values: "4x5"
+      - series: 'kubelet_volume_stats_inodes{namespace="consul", persistentvolumeclaim="data-consul-server-1"}'
+        values: "100x5"
+      - series: 'kubelet_volume_stats_available_bytes{namespace="consul", persistentvolumeclaim="orders"}'
+        values: "1x5"
+      - series: 'kubelet_volume_stats_capacity_bytes{namespace="consul", persistentvolumeclaim="orders"}'
+        values: "100x5"
+      - series: 'node_filesystem_avail_bytes{instance="b", mountpoint="/opt/consul"}'
+        values: "7x5"
+      - series: 'node_filesystem_size_bytes{instance="b", mountpoint="/opt/consul"}'
+        values: "100x5"
+      - series: 'node_filesystem_files_free{instance="b", mountpoint="/opt/consul"}'
+        values: "6x5"
+      - series: 'node_filesystem_files{instance="b", mountpoint="/opt/consul"}'
+        values: "100x5"
+      - series: 'node_filesystem_avail_bytes{instance="b", mountpoint="/"}'
+        values: "1x5"
+      - series: 'node_filesystem_size_bytes{instance="b", mountpoint="/"}'
+        values: "100x5"
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: ConsulServerDiskAlmostFull
+        exp_alerts:
+          - exp_labels:
+              { instance: a, job: consul-servers, path: /opt/consul/data, resource: inodes, severity: critical }
+            exp_annotations:
+              summary: "The data disk of Consul server a has 2% of its inodes left"
+              action: "Free space or expand the disk, see docs/servers.md. A server whose disk is full is stopped"
+          - exp_labels:
+              { namespace: consul, persistentvolumeclaim: data-consul-server-1, resource: space, severity: critical }
+            exp_annotations:
+              summary: "The data disk of Consul server data-consul-server-1 has 5% of its space left"
+              action: "Free space or expand the disk, see docs/servers.md. A server whose disk is full is stopped"
+          - exp_labels:
+              { namespace: consul, persistentvolumeclaim: data-consul-server-1, resource: inodes, severity: critical }
+            exp_annotations:
+              summary: "The data disk of Consul server data-consul-server-1 has 4% of its inodes left"
+              action: "Free space or expand the disk, see docs/servers.md. A server whose disk is full is stopped"
+          - exp_labels: { instance: b, mountpoint: /opt/consul, resource: space, severity: critical }
+            exp_annotations:
+              summary: "The data disk of Consul server b has 7% of its space left"
+              action: "Free space or expand the disk, see docs/servers.md. A server whose disk is full is stopped"
+          - exp_labels: { instance: b, mountpoint: /opt/consul, resource: inodes, severity: critical }
+            exp_annotations:
+              summary: "The data disk of Consul server b has 6% of its inodes left"
+              action: "Free space or expand the disk, see docs/servers.md. A server whose disk is full is stopped"
+
+  - name: ConsulServerDiskUnmonitored fires if no source reports the disks
+    interval: 1m
+    input_series:
+      - series: 'up{job="consul-servers", instance="a"}'
+        values: "1x70"
+      - series: 'up{job="consul-servers", instance="b"}'
+        values: "1x70"
+    alert_rule_test:
+      - eval_time: 65m
+        alertname: ConsulServerDiskUnmonitored
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "2 Consul servers have no disk metrics, so no alert fires before their disks are full"
+              action: "Restart ECS servers that have run since before host metrics were enabled, or scrape another source, see docs/monitoring.md"

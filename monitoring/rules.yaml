@@ -17,7 +17,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Consul server {{ $labels.instance }} is not responding"
-          action: "Start the instance, or check `journalctl -u consul` on it. Do not restart or change other servers until it is back"
+          action: "Run `consul-alicloud status` for the cause, such as a stopped instance or a full disk. Do not restart or change other servers until it is back"
 
       - alert: ConsulFailureToleranceZero
         expr: (consul_autopilot_failure_tolerance == 0) and on (instance) (consul_server_isLeader == 1)
@@ -34,6 +34,16 @@ groups:
         annotations:
           summary: "Autopilot reports an unhealthy server in Consul datacenter {{ $labels.consul_datacenter }}"
           action: "Run `consul operator autopilot state` on a server (on ECS: as root, after `export CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token`) to see which server and why. `pulumi up` waits until it is healthy"
+
+      - alert: ConsulServerStuck
+        expr: >-
+          changes(consul_raft_applied_index{job="consul-servers"}[2m]) == 0
+          and consul_raft_applied_index < on (consul_datacenter) group_left max by (consul_datacenter) (consul_raft_applied_index)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Consul server {{ $labels.instance }} has stopped applying the Raft log and serves outdated data"
+          action: "The watchdog has not stopped it, so it may be needed for quorum. Check its disk and its log for errors from Raft, see docs/servers.md"
 
       - alert: ConsulRaftCommitSlow
         expr: max by (consul_datacenter) (consul_raft_commitTime{quantile="0.99"} and on (instance) consul_server_isLeader == 1) > 100
@@ -66,6 +76,56 @@ groups:
         annotations:
           summary: "The CA that issues agent certificates expires in {{ $value | humanizeDuration }}"
           action: "Rotate the CA with `consul connect ca set-config` on a server (on ECS: as root, after `export CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token`), as described in Consul's documentation for the built-in CA"
+
+  # Consul 1.15.3 and later report their data disk. For older versions, the kubelet reports the volumes of pods, and
+  # node_exporter the disks of instances, if you scrape them. Consul also exports placeholders that have no path.
+  - name: consul-disks
+    rules:
+      - record: consul:data_disk_free:ratio
+        labels: { resource: space }
+        expr: |-
+          (1 - consul_host_disk_used_percent{job="consul-servers", path!=""} / 100)
+          or (
+            kubelet_volume_stats_available_bytes{persistentvolumeclaim=~"data-consul-server-[0-9]+|consul-server-data"}
+            / kubelet_volume_stats_capacity_bytes
+            unless on (namespace) consul_host_disk_used_percent{job="consul-servers", path!=""}
+          )
+          or node_filesystem_avail_bytes{mountpoint="/opt/consul"} / node_filesystem_size_bytes
+
+      - record: consul:data_disk_free:ratio
+        labels: { resource: inodes }
+        expr: |-
+          (1 - consul_host_disk_inodes_percent{job="consul-servers", path!=""} / 100)
+          or (
+            kubelet_volume_stats_inodes_free{persistentvolumeclaim=~"data-consul-server-[0-9]+|consul-server-data"}
+            / kubelet_volume_stats_inodes
+            unless on (namespace) consul_host_disk_inodes_percent{job="consul-servers", path!=""}
+          )
+          or node_filesystem_files_free{mountpoint="/opt/consul"} / node_filesystem_files
+
+      - alert: ConsulServerDiskAlmostFull
+        expr: consul:data_disk_free:ratio < 0.1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The data disk of Consul server {{ or $labels.persistentvolumeclaim $labels.instance }} has {{ $value | humanizePercentage }} of its {{ $labels.resource }} left"
+          action: "Free space or expand the disk, see docs/servers.md. A server whose disk is full is stopped"
+
+      - alert: ConsulServerDiskFillingUp
+        expr: consul:data_disk_free:ratio < 0.5 and predict_linear(consul:data_disk_free:ratio[1h], 24 * 3600) < 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The data disk of Consul server {{ or $labels.persistentvolumeclaim $labels.instance }} will run out of {{ $labels.resource }} within 24 hours at this rate"
+          action: "Free space or expand the disk, see docs/servers.md. A server whose disk is full is stopped"
+
+      - alert: ConsulServerDiskUnmonitored
+        expr: count(up{job="consul-servers"} == 1) - (count(consul:data_disk_free:ratio{resource="space"}) or vector(0)) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} Consul servers have no disk metrics, so no alert fires before their disks are full"
+          action: "Restart ECS servers that have run since before host metrics were enabled, or scrape another source, see docs/monitoring.md"
 
   - name: consul-agents
     rules:

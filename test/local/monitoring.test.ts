@@ -11,6 +11,7 @@ import { buildTool } from "../../hack/tools/build";
 import { snapshotMetricsKey } from "../../lib/consul/application-acl";
 import { ports } from "../../lib/consul/config";
 import { stableJson } from "../../lib/consul/node";
+import { supportsConfigKey } from "../../lib/consul/versioned-keys";
 import { extractSection } from "../support/documents";
 import { queryDns } from "../support/local/dns-client";
 import { takeSnapshot } from "../support/local/snapshots";
@@ -18,7 +19,9 @@ import { takeSnapshot } from "../support/local/snapshots";
 const monitoring = join(__dirname, "..", "..", "monitoring");
 const readMonitoringFile = (name: string) => readFileSync(join(monitoring, name), "utf8");
 const rules = (
-  parse(readMonitoringFile("rules.yaml")) as { groups: { rules: { alert: string; expr: string }[] }[] }
+  parse(readMonitoringFile("rules.yaml")) as {
+    groups: { rules: { alert?: string; record?: string; expr: string }[] }[];
+  }
 ).groups.flatMap((group) => group.rules);
 
 interface Panel {
@@ -28,7 +31,7 @@ interface Panel {
 
 const panels = (JSON.parse(readMonitoringFile("dashboard.json")) as { panels: Panel[] }).panels;
 const queries = [
-  ...rules.map(({ alert, expr }) => ({ source: `rule ${alert}`, expr })),
+  ...rules.map(({ alert, record = "", expr }) => ({ source: `rule ${alert ?? record}`, expr })),
   ...panels.flatMap(({ title, targets = [] }) => targets.map(({ expr }) => ({ source: `panel ${title}`, expr }))),
 ];
 
@@ -58,7 +61,7 @@ describe("alerting rules and dashboard", function () {
     type Case = { alertname: string; exp_alerts: unknown[] };
     const { tests } = parse(readMonitoringFile("rules.test.yaml")) as { tests: { alert_rule_test: Case[] }[] };
     const cases = tests.flatMap((test) => test.alert_rule_test);
-    const names = rules.map(({ alert }) => alert).sort();
+    const names = rules.flatMap(({ alert }) => alert ?? []).sort();
 
     for (const fires of [true, false]) {
       const tested = cases.filter(({ exp_alerts }) => exp_alerts.length > 0 === fires);
@@ -85,7 +88,13 @@ describe("metrics of a real cluster", function () {
 
   before(async function () {
     this.timeout(3_600_000); // the first run builds Consul
-    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig("127.62.0", 3, 2) });
+    const config = loopbackConfig("127.62.0", 3, 2);
+    // Local servers do not get the file from lib/consul/host-metrics.ts. Versions without the key omit it.
+    const servers = JSON.parse(config["consul:servers"] ?? "") as object;
+    const extraConfig = { telemetry: { enable_host_metrics: true } };
+    config["consul:servers"] = JSON.stringify({ ...servers, extraConfig });
+
+    cluster = await startCluster({ dir: join(directory, "cluster"), config });
   });
 
   after(async () => {
@@ -126,10 +135,12 @@ describe("metrics of a real cluster", function () {
     const servers = [...(await listSeries("server")), ...snapshots.keys()];
     const agents = await listSeries("agent");
 
+    const hasHostMetrics = supportsConfigKey(cluster.version, "telemetry.enable_host_metrics");
     let checkedCount = 0;
     for (const { source, expr } of queries) {
       for (const [, name = "", selector = ""] of expr.matchAll(/\b(consul_\w+)\b(?:\{([^}]*)\})?/g)) {
         if (name === "consul_datacenter") continue; // a label that the monitors add
+        if (name.startsWith("consul_host_") && !hasHostMetrics) continue;
         const available = selector.includes('job="consul-agents"') ? agents : servers;
         const quantile = /quantile="[^"]*"/.exec(selector)?.[0] ?? "";
         const exists = available.some((series) => series.split("{")[0] === name && series.includes(quantile));
