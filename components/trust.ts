@@ -121,7 +121,8 @@ function buildAclObjects(
   const objects = pulumi.output({ servers: serverTokens, agents: [agentToken] }).apply((tokens) => {
     // Consul rejects policies and tokens while ACLs are disabled.
     if (migration && !areAclsEnabled(migration)) return [];
-    return buildServerAclObjects({ ...args, ...tokens, migrating: migration !== undefined });
+    const { agentsWriteServices } = args.tokens;
+    return buildServerAclObjects({ ...args, ...tokens, agentsWriteServices, migrating: migration !== undefined });
   });
   return pulumi.secret(objects);
 }

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { rule } from "./validation";
-import { generation, generations, gossipKey, integer } from "./values";
+import { flag, generation, generations, gossipKey, integer } from "./values";
 
 function hasDuplicates(values: readonly number[]): boolean {
   return new Set(values).size < values.length;
@@ -72,4 +72,9 @@ export const certificates = z
 
 export const tokens = z.strictObject({
   agentGeneration: generation.describe("Increment to rotate the agents' ACL token."),
+  agentsWriteServices: flag
+    .default(false)
+    .describe(
+      "Lets agents keep reporting the health of instances whose token was revoked. Root on any node can then register any service. Set it in the stack that creates the agents' token. See docs/security.md.",
+    ),
 });

@@ -61,7 +61,7 @@ function createAgentToken(
   cluster: ClusterAccess,
   serverOutputs: TokenJobArgs["serverOutputs"],
 ): { agentToken: pulumi.Output<string>; access: pulumi.Resource } {
-  const { agentGeneration } = settings.tokens;
+  const { agentGeneration, agentsWriteServices } = settings.tokens;
   const createToken = (generation: number) => createRandomToken(`${scope.name}-agent-token-${generation}`, scope.opts);
 
   const agentToken = createToken(agentGeneration);
@@ -71,7 +71,7 @@ function createAgentToken(
 
   // Use a separate owner. The applications' Job revokes every token of its owner that is not on its own list.
   const owner = { ...getStackName(), stack: `${pulumi.getStack()} (agents)` };
-  const rules = buildAgentRules(settings.version);
+  const rules = buildAgentRules(settings.version, [], agentsWriteServices);
   const objects = pulumi
     .all(validTokens)
     .apply((secrets) => buildGrantObjects(owner, [{ name: "agents", rules, secrets }]));

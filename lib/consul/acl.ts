@@ -37,6 +37,8 @@ export interface ServerAcl {
   readonly agents: readonly string[];
   /** True while migrating from a legacy cluster, whose applications may not have tokens yet. */
   readonly migrating?: boolean;
+  /** Lets scripts/sweep.sh report the health of instances whose own token was revoked. */
+  readonly agentsWriteServices?: boolean;
 }
 
 /** Derives a token's accessor ID from a hash of its secret ID, so the token can be found without storing the ID. */
@@ -91,13 +93,13 @@ function listCaseVariantPrefixes(name: string): string[] {
 
 /**
  * Keeps the agent token, which can write every other node, from overwriting a server's catalog entry. The catalog
- * ignores case in node names but ACL rules do not (docs/facts/consul.md), so `CONSUL-1` has to be covered too.
+ * ignores case in names but ACL rules do not (docs/facts/consul.md), so `CONSUL-1` has to be covered too.
  */
-function buildReadOnlyNodeRules(names: readonly string[]): string[] {
+function buildReadOnlyRules(resource: "node" | "service", names: readonly string[]): string[] {
   const prefixes = [...new Set(names.flatMap(listCaseVariantPrefixes))];
   return [
-    ...names.map((name) => `node "${name}" { policy = "read" }`),
-    ...prefixes.map((prefix) => `node_prefix "${prefix}" { policy = "read" }`),
+    ...names.map((name) => `${resource} "${name}" { policy = "read" }`),
+    ...prefixes.map((prefix) => `${resource}_prefix "${prefix}" { policy = "read" }`),
   ];
 }
 
@@ -109,11 +111,17 @@ const anonymousToken = buildAclObject("token", anonymousAccessor, {
 
 const discoveryRules = ['node_prefix "" { policy = "read" }', 'service_prefix "" { policy = "read" }'];
 
-export function buildAgentRules(version: string, servers: ServerAcl["servers"] = []): string[] {
+export function buildAgentRules(version: string, servers: ServerAcl["servers"] = [], writeServices = false): string[] {
+  const serviceRules = writeServices
+    ? ['service_prefix "" { policy = "write" }', ...buildReadOnlyRules("service", ["consul"])]
+    : ['service_prefix "" { policy = "read" }'];
   const rules = [
     'node_prefix "" { policy = "write" }',
-    ...buildReadOnlyNodeRules(servers.map(({ node }) => node)),
-    'service_prefix "" { policy = "read" }',
+    ...buildReadOnlyRules(
+      "node",
+      servers.map(({ node }) => node),
+    ),
+    ...serviceRules,
     'service "consul-members" { policy = "write" }',
   ];
   if (agentsReadFeatureGates(version)) rules.push('operator = "read"');
@@ -127,7 +135,7 @@ export function buildServerAclObjects(acl: ServerAcl): AclObject[] {
     "agents",
     "Agents register their own node and read services",
     aclOwners.cluster,
-    buildAgentRules(acl.version, acl.servers),
+    buildAgentRules(acl.version, acl.servers, acl.agentsWriteServices),
   );
   const discoveryPolicy = buildPolicy(
     "discovery",

@@ -1,5 +1,5 @@
 import type { V1Deployment } from "@kubernetes/client-node";
-import { deepEqual } from "assert/strict";
+import { deepEqual, rejects } from "assert/strict";
 import { spawn } from "child_process";
 import { randomUUID } from "crypto";
 import { once } from "events";
@@ -61,6 +61,12 @@ describe("service instances whose token was revoked", function () {
     Check: { TTL: `${seconds}s`, Status: "passing" },
   });
 
+  const waitForStatus = (checkId: string, status: string) =>
+    cluster.waitFor(`${checkId} is not ${status} in the catalog`, async () => {
+      const checks = await cluster.api("agent-2").get<{ CheckID: string; Status: string }[]>("health/node/agent-1");
+      deepEqual(checks.find(({ CheckID }) => CheckID === checkId)?.Status, status);
+    });
+
   it("drop out of discovery when their TTL expires, without affecting other instances", async () => {
     const [oldToken, validToken] = [await createToken(), await createToken()];
     const unusualId = 'orders "2" \\ é';
@@ -79,6 +85,31 @@ describe("service instances whose token was revoked", function () {
     await validToken.api.put("agent/check/pass/service:orders-1");
     await waitForInstances("orders-1", "orders-3");
     for (const id of ["orders-1", "orders-3"]) await validToken.api.put(`agent/service/deregister/${id}`);
+    await waitForInstances();
+  });
+
+  it("are asked to register again if they recover and send heartbeats with a new token", async () => {
+    const [oldToken, newToken] = [await createToken(), await createToken()];
+    await oldToken.register(withTtlCheck("orders-8", 600));
+    await oldToken.register({ ID: "orders-9", Name: "orders", Check: { TTL: "600s", Status: "critical" } });
+    await waitForInstances("orders-8");
+    await waitForStatus("service:orders-9", "critical");
+    await oldToken.revoke();
+
+    // One instance fails without a note, and the other recovers before it was ever removed.
+    await cluster.waitFor("the new token is denied", () => newToken.api.put("agent/check/fail/service:orders-8"));
+    await newToken.api.put("agent/check/pass/service:orders-9");
+    await waitForInstances("orders-9");
+
+    await cluster.waitFor("the agent still accepts heartbeats", () =>
+      rejects(newToken.api.put("agent/check/pass/service:orders-8"), { status: 404 }),
+    );
+    // Consul 1.14 would sync an identical registration only in its next anti-entropy run.
+    await newToken.register({ ...withTtlCheck("orders-8", 600), Port: 81 });
+    await newToken.api.put("agent/check/fail/service:orders-9");
+    await waitForInstances("orders-8");
+
+    for (const id of ["orders-8", "orders-9"]) await newToken.api.put(`agent/service/deregister/${id}`);
     await waitForInstances();
   });
 
@@ -138,5 +169,39 @@ describe("service instances whose token was revoked", function () {
     process.kill(-(killed.pid ?? 0), "SIGKILL");
     await revoke();
     await waitForInstances();
+  });
+
+  it("follow every status change, also across an agent restart, if agents can write services", async () => {
+    await cluster.update({ "consul:tokens": JSON.stringify({ agentsWriteServices: true }) });
+    await cluster.applyAcl();
+    for (const Service of ["consul", "Consul"]) {
+      const entry = { Node: "agent-1", SkipNodeUpdate: true, Service: { Service } };
+      await rejects(cluster.api("server-1", cluster.agentToken).put("catalog/register", entry), { status: 403 });
+    }
+
+    const statusCodes = { passing: 200, warning: 429, critical: 503 };
+    let status: keyof typeof statusCodes = "passing";
+    const instance = createServer((_, response) => response.writeHead(statusCodes[status]).end());
+    await once(instance.listen(0, "127.64.0.21").unref(), "listening");
+    const HTTP = `http://127.64.0.21:${(instance.address() as AddressInfo).port}`;
+
+    const { register, revoke } = await createToken();
+    const id = 'orders "10" \\ é';
+    await register({ ID: id, Name: "orders", Check: { HTTP, Interval: "1s" } });
+    await waitForInstances(id);
+    await revoke();
+
+    for (const step of ["critical", "passing", "warning", "critical", "restart", "passing"] as const) {
+      if (step === "restart") {
+        await cluster.restart("agent-1");
+        continue;
+      }
+      status = step;
+      const changedAt = Date.now();
+      await waitForStatus(`service:${id}`, status);
+      console.log(`      ${status} in the catalog after ${((Date.now() - changedAt) / 1000).toFixed(1)} s`);
+    }
+    await waitForInstances(id);
+    instance.close();
   });
 });

@@ -1,23 +1,30 @@
 # shellcheck shell=sh
-# sweep.sh CONSUL agent ARGUMENT...: runs an agent, with a background loop that does two things.
+# sweep.sh CONSUL agent ARGUMENT...: runs an agent once the servers are reachable, with a background loop that does two
+# things.
 #
-# It deregisters dead service instances. An agent syncs a check with the token that registered the service. Once that
-# token is revoked, the servers reject the update and a dead instance would stay "passing" (docs/facts/consul.md, "ACLs
-# and tokens"). The agent's own token may deregister it. If that was a mistake, anti-entropy registers the instance
-# again.
+# It looks after service instances whose token was revoked. An agent syncs a check with the token that registered the
+# service, so the servers reject every later update (docs/facts/consul.md, "ACLs and tokens"). The loop reports the
+# status with the agent's own token instead. Unless tokens.agentsWriteServices is set, that token can only remove
+# instances and checks from the catalog. If a change was a mistake, anti-entropy reverts it.
 #
 # It stops the agent, so that it is restarted, if the servers keep closing its connections. That happens when its
 # certificate has expired, or its CA was lost with the servers' disks. Consul then gets a new certificate only at
 # startup.
 # @include scripts/json.sh
+# @include scripts/wait-for-servers.sh
 
 for argument in "$@"; do
   case $argument in
     -node=*) node=${argument#*=} ;;
-    -client=*) url=${argument#*=} url="http://${url%% *}:8500" ;;
-    -config-dir=*) [ ! -e "${argument#*=}/secrets.json" ] || secrets_file=${argument#*=}/secrets.json ;;
+    -client=*) address=${argument#*=} address=${address%% *}:8500 ;;
+    -config-dir=*)
+      [ ! -e "${argument#*=}/consul.json" ] || config_file=${argument#*=}/consul.json
+      [ ! -e "${argument#*=}/secrets.json" ] || secrets_file=${argument#*=}/secrets.json
+      ;;
   esac
 done
+url=http://$address
+tab=$(printf '\t')
 
 # Sets agent_token. Starts a JSON parser only if the file has changed.
 load_agent_token() {
@@ -26,10 +33,19 @@ load_agent_token() {
   agent_token=$(printf '%s' "$secrets" | json_rows . acl.tokens.agent) && parsed_secrets=$secrets
 }
 
-# request METHOD PATH [BODY]: prints the response, or fails. The token goes through stdin to stay out of `ps`.
-request() {
-  printf 'header = "X-Consul-Token: %s"\n' "$agent_token" |
-    curl -K - -sf --max-time 10 -X "$1" ${3:+--data-binary "$3"} "$url/v1/$2"
+# request TOKEN PATH CURL_ARGUMENT...: the token goes through stdin to stay out of `ps`.
+request() (
+  token=$1 path=$2
+  shift 2
+  printf 'header = "X-Consul-Token: %s"\n' "$token" | curl -K - -s --max-time 10 "$@" "$url/v1/$path"
+)
+
+# get PATH: prints the response, or fails.
+get() { request "$agent_token" "$1" -f; }
+
+# write_catalog ENDPOINT FIELDS: changes this node's entry, and prints the HTTP status code.
+write_catalog() {
+  request "$agent_token" "catalog/$1" -X PUT --data-binary "{\"Node\":\"$node\",$2}" -o /dev/null -w '%{http_code}'
 }
 
 # Stops Consul after eight closed connections in a row, which takes one to four minutes. Servers that are down or
@@ -46,70 +62,134 @@ restart_if_rejected() {
   fi
 }
 
-# label_ids LABEL JSON ROWS COLUMN: prints "LABEL ID" for each row.
-label_ids() {
-  ids=$(printf '%s' "$2" | json_rows "$3" "$4") || return 1
-  printf '%s\n' "$ids" | sed -n "s/^./$1 &/p"
-}
+# label_rows LABEL JSON ROWS COLUMN...: prints the rows with the label as their first column.
+label_rows() (
+  label=$1 json=$2
+  shift 2
+  rows=$(printf '%s' "$json" | json_rows "$@") || return 1
+  printf '%s\n' "$rows" | sed -n "s/^./$label$tab&/p"
+)
 
-# Sets `stale` to the IDs, with JSON escapes, of the instances that are healthy in the catalog but critical or absent on
-# this agent.
-find_stale_instances() {
-  stale=
+# Sets `differences` to what the catalog gets wrong about this agent, as tab-separated rows with JSON escapes:
+#   removed SERVICE_ID                            in the catalog, but not on the agent
+#   missing SERVICE_ID                            passes a TTL check on the agent, but is not in the catalog
+#   status SERVICE_ID CHECK_ID STATUS TYPE NAME   the check has another status in the catalog
+find_differences() {
+  differences=
   load_agent_token
 
-  # A check that has not run yet is critical too, but has no output.
-  critical='filter=Status==critical%20and%20ServiceID!=%22%22'
-  agent_services=$(request GET agent/services) || return 0
-  agent_checks=$(request GET "agent/checks?$critical%20and%20Output!=%22%22") || return 0
+  agent_services=$(get agent/services) || return 0
+  failing_checks=$(get 'agent/checks?filter=Status!=passing') || return 0
 
   # Skip the catalog if it was in sync less than a minute ago and nothing has changed on this agent.
-  polls=$((polls + 1))
-  if [ "$agent_services$agent_checks" = "$synced_state" ] && [ "$polls" -lt 12 ]; then return 0; fi
+  agent_state=$agent_services$failing_checks polls=$((polls + 1))
+  if [ "$agent_state" = "$synced_state" ] && [ "$polls" -lt 12 ]; then return 0; fi
 
-  if ! catalog_node=$(request GET "catalog/node/$node?stale") ||
-    ! catalog_checks=$(request GET "health/node/$node?stale&$critical"); then
+  # A check that has not run yet is critical, but has no output. A TTL check keeps its status across a restart.
+  has_result='Status!=critical%20or%20Output!=%22%22%20or%20Type==ttl'
+  agent_checks=$(get "agent/checks?filter=$has_result") || return 0
+
+  if ! catalog_node=$(get "catalog/node/$node?stale") || ! catalog_checks=$(get "health/node/$node?stale"); then
     restart_if_rejected
     return 0
   fi
   rejections=0
 
   labeled=$(
-    label_ids local "$agent_services" '*' ID &&
-      label_ids dead "$agent_checks" '*' ServiceID &&
-      label_ids reported "$catalog_checks" '*' ServiceID &&
-      label_ids catalog "$catalog_node" 'Services.*' ID
+    label_rows agent_service "$agent_services" '*' ID &&
+      label_rows catalog_service "$catalog_node" 'Services.*' ID &&
+      label_rows catalog_check "$catalog_checks" '*' ServiceID CheckID Status &&
+      label_rows agent_check "$agent_checks" '*' ServiceID CheckID Status Type Name
   ) || return 0
 
-  # An agent that cannot resolve its token lists no services, so an empty list proves nothing.
-  stale=$(printf '%s\n' "$labeled" | awk '
-    { id = substr($0, index($0, " ") + 1) }
-    $1 == "local" { has_services = 1 }
-    $1 != "catalog" { seen[$1, id]; next }
-    (has_services && !(("local", id) in seen)) || (("dead", id) in seen && !(("reported", id) in seen)) { print id }')
-  [ -n "$stale" ] || synced_state=$agent_services$agent_checks polls=0
+  # An agent that cannot resolve its token lists no services, so an empty list proves nothing. A check that is not in
+  # the catalog has the effect of a passing one.
+  differences=$(printf '%s\n' "$labeled" | awk -F "$tab" -v OFS="$tab" '
+    $1 == "agent_service" { on_agent[$2]; has_services = 1 }
+    $1 == "catalog_service" { in_catalog[$2]; if (has_services && !($2 in on_agent)) print "removed", $2 }
+    $1 == "catalog_check" { reported[$3] = $4 }
+    $1 != "agent_check" || $2 == "" { next }
+    !($2 in in_catalog) { if ($4 == "passing" && $5 == "ttl") print "missing", $2; next }
+    $4 != (($3 in reported) ? reported[$3] : "passing") { $1 = "status"; print }')
+  [ -n "$differences" ] || synced_state=$agent_state polls=0
 }
 
-# An instance must be stale in two polls, because the catalog lags slightly behind the agent.
+# deregister_instance SERVICE_ID
+deregister_instance() {
+  [ "$(write_catalog deregister "\"ServiceID\":\"$1\"")" = 200 ] &&
+    printf 'consul-sweep: deregistered "%s": it is down, and its token can no longer update the catalog. %s\n' "$1" \
+      'To return, it must register with a valid token'
+}
+
+# report_status SERVICE_ID CHECK_ID STATUS TYPE NAME: fails if it should be retried.
+report_status() {
+  check="\"ServiceID\":\"$1\",\"CheckID\":\"$2\",\"Status\":\"$3\",\"Type\":\"$4\",\"Name\":\"$5\""
+  output='"Output":"Reported by consul-sweep, because the token of this service cannot update the catalog"'
+
+  case $(write_catalog register "\"SkipNodeUpdate\":true,\"Check\":{$check,$output}"):$3 in
+    200:*) printf 'consul-sweep: reported "%s" as %s: its token can no longer update the catalog\n' "$2" "$3" ;;
+    403:critical) deregister_instance "$1" ;;
+    403:passing)
+      [ "$(write_catalog deregister "\"CheckID\":\"$2\"")" = 200 ] &&
+        printf 'consul-sweep: removed the outdated status of "%s": its token can no longer update the catalog\n' "$2"
+      ;;
+    403:warning) ;; # The instance is alive, and a deregistration could not be undone.
+    *) return 1 ;;
+  esac
+}
+
+# forget_if_revoked SERVICE_ID: an application that sends heartbeats with a new token cannot tell that its registration
+# has a revoked one. Once the agent forgets the instance, the next heartbeat fails and the application registers again.
+# The API would require write access to the service, so this removes the stored registration and reloads the agent.
+forget_if_revoked() {
+  for file in "$(json_rows . data_dir <"$config_file")"/services/*; do
+    [ -f "$file" ] || continue
+    registration=$(json_rows . Service.ID Token <"$file" 2>/dev/null)
+    case $registration in "$1$tab"?*) ;; *) continue ;; esac
+    request "${registration#*"$tab"}" acl/token/self | grep -q 'ACL not found' || continue
+
+    rm -f "$file" && kill -HUP $$ &&
+      printf 'consul-sweep: removed "%s" from the agent, so that it registers again: its token was revoked\n' "$1"
+  done
+}
+
+# fix_differences EARLIER_DIFFERENCES: fixes those that both polls found, because the catalog lags slightly behind the
+# agent. Fails if any remains to be fixed.
+fix_differences() {
+  confirmed=$(printf '%s\n' "$differences" | grep -xF -e "$1") || return 1
+
+  printf '%s\n' "$confirmed" | {
+    result=0
+    while IFS=$tab read -r kind service_id check_id status type name; do
+      case $kind in
+        removed) deregister_instance "$service_id" ;;
+        missing) forget_if_revoked "$service_id" ;;
+        status) report_status "$service_id" "$check_id" "$status" "$type" "$name" ;;
+      esac || result=1
+    done
+    [ "$result" = 0 ] && [ "$confirmed" = "$differences" ]
+  }
+}
+
 sweep() {
   parsed_secrets='' synced_state='' polls=0 rejections=0
 
   # $$ is the PID of the parent shell, which becomes the agent.
   while kill -0 $$ 2>/dev/null; do
-    find_stale_instances
-    if [ -n "$stale" ]; then
-      previously_stale=$stale
+    find_differences
+    if [ -n "$differences" ]; then
+      earlier_differences=$differences synced_state=
       sleep 2
-      find_stale_instances
-      printf '%s\n' "$stale" | while IFS= read -r id; do
-        if [ -z "$id" ] || ! printf '%s\n' "$previously_stale" | grep -qxF -e "$id"; then continue; fi
-        request PUT catalog/deregister "{\"Node\":\"$node\",\"ServiceID\":\"$id\"}" >/dev/null &&
-          printf 'consul-sweep: deregistered "%s": it is down, and its token can no longer update the catalog\n' "$id"
-      done
+      find_differences
+      if [ -n "$differences" ] && fix_differences "$earlier_differences"; then synced_state=$agent_state polls=0; fi
     fi
     sleep 5
   done
 }
+
+if [ "$(json_rows . auto_encrypt.tls <"$config_file")" = true ]; then
+  wait_for_servers "$(json_rows 'retry_join.*' . <"$config_file")" "$address" "$@"
+fi
 
 sweep </dev/null &
 exec "$@"

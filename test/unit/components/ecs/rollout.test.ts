@@ -185,7 +185,7 @@ const settings = {
     renewDays: 1,
     warnDays: 1,
   },
-  tokens: { agentGeneration: 1 },
+  tokens: { agentGeneration: 1, agentsWriteServices: false },
   gate: { waitMinutes: 1, skip: [] as string[] },
 };
 const newerVersion = { version: "1.22.5" };
@@ -1207,7 +1207,7 @@ describe("EcsRollout", () => {
   });
 
   describe("cleanUpOldSecrets", () => {
-    const rotatedToken = { tokens: { agentGeneration: 2 } };
+    const rotatedToken = { tokens: { agentGeneration: 2, agentsWriteServices: false } };
 
     it("removes nothing if there are no stale credentials", async () => {
       await cleanUpOldSecrets(createRollout());

@@ -108,7 +108,7 @@ describe("PodRollout", () => {
         version: "1.22.3",
         gossip: { generation: gossipGeneration, alsoAccepted: gossipGeneration === 1 ? [] : [1], lifetimeDays: 1 },
         certificates: { caGeneration: 1, caAlsoTrusted: [], caDays: 1, serverDays: 1, renewDays: 1, warnDays: 1 },
-        tokens: { agentGeneration: 1 },
+        tokens: { agentGeneration: 1, agentsWriteServices: false },
         gate: { waitMinutes: 0, skip },
       },
       trust: {
