@@ -122,6 +122,31 @@ describe("client agent on a machine", function () {
     await app.waitUntil("getent ahostsv4 consul.service.consul");
   });
 
+  it("starts as the same node if a power loss damaged every file in its data directory", async () => {
+    const id = await app.run("cat /opt/consul/data/node-id");
+    const token = (await servers[0]?.run("cat /etc/consul.management-token")) ?? "";
+    const put = `curl -sSf -X PUT -H "X-Consul-Token: ${token.trim()}" http://127.0.0.1:8500/v1/agent`;
+    const service = JSON.stringify({ Name: "billing", Check: { TTL: "10m" } });
+    const damages = {
+      empty: "truncate -s 0 $file",
+      truncated: "truncate -s $(($(stat -c %s $file) / 2)) $file",
+      zeroed: "size=$(stat -c %s $file) && truncate -s 0 $file && truncate -s $size $file",
+    };
+
+    for (const [name, damage] of Object.entries(damages)) {
+      await app.waitUntil(`${put}/service/register -d '${service}'`);
+      await app.run(`${put}/check/pass/service:billing`);
+      await app.run("systemctl stop consul && echo '{}' >/opt/consul/data/acl-tokens.json");
+      await app.run(`for file in $(find /opt/consul/data -type f); do ${damage}; done`);
+
+      await app.run("systemctl start consul");
+
+      await app.waitUntil("curl -sSf http://127.0.0.1:8500/v1/status/leader | grep -q :8300");
+      assert.equal(await app.run("cat /opt/consul/data/node-id"), id, name);
+      await waitForAppToJoin();
+    }
+  });
+
   it("resets its state if a disk image contains another machine's data", async () => {
     const id = await app.run("cat /opt/consul/data/node-id");
     const data = await app.run("tar -C /opt/consul -cz data | base64 -w 0");

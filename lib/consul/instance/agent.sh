@@ -15,6 +15,8 @@ fi
 
 install_staged_files "$etc"/* "$dns"
 systemctl enable --quiet consul.service
+# If root ran this as a script, nothing would rewrite the files after a power loss.
+[ -z "$changed" ] || sync -f "$etc"
 ! has_changed "$dns" || systemctl try-restart --no-block systemd-resolved.service
 
 if ! systemctl is-active --quiet consul.service; then
