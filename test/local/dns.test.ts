@@ -119,7 +119,30 @@ describe("DNS for pods", function () {
     equal((await queryDns({ address: `${prefix}.21`, port: ports.dns }, "www.example.com")).rcode, "REFUSED");
   });
 
-  it("serves stale answers while the node's agent restarts, and SERVFAIL for uncached names", async () => {
+  it("leaves no background work on the agent or the servers after queries for unknown names", async () => {
+    async function countGoroutines(): Promise<number> {
+      let total = 0;
+      for (const { name } of cluster.runningNodes) {
+        const self = await cluster.api(name).get<{ Stats: { runtime: { goroutines: string } } }>("agent/self");
+        total += Number(self.Stats.runtime.goroutines);
+      }
+      return total;
+    }
+
+    // With `dns_config.use_cache`, each name keeps several goroutines.
+    const nameCount = 300;
+    const before = await countGoroutines();
+    for (let i = 0; i < nameCount; i++) {
+      equal((await queryDns(resolver, `unknown-${i}.service.consul`)).rcode, "NXDOMAIN");
+    }
+
+    await cluster.waitFor("the queries left goroutines behind", async () => {
+      const added = (await countGoroutines()) - before;
+      ok(added < nameCount / 3, `${added} more than before`);
+    });
+  });
+
+  it("serves stale answers while the only agent restarts, and SERVFAIL for uncached names", async () => {
     await waitForReply("web.service.consul", (reply) => reply.rcode === "NOERROR");
 
     await cluster.stopNode("agent-1");
@@ -147,22 +170,30 @@ describe("DNS for pods", function () {
     for (let i = 0; i < 5; i++) deepEqual(addresses(await queryDns(agent, "steady.service.consul")), ["10.0.0.9"]);
   });
 
-  it("resolves cached service names, but no prepared queries, while all servers are down", async () => {
-    const agent = { address: `${prefix}.21`, port: ports.dns };
-    for (const name of ["db.service.consul", "db.query.consul"]) {
-      await cluster.waitFor(`${name} is not cached`, async () => {
-        deepEqual(addresses(await queryDns(agent, name)), ["10.0.0.1"]);
-      });
+  it("returns the last known instances while all servers are down, and no dead one once they are back", async () => {
+    // "late" was NXDOMAIN before it was registered, which must not hide its address now.
+    const expected = { "db.service": "10.0.0.1", "db.query": "10.0.0.1", "late.service": "10.0.0.9" };
+    for (const [name, address] of Object.entries(expected)) {
+      await waitForReply(`${name}.consul`, (reply) => addresses(reply).join() === address);
     }
+    equal((await queryDns(resolver, "db.service.consul", "SRV")).answers.length, 1);
 
-    const servers = cluster.runningNodes.filter(({ role }) => role === "server");
-    await Promise.all(servers.map(({ name }) => cluster.kill(name)));
-    await sleep(3000); // longer than cache_max_age
+    const servers = cluster.nodes.filter(({ role }) => role === "server").map(({ name }) => name);
+    await Promise.all(servers.filter((name) => cluster.pid(name) !== undefined).map((name) => cluster.kill(name)));
+    await sleep(6000); // past the TTL
 
-    await cluster.waitFor("the prepared query does not fail", async () => {
-      equal((await queryDns(agent, "db.query.consul")).rcode, "SERVFAIL");
-    });
-    deepEqual(addresses(await queryDns(agent, "db.service.consul")), ["10.0.0.1"]);
+    equal((await queryDns({ address: `${prefix}.21`, port: ports.dns }, "db.service.consul")).rcode, "SERVFAIL");
+    for (const [name, address] of Object.entries(expected)) {
+      deepEqual(addresses(await queryDns(resolver, `${name}.consul`)), [address], name);
+    }
+    equal((await queryDns(resolver, "db.service.consul", "SRV")).answers.length, 1);
+    equal((await queryDns(resolver, "db.service.consul", "AAAA")).rcode, "NOERROR");
+
+    for (const name of servers) cluster.start(name);
+    await cluster.waitFor("the agent cannot update the check", () =>
+      cluster.api("agent-1").put("agent/check/update/db-1", { Status: "critical" }),
+    );
+    await waitForReply("db.service.consul", (reply) => reply.rcode === "NXDOMAIN");
   });
 
   it("renders the stub domain as a complete Corefile server block", () => {

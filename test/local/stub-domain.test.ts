@@ -1,6 +1,6 @@
 import { deepEqual, equal, ok } from "assert/strict";
 import { createSocket } from "dgram";
-import { decode, encode } from "dns-packet";
+import { Answer, decode, encode, Packet } from "dns-packet";
 import { once } from "events";
 import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
@@ -9,14 +9,25 @@ import { setTimeout as sleep } from "timers/promises";
 import { ports } from "../../lib/consul/config";
 import { coreDnsPort, startCoreDns } from "../support/local/coredns";
 import { queryDns, Reply } from "../support/local/dns-client";
+import { isFullRun } from "../support/scope";
+
+const soa: Answer = { type: "SOA", name: "consul", ttl: 0, data: { mname: "ns.consul", rname: "hostmaster.consul" } };
+
+/** Consul's responses by name. The low four bits of the flags are the response code. */
+const agentResponses = {
+  address: (name: string): Packet => ({ answers: [{ type: "A", name, ttl: 1, data: "10.0.0.9" }] }),
+  SERVFAIL: (): Packet => ({ flags: 2 }),
+  NXDOMAIN: (): Packet => ({ flags: 3, authorities: [soa] }),
+};
 
 // Runs the stub domain in the oldest supported CoreDNS and in the newest, in front of a fake Consul agent.
-for (const [i, tool] of (["coredns-oldest", "coredns"] as const).entries()) {
+const builds = isFullRun ? (["coredns-oldest", "coredns"] as const) : (["coredns"] as const);
+for (const [i, tool] of builds.entries()) {
   describe(`the stub domain in ${tool}`, function () {
     this.timeout(600_000); // CoreDNS may have to be built first
     const resolver = { address: `127.31.${i + 1}.53`, port: coreDnsPort };
     const agent = createSocket("udp4");
-    let agentFails = false;
+    let agentResponse: keyof typeof agentResponses = "address";
     let queryCount = 0;
     let stopCoreDns: (() => Promise<void>) | undefined;
 
@@ -24,9 +35,7 @@ for (const [i, tool] of (["coredns-oldest", "coredns"] as const).entries()) {
       agent.on("message", (message, from) => {
         queryCount++;
         const { id, questions } = decode(message);
-        const answers = [{ type: "A" as const, name: questions?.[0]?.name ?? "", ttl: 0, data: "10.0.0.9" }];
-        // The low four bits are the response code: 2 is SERVFAIL.
-        const reply = agentFails ? { flags: 2 } : { answers };
+        const reply = agentResponses[agentResponse](questions?.[0]?.name ?? "");
         agent.send(encode({ type: "response", id, questions, ...reply }), from.port, from.address);
       });
       agent.bind(ports.dns, `127.31.${i + 1}.21`);
@@ -57,11 +66,36 @@ for (const [i, tool] of (["coredns-oldest", "coredns"] as const).entries()) {
       deepEqual(getAddresses(reply), ["10.0.0.9"]);
     });
 
+    it("serves the last address if the agent fails, even of a name that was unknown before", async () => {
+      agentResponse = "NXDOMAIN";
+      equal((await queryDns(resolver, "late.service.consul")).rcode, "NXDOMAIN");
+      agentResponse = "address";
+      deepEqual(getAddresses(await queryDns(resolver, "late.service.consul")), ["10.0.0.9"]);
+
+      await sleep(2500); // past the TTL
+      agentResponse = "SERVFAIL";
+      const countBefore = queryCount;
+      deepEqual(getAddresses(await queryDns(resolver, "late.service.consul")), ["10.0.0.9"]);
+      ok(queryCount > countBefore, "CoreDNS must query the agent before it serves a stale answer");
+
+      agentResponse = "NXDOMAIN";
+      equal((await queryDns(resolver, "late.service.consul")).rcode, "NXDOMAIN");
+    });
+
+    it("answers AAAA queries itself, with a TTL that keeps them out of the cache", async () => {
+      const countBefore = queryCount;
+      const { rcode, answers, authorities } = await queryDns(resolver, "web.service.consul", "AAAA");
+
+      deepEqual([rcode, answers, queryCount], ["NOERROR", [], countBefore]);
+      const [authority] = authorities;
+      ok(authority?.type === "SOA" && authority.ttl === 0, JSON.stringify(authorities));
+    });
+
     it("caches a SERVFAIL from the agent for 5 s", async () => {
-      agentFails = true;
+      agentResponse = "SERVFAIL";
       equal((await queryDns(resolver, "new.service.consul")).rcode, "SERVFAIL");
 
-      agentFails = false;
+      agentResponse = "address";
       const countBefore = queryCount;
       equal((await queryDns(resolver, "new.service.consul")).rcode, "SERVFAIL");
       equal(queryCount, countBefore);

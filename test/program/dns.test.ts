@@ -7,18 +7,19 @@ const runWithDns = (dns: object, stack = "prod") =>
   runFixture(stack, (config) => void (config["consul:dns"] = JSON.stringify(dns)));
 
 describe("DNS for pods in the program", () => {
-  it("creates a node-local Service and exports a CoreDNS snippet", async () => {
+  it("creates a Service of all ready agents and exports a CoreDNS snippet", async () => {
     const { resources, outputs } = await runFixture("prod", disableFeatures);
 
     const service = resources.find(({ name }) => name === "consul-dns-service");
     const spec = service?.inputs.spec as Record<string, unknown>;
-    equal(spec.internalTrafficPolicy, "Local");
+    deepEqual([spec.internalTrafficPolicy, spec.publishNotReadyAddresses], ["Cluster", false]);
     const ports = spec.ports as { port: number; targetPort: number; protocol: string }[];
     deepEqual(
       ports.map(({ protocol, port, targetPort }) => [protocol, port, targetPort]),
       [
         ["TCP", 53, 8600],
         ["UDP", 53, 8600],
+        ["TCP", 8500, 8500],
       ],
     );
 
@@ -66,6 +67,13 @@ describe("DNS for pods in the program", () => {
     };
     deepEqual([patch.metadata.name, patch.metadata.namespace], ["coredns", "dns"]);
     match(patch.data["c.server"] ?? "", /^consul:5353 \{[^]*forward \. 10\.96\.0\.99\n/);
+  });
+
+  it("forwards AAAA queries only if `ipv6` is set", async () => {
+    for (const ipv6 of [false, true]) {
+      const { outputs } = await runWithDns({ ipv6 });
+      equal(String(outputs.dnsSnippet?.value).includes("template IN AAAA"), !ipv6);
+    }
   });
 
   it("rejects the Corefile key, an unknown mode, and a stack without agents on Kubernetes", async () => {

@@ -53,13 +53,10 @@ describe("servers on Kubernetes", () => {
 });
 
 describe("agents on Kubernetes", () => {
-  it("have node-local Services that also route to agents without a leader", async () => {
-    const run = await runFixture("prod");
-    for (const name of ["consul-agent-service", "consul-dns-service"]) {
-      const { spec } = getResource(run, name).inputs as { spec: Record<string, unknown> };
-      equal(spec.internalTrafficPolicy, "Local", name);
-      equal(spec.publishNotReadyAddresses, true, name);
-    }
+  it("have a node-local Service that also routes to an agent that is not ready", async () => {
+    const { inputs } = getResource(await runFixture("prod"), "consul-agent-service");
+    const spec = inputs.spec as Record<string, unknown>;
+    deepEqual([spec.internalTrafficPolicy, spec.publishNotReadyAddresses], ["Local", true]);
   });
 
   it("mount only a host path that the kubelet creates", async () => {

@@ -105,20 +105,24 @@ describe("client agent manifests on a real API server", function () {
     }
   }
 
-  /** A service must be deregistered on the agent that registered it, so each node must reach only its own agent. */
-  async function assertNodeLocalServices() {
+  /** A service must be deregistered on the agent that registered it, so only DNS may use other nodes' agents. */
+  async function assertAgentServices() {
     const discovery = kube.kubeconfig.makeApiClient(k8s.DiscoveryV1Api);
     const expected = (await listPods())
       .map(({ spec, status }) => [spec?.nodeName, status?.hostIP, true].join(" "))
       .sort();
     const ports = {
       "consul-agent": ["dns-tcp 8600 TCP", "dns-udp 8600 UDP", "http 8500 TCP"],
-      "consul-dns": ["dns-tcp 8600 TCP", "dns-udp 8600 UDP"],
+      "consul-dns": ["dns-tcp 8600 TCP", "dns-udp 8600 UDP", "probe 8500 TCP"],
     };
 
     for (const [name, expectedPorts] of Object.entries(ports)) {
       const { spec } = await core.readNamespacedService({ namespace, name });
-      assert.equal(spec?.internalTrafficPolicy, "Local", `traffic policy of ${name}`);
+      assert.equal(
+        spec?.internalTrafficPolicy,
+        name === "consul-agent" ? "Local" : "Cluster",
+        `traffic policy of ${name}`,
+      );
       await kube.waitFor(
         `${name} has eleven endpoints`,
         async () => {
@@ -221,9 +225,9 @@ describe("client agent manifests on a real API server", function () {
   it("runs one agent on each of the eleven real nodes and none on virtual nodes", assertOneAgentPerRealNode);
   it("runs agents on the host network", assertHostNetwork);
   it("mounts no service account token", assertNoServiceAccountToken);
-  it("exposes agents through node-local Services", assertNodeLocalServices);
+  it("exposes agents through node-local Services", assertAgentServices);
 
-  it("keeps agents in their Services while none is ready, as during leader loss", async () => {
+  it("keeps agents that are not ready in consul-agent, and removes them from consul-dns", async () => {
     const discovery = kube.kubeconfig.makeApiClient(k8s.DiscoveryV1Api);
     const all = (await listPods()).map(({ metadata }) => metadata?.name ?? "");
     await Promise.all(all.map((name) => setReady(name, "False")));
@@ -234,7 +238,7 @@ describe("client agent manifests on a real API server", function () {
     });
 
     for (const name of ["consul-agent", "consul-dns"]) {
-      await kube.waitFor(`${name} still routes to all agents`, async () => {
+      await kube.waitFor(`the endpoints of ${name} are updated`, async () => {
         const labelSelector = `kubernetes.io/service-name=${name}`;
         const { items } = await discovery.listNamespacedEndpointSlice({ namespace, labelSelector });
         const conditions = items.flatMap(({ endpoints }) => endpoints.map(({ conditions }) => conditions));
@@ -242,7 +246,7 @@ describe("client agent manifests on a real API server", function () {
         // kube-proxy routes by "ready". "serving" proves that the controller has seen the pods become unready.
         assert.deepEqual(
           conditions.map((condition) => [condition?.serving, condition?.ready]),
-          all.map(() => [false, true]),
+          all.map(() => [false, name === "consul-agent"]),
         );
       });
     }
@@ -299,7 +303,7 @@ describe("client agent manifests on a real API server", function () {
     await assertOneAgentPerRealNode();
     await assertHostNetwork();
     await assertNoServiceAccountToken();
-    await assertNodeLocalServices();
+    await assertAgentServices();
     await assertSecretsOnlyInSecrets(second);
     await kube.remove(second.objects);
   });
@@ -513,7 +517,7 @@ describe("client agent manifests on a real API server", function () {
         mutate: ({ services }) => {
           for (const { spec } of services) if (spec) spec.internalTrafficPolicy = "Cluster";
         },
-        check: assertNodeLocalServices,
+        check: assertAgentServices,
         expectedError: /traffic policy of consul-agent/,
       },
       {
@@ -521,7 +525,7 @@ describe("client agent manifests on a real API server", function () {
         mutate: ({ services }) => {
           for (const { spec } of services) if (spec) spec.selector = { "app.kubernetes.io/name": "konsul" };
         },
-        check: assertNodeLocalServices,
+        check: assertAgentServices,
         expectedError: /endpoints of consul-agent/,
       },
       {

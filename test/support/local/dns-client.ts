@@ -34,7 +34,7 @@ function buildEdnsRecord(udpPayloadSize: number): OptAnswer {
 export function queryDns(
   server: { address: string; port: number },
   name: string,
-  type: "A" | "SRV" | "TXT" = "A",
+  type: "A" | "AAAA" | "SRV" | "TXT" = "A",
   transport: Transport = "udp",
 ): Promise<Reply> {
   const query: Packet = {

@@ -7,7 +7,8 @@
  * stdin closes. However the test process ends, even by SIGKILL, the pods end with it and nothing is left behind.
  * As in Kubernetes, a new pod gets a new address. Cluster DNS is a real CoreDNS, with the kubelet's search list.
  *
- * Differences from a real node: "images" are the host's programs, and neither seccomp nor resource limits apply.
+ * Differences from a real node: "images" are the host's programs, and seccomp, resource limits and liveness probes do
+ * not apply.
  */
 import { ChildProcess, execFile, spawn } from "child_process";
 import { once } from "events";
@@ -57,8 +58,14 @@ interface Container {
     readonly readOnlyRootFilesystem?: boolean;
     readonly capabilities?: { readonly drop?: readonly string[]; readonly add?: readonly string[] };
   };
-  readonly readinessProbe?: { readonly exec: { readonly command: readonly string[] }; readonly timeoutSeconds: number };
+  readonly startupProbe?: ExecProbe;
+  readonly readinessProbe?: ExecProbe;
   readonly lifecycle?: { readonly preStop?: { readonly exec: { readonly command: readonly string[] } } };
+}
+
+interface ExecProbe {
+  readonly exec: { readonly command: readonly string[] };
+  readonly timeoutSeconds: number;
 }
 
 interface KeyToPath {
@@ -110,7 +117,7 @@ export interface Pod {
   exec(command: readonly string[], options?: { seconds?: number; input?: string }): Promise<ExecResult>;
   /** False once the container has exited. Unlike a kubelet, nothing here restarts it. */
   isRunning(): boolean;
-  /** Runs the readiness probe once. */
+  /** Runs the startup probe unless it has succeeded before, and then the readiness probe, each once. */
   isReady(): Promise<boolean>;
   /** Runs preStop, sends SIGTERM, and SIGKILL if the container does not exit. @returns the result of preStop */
   delete(): Promise<ExecResult | undefined>;
@@ -289,6 +296,13 @@ export class PodRuntime {
     if (!container || spec.containers.length > 1) throw new Error("only single-container pods are supported");
     const started = this.startContainer(options, container, context);
 
+    const passes = async (probe: ExecProbe | undefined) => {
+      if (!probe) return started.isRunning();
+      const { code } = await started.exec(probe.exec.command, { seconds: probe.timeoutSeconds });
+      return code === 0;
+    };
+    let hasStarted = false;
+
     const removeNetwork = async () => {
       if (!spec.hostNetwork) await this.run("ip", ["netns", "delete", netns]);
     };
@@ -299,10 +313,8 @@ export class PodRuntime {
       log: () => started.log(),
       isRunning: () => started.isRunning(),
       isReady: async () => {
-        const probe = container.readinessProbe;
-        if (!probe) return started.isRunning();
-        const { code } = await started.exec(probe.exec.command, { seconds: probe.timeoutSeconds });
-        return code === 0;
+        hasStarted ||= await passes(container.startupProbe);
+        return hasStarted && passes(container.readinessProbe);
       },
       delete: async () => {
         const grace = spec.terminationGracePeriodSeconds ?? 30;
