@@ -72,7 +72,7 @@ weekly:
   timeout: 5h
   interruptible: false
   image:
-    # Also includes Go and kubectl.
+    # Also includes Go and every language host.
     name: pulumi/pulumi:3.248.0
     entrypoint: [""]
   rules:
@@ -80,8 +80,12 @@ weekly:
   parallel:
     matrix:
       # Scripts in .ci.
-      - COMMAND: [run, with-release 1.22, with-release 2]
+      - COMMAND: [run --full, with-release 1.22, with-release 2]
+  variables:
+    # The upgrade tests deploy earlier releases from the history.
+    GIT_DEPTH: "0"
   script:
+    - .ci/install-tools
     # The image includes several Node versions.
     - MACHINES=required fnm exec --using=22 .ci/$COMMAND
 

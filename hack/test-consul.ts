@@ -17,8 +17,9 @@ const suiteScripts: Readonly<Record<string, string>> = {
   local: "test",
   system: "test:system",
   engine: "test:engine",
+  e2e: "test:e2e",
 };
-const defaultSuites = ["local", "system", "engine"];
+const defaultSuites = ["local", "system", "engine", "e2e"];
 
 /** Runs an npm script and forwards termination signals to it. @returns its exit code, or 130 after a signal */
 async function runNpmScript(script: string, cwd: string, env: NodeJS.ProcessEnv): Promise<number> {
@@ -91,14 +92,14 @@ async function runSuites(binary: string, suites: readonly string[]): Promise<num
 }
 
 const description = `Run the tests against another Consul version. They run in a copy of the working tree that pins that \
-version. The system suite needs root on Linux, and the engine suite needs the Pulumi CLI.`;
+version. The system and e2e suites need root on Linux.`;
 
 export const command = defineCommand(
   () =>
     new Command("test:consul")
       .description(description)
       .argument("<consul>", "path of the Consul binary")
-      .argument("[suites...]", "unit, program, local (includes unit and program), system or engine", defaultSuites)
+      .argument("[suites...]", "unit, program, local (includes unit and program), system, engine or e2e", defaultSuites)
       .addHelpText("after", formatExamples(["npm run test:consul -- ./consul local"])),
 
   ({ args: [binary, suites] }) => runSuites(binary, suites),

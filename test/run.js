@@ -1,117 +1,66 @@
-// The test runner. Plain JavaScript, because it only starts Mocha.
-//
-//   node test/run.js          `npm test`: the unit, program and local suites. Files run in parallel, because the local
-//                             suite mostly waits. Timing-sensitive files run afterwards.
-//   node test/run.js system   `npm run test:system`: the system suite, then the slowest files of the local suite.
+// The test runner. Plain JavaScript, because it only starts other programs. test/plan.js decides which files run.
 "use strict";
 const { spawn } = require("child_process");
 const { once } = require("events");
-const { readdirSync } = require("fs");
 const { availableParallelism } = require("os");
 const { join } = require("path");
+const { parseArgs } = require("util");
+const { selectFiles } = require("./plan");
 
-/** The longest files of `npm test`. They start first, so that they do not finish last. */
-const startFirst = [
-  "contents-command",
-  "migration",
-  "operations-tokens",
-  "operations-ca",
-  "operations-version",
-  "restore",
+const usage = `usage: node test/run.js [test|system|engine|e2e] [--core|--full] [--list]
+       node test/run.js compile [--core|--full]
+
+  compile   only builds the Go tools of all suites
+  --core    runs the part that CI runs; the default of \`npm test\`
+  --full    runs everything; the default of the other suites
+  --list    prints the files instead of running them`;
+
+/** In the order in which .ci/run runs them. */
+const suites = ["test", "system", "engine", "e2e"];
+
+const cores = availableParallelism();
+
+/**
+ * How the files of each folder run. Folders with the same pool run together.
+ * A local cluster typically needs a third of a core and half a gigabyte of memory. A simulated instance needs as many
+ * resources as a real one, and some files boot three. The Pulumi engine keeps a core busy.
+ */
+const pools = [
+  { folders: ["system"], jobs: 2, timeoutMinutes: 15 },
+  { folders: ["local", "program", "unit"], jobs: Math.min(8, 3 * cores), timeoutMinutes: 5 },
+  { folders: ["engine"], jobs: Math.min(4, cores + 1), timeoutMinutes: 5 },
+  { folders: ["e2e"], jobs: 1, timeoutMinutes: 30 },
 ];
-
-/** These take minutes each, so they run in `npm run test:system`. */
-const slow = [
-  "faults",
-  "operations-gossip",
-  "migration-docker",
-  "migration-five",
-  "kube-changes",
-  "contents",
-  "contents-model",
-  "contents-examples",
-  "spring-app",
-  "operations-move",
-  "operations-expired",
-  "lost-disks",
-  "kube-expired",
-  "python-app",
-  "go-app",
-  "node-app",
-  "consul-template",
-];
-
-/** Only run manually: ten clusters, three at a time, that take one to seven minutes each. */
-const manual = ["matrix"];
-
-/** These report durations, so no other files run at the same time. */
-const timingSensitive = ["kube-servers", "dns", "html-report"];
-
-/** A local cluster typically needs a third of a core and half a gigabyte of memory. */
-const jobs = Math.min(8, 3 * availableParallelism());
 
 const interruptedStatus = 130;
 
 const root = join(__dirname, "..");
 const mocha = join(root, "node_modules/mocha/bin/mocha.js");
-const localTests = readdirSync(join(root, "test/local")).flatMap((file) => /^(.*)\.test\.ts$/.exec(file)?.[1] ?? []);
-const unlisted = localTests.filter((name) => ![...startFirst, ...timingSensitive, ...slow, ...manual].includes(name));
+const prepareTools = ["--require", "./lib/typescript-loader.js", "test/support/prepare-tools.ts"];
 
-function resolveLocalFiles(names) {
-  const missing = names.filter((name) => !localTests.includes(name));
-  if (missing.length > 0) throw new Error(`not in test/local: ${missing.join(", ")}`);
+/** Returns the title and the arguments of each Mocha run. */
+function planRuns(files) {
+  return pools.flatMap(({ folders, jobs, timeoutMinutes }) => {
+    const inPool = files.filter(({ folder }) => folders.includes(folder));
+    const command = [mocha, `--timeout=${timeoutMinutes}m`];
 
-  return names.map((name) => `test/local/${name}.test.ts`);
+    const runs = inPool.filter(({ alone }) => alone).map(({ path }) => ({ title: path, args: [...command, path] }));
+
+    const shared = inPool.filter(({ alone }) => !alone);
+    if (shared.length > 0) {
+      const sharedFolders = folders.filter((folder) => shared.some((file) => file.folder === folder));
+      runs.unshift({
+        title: `${shared.length} files of ${sharedFolders.join(", ")}, ${jobs} at a time`,
+        args: [...command, "--parallel", `--jobs=${jobs}`, ...shared.map(({ path }) => path)],
+      });
+    }
+    return runs;
+  });
 }
 
-/** Lists either the system tests that boot instances, or all the others. */
-function listSystemFiles({ bootsInstances }) {
-  return readdirSync(join(root, "test/system"))
-    .filter((file) => file.endsWith(".test.ts") && file.startsWith("machine") === bootsInstances)
-    .map((file) => `test/system/${file}`);
+function listNeeds(files) {
+  return [...new Set(files.flatMap(({ needs }) => needs))];
 }
-
-function buildParallelArgs(jobCount, ...args) {
-  return [mocha, "--parallel", `--jobs=${jobCount}`, ...args];
-}
-
-/** The Mocha runs for each command line argument. `tools` is the tool set to prepare first. */
-const stages = {
-  local: [
-    {
-      title: `unit, program and local suites, ${jobs} files at a time`,
-      tools: "local",
-      args: buildParallelArgs(
-        jobs,
-        ...resolveLocalFiles([...startFirst, ...unlisted]),
-        "test/program/**/*.test.ts",
-        "test/unit/**/*.test.ts",
-      ),
-    },
-    {
-      title: "timing-sensitive tests, in parallel",
-      args: buildParallelArgs(timingSensitive.length, ...resolveLocalFiles(timingSensitive)),
-    },
-  ],
-  system: [
-    {
-      // A simulated instance needs as many resources as a real one, and two of the files boot three each.
-      title: "instance tests, two files at a time",
-      tools: "machines",
-      args: buildParallelArgs(2, "--timeout=900000", ...listSystemFiles({ bootsInstances: true })),
-    },
-    {
-      title: "cluster tests, two files at a time",
-      tools: "clusters",
-      args: buildParallelArgs(2, "--timeout=900000", ...listSystemFiles({ bootsInstances: false })),
-    },
-    {
-      title: "slowest files of the local suite, three at a time",
-      tools: "examples",
-      args: buildParallelArgs(3, ...resolveLocalFiles(slow)),
-    },
-  ],
-};
 
 /**
  * Runs Node.js, and terminates it if this process is interrupted.
@@ -139,23 +88,16 @@ async function runNode(args, { env = process.env, captureOutput = false } = {}) 
   return { status: interrupted ? interruptedStatus : (status ?? 1), output: output.trim() };
 }
 
-async function main(suite) {
-  const env = { ...process.env };
+async function runSuite(files, scope) {
+  console.log("== preparing tools");
+  const prepared = await runNode([...prepareTools, ...listNeeds(files)], { captureOutput: true });
+  if (prepared.status !== 0) return prepared.status;
+
+  // All tests use this Consul binary instead of searching for their own.
+  const env = { ...process.env, CONSUL_BIN: prepared.output, TEST_SCOPE: scope, E2E_SCOPE: scope };
+
   let firstFailure = 0;
-
-  for (const { title, tools, args } of stages[suite]) {
-    // After the deadline, support/mocha-hooks.ts skips every test, so no tools are needed.
-    const isPastDeadline = Date.now() / 1000 > process.env.TESTS_END;
-    if (tools !== undefined && !isPastDeadline) {
-      console.log("== preparing tools");
-      const prepareArgs = ["--require", "./lib/typescript-loader.js", "test/support/prepare-tools.ts", tools];
-      const { status, output } = await runNode(prepareArgs, { env, captureOutput: true });
-      if (status !== 0) return status;
-
-      // All tests use this binary instead of searching for their own.
-      env.CONSUL_BIN = output;
-    }
-
+  for (const { title, args } of planRuns(files)) {
     console.log(`== ${title}`);
     const { status } = await runNode(args, { env });
     if (status === interruptedStatus) return status;
@@ -164,4 +106,39 @@ async function main(suite) {
   return firstFailure;
 }
 
-main(process.argv[2] ?? "local").then((status) => process.exit(status));
+/** @returns undefined if the arguments are invalid */
+function parseCommandLine() {
+  try {
+    const options = { core: { type: "boolean" }, full: { type: "boolean" }, list: { type: "boolean" } };
+    const { values, positionals } = parseArgs({ options, allowPositionals: true });
+    const [suite = "test", ...extra] = positionals;
+    if (![...suites, "compile"].includes(suite) || extra.length > 0 || (values.core && values.full)) return undefined;
+
+    const isCore = values.core ?? (suite === "test" && !values.full);
+    return { suite, scope: isCore ? "core" : "full", list: values.list };
+  } catch {
+    return undefined;
+  }
+}
+
+async function main() {
+  const commandLine = parseCommandLine();
+  if (commandLine === undefined) {
+    console.error(usage);
+    return process.argv.includes("--help") ? 0 : 2;
+  }
+
+  const { suite, scope, list } = commandLine;
+  if (suite === "compile") {
+    const needs = listNeeds(suites.flatMap((name) => selectFiles(name, scope)));
+    return (await runNode([...prepareTools, "--compile-only", ...needs])).status;
+  }
+
+  const files = selectFiles(suite, scope);
+  if (!list) return runSuite(files, scope);
+
+  console.log(files.map(({ path }) => path).join("\n"));
+  return 0;
+}
+
+main().then((status) => (process.exitCode = status));

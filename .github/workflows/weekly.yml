@@ -1,4 +1,4 @@
-# Runs all of .ci/run every week, plus the tests against HashiCorp's official Consul releases, to give early warning of
+# Runs `.ci/run --full` every week, plus the tests against HashiCorp's official Consul releases, to give early warning of
 # an approaching expiry date or a breaking Consul release.
 #
 # If a run fails, GitHub notifies the user who last changed `cron`. See docs/facts/pipelines.md for what GitHub
@@ -23,17 +23,19 @@ jobs:
       fail-fast: false
       matrix:
         # Scripts in .ci.
-        command: [run, with-release 1.22, with-release 2]
+        command: [run --full, with-release 1.22, with-release 2]
     env:
       COMMAND: ${{ matrix.command }}
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+          # The upgrade tests deploy earlier releases from the history.
+          fetch-depth: 0
       - uses: ./.github/actions/setup
         with:
           pulumi: "true"
-      - name: Install the Debian keyring for the test machines
-        run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring
-      - name: Run as root, for the system suite
+      - name: Install the tests' tools
+        run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/install-tools
+      - name: Run as root, for the system and e2e suites
         run: sudo env "PATH=$PATH" "HOME=$HOME" MACHINES=required .ci/$COMMAND

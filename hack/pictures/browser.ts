@@ -3,12 +3,16 @@ import { findOnPath } from "../../cli/tools/consul-binary";
 
 const executableNames = ["chromium", "chromium-browser", "google-chrome"];
 
+export function findChromium(): string | undefined {
+  return executableNames.map((name) => findOnPath(name)).find(Boolean);
+}
+
 /**
  * Launches the Chromium on PATH in headless mode. Never downloads a browser.
  * @returns undefined if Chromium is not installed
  */
 export async function openBrowser(): Promise<Browser | undefined> {
-  const executablePath = executableNames.map((name) => findOnPath(name)).find(Boolean);
+  const executablePath = findChromium();
   if (executablePath === undefined) return undefined;
 
   const { chromium } = await import("playwright-core");

@@ -1,4 +1,4 @@
-import { spawn } from "child_process";
+import { spawn, spawnSync } from "child_process";
 import { randomBytes } from "crypto";
 import { once } from "events";
 import { chmodSync, mkdtempSync } from "fs";
@@ -29,11 +29,16 @@ const watchdogScript = `
 
 let triggerWatchdog = () => Promise.resolve();
 
+function createTempDir(prefix: string): string {
+  const directory = mkdtempSync(join(tmpdir(), prefix));
+  // The same mode as /tmp, because some tests run programs as other users.
+  chmodSync(directory, 0o1777);
+  return directory;
+}
+
 export function mochaGlobalSetup(): void {
   const runId = `${process.pid}-${randomBytes(8).toString("hex")}`;
-  const tempDir = mkdtempSync(join(tmpdir(), "consul-tests-"));
-  // The same mode as /tmp, because some tests run programs as other users.
-  chmodSync(tempDir, 0o1777);
+  const tempDir = createTempDir("consul-tests-");
 
   const watchdog = spawn("sh", ["-c", watchdogScript, "sh", `${runIdVariable}=${runId}`, tempDir], {
     stdio: ["pipe", "ignore", "inherit"],
@@ -69,20 +74,29 @@ function prefixWithTestFile(print: (line: string) => void) {
   };
 }
 
-/** Unix time in seconds. Test files that would start later are skipped, so that `.ci/run` finishes on slow runners. */
-const deadline = Number(process.env.TESTS_END ?? Infinity);
+/** Prints the end of each Consul log that changed in the last minutes, because the files are deleted after the run. */
+function printConsulLogs(): void {
+  const recentLogs = [tmpdir(), "-maxdepth", "6", "-xdev", "-name", "consul.log", "-mmin", "-5"];
+  const { stdout } = spawnSync("find", [...recentLogs, "-exec", "tail", "-v", "-n", "20", "{}", "+"], {
+    encoding: "utf8",
+  });
+  if (stdout) console.error(stdout);
+}
 
-export const mochaHooks: Mocha.RootHookObject = {};
+export const mochaHooks: Mocha.RootHookObject = {
+  afterEach(this: Mocha.Context) {
+    if (this.currentTest?.state === "failed") printConsulLogs();
+  },
+};
 
 const isParallelWorker = process.env.MOCHA_WORKER_ID !== undefined;
 if (isParallelWorker) {
   Object.assign(console, { log: prefixWithTestFile(console.log), error: prefixWithTestFile(console.error) });
 
+  // Keeps the logs of this worker's tests apart from those of other workers.
+  process.env.TMPDIR = createTempDir("w");
+
   mochaHooks.beforeAll = function (this: Mocha.Context) {
     currentTestFile = basename(this.test?.parent?.suites[0]?.file ?? "", ".test.ts");
-    if (Date.now() / 1000 <= deadline) return;
-
-    console.log("skipped: the time for all tests is over");
-    this.skip();
   };
 }

@@ -1,57 +1,64 @@
 import { logToStderr } from "../../cli/tools/progress";
-import { buildTool } from "../../hack/tools/build";
-import { buildExample, examples } from "../../hack/tools/examples";
+import { buildTool, isGoTool } from "../../hack/tools/build";
+import { buildExample, Example, examples } from "../../hack/tools/examples";
+import { findTool, ToolName } from "../../hack/tools/find";
 import { resolveTestedConsul } from "./consul-binary";
-import { findKubeSkipReason } from "./system/kube";
-import { checkMachineSupport } from "./system/machines-available";
+import { installChromium, installNginx } from "./system/debian-packages";
 
-// Usage: prepare-tools.ts [local|machines|clusters|examples]
+// Usage: prepare-tools.ts [--compile-only] [NEED…]
 //
-// Finds or builds a suite's tools up front, so that no test measures time while a compiler runs and no two tests
-// install the same tool. Prints the path of Consul, which every suite requires. Any other missing tool is only logged
-// here; the tests that need it report it again.
+// Finds, installs or builds what test/plan.js lists as a file's needs, so that no test measures time while a compiler
+// runs and no two tests install the same tool. Prints the path of Consul, which every suite requires. Any other missing
+// tool is only logged here; the tests that need it report it again.
 
-const localTools = [
-  "consul-previous",
-  "coredns",
-  "coredns-oldest",
-  "promtool",
-  "compose",
-  "crane",
-  "actionlint",
-  "porcupine",
-] as const;
-
-/** Prepares the tools other than Consul, by command line argument. */
-const toolSets: Readonly<Record<string, () => Promise<void>>> = {
-  local: async () => {
-    for (const tool of localTools) await buildTool(tool, logToStderr);
-  },
-  machines: async () => logSkipReason(await checkMachineSupport()),
-  clusters: async () => logSkipReason(await findKubeSkipReason()),
-  examples: async () => {
-    for (const tool of [...localTools, "consul-template"] as const) await buildTool(tool, logToStderr);
-
-    // A developer may not have the toolchain of every example.
-    for (const example of examples) await buildExample(example, logToStderr).catch(logError);
-  },
+/** Needs that are more than one tool or example. Each returns why it is unavailable, or undefined. */
+const environments: Readonly<Record<string, () => Promise<string | undefined>>> = {
+  machines: async () => (await import("./system/machines-available")).checkMachineSupport(),
+  kubernetes: async () => (await import("./system/kube")).findKubeSkipReason(),
+  nodes: async () => (await import("./e2e/prerequisites")).findClusterSkipReason(),
+  chromium: installChromium,
+  nginx: installNginx,
 };
 
-function logSkipReason(reason: string | undefined): void {
-  if (reason !== undefined) logToStderr(reason);
+/** Tests use these from PATH if they are there. The others in build.ts are tested at their pinned version. */
+const replaceableGoTools: readonly string[] = ["kwok", "pulumi"] satisfies ToolName[];
+
+async function prepare(need: string): Promise<void> {
+  const prepareEnvironment = environments[need];
+  if (prepareEnvironment !== undefined) {
+    const reason = await prepareEnvironment();
+    if (reason !== undefined) logToStderr(reason);
+  } else if (examples.includes(need as Example)) {
+    await buildExample(need as Example, logToStderr);
+  } else if (isGoTool(need) && !replaceableGoTools.includes(need)) {
+    await buildTool(need, logToStderr);
+  } else {
+    await findTool(need as ToolName, logToStderr);
+  }
 }
 
-function logError(error: unknown): void {
-  console.error(error instanceof Error ? error.message : error);
+/** Leaves out everything that installs packages, so that it can run in the background of other steps. */
+function selectGoTools(needs: readonly string[]): string[] {
+  return needs.map((need) => (need === "kubernetes" ? "kwok" : need)).filter(isGoTool);
 }
 
-resolveTestedConsul().then(
-  async (consulPath) => {
-    await toolSets[process.argv[2] ?? ""]?.().catch(logError);
-    console.log(consulPath);
-  },
-  (error: unknown) => {
-    console.error(`cannot run the tests without Consul: ${error instanceof Error ? error.message : String(error)}`);
-    process.exitCode = 1;
-  },
-);
+function describeError(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}
+
+async function main(args: readonly string[]): Promise<void> {
+  const consulPath = await resolveTestedConsul();
+
+  for (const need of args[0] === "--compile-only" ? selectGoTools(args) : args) {
+    await prepare(need).catch((error: unknown) => logToStderr(describeError(error)));
+  }
+  console.log(consulPath);
+}
+
+// A normal exit also stops the compiler and releases the locks.
+process.once("SIGTERM", () => process.exit(143));
+
+main(process.argv.slice(2)).catch((error: unknown) => {
+  console.error(`cannot run the tests without Consul: ${describeError(error)}`);
+  process.exitCode = 1;
+});

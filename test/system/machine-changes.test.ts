@@ -7,6 +7,7 @@ import { decompressUserData } from "../../lib/consul/instance/boothook";
 import { supportsLeadershipTransfer } from "../../lib/consul/releases";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { editConfigBlock } from "../support/program/edit";
+import { itInFullRun } from "../support/scope";
 import { createNetwork, Machine, Network } from "../support/system/machine";
 import { MachineCloud } from "../support/system/machine-cloud";
 import { mirrorAddress } from "../support/system/machine-services";
@@ -211,7 +212,7 @@ describe("in-place updates of running servers", function () {
     );
   });
 
-  it("applies extraConfig by a reload or a restart, and rejects invalid values", async () => {
+  itInFullRun("applies extraConfig by a reload or a restart, and rejects invalid values", async () => {
     const withExtraConfig = (extraConfig: object) => {
       const config = getProdConfig();
       editConfigBlock(config, "servers", (servers) => Object.assign(servers, { extraConfig }));
@@ -240,7 +241,7 @@ describe("in-place updates of running servers", function () {
     await up({});
   });
 
-  it("installs a new version next to the running one, and resumes after a mirror outage", async () => {
+  itInFullRun("installs a new version next to the running one, and resumes after a mirror outage", async () => {
     await network.mirror.setFault("unreachable");
     const desired = { "consul:version": newer };
     const pids = await readPids();
@@ -266,7 +267,7 @@ describe("in-place updates of running servers", function () {
 
   const upgraded = { "consul:version": newer };
 
-  it("rejects an invalid configuration and keeps the previous one, even after a reboot", async () => {
+  itInFullRun("rejects an invalid configuration and keeps the previous one, even after a reboot", async () => {
     const pids = await readPids();
     // No setting can produce this, but a bug in a release of this program could.
     const servers = await renderServers({ ...upgraded, "consul:logLevel": "warn" });
@@ -293,7 +294,7 @@ describe("in-place updates of running servers", function () {
     await up(upgraded);
   });
 
-  it("enables and disables snapshots without a restart, and removes their files", async () => {
+  itInFullRun("enables and disables snapshots without a restart, and removes their files", async () => {
     const pids = await readPids();
 
     await up({ ...upgraded, "consul:backups": '{"everyHours":6}' });
@@ -308,7 +309,7 @@ describe("in-place updates of running servers", function () {
     deepEqual(await readPids(), pids);
   });
 
-  it("keeps an applied change after a reboot, so the next `up` changes nothing", async () => {
+  itInFullRun("keeps an applied change after a reboot, so the next `up` changes nothing", async () => {
     await up({ ...upgraded, "consul:logLevel": "warn" });
     await server1.shutdown();
     await server1.boot();
@@ -325,7 +326,7 @@ describe("in-place updates of running servers", function () {
   const moments = ["before store", "after store", "after apply.sh"] as const;
   for (const moment of moments) {
     for (const rebooted of [false, true]) {
-      it(`resumes an \`up\` that was killed ${moment}${rebooted ? ", after a reboot" : ""}`, async () => {
+      itInFullRun(`resumes an \`up\` that was killed ${moment}${rebooted ? ", after a reboot" : ""}`, async () => {
         const [when, call] = moment.split(" ") as ["before" | "after", string];
         const desired = { ...upgraded, "consul:logLevel": rebooted ? "warn" : "debug" };
         await up({ ...upgraded, "consul:logLevel": "info" });
@@ -356,7 +357,7 @@ describe("in-place updates of running servers", function () {
     }
   }
 
-  it("waits for a metadata service that lags by a minute", async () => {
+  itInFullRun("waits for a metadata service that lags by a minute", async () => {
     cloud.metadataDelay = { id: "i-consul-2", milliseconds: 60_000 };
     const servers = await renderServers(upgraded);
     ok(servers.length === 3);
@@ -368,7 +369,7 @@ describe("in-place updates of running servers", function () {
     for (const machine of machines) equal(await readLogLevel(machine), "error");
   });
 
-  it("corrects drift on a server at the next `up`", async () => {
+  itInFullRun("corrects drift on a server at the next `up`", async () => {
     // The instance tags do not show this drift.
     await server2.run('sed -i \'s/"error"/"trace"/\' /etc/consul.d/consul.json && rm /run/consul.runs');
 
@@ -411,7 +412,13 @@ describe("in-place updates of running servers", function () {
 
 /** Converts user data to that of release 0.1.0: other scripts, another unit, and no record of the running config. */
 function toLegacyUserData(text: string, version: string): string {
-  const addedLater = ["/usr/local/lib/consul/mirror", "/etc/systemd/system/consul.service.d/leave.conf"];
+  const addedLater = [
+    "/usr/local/lib/consul/mirror",
+    "/usr/local/lib/consul/watchdog.sh",
+    "/etc/systemd/system/consul-watchdog.service",
+    "/etc/systemd/system/consul.service.d/leave.conf",
+    "/etc/systemd/system/consul.service.d/watchdog.conf",
+  ];
   const files = [...text.matchAll(/^put (\S+) (\S+) (\S+) <<'END_OF_FILE'\n([^]*?)^END_OF_FILE$/gm)]
     .filter(([, path = ""]) => !addedLater.includes(path))
     .map(([whole, path = "", mode = "", group = "", content = ""]) => {

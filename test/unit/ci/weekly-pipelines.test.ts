@@ -54,7 +54,7 @@ function listScheduledJobs(scheduleVariables: Variables): string[] {
 }
 
 describe("the weekly pipelines", () => {
-  const commands = ["run", "with-release 1.22", "with-release 2"];
+  const commands = ["run --full", "with-release 1.22", "with-release 2"];
 
   it("run .ci/run and test official Consul releases on GitHub", () => {
     const workflow = parse(readProjectFile(".github/workflows/weekly.yml")) as {
@@ -128,28 +128,27 @@ describe(".ci/run", () => {
     npm: "",
     npx: "",
     go: "",
-    pulumi: "",
-    kubectl: "",
+    micromamba: "",
     faketime: "",
   };
 
   /** Runs a copy of the script with only fake commands and basic shell tools on PATH. `undefined` removes a command. */
-  function runCi(overrides: Readonly<Record<string, string | undefined>> = {}) {
+  function runCi(overrides: Readonly<Record<string, string | undefined>> = {}, args: readonly string[] = []) {
     const outputs: typeof overrides = { ...defaultOutputs, ...overrides };
     const scripts = Object.entries(outputs).flatMap(([name, output]) =>
-      output === undefined ? [] : [[name, `#!/bin/sh\necho '${output}'\n`] as const],
+      output === undefined ? [] : [[name, `#!/bin/sh\necho "${output}"\n`] as const],
     );
 
     return withFakeCommands(Object.fromEntries(scripts), ({ directory }) => {
       const bin = join(directory, "bin");
-      for (const tool of ["awk", "bash", "cat", "date", "dirname", "mktemp", "rm", "tee"]) {
+      for (const tool of ["awk", "bash", "cat", "dirname", "mktemp", "rm", "tee"]) {
         symlinkSync(findOnPath(tool) ?? "", join(bin, tool));
       }
       mkdirSync(join(directory, ".ci"));
       copyFileSync(join(programDir, ".ci/run"), join(directory, ".ci/run"));
 
       const options = { encoding: "utf8", env: { PATH: bin, TMPDIR: directory } } as const;
-      const { status, stdout, stderr } = spawnSync(join(bin, "bash"), [join(directory, ".ci/run")], options);
+      const { status, stdout, stderr } = spawnSync(join(bin, "bash"), [join(directory, ".ci/run"), ...args], options);
       return { status, stdout, stderr, warnings: stdout.split("== install")[0]?.trim() ?? "" };
     });
   }
@@ -169,11 +168,11 @@ describe(".ci/run", () => {
   });
 
   it("reports which suites are skipped, and why", () => {
-    const { status, warnings } = runCi({ id: "1000", pulumi: undefined });
+    const { status, warnings } = runCi({ id: "1000", micromamba: undefined });
 
     equal(status, 0);
-    match(warnings, /^== the system suite is skipped: it needs root on Linux: sudo \.ci\/run\n/);
-    match(warnings, /\n== the engine suite is skipped: pulumi is not on PATH: install pulumi$/);
+    match(warnings, /^== the system and e2e suites are skipped: they need root on Linux: sudo \.ci\/run\n/);
+    match(warnings, /\n== micromamba is not on PATH: tests are skipped if their tools are not on PATH either/);
   });
 
   it("checks shell scripts if it runs as root or shellcheck is installed, and reports the skip otherwise", () => {
@@ -187,14 +186,28 @@ describe(".ci/run", () => {
     ok(!step.test(stdout), stdout);
   });
 
-  it("skips and names the test files that would start after the deadline", () => {
-    const mocha = join(programDir, "node_modules/mocha/bin/mocha.js");
-    const args = [mocha, "--parallel", "test/unit/hack/tools/build.test.ts"];
-    const env = { ...process.env, TESTS_END: "1" };
+  it("runs the core of each suite, or with --full all of it and the tests 14 months ahead", () => {
+    const listTestCommands = (...args: string[]) => runCi({ npm: "npm $*" }, args).stdout.match(/^npm (run )?test.*/gm);
+    const suites = ["run test:system", "run test:engine", "run test:e2e"];
 
-    const { status, stdout } = spawnSync(process.execPath, args, { cwd: programDir, encoding: "utf8", env });
+    deepEqual(
+      listTestCommands(),
+      ["test", ...suites].map((suite) => `npm ${suite} -- --core`),
+    );
+    deepEqual(listTestCommands("--full"), [
+      "npm test -- --full",
+      "npm run test:ahead",
+      ...suites.map((suite) => `npm ${suite} -- --full`),
+    ]);
+  });
 
-    equal(status, 0);
-    match(stdout, /^build: skipped: the time for all tests is over\n[^]*\n {2}0 passing .*\n {2}\d+ pending\n/m);
+  it("ends with the duration of each step and the counts", () => {
+    const { stdout } = runCi({ npm: "  2 passing" });
+    match(stdout, /\n== +\d+ min \d\d s {2}e2e suite\n.*\n== .* total\n\d+ passed, 0 failed, 0 skipped\n$/);
+  });
+
+  it("rejects an unknown argument before it runs anything", () => {
+    const { status, stdout, stderr } = runCi({}, ["--ful"]);
+    deepEqual([status, stdout, stderr], [2, "", "usage: .ci/run [--full]\n"]);
   });
 });

@@ -73,7 +73,7 @@ describe("the manual", () => {
     const own = Object.keys(scripts).filter((task) => task !== "prepare");
     deepEqual(tasks.sort(), own.sort());
     const unknown = listDocumentedCommands().filter(({ command }) => {
-      const [, run, task] = /^npm (run )?(?:--?\S+ )*([a-z:]+)/.exec(command) ?? [];
+      const [, run, task] = /^npm (run )?(?:--?\S+ )*([a-z][a-z\d:]*)/.exec(command) ?? [];
       return task !== undefined && !(task in scripts) && (run !== undefined || !/^(ci|install|pack)$/.test(task));
     });
     deepEqual(unknown, []);

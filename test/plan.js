@@ -1,0 +1,179 @@
+// Which test file runs when, and what it needs. Plain JavaScript, because test/run.js loads it.
+"use strict";
+const { readdirSync } = require("fs");
+const { join } = require("path");
+
+/**
+ * Each tier includes the ones before it.
+ *
+ * - `test` runs in `npm test`: 5 minutes on two cores, and nothing to compile that takes long except Consul
+ * - `ci` runs in `.ci/run`: an hour in all on a cold two-core machine
+ * - `full` runs in `.ci/run --full`, and in a suite that is started without `--core`
+ *
+ * @typedef {"test" | "ci" | "full"} Tier
+ *
+ * @typedef {object} Entry
+ * @property {Tier} tier
+ * @property {readonly string[]} [needs] what to prepare before any test starts; see support/prepare-tools.ts
+ * @property {boolean} [alone] no other file runs at the same time, because this one reports durations or fills the CPU
+ */
+
+/**
+ * The entry of every file that the table does not list, by folder. A listed file also has its folder's needs.
+ * @type {Readonly<Record<string, Entry>>}
+ */
+const defaults = {
+  local: { tier: "test" },
+  program: { tier: "test" },
+  unit: { tier: "test" },
+  system: { tier: "ci" },
+  engine: { tier: "ci", needs: ["pulumi"] },
+  e2e: { tier: "ci", needs: ["coredns", "pulumi", "nodes"], alone: true },
+};
+
+/**
+ * Files start in this order, before the unlisted ones. Keep the longest of each tier first, so that they do not finish
+ * last. A file can also leave single tests to the full run, with support/scope.ts.
+ * @type {Readonly<Record<string, Entry>>}
+ */
+const table = {
+  "local/matrix": { tier: "full", needs: ["porcupine", "consul-previous"], alone: true },
+  "local/lost-disks": { tier: "full" },
+  "local/migration-five": { tier: "full", needs: ["consul-previous"] },
+  "local/migration-docker": { tier: "full" },
+  "local/operations-expired": { tier: "full" },
+  "local/existing-servers": { tier: "full", needs: ["coredns"] },
+  "local/kube-expired": { tier: "full", needs: ["coredns"] },
+  "local/operations-gossip": { tier: "full" },
+  "local/kube-changes": { tier: "full", needs: ["coredns"] },
+  "local/faults": { tier: "full" },
+  "local/contents-model": { tier: "full" },
+  "local/gossip": { tier: "full" },
+  "local/interrupt": { tier: "full" },
+  "local/monitoring": { tier: "full", needs: ["promtool"] },
+  "local/operations-version": { tier: "full", needs: ["consul-previous"] },
+  "local/moving-up": { tier: "full", needs: ["coredns"] },
+  "local/ci-maintain": { tier: "full" },
+  "local/kube-power-loss": { tier: "full", needs: ["coredns"] },
+  "local/migration-pods": { tier: "full", needs: ["coredns"] },
+  "local/tour": { tier: "full" },
+  "local/kube-status": { tier: "full", needs: ["coredns"] },
+  "local/operations-servers": { tier: "full" },
+  "local/operations-move": { tier: "full" },
+  "local/kube-servers": { tier: "full", needs: ["coredns"], alone: true },
+
+  "local/contents-command": { tier: "ci" },
+  "local/migration": { tier: "ci" },
+  "local/restore": { tier: "ci" },
+  "local/spring-app": { tier: "ci", needs: ["spring-app"] },
+  "local/go-app": { tier: "ci", needs: ["go-app"] },
+  "local/python-app": { tier: "ci", needs: ["python-app"] },
+  "local/node-app": { tier: "ci", needs: ["node-app"] },
+  "local/example": { tier: "ci" },
+  "local/docker-register": { tier: "ci" },
+  "local/login-app": { tier: "ci" },
+  "local/watchdog": { tier: "ci" },
+  "local/revoked-tokens": { tier: "ci" },
+  "local/access": { tier: "ci" },
+  "local/contents": { tier: "ci" },
+  "local/start": { tier: "ci" },
+  "local/consul-template": { tier: "ci", needs: ["consul-template", "nginx"] },
+  "program/process": { tier: "ci" },
+  "local/without-token": { tier: "ci" },
+  "local/daemonset": { tier: "ci", needs: ["coredns"] },
+  "local/agent-start": { tier: "ci" },
+  "local/debug": { tier: "ci" },
+  "local/contents-examples": { tier: "ci", needs: ["consul-template", "consul-fields", "spring-app"] },
+  "local/example-languages": { tier: "ci" },
+  "local/dns-many": { tier: "ci", needs: ["coredns"] },
+  "local/stub-domain": { tier: "ci", needs: ["coredns"] },
+  "local/mirror-image": { tier: "ci", needs: ["crane"] },
+  "local/html-report": { tier: "ci", needs: ["chromium"], alone: true },
+  "local/dns": { tier: "ci", needs: ["coredns"], alone: true },
+
+  "local/status": { tier: "test" },
+  "local/operations-tokens": { tier: "test" },
+  "local/operations-ca": { tier: "test" },
+  "local/linearizability": { tier: "test", needs: ["porcupine"] },
+  "local/compose": { tier: "test", needs: ["docker-compose"] },
+  "local/workflows": { tier: "test", needs: ["actionlint"] },
+
+  "system/agent-rollout-large": { tier: "full", needs: ["kubernetes"], alone: true },
+  "system/machine-changes": { tier: "ci", needs: ["machines"] },
+  "system/machines": { tier: "ci", needs: ["machines"] },
+  "system/machine-certificates": { tier: "full", needs: ["machines"] },
+  "system/machine-restore": { tier: "full", needs: ["machines"] },
+  "system/machine-rollback": { tier: "full", needs: ["machines"] },
+  "system/machine-snapshots": { tier: "full", needs: ["machines"] },
+  "system/package": { tier: "ci" },
+  "system/manifests": { tier: "ci", needs: ["kubernetes"] },
+  "system/agent-rollout": { tier: "ci", needs: ["kubernetes"] },
+  "system/operate": { tier: "full", needs: ["machines"] },
+  "system/site": { tier: "ci", needs: ["chromium"] },
+  "system/kube-smoke": { tier: "full", needs: ["kubernetes"] },
+  "system/kube-servers": { tier: "full", needs: ["kubernetes"] },
+  "system/machine-smoke": { tier: "full", needs: ["machines"] },
+  "system/machine-mirror": { tier: "full", needs: ["machines"] },
+  "system/example-go": { tier: "full" },
+
+  "engine/ecs-servers": { tier: "ci" },
+  "engine/contents": { tier: "ci" },
+  "engine/upgrade": { tier: "ci" },
+  "engine/lost-server": { tier: "full" },
+  "engine/app-tokens": { tier: "full" },
+  "engine/library": { tier: "full" },
+  "engine/contents-agents": { tier: "full" },
+  "engine/two-stacks": { tier: "full" },
+  // These need the Kubernetes provider or the language hosts of a Pulumi release.
+  "engine/cluster": { tier: "full", needs: ["kubernetes", "kubectl"] },
+  "engine/plugin": { tier: "full" },
+};
+
+/**
+ * @typedef {object} TestFile
+ * @property {string} name such as `local/restore`
+ * @property {string} path relative to the repository
+ * @property {string} folder
+ * @property {Tier} tier
+ * @property {readonly string[]} needs
+ * @property {boolean} alone
+ */
+
+/** @returns {TestFile[]} every test file, in the order in which they start */
+function listTestFiles() {
+  const files = Object.entries(defaults).flatMap(([folder, folderDefaults]) =>
+    listTestNames(folder).map((name) => {
+      const { tier, alone = false } = { ...folderDefaults, ...table[name] };
+      const needs = [...(folderDefaults.needs ?? []), ...(table[name]?.needs ?? [])];
+      return { name, path: `test/${name}.test.ts`, folder, tier, needs, alone };
+    }),
+  );
+
+  const listed = Object.keys(table);
+  const rank = ({ name }) => (listed.includes(name) ? listed.indexOf(name) : listed.length);
+  return files.sort((a, b) => rank(a) - rank(b));
+}
+
+function listTestNames(folder) {
+  return readdirSync(join(__dirname, folder), { recursive: true, encoding: "utf8" })
+    .filter((file) => file.endsWith(".test.ts"))
+    .map((file) => `${folder}/${file.replace(/\.test\.ts$/, "")}`)
+    .sort();
+}
+
+/** @returns {string} the suite that runs a file. The slow files of `npm test`'s folders run with the system suite. */
+function getSuite({ folder, tier }) {
+  if (tier === "test") return "test";
+  return folder === "engine" || folder === "e2e" ? folder : "system";
+}
+
+/**
+ * @param {string} suite `test`, `system`, `engine` or `e2e`
+ * @param {"core" | "full"} scope
+ * @returns {TestFile[]}
+ */
+function selectFiles(suite, scope) {
+  return listTestFiles().filter((file) => getSuite(file) === suite && (scope === "full" || file.tier !== "full"));
+}
+
+module.exports = { selectFiles, table };

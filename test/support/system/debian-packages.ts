@@ -1,0 +1,42 @@
+/** Installs the Debian packages that single test files need. Each function returns why it could not, or undefined. */
+import { execFile } from "child_process";
+import { existsSync, rmSync, writeFileSync } from "fs";
+import { promisify } from "util";
+import { findOnPath } from "../../../cli/tools/consul-binary";
+import { findChromium } from "../../../hack/pictures/browser";
+import { installMissingTools } from "./rootfs";
+
+/** Debian's packages ask this script whether they may start their service. Exit code 101 denies it. */
+const servicePolicy = "/usr/sbin/policy-rc.d";
+
+async function install(tool: string, debianPackage: string): Promise<string | undefined> {
+  if (process.getuid?.() !== 0) return `${tool} is not on PATH (Debian: apt-get install ${debianPackage})`;
+
+  const missing = await installMissingTools({ [tool]: debianPackage });
+  return missing === undefined ? undefined : `some tests need ${missing}`;
+}
+
+export async function installChromium(): Promise<string | undefined> {
+  return findChromium() === undefined ? install("chromium", "chromium") : undefined;
+}
+
+/** Tests run their own nginx processes, so the package's service is neither started nor left enabled. */
+export async function installNginx(): Promise<string | undefined> {
+  if (findOnPath("nginx") !== undefined || existsSync("/usr/sbin/nginx")) return undefined;
+
+  const needsPolicy = process.getuid?.() === 0 && findOnPath("apt-get") !== undefined && !existsSync(servicePolicy);
+  const removePolicy = () => rmSync(servicePolicy, { force: true });
+  if (needsPolicy) {
+    writeFileSync(servicePolicy, "#!/bin/sh\nexit 101\n", { mode: 0o755 });
+    process.once("exit", removePolicy);
+  }
+
+  try {
+    const reason = await install("nginx", "nginx-light");
+    if (reason === undefined) await promisify(execFile)("/usr/sbin/update-rc.d", ["nginx", "disable"]);
+    return reason;
+  } finally {
+    if (needsPolicy) removePolicy();
+    process.off("exit", removePolicy);
+  }
+}
