@@ -1,12 +1,18 @@
 import * as pulumi from "@pulumi/pulumi";
 import { explainCreateFailures } from "./components/create-failures";
-import { exitWhenOrphaned, repairUncaughtStackTraces, withRejectionHandlers } from "./components/error-reporting";
+import {
+  exitWhenInterrupted,
+  exitWhenOrphaned,
+  repairUncaughtStackTraces,
+  withRejectionHandlers,
+} from "./components/error-reporting";
 import { replaceDefaultProviders } from "./components/providers";
 import { ecsApi } from "./lib/alicloud/ecs-api";
 import { loadCloudConfig, loadSettings } from "./settings";
 import { createConsulStack } from "./stacks/consul";
 import { withReadme } from "./stacks/readme";
 
+exitWhenInterrupted();
 exitWhenOrphaned();
 repairUncaughtStackTraces();
 

@@ -1,4 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
+import { setMaxListeners } from "events";
 
 // Workarounds for problems that make a failed or killed update hang. They use public APIs
 // only. See docs/facts/pulumi.md, "Loading the program".
@@ -27,6 +28,44 @@ export function withRejectionHandlers<T extends object>(outputs: T): T {
  */
 export function exitWhenOrphaned(): void {
   process.stderr.once("error", () => process.exit(1));
+}
+
+/** The exit code that tells Pulumi's language host to add no error message of its own. */
+const errorReportedExitCode = 32;
+
+/** Shorter than the five seconds after which the language host kills an interrupted program. */
+const interruptGraceMs = 3_000;
+
+const interruption = new AbortController();
+// Any number of hooks can run at once.
+setMaxListeners(0, interruption.signal);
+
+/**
+ * On Ctrl-C, Pulumi sends SIGINT to the program, but still waits for running hooks and calls the error hooks of the
+ * operations that it cancels. If the program has exited, each of those fails with a raw RPC error. This keeps it
+ * running long enough to respond. Call this from an entry point only.
+ */
+export function exitWhenInterrupted(): void {
+  process.once("SIGINT", () => {
+    interruption.abort();
+    setTimeout(() => process.exit(errorReportedExitCode), interruptGraceMs);
+  });
+}
+
+/** Settles like `work`, but fails as soon as the program is interrupted. */
+export async function failOnInterrupt<T>(work: () => T | Promise<T>): Promise<T> {
+  const { signal } = interruption;
+  const createError = () => new pulumi.RunError("interrupted. Run `pulumi up` again to resume.");
+  if (signal.aborted) throw createError();
+
+  let onAbort = (): void => undefined;
+  const interrupted = new Promise<never>((_, reject) => (onAbort = () => reject(createError())));
+  signal.addEventListener("abort", onAbort);
+  try {
+    return await Promise.race([work(), interrupted]);
+  } finally {
+    signal.removeEventListener("abort", onAbort);
+  }
 }
 
 /** Repairs the stack trace of every uncaught error before Pulumi formats it. Call this from an entry point only. */

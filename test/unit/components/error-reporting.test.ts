@@ -19,4 +19,20 @@ describe("error reporting", () => {
     const repaired = "/node_modules/@pulumi/pulumi/output.ts:1:2";
     equal(stdout, `${repaired} ${repaired}\n`.repeat(2), stderr);
   });
+
+  it("fails a running hook with a plain message on Ctrl-C, then exits", () => {
+    const script = `
+      const { exitWhenInterrupted, failOnInterrupt } = require("./components/error-reporting");
+      exitWhenInterrupted();
+
+      const hook = () => new Promise((resolve) => setTimeout(resolve, 600_000));
+      failOnInterrupt(hook).catch((error) => console.log(error.message));
+      process.kill(process.pid, "SIGINT");
+    `;
+    const args = ["--require", "./lib/typescript-loader.js", "--eval", script];
+    const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd: programDir, encoding: "utf8" });
+
+    equal(stdout, "interrupted. Run `pulumi up` again to resume.\n", stderr);
+    equal(status, 32);
+  }).timeout("1m");
 });
