@@ -107,7 +107,8 @@ export class Rollout {
     if (outdated.length > 0) {
       await pulumi.log.warn(
         `these nodes still use an old gossip key, token or CA: ${outdated.join(", ")}. The old keys and tokens were ` +
-          "kept. Update the stack that manages these nodes, then run `pulumi up` on this stack again",
+          "kept. Repair these nodes if they are down, or else update the stack that manages them. Then run " +
+          "`pulumi up` on this stack again",
       );
       return;
     }

@@ -54,7 +54,7 @@ export function planRotationStep(
       if (outdated.length > 0) {
         return [
           `these nodes are not configured with the gossip keys for this rotation step yet: ${outdated.join(", ")}: ` +
-            "run `pulumi up` on the stack that manages them, then on this stack again",
+            "run `pulumi up` on the stack that manages them, then on this stack again. Repair any that are down first",
         ];
       }
     }

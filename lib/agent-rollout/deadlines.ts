@@ -47,6 +47,8 @@ export class Deadlines {
         return isCanary ? this.timeouts.canaryError : this.timeouts.error;
       case "starting":
         return this.timeouts.start;
+      // Existing agents are replaced by hand, node by node. Only the limit on a rollout without progress applies.
+      case "portsInUse":
       case "ready":
         return Infinity;
       default:

@@ -51,8 +51,8 @@ const defaultWindowShare = 0.05;
 const blindWindowShare = 0.02;
 /** If more agents than this are failing, the cause is probably not on their nodes. */
 const maxBrokenShare = 0.1;
-/** How long the new pod on an already broken node has to become ready. */
-const secondChanceSeconds = 60;
+/** How long the new pod on an already broken node has to become ready. Shorter than every timeout in deadlines.ts. */
+const secondChanceSeconds = 45;
 /** The time allowed from observing the pods to deleting some. */
 const reactionSeconds = 3;
 
@@ -100,8 +100,8 @@ export function findBrokenNodes(state: RolloutState): string[] {
 }
 
 /**
- * If there is nothing to roll out, finds the nodes whose agents have stopped being ready, as all do while the servers
- * are down. They must not fail an update that may be part of the repair.
+ * If there is nothing to roll out, finds the nodes whose agents have stopped being ready, for example in a network
+ * partition. They must not fail an update that may be part of the repair.
  */
 export function findLapsedNodes({ agents, revision }: RolloutState): string[] {
   const reachable = agents.filter(({ nodeReady }) => nodeReady);

@@ -47,7 +47,7 @@ export interface Pod {
   };
 }
 
-export type PodPhase = "terminating" | "starting" | "error" | "unready" | "ready";
+export type PodPhase = "terminating" | "portsInUse" | "starting" | "error" | "unready" | "ready";
 
 export interface PodStatus {
   readonly phase: PodPhase;
@@ -113,7 +113,10 @@ function getPodStatus({ metadata, status }: Pod): PodStatus {
   if (status.phase === "Failed") return describeError(status);
 
   const scheduled = findCondition(status.conditions, "PodScheduled");
-  if (scheduled?.status === "False") return describeError(scheduled);
+  if (scheduled?.status === "False") {
+    if (!scheduled.message?.includes("free ports")) return describeError(scheduled);
+    return { phase: "portsInUse", detail: "Unschedulable until another pod on the node releases the agent's ports" };
+  }
 
   const { initContainerStatuses = [], containerStatuses = [] } = status;
   for (const { state } of [...initContainerStatuses, ...containerStatuses]) {
@@ -125,7 +128,10 @@ function getPodStatus({ metadata, status }: Pod): PodStatus {
   }
 
   if (containerStatuses.some(({ state }) => state?.running !== undefined)) {
-    return { phase: "unready", detail: "running but not ready, usually because the agent sees no leader" };
+    return {
+      phase: "unready",
+      detail: "running but not ready, usually because it cannot reach the servers or they have no leader",
+    };
   }
   return { phase: "starting", detail: "Pending, usually because the image is being pulled" };
 }

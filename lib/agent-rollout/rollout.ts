@@ -100,7 +100,7 @@ class AgentRollout {
     const { ready, start } = this.timeouts;
     const { updated, restarting } = plan;
 
-    // Agents that alternate between ready and not ready reach no deadline of their own.
+    // For agents that reach no deadline of their own, such as one that alternates between ready and not ready.
     const stalled = this.trackProgress(updated.length) > start + ready + state.minReadySeconds;
     const failed = stalled ? restarting : this.deadlines.findExpired(plan, getSeconds());
     if (failed.length > 0) throw new Error(messages.formatFailure(failed, plan, this.daemonSet.ref));

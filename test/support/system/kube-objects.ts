@@ -48,6 +48,15 @@ export const virtualNodes: readonly Manifest[] = ["cn-hangzhou-h", "cn-hangzhou-
   ]);
 });
 
+/** Builds any number of further nodes. They can run only pods on the host network. */
+export function buildExtraNodes(count: number): Manifest[] {
+  return Array.from({ length: count }, (_, index) => {
+    const address = `10.17.${Math.floor(index / 250)}.${(index % 250) + 1}`;
+    const node = buildNode(`cn-hangzhou.${address}`, address, 0, {}, { cpu: "4", memory: "16Gi", pods: "64" });
+    return { ...node, spec: {} };
+  });
+}
+
 function buildNode(
   name: string,
   address: string,
@@ -117,6 +126,12 @@ export interface KubeletDelays {
   readonly work: number;
 }
 
+/** A pod with this image stays in ImagePullBackOff. */
+export const missingImage = "registry.invalid/consul:missing";
+
+/** kwok ignores a node or a pod while it has this annotation, as if the kubelet had stopped. */
+export const kubeletStoppedAnnotation = "kubelet-stopped";
+
 /** Configures kwok to simulate kubelets: nodes become ready, pods start and terminate, and Job pods complete. */
 export function buildKwokConfig(delays: KubeletDelays): object[] {
   const terminating = { key: ".metadata.deletionTimestamp", operator: "Exists" };
@@ -129,6 +144,12 @@ export function buildKwokConfig(delays: KubeletDelays): object[] {
     values: ["True"],
   };
 
+  const kubeletRuns = { key: `.metadata.annotations["${kubeletStoppedAnnotation}"]`, operator: "DoesNotExist" };
+  const image = { key: ".spec.containers.[].image", values: [missingImage] };
+  const imageExists = { ...image, operator: "NotIn" };
+  const imageIsMissing = { ...image, operator: "In" };
+  const hasNoStatus = { key: ".status.containerStatuses", operator: "DoesNotExist" };
+
   const ownedByJob = { key: ".metadata.ownerReferences.[].kind", operator: "In", values: ["Job"] };
   return [
     {
@@ -137,14 +158,17 @@ export function buildKwokConfig(delays: KubeletDelays): object[] {
       // One worker for each node, as each real node has its own kubelet. kwok's default is four for all nodes.
       options: { nodeLeaseParallelism: 16, nodePlayStageParallelism: 16, podPlayStageParallelism: 16 },
     },
-    buildStage("Node", "node-ready", 0, [notReady], { statusTemplate: nodeReady }),
-    buildStage("Pod", "pod-running", delays.start, [notTerminating, inPhase("Pending")], {
+    buildStage("Node", "node-ready", 0, [notReady, kubeletRuns], { statusTemplate: nodeReady }),
+    buildStage("Pod", "pod-running", delays.start, [notTerminating, inPhase("Pending"), imageExists], {
       statusTemplate: podRunning,
+    }),
+    buildStage("Pod", "pod-pull-failed", delays.start, [notTerminating, hasNoStatus, imageIsMissing], {
+      statusTemplate: podPullFailed,
     }),
     buildStage("Pod", "pod-succeeded", delays.work, [notTerminating, inPhase("Running"), ownedByJob], {
       statusTemplate: podSucceeded,
     }),
-    buildStage("Pod", "pod-gone", delays.stop, [terminating], { delete: true }),
+    buildStage("Pod", "pod-gone", delays.stop, [terminating, kubeletRuns], { delete: true }),
   ];
 }
 
@@ -174,6 +198,12 @@ ${renderAddresses(
 )}
 ${renderContainerStatuses("initContainerStatuses", ".spec.initContainers", false, completed)}
 ${renderContainerStatuses("containerStatuses", ".spec.containers", true, `running: {startedAt: ${now}}`)}
+`;
+
+const podPullFailed = `
+startTime: ${now}
+${renderConditions("False", ["ContainersReady", "Ready"])}
+${renderContainerStatuses("containerStatuses", ".spec.containers", false, "waiting: {reason: ImagePullBackOff}")}
 `;
 
 const podSucceeded = `

@@ -1,0 +1,158 @@
+import * as k8s from "@kubernetes/client-node";
+import { ok } from "assert/strict";
+import { runFixture } from "../../../cli/mocks/fixtures";
+import { AgentDaemonSet } from "../../../lib/agent-rollout/daemon-set";
+import { defaultTimeouts } from "../../../lib/agent-rollout/deadlines";
+import { HealthCheck } from "../../../lib/agent-rollout/placement";
+import { RolloutOptions, rollOutAgents } from "../../../lib/agent-rollout/rollout";
+import { connectToApi, KubernetesApi } from "../../../lib/kubernetes/api";
+import { disableFeatures, editConfigBlock } from "../program/edit";
+import { Kube } from "./kube";
+import { isKubernetesObject, kubeletStoppedAnnotation, Manifest } from "./kube-objects";
+
+const namespace = "consul";
+const labels = { "app.kubernetes.io/name": "consul", "app.kubernetes.io/component": "agent" };
+const labelSelector = "app.kubernetes.io/component=agent";
+const mergePatch = k8s.setHeaderOptions("Content-Type", k8s.PatchStrategy.StrategicMergePatch);
+
+interface RollOutOptions extends Pick<RolloutOptions, "maxUnavailable"> {
+  readonly kubeconfig?: string;
+  /** Every request for which this returns true fails. */
+  readonly shouldFail?: () => boolean;
+}
+
+/** The agents of Pulumi.prod.yaml on simulated nodes. */
+export class SimulatedAgents {
+  /** The nodes of each service, which the fake Consul reports. */
+  services: readonly (readonly string[])[] = [];
+  /** The most agents that were not ready at once, and the services that had no ready agent, since `resetRecords`. */
+  mostUnready = 0;
+  readonly emptied = new Set<readonly string[]>();
+
+  private readonly core: k8s.CoreV1Api;
+  private readonly unready = new Set<string>();
+  private informer: k8s.Informer<k8s.V1Pod> | undefined;
+
+  constructor(private readonly kube: Kube) {
+    this.core = kube.kubeconfig.makeApiClient(k8s.CoreV1Api);
+  }
+
+  async deploy(minReadySeconds: number): Promise<void> {
+    const { resources } = await runFixture("prod", (config) => {
+      disableFeatures(config);
+      editConfigBlock(config, "agents", (agents) => (agents.updatePace = { minReadySeconds }));
+    });
+    const objects = resources.filter(isKubernetesObject).map(({ inputs }) => inputs as unknown as Manifest);
+    await this.kube.apply(objects.filter(({ kind }) => ["Namespace", "ServiceAccount", "DaemonSet"].includes(kind)));
+  }
+
+  async setImage(image: string): Promise<void> {
+    const body = { spec: { template: { spec: { containers: [{ name: "consul", image }] } } } };
+    const apps = this.kube.kubeconfig.makeApiClient(k8s.AppsV1Api);
+    await apps.patchNamespacedDaemonSet({ namespace, name: "consul-agent", body }, mergePatch);
+  }
+
+  /** Runs the rollout as `pulumi up` does, and returns its warnings. */
+  async rollOut({ kubeconfig = this.kube.kubeconfigFile, shouldFail, ...options }: RollOutOptions = {}) {
+    const realApi = await connectToApi({ kubeconfig });
+    const api: KubernetesApi = (method, path, body) => {
+      if (shouldFail?.()) return Promise.reject(new Error("connection reset"));
+      // Nothing listens on the addresses of simulated nodes, so the API server must not proxy to them.
+      if (path.includes("/proxy/")) return Promise.resolve({ body: JSON.stringify(this.listChecks()), time: 0 });
+      return realApi(method, path, body);
+    };
+
+    const warnings: string[] = [];
+    await rollOutAgents(new AgentDaemonSet(api, { namespace, name: "consul-agent", labels }), {
+      ...options,
+      timeouts: { ...defaultTimeouts, canaryError: 3 },
+      onProgress: () => undefined,
+      onWarning: (message) => warnings.push(message),
+    });
+    return warnings;
+  }
+
+  /** Returns the nodes whose pod has, or does not have, an image. */
+  async listNodes(filter: "with" | "without", image: string): Promise<string[]> {
+    const { items } = await this.core.listNamespacedPod({ namespace, labelSelector });
+    const pods = items.filter(({ spec }) => (spec?.containers[0]?.image === image) === (filter === "with"));
+    return pods.map(({ spec }) => spec?.nodeName ?? "");
+  }
+
+  /** Stops or starts a node's kubelet. Sets the conditions that the node controller would set 50 s after a stop. */
+  async setKubelet(node: string, state: "stopped" | "running"): Promise<void> {
+    const body = { metadata: { annotations: { [kubeletStoppedAnnotation]: state === "stopped" ? "true" : null } } };
+    const { items } = await this.core.listNamespacedPod({ namespace, fieldSelector: `spec.nodeName=${node}` });
+    const name = items[0]?.metadata?.name;
+    ok(name, `${node} has a pod`);
+
+    await this.core.patchNamespacedPod({ namespace, name, body }, mergePatch);
+    await this.core.patchNode({ name: node, body }, mergePatch);
+    if (state === "running") return;
+
+    const status = { conditions: [{ type: "Ready", status: "Unknown", reason: "NodeStatusUnknown" }] };
+    await this.core.patchNodeStatus({ name: node, body: { status } }, mergePatch);
+    const podStatus = { conditions: [{ type: "Ready", status: "False" }] };
+    await this.core.patchNamespacedPodStatus({ namespace, name, body: { status: podStatus } }, mergePatch);
+    await this.kube.waitFor(`the pod on ${node} is not ready`, () => Promise.resolve(ok(this.unready.has(node))));
+  }
+
+  /** Follows every change of the pods, independently of the code under test. */
+  async startRecording(): Promise<void> {
+    const list = () => this.core.listNamespacedPod({ namespace, labelSelector });
+    const informer = k8s.makeInformer(
+      this.kube.kubeconfig,
+      `/api/v1/namespaces/${namespace}/pods`,
+      list,
+      labelSelector,
+    );
+    informer.on("add", (pod) => this.record(pod));
+    informer.on("update", (pod) => this.record(pod));
+    // The client ends each watch after 30 s. The next one continues from the same version.
+    informer.on("error", () => void this.informer?.start());
+
+    this.informer = informer;
+    await informer.start();
+  }
+
+  async stopRecording(): Promise<void> {
+    const { informer } = this;
+    this.informer = undefined;
+    await informer?.stop();
+  }
+
+  resetRecords(): void {
+    this.mostUnready = 0;
+    this.emptied.clear();
+  }
+
+  private record({ metadata, spec, status }: k8s.V1Pod): void {
+    if (spec?.nodeName === undefined) return;
+
+    const isReady = status?.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
+    if (isReady && metadata?.deletionTimestamp === undefined) this.unready.delete(spec.nodeName);
+    else this.unready.add(spec.nodeName);
+
+    this.mostUnready = Math.max(this.mostUnready, this.unready.size);
+    for (const nodes of this.services) {
+      if (nodes.every((node) => this.unready.has(node))) this.emptied.add(nodes);
+    }
+  }
+
+  private listChecks(): HealthCheck[] {
+    return this.services.flatMap((nodes, index) =>
+      nodes.map((node) => ({
+        Node: node,
+        Status: this.unready.has(node) ? "critical" : "passing",
+        ServiceID: `service-${index}`,
+        ServiceName: `service-${index}`,
+      })),
+    );
+  }
+}
+
+/** Builds a service on each pair of neighboring nodes, which a rollout in list order would empty. */
+export function pairNeighbors(nodes: readonly Manifest[]): string[][] {
+  const names = nodes.map(({ metadata }) => metadata.name).sort();
+  return names.slice(1).map((_, index) => names.slice(index, index + 2));
+}

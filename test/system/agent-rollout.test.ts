@@ -1,0 +1,113 @@
+import * as k8s from "@kubernetes/client-node";
+import { deepEqual, equal, match, ok, rejects } from "assert/strict";
+import { pairNeighbors, SimulatedAgents } from "../support/system/agent-rollout";
+import { Kube, startKubeOrSkip } from "../support/system/kube";
+import { missingImage, realNodes } from "../support/system/kube-objects";
+
+// The rollout runs against Kubernetes' real DaemonSet controller. Each test continues from the previous one.
+
+const lostNode = realNodes[4]?.metadata.name ?? "";
+
+/** The default window of a cluster with 80 nodes. The DaemonSet keeps its default of 1. */
+const maxUnavailable = 4;
+
+describe("agent rollout on a real API server", function () {
+  this.timeout("5m");
+  let kube: Kube;
+  let agents: SimulatedAgents;
+
+  before(async function () {
+    kube = await startKubeOrSkip(this);
+    agents = new SimulatedAgents(kube);
+    agents.services = pairNeighbors(realNodes);
+  });
+
+  after(async () => {
+    await (agents as SimulatedAgents | undefined)?.stopRecording();
+    await (kube as Kube | undefined)?.stop();
+  });
+
+  /** Returns a kubeconfig whose user has only these permissions in the namespace, and none outside it. */
+  async function createDeployer(name: string, rules: readonly k8s.V1PolicyRule[]): Promise<string> {
+    const metadata = { name, namespace: "consul" };
+    const apiGroup = "rbac.authorization.k8s.io";
+    const binding = { roleRef: { apiGroup, kind: "Role", name }, subjects: [{ kind: "ServiceAccount", ...metadata }] };
+    await kube.apply([
+      { apiVersion: "v1", kind: "ServiceAccount", metadata },
+      { apiVersion: `${apiGroup}/v1`, kind: "Role", metadata, rules },
+      { apiVersion: `${apiGroup}/v1`, kind: "RoleBinding", metadata, ...binding },
+    ]);
+
+    const core = kube.kubeconfig.makeApiClient(k8s.CoreV1Api);
+    const { status } = await core.createNamespacedServiceAccountToken({
+      ...metadata,
+      body: { spec: { audiences: [] } },
+    });
+    const config = new k8s.KubeConfig();
+    config.loadFromClusterAndUser(kube.kubeconfig.clusters[0] as k8s.Cluster, { name, token: status?.token });
+    return config.exportConfig();
+  }
+
+  it("waits for the first agents", async () => {
+    await agents.deploy(0);
+    await agents.setImage("consul:1");
+    deepEqual(await agents.rollOut(), []);
+    equal((await agents.listNodes("with", "consul:1")).length, realNodes.length);
+    await agents.startRecording();
+  });
+
+  it("stops a bad image at the canary, also in a second update, and recovers after a revert", async () => {
+    agents.resetRecords();
+    await agents.setImage(missingImage);
+
+    for (let update = 0; update < 2; update++) {
+      const error = /stopped at the canary.*\n {2}cn-hangzhou\.\S+: pod consul-agent-\w+: ImagePullBackOff\n/;
+      await rejects(agents.rollOut({ maxUnavailable }), error);
+    }
+    equal((await agents.listNodes("with", missingImage)).length, 1);
+
+    await agents.setImage("consul:1");
+    deepEqual(await agents.rollOut({ maxUnavailable }), []);
+    deepEqual(await agents.listNodes("without", "consul:1"), []);
+    equal(agents.mostUnready, 1);
+  });
+
+  it("picks a canary itself while a NotReady node blocks Kubernetes", async () => {
+    await agents.setKubelet(lostNode, "stopped");
+    await agents.setImage(missingImage);
+
+    await rejects(agents.rollOut({ maxUnavailable }), /stopped at the canary/);
+    equal((await agents.listNodes("with", missingImage)).length, 1);
+  });
+
+  it("updates the other nodes despite API errors, names the NotReady one, and empties no service", async () => {
+    await agents.setImage("consul:2");
+    agents.services = agents.services.filter((nodes) => !nodes.includes(lostNode));
+    agents.resetRecords();
+
+    let requests = 0;
+    const warnings = await agents.rollOut({ maxUnavailable, shouldFail: () => ++requests % 20 === 2 });
+
+    ok(warnings.at(-1)?.includes(`${lostNode}: the node is NotReady`), warnings.join("\n"));
+    deepEqual(await agents.listNodes("without", "consul:2"), [lostNode]);
+    deepEqual([...agents.emptied], []);
+    ok(agents.mostUnready > 2 && agents.mostUnready <= maxUnavailable + 1, `${agents.mostUnready} were not ready`);
+  });
+
+  it("leaves the NotReady node to Kubernetes, which updates it when it returns", async () => {
+    await agents.setKubelet(lostNode, "running");
+    await kube.waitFor("every node is updated", async () => {
+      equal((await agents.listNodes("with", "consul:2")).length, realNodes.length);
+    });
+  });
+
+  it("waits for Kubernetes and warns if the deployer lacks permissions", async () => {
+    const readDaemonSet = { apiGroups: ["apps"], resources: ["daemonsets"], verbs: ["get"] };
+    const kubeconfig = await createDeployer("restricted", [readDaemonSet]);
+    await agents.setImage("consul:3");
+
+    const warnings = await agents.rollOut({ kubeconfig });
+    match(warnings.join("\n"), /cannot list resource "pods".*Grant the permissions/);
+    deepEqual(await agents.listNodes("without", "consul:3"), []);
+  });
+});
