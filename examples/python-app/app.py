@@ -3,10 +3,12 @@
 import json
 import logging
 import os
+import re
 import signal
 import sys
 import threading
 import time
+from concurrent.futures import Future, wait
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import consul
@@ -15,6 +17,7 @@ import yaml
 NAME = "orders"
 ADDRESS = os.environ["POD_IP"]
 PORT = 8080
+KEY = f"config/{NAME}/data"
 ID = f"{NAME}-{ADDRESS.replace('.', '-')}"
 DRAIN = float(os.environ.get("DRAIN_SECONDS", "6"))  # longer than the 5 s DNS cache TTL
 
@@ -22,8 +25,13 @@ logging.basicConfig(format="%(asctime)s %(message)s", level=logging.INFO)
 log = logging.getLogger(NAME)
 
 configuration = None  # until first loaded
+registered = False  # stays true, so that readiness does not depend on the agent
 stopping = threading.Event()
-own = threading.Lock()  # prevents registration during deregistration
+registration_lock = threading.Lock()  # prevents registration during deregistration
+
+last_known = {}  # instances by service. Names without instances are not stored, so the catalog bounds its size
+queries = {}  # the (future, deadline) of each query in progress, by service. Concurrent lookups share one
+queries_lock = threading.Lock()
 
 
 def client():
@@ -31,78 +39,121 @@ def client():
     return consul.Consul(connections_timeout=10)
 
 
-def register(agent):
-    agent.agent.service.register(
-        NAME,
-        service_id=ID,
-        address=ADDRESS,
-        port=PORT,
-        # Removes a killed instance from the catalog after ten minutes. Check.ttl has no argument for this.
-        check={**consul.Check.ttl("30s"), "DeregisterCriticalServiceAfter": "10m"},
-    )
+def send_heartbeat(agent):
+    if agent.check.ttl_pass(f"service:{ID}"):
+        return
+    # The check is not registered: either the instance is new or the agent has lost its data.
+    check = {**consul.Check.ttl("30s"), "Status": "passing", "DeregisterCriticalServiceAfter": "10m"}
+    agent.service.register(NAME, service_id=ID, address=ADDRESS, port=PORT, check=check)
     log.info("registered %s", ID)
 
 
-def keep_registered():
-    agent = client()
-    while not stopping.wait(3):
+def send_heartbeats():
+    global registered
+    agent = client().agent
+    while True:
         try:
-            with own:
-                # False if the check is not registered: the instance is new or the agent has lost its data.
-                if not stopping.is_set() and configuration is not None and not heartbeat(agent):
-                    register(agent)
-                    heartbeat(agent)
-        except Exception as error:  # the agent or its server is down; retry on the next iteration
-            log.warning("no heartbeat: %s", error)
-
-
-def heartbeat(agent):
-    return agent.agent.check.ttl_pass(f"service:{ID}")
-
-
-def follow_configuration():
-    global configuration
-    agent = client()
-    index = None
-    while not stopping.is_set():
-        try:
-            seen = index
-            # Blocks until the key changes, for up to a minute.
-            index, entry = agent.kv.get(f"config/{NAME}/data", index=index, wait="60s")
-            if entry is None:
-                log.warning("there is no key config/%s/data", NAME)
-                stopping.wait(1)
-            elif index != seen:
-                configuration = yaml.safe_load(entry["Value"])
+            with registration_lock:
+                if stopping.is_set():
+                    return
+                send_heartbeat(agent)
+            registered = True
+        except consul.ACLPermissionDenied as error:
+            hint = f"Check that the token is current and that consul:apps lists {NAME} in its services"
+            log.error("failed to register or send a heartbeat: %s. %s", error, hint)
         except Exception as error:
-            log.warning("configuration not read: %s", error)
+            log.warning("failed to register or send a heartbeat: %s", error)
+        time.sleep(3)
+
+
+def apply_configuration(entry):
+    global configuration
+    if entry is None:
+        raise ValueError("the key does not exist")
+    parsed = yaml.safe_load(entry["Value"] or "")
+    if parsed is None:  # a value that is empty or only a comment is valid, and sets nothing
+        parsed = {}
+    if not isinstance(parsed, dict):
+        raise ValueError("the value is not a YAML mapping")
+
+    previous, configuration = configuration, parsed
+    if previous is None:
+        threading.Thread(target=send_heartbeats, daemon=True).start()
+
+
+def watch_configuration():
+    kv = client().kv
+    index = None
+    while True:
+        previous_index = index
+        try:
+            # Blocks until the key changes, for up to a minute.
+            index, entry = kv.get(KEY, index=index, wait="60s")
+        except Exception as error:
+            log.warning("failed to read %s: %s", KEY, error)
             index = None
-            stopping.wait(1)
+            time.sleep(1)
+            continue
+
+        try:
+            if index != previous_index:
+                apply_configuration(entry)
+        except Exception as error:
+            log.warning("ignoring %s: %s", KEY, error)
+
+
+def query_instances(service, future):
+    try:
+        _, entries = client().health.service(service, passing=True)
+        instances = [
+            {"address": entry["Service"]["Address"] or entry["Node"]["Address"], "port": entry["Service"]["Port"]}
+            for entry in entries
+        ]
+        if instances:
+            last_known[service] = instances
+        else:
+            last_known.pop(service, None)
+        future.set_result(instances)
+    except Exception as error:
+        log.warning("failed to look up %s: %s", service, error)
+        future.set_exception(error)
+    finally:
+        with queries_lock:
+            del queries[service]
 
 
 def find(service):
-    _, instances = client().health.service(service, passing=True)
-    return [
-        {"address": one["Service"]["Address"] or one["Node"]["Address"], "port": one["Service"]["Port"]}
-        for one in instances
-    ]
+    """Returns the healthy instances, or the last known ones if the query fails or takes longer than 500 ms."""
+    with queries_lock:
+        if service not in queries:
+            future = Future()
+            threading.Thread(target=query_instances, args=(service, future), daemon=True).start()
+            queries[service] = future, time.monotonic() + 0.5
+        future, deadline = queries[service]
+
+    wait([future], timeout=max(0, deadline - time.monotonic()))
+    return last_known.get(service) or future.result()
 
 
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
-        ready = configuration is not None and not stopping.is_set()
         if self.path == "/health/live":
-            self.answer(200, {"id": ID})
+            self.respond(200, {"id": ID})
         elif self.path == "/health/ready":
-            self.answer(200 if ready else 503, {"ready": ready})
+            ready = registered and not stopping.is_set()
+            self.respond(200 if ready else 503, {"ready": ready})
         elif self.path == "/":
-            self.answer(200, {"name": NAME, "greeting": (configuration or {}).get("greeting", "")})
-        elif self.path.startswith("/find/"):
-            self.answer(200, find(self.path.removeprefix("/find/")))
+            self.respond(200, {"name": NAME, "greeting": str((configuration or {}).get("greeting") or "")})
+        elif lookup := re.fullmatch(r"/find/([\w.-]+)", self.path, re.ASCII):
+            try:
+                status, body = 200, find(lookup[1].lower())
+            except Exception as error:
+                status, body = 503, {"error": str(error)}
+            self.respond(status, body)
         else:
-            self.answer(404, {})
+            self.respond(404, {})
 
-    def answer(self, status, body):
+    def respond(self, status, body):
         text = json.dumps(body).encode()
         self.send_response(status)
         self.send_header("Content-Type", "application/json")
@@ -114,23 +165,31 @@ class Handler(BaseHTTPRequestHandler):
         pass
 
 
+def deregister():
+    """Retries for 10 s, because the agent may be restarting."""
+    deadline = time.monotonic() + 10
+    while time.monotonic() < deadline:
+        try:
+            client().agent.service.deregister(ID)
+            log.info("deregistered %s", ID)
+            return
+        except Exception as error:
+            log.warning("failed to deregister: %s", error)
+            time.sleep(0.5)
+
+
 def stop():
     """Deregisters, waits for cached DNS responses to expire, then closes the port."""
     stopping.set()
-    try:
-        with own:
-            client().agent.service.deregister(ID)
-        log.info("deregistered %s", ID)
-    except Exception as error:
-        log.warning("not deregistered: %s", error)
+    with registration_lock:
+        deregister()
     time.sleep(DRAIN)
     server.shutdown()
 
 
 server = ThreadingHTTPServer((ADDRESS, PORT), Handler)
 server.daemon_threads = False  # lets in-flight requests finish
-for work in (keep_registered, follow_configuration):
-    threading.Thread(target=work, daemon=True).start()
+threading.Thread(target=watch_configuration, daemon=True).start()
 signal.signal(signal.SIGTERM, lambda *_: threading.Thread(target=stop).start())
 server.serve_forever()
 server.server_close()
