@@ -70,7 +70,7 @@ export async function startTestbed(deploy: (site: Site) => Promise<Deployment>):
 }
 
 /** Runs a `consul` command on a server, with the management token. */
-export function runConsul({ deployment }: Testbed, server: Machine, args: string): Promise<string> {
+function runConsul({ deployment }: Testbed, server: Machine, args: string): Promise<string> {
   return server.run(`CONSUL_HTTP_TOKEN_FILE=${deployment.tokenFile} consul ${args}`);
 }
 

@@ -591,7 +591,7 @@ async function createMachine(
       if (!(await waitForExit(30))) throw new Error(`${name} is still running after SIGKILL`);
     },
     async setConnected(connected) {
-      await sandbox.runInSandbox(`ip link set ${bridgePort} ${connected ? `master ${bridge}` : "nomaster"}`);
+      await sandbox.runInSandbox(`ip link set ${bridgePort} ${connected ? "up" : "down"}`);
     },
     async replaceSystemDisk(release = options.release ?? "trixie") {
       if (nspawn && !hasExited(nspawn)) {

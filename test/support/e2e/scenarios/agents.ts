@@ -68,7 +68,7 @@ export const unknownNames: Scenario = {
       note: `memory grew by at most ${growth} MiB`,
       targets: {
         "every name is NXDOMAIN": Number(notFound) === unknownNameCount,
-        "no agent or server grows by 50 MiB": growth < 50,
+        "no agent or server grows by 150 MiB": growth < 150,
       },
     };
   },

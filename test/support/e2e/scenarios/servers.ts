@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "timers/promises";
 import { Machine } from "../../system/machine";
-import { findLeader, runConsul, Testbed, waitUntilCorrect } from "../testbed";
+import { findLeader, Testbed, waitUntilCorrect } from "../testbed";
 import { appNamespace } from "../workload";
 import { cutPower, findAgentPid, pinAgentsTo, restorePower } from "./faults";
 import { expectNoImpact, Scenario, timeUntil } from "./scenario";
@@ -24,9 +24,12 @@ async function findFollower(testbed: Testbed): Promise<Machine> {
 }
 
 /** Writes more to the Raft log than its file has free pages for. */
-async function growRaftLog(testbed: Testbed, leader: Machine): Promise<void> {
-  await leader.run("head -c 400000 /dev/urandom >/run/ballast");
-  for (let count = 0; count < 20; count++) await runConsul(testbed, leader, "kv put ballast @/run/ballast");
+async function growRaftLog({ deployment }: Testbed, leader: Machine): Promise<void> {
+  await leader.run(`set -e
+    head -c 400000 /dev/urandom >/run/ballast
+    for _ in $(seq 20); do
+      sed 's/^/X-Consul-Token: /' ${deployment.tokenFile} | curl -sf -H @- -T /run/ballast http://127.0.0.1:8500/v1/kv/ballast
+    done`);
 }
 
 export const fullDisk: Scenario = {
