@@ -85,15 +85,23 @@ spec:
               id=orders-$POD_NAME
               put() {
                 printf 'header = "X-Consul-Token: %s"\n' "$(cat "$CONSUL_HTTP_TOKEN_FILE")" |
-                  curl -K - -sf -X PUT ${2:+--data "$2"} "$CONSUL_HTTP_ADDR/v1/agent/$1"
+                  curl -K - -fsS --max-time 10 -X PUT ${2:+--data "$2"} "$CONSUL_HTTP_ADDR/v1/agent/$1"
               }
               service='{"Name": "orders", "ID": "'$id'", "Address": "'$POD_IP'", "Port": 8080,
                 "Check": {"TTL": "30s", "DeregisterCriticalServiceAfter": "10m"}}'
-              trap 'put "service/deregister/$id"; exit' TERM
+              stop() {
+                # The agent may be restarting.
+                for _ in 1 2 3 4 5 6 7 8 9 10; do put "service/deregister/$id" && break; sleep 1; done
+                exit 0
+              }
+              trap stop TERM
               # A heartbeat fails before the service is registered and after the agent has lost its data. A server may
               # not recognize a new token during its first second.
               while :; do
-                put "check/pass/service:$id" || put service/register "$service"
+                if ! put "check/pass/service:$id" 2>/dev/null; then
+                  put service/register "$service" && echo "registered $id" ||
+                    echo "failed to register $id. If access was denied, allow the service orders in consul:logins" >&2
+                fi
                 sleep 3 & wait $!
               done
           env:

@@ -1,46 +1,70 @@
 // A minimal Consul HTTP API client for the agent on the local node (CONSUL_HTTP_ADDR).
 "use strict";
+const { setTimeout: sleep } = require("timers/promises");
 
 const base = process.env.CONSUL_HTTP_ADDR ?? "http://127.0.0.1:8500";
 const token = process.env.CONSUL_HTTP_TOKEN;
 
 /** @throws if the response is not successful, with its status and body */
 async function call(method, path, body, seconds = 10) {
-  const answer = await fetch(`${base}/v1/${path}`, {
+  const response = await fetch(`${base}/v1/${path}`, {
     method,
     headers: token ? { "X-Consul-Token": token } : {},
     body: body === undefined ? undefined : JSON.stringify(body),
     signal: AbortSignal.timeout(seconds * 1000),
+  }).catch((error) => {
+    throw new Error(`${method} ${path}: ${error.cause?.message ?? error.message}`);
   });
-  const text = await answer.text();
-  if (!answer.ok) {
-    throw Object.assign(new Error(`${method} ${path}: ${answer.status} ${text}`), { status: answer.status });
+  const text = await response.text();
+  if (!response.ok) {
+    throw Object.assign(new Error(`${method} ${path}: ${response.status} ${text}`), { status: response.status });
   }
-  return { text, index: answer.headers.get("x-consul-index") };
+  return { text, index: response.headers.get("x-consul-index") };
 }
 
-/** Returns the healthy instances of a service: [{ address, port }]. */
-async function find(service) {
+/** The last known instances by service. Names without instances are not stored, so the catalog bounds its size. */
+const lastKnown = new Map();
+/** The queries in progress by service. Concurrent lookups share one. */
+const queries = new Map();
+
+async function queryInstances(service) {
   const { text } = await call("GET", `health/service/${encodeURIComponent(service)}?passing`);
-  return JSON.parse(text).map(({ Node, Service }) => ({
+  const instances = JSON.parse(text).map(({ Node, Service }) => ({
     address: Service.Address || Node.Address,
     port: Service.Port,
   }));
+
+  if (instances.length > 0) lastKnown.set(service, instances);
+  else lastKnown.delete(service);
+  return instances;
 }
 
-/** Calls `changed` with a key's value, initially and on every change. Passes undefined if the key does not exist. */
-async function watch(key, changed, stopped) {
-  for (let index = "0"; !stopped();) {
+/** Returns the healthy instances, or the last known ones if the query fails or takes longer than 500 ms. */
+async function find(name) {
+  const service = name.toLowerCase();
+  if (!queries.has(service)) {
+    const result = queryInstances(service).finally(() => queries.delete(service));
+    result.catch((error) => console.error(`failed to look up ${service}: ${error.message}`));
+    queries.set(service, { result, deadline: sleep(500) });
+  }
+
+  const { result, deadline } = queries.get(service);
+  await Promise.race([result, deadline]).catch(() => {});
+  return lastKnown.get(service) ?? result;
+}
+
+/** Calls `changed` with a key's value, initially and on every change. */
+async function watch(key, changed) {
+  for (let index = "0"; ;) {
     try {
       // A blocking query: the agent responds when the key changes, or after a minute.
-      const answer = await call("GET", `kv/${key}?raw&wait=60s&index=${index}`, undefined, 90);
-      if (answer.index !== index) changed(answer.text);
-      index = answer.index ?? "0";
+      const response = await call("GET", `kv/${key}?raw&wait=60s&index=${index}`, undefined, 90);
+      if (response.index !== index) changed(response.text);
+      index = response.index ?? "0";
     } catch (error) {
-      if (error.status === 404) changed(undefined);
-      else console.error(`configuration ${key}: ${error.message}`);
+      console.error(`failed to read ${key}: ${error.status === 404 ? "the key does not exist" : error.message}`);
       index = "0";
-      await new Promise((later) => setTimeout(later, 1000).unref());
+      await sleep(1000);
     }
   }
 }

@@ -3,6 +3,7 @@
 "use strict";
 const { Resolver } = require("dns").promises;
 const { createServer } = require("http");
+const { setTimeout: sleep } = require("timers/promises");
 const { call, find, watch } = require("./consul");
 
 const { SERVICE_NAME: name = "orders", POD_IP: address = "127.0.0.1" } = process.env;
@@ -10,28 +11,33 @@ const port = Number(process.env.PORT ?? 8080);
 /** Seconds between deregistering and stopping: longer than DNS responses are cached (5 s). */
 const drain = Number(process.env.DRAIN_SECONDS ?? 6);
 const id = `${name}-${address.replaceAll(".", "-")}-${port}`;
-const state = { configuration: undefined, registered: false, stopping: false };
+/** `registered` stays true, so that readiness does not depend on the agent. */
+const state = { configuration: undefined, heartbeats: undefined, registered: false };
+const shutdown = new AbortController();
 
 const resolver = new Resolver();
 if (process.env.DNS_SERVER) resolver.setServers([process.env.DNS_SERVER]);
 
 const routes = {
-  "/": async () => ({ name, id, greeting: setting("greeting") }),
+  "/": async () => ({ name, id, greeting: setting("greeting") ?? "" }),
   /** Liveness: the process responds. */
   "/health/live": async () => ({ id }),
-  /** Readiness: configured and not shutting down. Probed by Consul and the kubelet. */
+  /** Readiness: configured, registered and not shutting down. */
   "/health": async () => {
     if (state.configuration === undefined) throw new Error("no configuration yet");
-    if (state.stopping) throw new Error("stopping");
+    if (!state.registered) throw new Error("not registered yet");
+    if (shutdown.signal.aborted) throw new Error("stopping");
     return { id, registered: state.registered };
   },
-  /** Discovers a service through the HTTP API. Returns its instances and the response from one of them. */
-  "/find/": async (service) => {
+  /** Discovers a service through the HTTP API. */
+  "/find/": find,
+  /** Calls a random instance of a service and returns its response. */
+  "/call/": async (service) => {
     const instances = await find(service);
-    const one = instances[Math.floor(Math.random() * instances.length)];
-    if (!one) throw new Error(`no instance of ${service}`);
-    const answer = await fetch(`http://${one.address}:${one.port}/`, { signal: AbortSignal.timeout(5000) });
-    return { instances, answer: await answer.json() };
+    const instance = instances[Math.floor(Math.random() * instances.length)];
+    if (!instance) throw new Error(`${service} has no healthy instance`);
+    const response = await fetch(`http://${instance.address}:${instance.port}/`, { signal: AbortSignal.timeout(5000) });
+    return response.json();
   },
   /** Discovers a service through DNS. */
   "/resolve/": async (service) => {
@@ -48,46 +54,58 @@ function setting(key) {
   return new RegExp(`^${key}: *(.*)$`, "m").exec(state.configuration ?? "")?.[1];
 }
 
-async function register() {
-  await call("PUT", "agent/service/register", {
-    ID: id,
-    Name: name,
-    Address: address,
-    Port: port,
-    Check: {
-      HTTP: `http://${address}:${port}/health`,
-      Interval: "5s",
-      Timeout: "3s",
-      DeregisterCriticalServiceAfter: "10m",
-    },
-  });
-  if (!state.registered) console.log(`registered ${id}`);
+async function sendHeartbeat() {
+  try {
+    await call("PUT", `agent/check/pass/service:${id}`);
+  } catch (error) {
+    // The check is not registered: either the instance is new or the agent has lost its data.
+    if (error.status !== 404) throw error;
+    const Check = { TTL: "30s", Status: "passing", DeregisterCriticalServiceAfter: "10m" };
+    await call("PUT", "agent/service/register", { ID: id, Name: name, Address: address, Port: port, Check });
+    console.log(`registered ${id}`);
+  }
   state.registered = true;
 }
 
-/** Registers again if the agent has lost its data and forgotten its services. */
-async function keepRegistered() {
-  if (state.stopping) return;
-  await call("GET", `agent/service/${id}`).catch(async (error) => {
-    if (error.status !== 404) throw error;
-    await register();
-  });
+async function sendHeartbeats() {
+  while (!shutdown.signal.aborted) {
+    await sendHeartbeat().catch((error) => {
+      const denied = error.status === 403;
+      const hint = denied ? `. Check that the token is current and that consul:apps lists ${name} in its services` : "";
+      console.error(`failed to register or send a heartbeat: ${error.message}${hint}`);
+    });
+    await sleep(3000, undefined, { signal: shutdown.signal }).catch(() => {});
+  }
+}
+
+/** Retries for 10 s, because the agent may be restarting. */
+async function deregister() {
+  for (const deadline = Date.now() + 10_000; Date.now() < deadline; await sleep(500)) {
+    try {
+      await call("PUT", `agent/service/deregister/${id}`);
+      return;
+    } catch (error) {
+      if (error.status === 404) return;
+      console.error(`failed to deregister: ${error.message}`);
+    }
+  }
 }
 
 async function stop(signal) {
-  if (state.stopping) return;
-  state.stopping = true;
-  console.log(`${signal}: deregistering ${id}, then ${drain} s for those who still have the address`);
-  await call("PUT", `agent/service/deregister/${id}`).catch((error) => console.error(error.message));
-  setTimeout(() => {
-    server.close(() => process.exit(0));
-    server.closeIdleConnections();
-  }, drain * 1000);
+  if (shutdown.signal.aborted) return;
+  shutdown.abort();
+  console.log(`${signal}: deregistering ${id}, then draining for ${drain} s`);
+
+  await state.heartbeats; // a heartbeat in progress could register the instance again
+  await deregister();
+  await sleep(drain * 1000);
+  server.close(() => process.exit(0));
+  server.closeIdleConnections();
 }
 
 const server = createServer((request, response) => {
   const url = request.url ?? "/";
-  const [, path, argument] = /^(\/find\/|\/resolve\/)([\w.-]+)$/.exec(url) ?? [url, url, ""];
+  const [, path, argument] = /^(\/(?:find|call|resolve)\/)([\w.-]+)$/.exec(url) ?? [url, url, ""];
   const route = Object.hasOwn(routes, path) ? routes[path] : undefined;
   Promise.resolve()
     .then(() => (route ? route(argument) : Promise.reject(Object.assign(new Error("not found"), { status: 404 }))))
@@ -99,16 +117,11 @@ const server = createServer((request, response) => {
 });
 
 server.listen(port, address, () => {
-  console.log(`${id} listens on ${address}:${port}`);
-  void watch(
-    `config/${name}/data`,
-    (text) => (state.configuration = text),
-    () => state.stopping,
-  );
-  const attempt = () =>
-    keepRegistered().catch((error) => console.error(`not registered: ${error.cause?.message ?? error.message}`));
-  void attempt();
-  setInterval(attempt, 5000).unref();
+  console.log(`${id} is listening on ${address}:${port}`);
+  void watch(`config/${name}/data`, (text) => {
+    state.configuration = text;
+    state.heartbeats ??= sendHeartbeats();
+  });
 });
 process.on("SIGTERM", stop);
 process.on("SIGINT", stop);
