@@ -1,12 +1,19 @@
 import { createSocket, Socket } from "dgram";
-import { Answer, decode, encode } from "dns-packet";
+import { Answer, decode, encode, Packet } from "dns-packet";
 import { ports } from "../../lib/consul/config";
 
 const queryTimeoutMs = 2000;
 
-const responseCodes = { noError: 0, nxDomain: 3 };
+const responseCodes = { noError: 0, servFail: 2, nxDomain: 3 };
 
-/** A stub resolver for Consul DNS. It sends all queries from one UDP socket and, like libc, retries each one once. */
+function getResponseCode({ flags = 0 }: Packet): number {
+  return flags & 0xf;
+}
+
+/**
+ * A stub resolver for Consul DNS. It sends all queries from one UDP socket and, like libc, retries each once after a
+ * timeout or SERVFAIL.
+ */
 export class Resolver {
   private readonly socket: Socket = createSocket("udp4");
   /** Response handlers by query ID. */
@@ -25,11 +32,13 @@ export class Resolver {
    * @throws on an error response such as SERVFAIL, or if there is no response within 4 s
    */
   async records(server: string, name: string, type: "A" | "SRV"): Promise<Answer[]> {
-    const message = (await this.query(server, name, type)) ?? (await this.query(server, name, type));
-    if (!message) throw new Error(`DNS query for ${name} to ${server}:${ports.dns} timed out`);
+    let response = await this.query(server, name, type);
+    if (!response || getResponseCode(response) === responseCodes.servFail) {
+      response = await this.query(server, name, type);
+    }
+    if (!response) throw new Error(`DNS query for ${name} to ${server}:${ports.dns} timed out`);
 
-    const response = decode(message);
-    const code = (response.flags ?? 0) & 0xf;
+    const code = getResponseCode(response);
     if (code !== responseCodes.noError && code !== responseCodes.nxDomain) {
       throw new Error(`DNS query for ${name} to ${server} failed with response code ${code}`);
     }
@@ -47,18 +56,19 @@ export class Resolver {
   }
 
   /** Sends one query. Returns undefined on timeout. */
-  private async query(server: string, name: string, type: "A" | "SRV"): Promise<Buffer | undefined> {
+  private async query(server: string, name: string, type: "A" | "SRV"): Promise<Packet | undefined> {
     const id = (this.lastQueryId + 1) % 0x10000;
     this.lastQueryId = id;
     const packet = encode({ type: "query", id, questions: [{ type, name }] });
 
     let timer: NodeJS.Timeout | undefined;
     try {
-      return await new Promise<Buffer | undefined>((resolve) => {
+      const message = await new Promise<Buffer | undefined>((resolve) => {
         timer = setTimeout(() => resolve(undefined), queryTimeoutMs);
         this.pending.set(id, resolve);
         this.socket.send(packet, ports.dns, server);
       });
+      return message && decode(message);
     } finally {
       clearTimeout(timer);
       this.pending.delete(id);

@@ -140,8 +140,7 @@ export async function startLookupLoad(cluster: Cluster): Promise<LookupLoad> {
   const services = agents.map((node) => ({ service: `drill-${node}`, node }));
   await registerServices(cluster, services);
 
-  // After four consecutive failures to reach a server, an agent backs off for 2 s, 4 s, 8 s and so on. After an earlier
-  // drill it can therefore be slow to learn about new services.
+  // After an earlier drill, an agent may still be reconnecting to the servers.
   const lookupClient = new LookupClient(cluster);
   for (const node of agents) {
     for (const { service } of services) {

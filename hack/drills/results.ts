@@ -2,7 +2,7 @@ import type { Cluster } from "../../cli/local-cluster/supervisor";
 import type { Progress } from "../../cli/tools/progress";
 import type { RequestStats } from "../harness/load";
 import type { Chart } from "../pictures/plots";
-import { lookupProtocols, LookupResults } from "./lookups";
+import type { LookupResults } from "./lookups";
 
 export interface DrillResult {
   /** The raw measurements, printed by `--json`. */
@@ -43,15 +43,13 @@ export function findViolations(limits: readonly Limit[]): string[] {
 }
 
 /**
- * DNS lookups must never fail, because the agent answers from its cache. HTTP lookups are forwarded to a server, and
- * Consul does not retry them if that server has just failed or restarted, so some may fail.
+ * An agent forwards each lookup to a server, and does not retry it if that server has just failed or restarted, so some
+ * may fail. DNS lookups also time out sooner than HTTP ones, and must succeed when the client retries them.
  * @param httpFailureRatio the fraction of HTTP lookups that may fail
  */
-export function buildLookupLimits(scenario: string, results: LookupResults, httpFailureRatio: number): Limit[] {
-  const maxFailures = { DNS: 0, HTTP: Math.floor(results.HTTP.total * httpFailureRatio) };
-  return lookupProtocols.map((protocol) => [
-    `${scenario}: failed ${protocol} lookups`,
-    results[protocol].failed,
-    maxFailures[protocol],
-  ]);
+export function buildLookupLimits(scenario: string, { DNS, HTTP }: LookupResults, httpFailureRatio: number): Limit[] {
+  return [
+    [`${scenario}: DNS lookups that failed despite retries`, DNS.unanswered === "" ? 0 : 1, 0],
+    [`${scenario}: failed HTTP lookups`, HTTP.failed, Math.floor(HTTP.total * httpFailureRatio)],
+  ];
 }

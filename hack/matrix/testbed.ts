@@ -92,7 +92,7 @@ export class Testbed {
     const cluster: Cluster = new Cluster({
       dir,
       binary: prepareBinary(initialConsul),
-      config: { ...loopbackConfig(prefix, servers, 2), "consul:version": initialConsul.version },
+      config: { ...buildNodeConfig(prefix, servers), "consul:version": initialConsul.version },
       now: () => new Date(Date.now() + clock.skewMs),
       onCrash: (message) => scheduleRestart(cluster, message),
     });
@@ -233,6 +233,17 @@ export class Testbed {
   private getSnapshotDir(server: string): string {
     return join(this.getDataDir(server), "snapshots");
   }
+}
+
+/**
+ * The workload queries agents directly, also while every server is down. No CoreDNS is in between to keep the last
+ * answer, so these agents use their own cache (docs/dns.md).
+ */
+function buildNodeConfig(prefix: string, servers: number): Record<string, string> {
+  const config = loopbackConfig(prefix, servers, 2);
+  const agents = JSON.parse(config["consul:agents"] ?? "") as object;
+  const extraConfig = { dns_config: { use_cache: true } };
+  return { ...config, "consul:agents": JSON.stringify({ ...agents, extraConfig }) };
 }
 
 async function registerWebService(cluster: Cluster): Promise<void> {

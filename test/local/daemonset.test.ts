@@ -1,6 +1,5 @@
 import assert from "assert/strict";
 import { execFile } from "child_process";
-import { setTimeout as sleep } from "timers/promises";
 import { promisify } from "util";
 import { deriveAgentNodeId } from "../../lib/consul/config";
 import { readConfigWithTestedVersion, resolveTestedConsul } from "../support/consul-binary";
@@ -28,6 +27,7 @@ describe("an agent pod of the DaemonSet", function () {
   let nodeId: string;
 
   const node = "cn-hangzhou.10.16.1.23";
+  const dnsService = `consul-dns.${namespace}.svc`;
   const api = () => `http://${agent.address}:8500`;
   const auth = () => `X-Consul-Token: ${manifests.output("managementToken")}`;
 
@@ -44,6 +44,8 @@ describe("an agent pod of the DaemonSet", function () {
     assert.equal(code, 0, output);
     return output.trim();
   };
+  const runStartupProbe = async () =>
+    (await agent.exec(manifests.agent.containers[0]?.startupProbe?.exec.command ?? [], { seconds: 100 })).code;
   const waitUntilReady = () =>
     eventually("the probe passes", async () => assert.ok(await agent.isReady(), agent.log().slice(-1000)));
 
@@ -65,7 +67,7 @@ describe("an agent pod of the DaemonSet", function () {
     this.timeout("40m"); // may build Consul and CoreDNS
     await skipWithoutPods(this);
     manifests = await renderManifests();
-    world = await PodRuntime.start(await resolveTestedConsul());
+    world = await PodRuntime.start(await resolveTestedConsul(), [dnsService]);
     for (const name of ["node-0", "node-1", "node-2", node]) await world.addNode(name);
     servers = new ServerPods(world, manifests);
   });
@@ -76,9 +78,9 @@ describe("an agent pod of the DaemonSet", function () {
 
   it("is not ready and does not open its HTTP port until servers exist", async () => {
     agent = await startAgent();
-    await sleep(3000);
+    await eventually("Consul looks for servers", () => assert.match(agent.log(), /auto-encrypt|auto_config/i));
     assert.equal(await agent.isReady(), false);
-    assert.equal(await sh("cat /proc/1/comm"), "consul", "Consul keeps running while it waits");
+    assert.ok(agent.isRunning(), "the container keeps running while it waits");
     assert.equal((await agent.exec(["curl", "-s", api()])).code, 7, "connection refused");
 
     await Promise.all(servers.ordinals.map((ordinal) => servers.start(ordinal)));
@@ -164,19 +166,45 @@ describe("an agent pod of the DaemonSet", function () {
     });
   });
 
-  it("is not ready while the servers are frozen, and recovers without a restart", async () => {
-    await signalServers("STOP");
+  it("is not ready while it hangs, and its startup probe lets the liveness probe take over", async () => {
+    await signalNodes("STOP", node, 1);
     try {
-      await eventually("the probe fails", async () => assert.equal(await agent.isReady(), false));
-      assert.equal(await sh("cat /proc/1/comm"), "consul", "Consul keeps running");
+      assert.equal(await agent.isReady(), false);
+      assert.equal(await runStartupProbe(), 0);
     } finally {
-      await signalServers("CONT");
+      await signalNodes("CONT", node, 1);
     }
-    await servers.waitUntilReady(servers.ordinals);
     await waitUntilReady();
   });
 
-  it("is not ready without a leader, even though its API returns 200", async () => {
+  it("is not ready if it reaches no server while another agent does, and stays ready if none does", async () => {
+    const peer = await startAgent(manifests.agent, "node-0");
+    await eventually("the other agent is ready", async () => assert.ok(await peer.isReady()));
+    world.resolve(dnsService, [peer.address]);
+
+    const changeRoutes = async (action: "add" | "delete") => {
+      for (const { address } of servers.pods.values()) {
+        await world.run("ip", ["-n", node, "route", action, "blackhole", address]);
+      }
+    };
+    await changeRoutes("add");
+    try {
+      await eventually("the probe fails", async () => assert.equal(await agent.isReady(), false));
+
+      await signalNodes("STOP", "consul-server-", 3);
+      assert.deepEqual([await agent.isReady(), await peer.isReady()], [true, true]);
+    } finally {
+      await signalNodes("CONT", "consul-server-", 3);
+      await changeRoutes("delete");
+      world.resolve(dnsService, []);
+      await peer.delete();
+    }
+
+    await servers.waitUntilReady(servers.ordinals);
+    await eventually("the node is alive", async () => assert.equal(await getMemberStatus(node), "alive"));
+  });
+
+  it("stays ready and serves DNS without a leader", async () => {
     const stopped = [1, 2];
     const addresses = stopped.map((ordinal) => servers.get(ordinal).address);
     await Promise.all(stopped.map((ordinal) => servers.stop(ordinal, "kill")));
@@ -184,9 +212,8 @@ describe("an agent pod of the DaemonSet", function () {
       const reply = await world.run("curl", ["-s", "-w", " %{http_code}", `${api()}/v1/status/leader`]);
       assert.equal(reply, '"" 200');
     });
-    assert.equal(await agent.isReady(), false);
+    assert.ok(await agent.isReady());
 
-    // The pod still serves DNS while it is not ready, because the Services keep routing to it.
     const lookup = `const resolver = new (require("dns").promises.Resolver)();
       resolver.setServers(["${agent.address}:8600"]);
       resolver.resolve4("consul.service.consul").then((found) => console.log(found.length));`;
@@ -216,6 +243,25 @@ describe("an agent pod of the DaemonSet", function () {
     assert.equal(await getMemberStatus(node), "alive");
     assert.match(await world.run("curl", ["-s", "-H", auth(), `${api()}/v1/agent/services`]), /"orders-1"/);
     assert.ok(await isServiceInCatalog());
+  });
+
+  it("is not ready after a restart until its health checks have run", async () => {
+    const put = (path: string, body: object = {}) =>
+      world.run("curl", ["-sf", "-X", "PUT", "-H", auth(), "-d", JSON.stringify(body), `${api()}/v1/agent/${path}`]);
+    // Neither a TTL check without a heartbeat nor maintenance mode may delay the pod, although both have no output.
+    const checks = [{ CheckID: "http", HTTP: api(), Interval: "10s" }, { TTL: "1h" }];
+    await put("service/register", { Name: "billing", Checks: checks });
+    await put("service/maintenance/billing?enable=true");
+
+    await agent.delete();
+    agent = await startAgent();
+    await eventually("the agent has a leader", () => sh(`curl -s ${api()}/v1/status/leader | grep -q :`));
+    // The probe gives up waiting only after 120 s, so it must succeed because the check has run.
+    assert.equal(await runStartupProbe(), 0);
+
+    const restored = JSON.parse(await sh(`curl -s ${api()}/v1/agent/checks`)) as Record<string, { Status: string }>;
+    assert.equal(restored.http?.Status, "passing");
+    await put("service/deregister/billing");
   });
 
   it("keeps its node ID and services after a power loss", async () => {
@@ -315,12 +361,12 @@ describe("an agent pod of the DaemonSet", function () {
     await eventually("the node has left", async () => assert.equal(await getMemberStatus(node), "left"));
   });
 
-  /** Pauses or resumes every server process. */
-  async function signalServers(signal: "STOP" | "CONT") {
+  /** Pauses or resumes the Consul processes whose node name starts with `prefix`. */
+  async function signalNodes(signal: "STOP" | "CONT", prefix: string, expectedCount: number) {
     const script = `for p in /proc/[0-9]*; do
-      [ "$(cat $p/comm 2>/dev/null)" = consul ] && tr '\\0' '\\n' <$p/cmdline | grep -q '^-node=consul-server-' && kill -${signal} \${p#/proc/} && echo signalled
+      [ "$(cat $p/comm 2>/dev/null)" = consul ] && tr '\\0' '\\n' <$p/cmdline | grep -q '^-node=${prefix}' && kill -${signal} \${p#/proc/} && echo signalled
     done; true`;
-    assert.equal((await world.run("sh", ["-c", script])).match(/signalled/g)?.length, 3);
+    assert.equal((await world.run("sh", ["-c", script])).match(/signalled/g)?.length, expectedCount);
   }
 
   /** Returns the agent's data directory on the host. */

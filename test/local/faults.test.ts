@@ -73,14 +73,11 @@ describe("fault drills", function () {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  /**
-   * No DNS lookup may fail, because the agent caches results. HTTP lookups go to a server and must succeed on retry.
-   * How many need a retry depends on the host.
-   */
+  /** Lookups go to a server and must succeed on retry. How many need a retry depends on the host. */
   function assertLookups({ DNS, HTTP }: drills.LookupResults) {
-    deepEqual([DNS.failed, DNS.error, HTTP.unanswered], [0, "", ""]);
+    deepEqual([DNS.unanswered, HTTP.unanswered], ["", ""]);
     ok(DNS.total > 10 && HTTP.total > 10, `only ${DNS.total} lookups over DNS, ${HTTP.total} over HTTP`);
-    log(`${HTTP.failed} of ${HTTP.total} HTTP lookups were retried`);
+    log(`${DNS.failed} of ${DNS.total} DNS and ${HTTP.failed} of ${HTTP.total} HTTP lookups were retried`);
   }
 
   const log = (line: string) => console.log(`      ${line}`);
