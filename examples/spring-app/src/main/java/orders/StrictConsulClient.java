@@ -42,7 +42,8 @@ public class StrictConsulClient implements EnvironmentPostProcessor {
 
   @Override
   public void postProcessEnvironment(ConfigurableEnvironment environment, SpringApplication application) {
-    bootstrap.register(ConsulClient.class, context -> create(context.get(ConsulProperties.class)));
+    // This also runs on every refresh, when the client already exists.
+    bootstrap.registerIfAbsent(ConsulClient.class, context -> create(context.get(ConsulProperties.class)));
   }
 
   private static ConsulClient create(ConsulProperties properties) {
