@@ -106,14 +106,16 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     assert.deepEqual({ failedCalls, failedDns }, { failedCalls: 0, failedDns: 0 }, timeline);
   });
 
-  it("recovers with its data after every node has lost power", async () => {
+  it("recovers with its data after every node has lost power, which leaves two node IDs empty", async () => {
     await runConsul("kv", "put", "before-power-loss", "kept");
+    await cluster.nodes[2].run("truncate --no-create --size=0 /var/lib/volume/node-id /var/lib/consul-agent/node-id");
 
     for (const node of cluster.nodes) await node.powerOff();
     for (const node of cluster.nodes) await node.powerOn();
     for (const node of cluster.nodes) await waitForNode(cluster, node, "Ready");
 
     await waitUntilCorrect(cluster, { seconds: 600 });
+    await cluster.kubectl.waitForRollout(consulNamespace, "statefulset/consul-server");
     const value = await eventually("the key cannot be read", () => runConsul("kv", "get", "before-power-loss"));
     assert.equal(value, "kept\n");
   });

@@ -13,13 +13,14 @@ import {
   writeFileSync,
 } from "fs";
 import { tmpdir } from "os";
-import { join, resolve } from "path";
+import { join } from "path";
+import { readScript } from "../../lib/consul/scripts";
 import { installMissingTools } from "../support/system/rootfs";
 
 // Runs lib/consul/instance/disk.sh against loop devices, each run in its own mount namespace, to check which disks it
 // formats and which it refuses to touch. machines.test.ts covers the script on booted machines.
 
-const script = resolve("lib/consul/instance/disk.sh");
+const script = readScript("instance/disk.sh");
 const tools = {
   capsh: "libcap2-bin",
   "mkfs.xfs": "xfsprogs",
@@ -83,7 +84,7 @@ describe("disk.sh", function () {
   function run(command = ":") {
     const prepare = `
       mount --bind "$1/passwd" /etc/passwd; mount --bind "$1/group" /etc/group; mount --bind "$1/lib" /var/lib
-      PATH="$1/bin:$PATH" sh "$2" serial "$1/mnt"
+      PATH="$1/bin:$PATH" sh -c "$2" disk.sh serial "$1/mnt"
       cd "$1/mnt"; ${command}`;
     const { status, stdout, stderr } = spawnSync(
       "unshare",
@@ -136,6 +137,16 @@ describe("disk.sh", function () {
     // A new system disk has no record of the data disk. The label identifies the file system.
     rmSync(join(systemDisk, "consul-disk"), { recursive: true });
     equal(run("cat data/file").stdout, "kept\n");
+  });
+
+  it("removes a node ID that a power loss left empty, and keeps a valid one", () => {
+    const id = "f1c70e5a-0000-4000-8000-000000000001";
+    attach(512 * mib);
+
+    run(`printf ${id} >data/node-id`);
+    equal(run("cat data/node-id; : >data/node-id").stdout, id);
+
+    match(run("ls data").stdout, /^consul: \S+ is damaged; replacing it\n$/);
   });
 
   const contents: readonly (readonly [content: string, size: number, write: () => void, hiddenFromBlkid: boolean])[] = [

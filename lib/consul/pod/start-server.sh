@@ -2,6 +2,9 @@
 # start-server.sh NODE DATA_DIRECTORY SECRETS_FILE MARKER COMMAND...: starts watchdog.sh with the first four arguments,
 # and replaces itself with COMMAND. After the watchdog has stopped Consul, the restarted container waits here, so it is
 # not ready but `kubectl exec` works.
+# @include scripts/node-id.sh
+remove_damaged_node_id "$2"
+
 CONSUL_PID=$$ /bin/sh "${0%/*}/watchdog.sh" "$1" "$2" "$3" "$4" </dev/null &
 
 # PID 1 ignores signals that it has no handler for.

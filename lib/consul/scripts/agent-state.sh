@@ -1,6 +1,7 @@
 # shellcheck shell=sh
 # Prepares an agent's data directory, in a pod and on an instance. Only a damaged node-id keeps Consul from starting: it
 # skips its other files if it cannot parse them, and the keyring is reinstalled at every start (docs/facts/consul.md).
+# @include scripts/node-id.sh
 
 # write_durably FILE CONTENT: after a power loss, the file has either its old or its new content.
 write_durably() {
@@ -29,11 +30,8 @@ claim_data() {
 # servers reserve a node name for its ID while they consider it alive, so a random ID would lock out an agent that lost
 # its ID and restarted quickly.
 ensure_node_id() {
-  if [ -e "$1/node-id" ]; then
-    node_id=$(tr -d ' \t\r\n' <"$1/node-id" | tr '\000' '?')
-    if printf '%s\n' "$node_id" | grep -Eiqx '[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}'; then return 0; fi
-    echo "consul-agent: $1/node-id is damaged; replacing it"
-  fi
+  remove_damaged_node_id "$1"
+  [ ! -e "$1/node-id" ] || return 0
 
   node_id=$(printf %s "$2" | sha256sum | sed 's/^\(.\{8\}\)\(.\{4\}\)\(.\{4\}\)\(.\{4\}\)\(.\{12\}\).*/\1-\2-\3-\4-\5/')
   write_durably "$1/node-id" "$node_id"
