@@ -15,7 +15,7 @@ spec:
       labels: { app.kubernetes.io/name: orders }
     spec:
       automountServiceAccountToken: false
-      # 6 s between deregistering and closing the port, then up to 20 s for in-flight requests.
+      # Up to 10 s to deregister, 6 s until the port closes, and the rest for in-flight requests.
       terminationGracePeriodSeconds: 30
       containers:
         - name: orders

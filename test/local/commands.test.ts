@@ -65,8 +65,9 @@ describe("documented commands on a local cluster", function () {
       placeholders: () => Promise.resolve({ [localAgentAddress]: cluster.node("agent-1").address }),
       expected: /"Node":"server-3"/,
     },
-    [findCommand("examples/catalog-sync/README.md", "What is outside of Kubernetes and of the VPC's machines", "curl")
-      .command]: { expected: /^true$/ },
+    [findCommand("examples/catalog-sync/README.md", "Register an external service", "curl").command]: {
+      expected: /^true$/,
+    },
     "consul members": { expected: /^agent-3 +127\.49\.0\.23:8301 +alive +client +1\./m },
     "consul catalog services": { expected: /^consul-members$/m },
     "consul kv get -recurse -keys | wc -l": {
