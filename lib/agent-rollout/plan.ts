@@ -113,7 +113,7 @@ export function findLapsedNodes({ agents, revision }: RolloutState): string[] {
  * Whether the DaemonSet controller has used up its budget and will not regain it within the next moments. Only then is
  * it safe to delete pods, because its choice and ours could together take out a service.
  */
-export function isControllerBlocked(state: RolloutState): boolean {
+function isControllerBlocked(state: RolloutState): boolean {
   const blockers = state.agents.filter(
     ({ pod }) => pod?.phase !== "ready" || pod.readySeconds + reactionSeconds < state.minReadySeconds,
   );

@@ -88,7 +88,6 @@ async function loadKubeconfig(kubeconfig: string | undefined): Promise<KubeConfi
   } catch (error) {
     // The other lines of a YAML error quote the file, which contains credentials.
     const [summary] = (error as Error).message.split("\n");
-    // eslint-disable-next-line preserve-caught-error
     throw new Error(`cannot read the kubeconfig: ${summary}`);
   }
 }

@@ -43,8 +43,11 @@ describe("agent rollout on a real API server", function () {
       ...metadata,
       body: { spec: { audiences: [] } },
     });
+    const cluster = kube.kubeconfig.getCurrentCluster();
+    ok(cluster);
+
     const config = new k8s.KubeConfig();
-    config.loadFromClusterAndUser(kube.kubeconfig.clusters[0] as k8s.Cluster, { name, token: status?.token });
+    config.loadFromClusterAndUser(cluster, { name, token: status?.token });
     return config.exportConfig();
   }
 

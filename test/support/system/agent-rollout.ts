@@ -94,7 +94,10 @@ export class SimulatedAgents {
     await this.core.patchNodeStatus({ name: node, body: { status } }, mergePatch);
     const podStatus = { conditions: [{ type: "Ready", status: "False" }] };
     await this.core.patchNamespacedPodStatus({ namespace, name, body: { status: podStatus } }, mergePatch);
-    await this.kube.waitFor(`the pod on ${node} is not ready`, () => Promise.resolve(ok(this.unready.has(node))));
+    await this.kube.waitFor(`the pod on ${node} is not ready`, () => {
+      ok(this.unready.has(node));
+      return Promise.resolve();
+    });
   }
 
   /** Follows every change of the pods, independently of the code under test. */
