@@ -109,7 +109,7 @@ const table = {
   "system/manifests": { tier: "ci", needs: ["kubernetes"] },
   "system/agent-rollout": { tier: "ci", needs: ["kubernetes"] },
   "system/operate": { tier: "full", needs: ["machines"] },
-  "system/site": { tier: "ci", needs: ["chromium"] },
+  "system/site": { tier: "full", needs: ["chromium"] },
   "system/kube-smoke": { tier: "full", needs: ["kubernetes"] },
   "system/kube-servers": { tier: "full", needs: ["kubernetes"] },
   "system/machine-smoke": { tier: "full", needs: ["machines"] },

@@ -61,7 +61,7 @@ function buildLocale(language) {
   const { folder, readme } = languages[language];
   const { label, lang, title, description, home, theme } = uiStrings[language];
 
-  const groups = buildSidebar(readme, readFileSync(`../${readme}`, "utf8"));
+  const groups = buildSidebar(readme, readFileSync(`../../${readme}`, "utf8"));
   const sidebar = [{ text: home, link: `/${folder}` }, ...groups];
   return { label, lang, title, description, themeConfig: { ...theme, sidebar } };
 }
