@@ -46,7 +46,7 @@ async function sendHeartbeats() {
       const cause = error.response?.statusCode === 403 ? `403 ${error.response.body}. ${hint}` : error.message;
       console.error(`failed to register or send a heartbeat: ${cause}`);
     });
-    await sleep(3000, undefined, { signal: shutdown.signal }).catch(() => {});
+    await sleep(3000, undefined, { signal: shutdown.signal }).catch(() => undefined);
   }
 }
 
@@ -96,7 +96,7 @@ async function find(service) {
   }
 
   const { result, deadline } = queries.get(service);
-  await Promise.race([result, deadline]).catch(() => {});
+  await Promise.race([result, deadline]).catch(() => undefined);
   return lastKnown.get(service) ?? result;
 }
 

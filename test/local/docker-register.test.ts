@@ -1,4 +1,4 @@
-import { deepEqual, ok } from "assert/strict";
+import { deepEqual, match } from "assert/strict";
 import { rmSync, writeFileSync } from "fs";
 import { createServer } from "net";
 import { delimiter, dirname, join } from "path";
@@ -90,9 +90,10 @@ describeConformance(
       await waitForIds("docker-orders-32001", "docker-orders-32002");
 
       rmSync(containers);
-      await fixture.waitFor("the script has not polled Docker twice", () =>
-        Promise.resolve(ok(/Docker daemon[^]*Docker daemon/.test(first.process.logs))),
-      );
+      await fixture.waitFor("the script has not polled Docker twice", () => {
+        match(first.process.logs, /Docker daemon[^]*Docker daemon/);
+        return Promise.resolve();
+      });
       deepEqual(await listIds(), ["docker-orders-32001", "docker-orders-32002"]);
 
       await first.process.stop("SIGKILL");

@@ -49,7 +49,7 @@ async function find(name) {
   }
 
   const { result, deadline } = queries.get(service);
-  await Promise.race([result, deadline]).catch(() => {});
+  await Promise.race([result, deadline]).catch(() => undefined);
   return lastKnown.get(service) ?? result;
 }
 

@@ -74,7 +74,7 @@ async function sendHeartbeats() {
       const hint = denied ? `. Check that the token is current and that consul:apps lists ${name} in its services` : "";
       console.error(`failed to register or send a heartbeat: ${error.message}${hint}`);
     });
-    await sleep(3000, undefined, { signal: shutdown.signal }).catch(() => {});
+    await sleep(3000, undefined, { signal: shutdown.signal }).catch(() => undefined);
   }
 }
 

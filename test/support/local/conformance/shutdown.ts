@@ -72,7 +72,7 @@ async function runDocumentedHook(hook: "preStop" | "startupProbe", { env }: Inst
 
 /** Defines the tests of a graceful shutdown. */
 export function testShutdown(fixture: Fixture): void {
-  it("deregisters when stopped, even if its agent is briefly unreachable, and can restart at that address", async () => {
+  it("deregisters when stopped, even if its agent is briefly away, and can restart at that address", async () => {
     const placement = { proxy: fixture.allocateAddress(), pod: fixture.allocateAddress() };
     const agent = fixture.cluster.node("agent-1").address;
     let stopProxy = await startProxy(placement.proxy, agent);
