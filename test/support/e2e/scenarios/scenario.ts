@@ -13,6 +13,8 @@ export interface Observation {
   readonly targets?: Targets;
   /** The node with the fault. Its own pods may be affected. */
   readonly faultyNode?: KubeNode;
+  /** The targets apply to the samples before this time. The table still shows all. */
+  readonly targetsUntil?: number;
 }
 
 export interface Scenario {
@@ -50,25 +52,26 @@ export async function runScenario(scenario: Scenario, testbed: Testbed): Promise
 
   // A probe knows which instances it should find from its earlier samples.
   const start = Date.now() - 1500;
-  const { note = "", targets, faultyNode } = await scenario.run(testbed);
+  const { note = "", targets, faultyNode, targetsUntil } = await scenario.run(testbed);
   await findLeader(testbed);
   await waitUntilCorrect(testbed);
   const end = Date.now();
   await sleep(slowestRoundMs);
 
-  const probes = testbed.nodes.map((node) => {
-    const samples = readSamples(node, start).filter(({ time }) => time <= end);
-    return { node, figures: summarize(samples), changes: formatChanges(samples) };
-  });
-  const all = combine(probes.map(({ figures }) => figures));
-  const others = combine(probes.filter(({ node }) => node !== faultyNode).map(({ figures }) => figures));
+  const read = (node: KubeNode, until: number) => readSamples(node, start).filter(({ time }) => time <= until);
+  const measure = (nodes: readonly KubeNode[], until: number) =>
+    combine(nodes.map((node) => summarize(read(node, until))));
 
-  const allTargets = Object.entries({ ...targets, ...scenario.targets(all, others) });
+  const { nodes } = testbed;
+  const otherNodes = nodes.filter((node) => node !== faultyNode);
+  const probeTargets = scenario.targets(measure(nodes, targetsUntil ?? end), measure(otherNodes, targetsUntil ?? end));
+  const missed = Object.entries({ ...targets, ...probeTargets }).filter(([, isMet]) => !isMet);
+
   return {
-    figures: all,
+    figures: measure(nodes, end),
     note,
-    missedTargets: allTargets.filter(([, isMet]) => !isMet).map(([target]) => target),
-    timeline: probes.flatMap(({ node, changes }) => changes.map((change) => `${node.name} ${change}`)).join("\n"),
+    missedTargets: missed.map(([target]) => target),
+    timeline: nodes.flatMap((node) => formatChanges(read(node, end)).map((line) => `${node.name} ${line}`)).join("\n"),
   };
 }
 

@@ -75,13 +75,15 @@ export const totalOutage: Scenario = {
     await node.run(`kill -KILL ${await findAgentPid(node)}`);
     await sleep(70_000);
 
+    // Servers answer from their last Raft snapshot until they have replayed their logs (docs/availability.md).
+    const targetsUntil = Date.now();
     await Promise.all(servers.map(restorePower));
     const [server] = servers as [Machine];
     await server.waitUntil("curl -sf http://127.0.0.1:8500/v1/status/leader | grep -q :", 300);
 
     const query = `curl -sf --max-time 2 http://${node.address}:8500/v1/status/leader`;
     const seconds = await timeUntil(async () => (await server.exec(query)).stdout.includes(":"), 300);
-    return { note: `the agent returned ${seconds} s after the servers` };
+    return { note: `the agent returned ${seconds} s after the servers`, targetsUntil };
   },
   targets: expectNoImpact,
 };
