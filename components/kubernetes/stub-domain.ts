@@ -10,8 +10,8 @@ interface StubDomain {
 }
 
 /**
- * Answers AAAA queries with "no records". During an outage they would get SERVFAIL, and musl then fails the whole lookup
- * even though the A query succeeds. The SOA record's TTL of 0 keeps these answers from evicting others from the cache.
+ * Answers AAAA queries with "no records". During an outage they would get SERVFAIL, and musl then fails the whole
+ * lookup although the A query succeeds. The SOA's TTL of 0 keeps these answers from evicting others from the cache.
  */
 const emptyIpv6Answers = `    template IN AAAA {
         authority "consul. 0 IN SOA ns.consul. hostmaster.consul. 1 3600 600 86400 0"
