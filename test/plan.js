@@ -54,7 +54,6 @@ const table = {
   "local/operations-version": { tier: "full", needs: ["consul-previous"] },
   "local/moving-up": { tier: "full", needs: ["coredns"] },
   "local/ci-maintain": { tier: "full" },
-  "local/kube-power-loss": { tier: "full", needs: ["coredns"] },
   "local/migration-pods": { tier: "full", needs: ["coredns"] },
   "local/tour": { tier: "full" },
   "local/kube-status": { tier: "full", needs: ["coredns"] },

@@ -1,4 +1,5 @@
 import assert from "assert/strict";
+import { X509Certificate } from "crypto";
 import { readFileSync } from "fs";
 import { join } from "path";
 import { parse } from "yaml";
@@ -13,6 +14,7 @@ import { createStacks, StackConfig, Stacks } from "../support/e2e/stacks";
 import { consulNamespace, waitUntilCorrect } from "../support/e2e/testbed";
 import { apps, createAppNamespace, deployWorkload, ordersConfig } from "../support/e2e/workload";
 
+const [server, agent] = ["consul-server-0", "daemonset/consul-agent"];
 const storageClassName = "alicloud-disk-topology-alltype";
 
 /** Pulumi.dev.yaml, with this cluster's registry and context, and tokens for the workload. */
@@ -56,8 +58,11 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
   let cluster: Cluster;
   let stacks: Stacks;
 
-  const runConsul = (...args: string[]): Promise<string> =>
-    cluster.kubectl.run(["exec", "-n", consulNamespace, "consul-server-0", "-c", "consul", "--", "consul", ...args]);
+  const exec = (pod: string, ...command: string[]): Promise<string> =>
+    cluster.kubectl.run(["exec", "-n", consulNamespace, pod, "-c", "consul", "--", ...command]);
+  const runConsul = (...args: string[]): Promise<string> => exec(server, "consul", ...args);
+  const listFiles = async (pod: string, pattern: string): Promise<string[]> =>
+    (await exec(pod, "sh", "-c", `cd /consul && stat -L -c '%n %a %g' ${pattern}`)).trim().split("\n");
 
   before(async function () {
     await requireCluster(this);
@@ -89,6 +94,51 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
 
   it("has no changes in the next preview", async () => {
     await stacks.pulumi("preview -s dev --expect-no-changes");
+  });
+
+  for (const pod of [server, agent]) {
+    it(`runs Consul in ${pod} as PID 1, unprivileged and on a read-only file system`, async () => {
+      const status = await exec(pod, "cat", "/proc/1/status");
+
+      assert.match(status, /^Name:\sconsul$/m);
+      assert.match(status, /^Uid:\s100\s/m);
+      assert.match(status, /^CapBnd:\s0+\nCapAmb:\s0+\nNoNewPrivs:\s1\nSeccomp:\s2$/m);
+      for (const path of ["/x", "/etc/x", "/consul/config/x", "/consul/secrets/x"]) {
+        await assert.rejects(exec(pod, "touch", path), /Read-only file system/);
+      }
+    });
+
+    it(`exposes no secret in the arguments, environment or log of ${pod}`, async () => {
+      const log = await cluster.kubectl.run(["logs", "-n", consulNamespace, pod, "-c", "consul"]);
+      const visible = log + (await exec(pod, "cat", "/proc/1/cmdline", "/proc/1/environ"));
+      const output = await stacks.pulumi("stack output -s dev --json --show-secrets 2>/dev/null");
+      const outputs = JSON.parse(output) as Record<string, string>;
+
+      assert.match(visible, /-config-dir=\/consul\/secrets/);
+      for (const name of ["gossipKey", "agentToken", "managementToken"]) {
+        assert.ok(!visible.includes(outputs[name] ?? ""), name);
+      }
+    });
+  }
+
+  it("gives each pod only its own secrets, readable by Consul's group", async () => {
+    const withMode = (names: string[]) => names.map((name) => `secrets/${name} 440 1000`);
+    const serverFiles = ["gossip.keyring", "management-token", "secrets.json", "server-key.pem", "server.pem"];
+
+    assert.deepEqual(await listFiles(agent, "secrets/*"), withMode(["gossip.keyring", "secrets.json"]));
+    assert.deepEqual(await listFiles(server, "secrets/*"), withMode(serverFiles));
+
+    const { subjectAltName = "" } = new X509Certificate(await exec(server, "cat", "/consul/secrets/server.pem"));
+    assert.match(subjectAltName, /DNS:consul-server-0\.consul-server\.consul\.svc,/);
+    assert.doesNotMatch(subjectAltName, /consul-server-[12]/);
+  });
+
+  it("names each agent after its node, and saves a snapshot in a server pod", async () => {
+    const members = await runConsul("members");
+
+    for (const { name, address } of cluster.nodes)
+      assert.match(members, new RegExp(`^${name} +${address}:8301 +alive`, "m"));
+    assert.match(await runConsul("snapshot", "save", "/tmp/test.snap"), /Saved and verified snapshot/);
   });
 
   if (process.env.E2E_SCOPE === "core") return;

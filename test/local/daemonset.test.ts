@@ -14,8 +14,8 @@ import {
 import { Pod, PodRuntime } from "../support/local/pods";
 import { editConfigBlock } from "../support/program/edit";
 
-// Starts the DaemonSet's pod the way a kubelet does, against a real three-server cluster. The pod spec is the same as
-// in prod, where the servers run outside Kubernetes. Each test continues from the state that the previous one left.
+// Starts the DaemonSet's pod as a process, against a real three-server cluster, for cases that need to edit its spec or
+// run its probes directly. test/e2e has the rest. Each test continues from the state that the previous one left.
 
 describe("an agent pod of the DaemonSet", function () {
   this.timeout(600_000);
@@ -87,68 +87,6 @@ describe("an agent pod of the DaemonSet", function () {
     await servers.waitUntilReady(servers.ordinals);
     await servers.applyAcl();
     await waitUntilReady();
-  });
-
-  it("runs Consul with the node's name and address, and exposes no secret", async () => {
-    const argv = (await sh("tr '\\0' '\\n' </proc/1/cmdline")).split("\n");
-    assert.deepEqual(argv, [
-      "consul",
-      "agent",
-      "-config-dir=/consul/config",
-      "-config-dir=/consul/secrets",
-      `-node=${node}`,
-      `-bind=${agent.address}`,
-      `-advertise=${agent.address}`,
-      `-client=${agent.address}`,
-    ]);
-
-    const environment = (await sh("tr '\\0' '\\n' </proc/1/environ")).split("\n");
-    for (const line of [
-      `NODE_NAME=${node}`,
-      `HOST_IP=${agent.address}`,
-      `POD_IP=${agent.address}`,
-      `POD_NAMESPACE=${namespace}`,
-      `CONSUL_HTTP_ADDR=${api()}`,
-    ]) {
-      assert.ok(environment.includes(line), line);
-    }
-
-    const visible = [...argv, ...environment, agent.log()].join("\n");
-    for (const output of ["gossipKey", "agentToken", "managementToken"]) {
-      assert.ok(!visible.includes(manifests.output(output)), output);
-    }
-
-    const info = await sh(
-      "read -r CONSUL_HTTP_TOKEN && export CONSUL_HTTP_TOKEN && consul info",
-      `${manifests.output("managementToken")}\n`,
-    );
-    assert.match(info, /known_servers = 3/, "kubectl exec needs no address");
-  });
-
-  it("mounts files with the specified modes and runs unprivileged as the consul user", async () => {
-    const listed = (await sh("cd /consul && stat -L -c '%n %a %g' config/* secrets/*")).split("\n");
-    assert.deepEqual(listed, [
-      "config/ca.pem 444 1000",
-      "config/consul.json 444 1000",
-      "config/sweep.sh 444 1000",
-      "secrets/gossip.keyring 440 1000",
-      "secrets/secrets.json 440 1000",
-    ]);
-    assert.equal(await sh("cat /consul/config/ca.pem"), manifests.output("caCertificate").trim());
-
-    const secrets = JSON.parse(await sh("cat /consul/secrets/secrets.json")) as { encrypt: string };
-    assert.equal(secrets.encrypt, manifests.output("gossipKey"));
-    const keyring = JSON.stringify([manifests.output("gossipKey")]);
-    assert.equal(await sh("cat /consul/secrets/gossip.keyring"), keyring);
-    assert.equal(await sh("cat /consul/data/serf/local.keyring"), keyring);
-
-    assert.equal(await sh("echo $(id -u) $(id -g) $(stat -c '%u %g' /consul/data)"), "100 1000 100 1000");
-    assert.match(await sh("cat /proc/1/status"), /^CapBnd:\s0+\nCapAmb:\s0+\nNoNewPrivs:\s1$/m);
-    for (const path of ["/x", "/consul/config/x", "/consul/secrets/x", "/etc/x"]) {
-      assert.notEqual((await agent.exec(["touch", path])).code, 0, path);
-    }
-    assert.equal(await sh("touch /consul/data/x && rm /consul/data/x && echo written"), "written");
-    assert.equal(await sh("cat /proc/1/comm"), "consul", "SIGTERM reaches Consul itself");
   });
 
   it("registers under the host's node name and serves HTTP on the host's address", async () => {
@@ -262,15 +200,6 @@ describe("an agent pod of the DaemonSet", function () {
     const restored = JSON.parse(await sh(`curl -s ${api()}/v1/agent/checks`)) as Record<string, { Status: string }>;
     assert.equal(restored.http?.Status, "passing");
     await put("service/deregister/billing");
-  });
-
-  it("keeps its node ID and services after a power loss", async () => {
-    await agent.kill();
-    agent = await startAgent();
-    await waitUntilReady();
-    assert.equal(await sh("cat /consul/data/node-id"), nodeId);
-    await eventually("the node is alive", async () => assert.equal(await getMemberStatus(node), "alive"));
-    assert.match(await world.run("curl", ["-s", "-H", auth(), `${api()}/v1/agent/services`]), /"orders-1"/);
   });
 
   it("keeps its node ID and is not locked out after an immediate restart without its data", async () => {

@@ -69,52 +69,6 @@ describe("servers on Kubernetes", function () {
     assert.deepEqual(dev.desired.outputList("serverNames"), ["consul-server-0", "consul-server-1", "consul-server-2"]);
   });
 
-  it("run unprivileged, on a read-only file system, with only their own secrets", async () => {
-    const { servers } = dev;
-    const pod = servers.get(1);
-    assert.equal(assertSuccess(await pod.exec(["id", "-u"])), "100\n");
-    assert.equal(
-      assertSuccess(await pod.exec(["sh", "-c", "grep CapBnd /proc/self/status"])).trim(),
-      "CapBnd:\t0000000000000000",
-    );
-    assert.equal(
-      assertSuccess(await pod.exec(["sh", "-c", "cat /proc/1/comm"])),
-      "consul\n",
-      "Consul must be PID 1 to receive SIGTERM",
-    );
-
-    const files = assertSuccess(await pod.exec(["sh", "-c", "cd /consul/secrets && stat -c '%n %a %g' *"]))
-      .trim()
-      .split("\n");
-    assert.deepEqual(files, [
-      "gossip.keyring 440 1000",
-      "management-token 440 1000",
-      "secrets.json 440 1000",
-      "server-key.pem 440 1000",
-      "server.pem 440 1000",
-    ]);
-
-    const certificate = assertSuccess(
-      await pod.exec(["openssl", "x509", "-noout", "-ext", "subjectAltName", "-in", "/consul/secrets/server.pem"]),
-    );
-    assert.match(certificate, /DNS:consul-server-1\.consul-server\.consul\.svc,/);
-    assert.doesNotMatch(certificate, /consul-server-[02]/);
-
-    for (const path of ["/consul/config/x", "/consul/secrets/x", "/x", "/usr/x"]) {
-      assert.notEqual((await pod.exec(["touch", path])).code, 0, path);
-    }
-
-    const { output } = await pod.exec(["sh", "-c", "tr '\\0' ' ' </proc/1/cmdline"]);
-    for (const name of ["managementToken", "gossipKey"]) {
-      assert.ok(!output.includes(dev.desired.output(name)), `${name} is on the command line`);
-    }
-  });
-
-  it("save snapshots despite the read-only root file system", async () => {
-    const { servers } = dev;
-    assert.match(await servers.consul(1, "snapshot", "save", "/tmp/test.snap"), /Saved and verified snapshot/);
-  });
-
   it("fail the readiness probe if they are not a Raft peer or see no leader", async () => {
     const { servers } = dev;
     const pod = servers.get(0);

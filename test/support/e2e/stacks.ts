@@ -53,7 +53,7 @@ export async function createStacks(cluster: Cluster, machines: readonly Machine[
     },
     up: (stack) => project.expectSuccess(formatUp(stack)),
     upAndExpectFailure: (stack) => project.expectFailure(formatUp(stack)),
-    pulumi: (args) => project.expectSuccess(`pulumi ${args} --non-interactive`),
+    pulumi: (args) => project.expectSuccess(`pulumi --non-interactive ${args}`),
     remove() {
       server.close();
       project.remove();

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { Machine } from "../../system/machine";
 import { findLeader, Testbed, waitUntilCorrect } from "../testbed";
 import { appNamespace } from "../workload";
-import { cutPower, findAgentPid, pinAgentsTo, restorePower } from "./faults";
+import { cutPower, findAgentPid, listAgentPods, pinAgentsTo, restorePower } from "./faults";
 import { expectNoImpact, Scenario, timeUntil } from "./scenario";
 
 export const leaderPowerFailure: Scenario = {
@@ -63,6 +63,11 @@ export const fullDisk: Scenario = {
   }),
 };
 
+async function countAgentRestarts(testbed: Testbed): Promise<number> {
+  const containers = (await listAgentPods(testbed)).flatMap(({ status }) => status?.containerStatuses ?? []);
+  return containers.reduce((total, { restartCount }) => total + restartCount, 0);
+}
+
 export const totalOutage: Scenario = {
   name: "All servers lose power for 90 s, and an agent restarts",
   core: true,
@@ -70,6 +75,7 @@ export const totalOutage: Scenario = {
     const { servers, nodes } = testbed;
     const [node] = nodes;
 
+    const restartsBefore = await countAgentRestarts(testbed);
     await Promise.all(servers.map(cutPower));
     await sleep(20_000);
     await node.run(`kill -KILL ${await findAgentPid(node)}`);
@@ -83,7 +89,13 @@ export const totalOutage: Scenario = {
 
     const query = `curl -sf --max-time 2 http://${node.address}:8500/v1/status/leader`;
     const seconds = await timeUntil(async () => (await server.exec(query)).stdout.includes(":"), 300);
-    return { note: `the agent returned ${seconds} s after the servers`, targetsUntil };
+    const restarts = (await countAgentRestarts(testbed)) - restartsBefore;
+
+    return {
+      note: `the agent returned ${seconds} s after the servers`,
+      targets: { "Kubernetes kills no agent that waits for servers": restarts <= 1 },
+      targetsUntil,
+    };
   },
   targets: expectNoImpact,
 };
