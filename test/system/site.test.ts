@@ -91,8 +91,13 @@ describe("the documentation site in a real browser", function () {
     const links: { from: string; to: string }[] = [];
     const { page, problems } = await openPage("");
 
-    for (const path of paths) {
+    // This includes the placeholders of untranslated pages.
+    const chinesePaths = paths.filter((path) => !path.startsWith("zh/")).map((path) => `zh/${path}`);
+
+    for (const path of new Set([...paths, ...chinesePaths])) {
       await page.goto(url + path, { waitUntil: "networkidle" });
+      // On a busy machine, the network can be idle before the document is complete.
+      await page.waitForLoadState("load");
       ids.set(
         url + path,
         await page.evaluate<string[]>(`[...document.querySelectorAll("[id]")].map((node) => node.id)`),
