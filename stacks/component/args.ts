@@ -105,6 +105,10 @@ export interface ConsulClusterArgs {
      * Increment to rotate the agents' ACL token. Default: 1.
      */
     agentGeneration?: number;
+    /**
+     * Lets agents keep reporting the health of instances whose token was revoked. Root on any node can then register any service. Set it in the stack that creates the agents' token. See docs/security.md. Default: false.
+     */
+    agentsWriteServices?: boolean;
   };
   /**
    * The quorum gate: health checks that run before a server is changed and at the end of `pulumi up`. See docs/how-it-works.md.
@@ -586,7 +590,7 @@ export interface ConsulClusterArgs {
      */
     updatePace?: {
       /**
-       * Maximum number or percentage of agents that can be unavailable during an update. Default: 1.
+       * Maximum number or percentage of agents that restart at once during an update. If not set, one canary restarts first, then up to 5% of the agents at once. With a value above 1, there is no canary.
        */
       maxUnavailable?: number | string;
       /**
@@ -683,6 +687,10 @@ export interface ConsulClusterArgs {
      */
     port?: number;
     /**
+     * Forward AAAA queries to the agents, for services with IPv6 addresses. Lookups from musl (Alpine) then fail while all servers are down. Default: false.
+     */
+    ipv6?: boolean;
+    /**
      * Static cluster IP of the consul-dns Service. CoreDNS forwards to this address, so it should not change if the Service is recreated.
      */
     clusterIp?: string;
@@ -700,7 +708,7 @@ export interface ConsulClusterArgs {
      */
     namespace?: string;
     /**
-     * Services that the application can register, as names or prefixes ending in `*`. It can always discover all services.
+     * Services that the application can register, as names or prefixes ending in `*`. With `preset`, defaults to the application's name. It can always discover all services.
      */
     services?: string[];
     /**
@@ -720,6 +728,10 @@ export interface ConsulClusterArgs {
      * Additional rules in Consul's ACL policy language.
      */
     policy?: string;
+    /**
+     * Adds the permissions that a framework needs for each service. `spring` can register NAME and NAME-management, and read Spring Cloud Consul's shared configuration and that of NAME, with all profiles.
+     */
+    preset?: "spring";
     /**
      * Folder of KV keys to sync with the application's own token. Every key must be under a `kv.write` prefix. See docs/contents.md.
      */
@@ -774,6 +786,10 @@ export interface ConsulClusterArgs {
        * Additional rules in Consul's ACL policy language.
        */
       policy?: string;
+      /**
+       * Adds the permissions that a framework needs for each service. `spring` can register NAME and NAME-management, and read Spring Cloud Consul's shared configuration and that of NAME, with all profiles.
+       */
+      preset?: "spring";
     }[];
   };
   /**
