@@ -123,8 +123,12 @@ describe("examples/spring-app with a profile and an actuator port", function () 
     await replacePod(tokens.preset);
     await cluster.waitFor("the services are not passing", assertBothServicesPassing, 300);
 
-    deepEqual(JSON.parse((await httpGet(address, "/")).body), { name: "orders", greeting: "shared by prod" });
-    equal((await httpGet(address, "/actuator/health/readiness", 8081)).status, 200);
+    // The first request to each port initializes its servlet, which can outlast the request's timeout on a busy host.
+    const greeting = await cluster.waitFor("no response", () => httpGet(address, "/"));
+    const readiness = await cluster.waitFor("no response", () => httpGet(address, "/actuator/health/readiness", 8081));
+
+    deepEqual(JSON.parse(greeting.body), { name: "orders", greeting: "shared by prod" });
+    equal(readiness.status, 200);
   });
 
   it("fails no load-balanced call while its agent hangs and then restarts without its data", async () => {
