@@ -12,6 +12,7 @@ import { createRandomToken } from "../random";
 import { Grants, GrantsArgs } from "../servers/grants";
 import { TokenReference } from "./app-access";
 import { ClusterAccess, getJobImage } from "./cluster";
+import { createImagePullHooks } from "./job-image";
 import { buildLabels, createServiceAccount, encodeSecretData } from "./objects";
 import { buildPodMetadata, buildPodSpec, buildTmpMount, createFileMounts } from "./pod";
 
@@ -185,7 +186,11 @@ function createAclJob(
         template: { metadata: buildPodMetadata(labels, podMetadata), spec: podSpec },
       },
     },
-    { parent, customTimeouts: { create: `${jobDeadlineMinutes + 5}m` } },
+    {
+      parent,
+      hooks: createImagePullHooks(component, job.cluster),
+      customTimeouts: { create: `${jobDeadlineMinutes + 5}m` },
+    },
   );
 }
 

@@ -16,7 +16,7 @@ export interface ApiResponse {
 }
 
 /** Sends a request to the Kubernetes API server. Throws ApiError if the response is not a success. */
-export type KubernetesApi = (method: "GET" | "DELETE", path: string, body?: object) => Promise<ApiResponse>;
+export type KubernetesApi = (method: "GET" | "PATCH" | "DELETE", path: string, body?: object) => Promise<ApiResponse>;
 
 export class ApiError extends Error {
   constructor(
@@ -53,7 +53,7 @@ export async function connectToApi(options: Pick<KubectlOptions, "kubeconfig" | 
     const payload = body === undefined ? "" : JSON.stringify(body);
     const headers = {
       "Accept-Encoding": "gzip",
-      "Content-Type": "application/json",
+      "Content-Type": method === "PATCH" ? "application/merge-patch+json" : "application/json",
       "Content-Length": Buffer.byteLength(payload),
     };
 

@@ -1,0 +1,43 @@
+import * as pulumi from "@pulumi/pulumi";
+import { connectToApi } from "../../lib/kubernetes/api";
+import { failJobsWithoutImage, imagePullSeconds } from "../../lib/kubernetes/job-image";
+import { createResourceHook } from "../hook";
+import { ClusterAccess } from "./cluster";
+import { Component } from "./objects";
+
+const pollSeconds = 10;
+
+/**
+ * Returns hooks that fail a Job early if its image cannot be pulled. Pulumi finishes every running operation before it
+ * exits, so such a Job would hold an update until its deadline, long after the agents' canary has failed.
+ */
+export function createImagePullHooks({ name, labels }: Component, cluster: ClusterAccess): pulumi.ResourceHookBinding {
+  const isPreview = pulumi.runtime.isDryRun();
+  let isCreating = false;
+
+  async function check(): Promise<void> {
+    const options = await cluster.getKubectlOptions();
+    const messages = await failJobsWithoutImage(await connectToApi(options), options.namespace, labels);
+    for (const message of messages) await pulumi.log.error(message);
+  }
+
+  function scheduleCheck(seconds: number): void {
+    const run = async (): Promise<void> => {
+      if (!isCreating) return;
+
+      // The Job's own deadline still applies, so a missing permission only delays the failure.
+      await check().catch((error: unknown) => pulumi.log.debug(`cannot check the Job's pods: ${String(error)}`));
+      scheduleCheck(pollSeconds);
+    };
+    setTimeout(() => void run(), seconds * 1000).unref();
+  }
+
+  const start = createResourceHook(`${name}-watch-image`, () => {
+    isCreating = !isPreview;
+    scheduleCheck(imagePullSeconds);
+  });
+  const stop = createResourceHook(`${name}-unwatch-image`, () => {
+    isCreating = false;
+  });
+  return { beforeCreate: [start], afterCreate: [stop] };
+}

@@ -1,0 +1,52 @@
+import { KubernetesApi } from "./api";
+
+interface JobPod {
+  readonly metadata: {
+    readonly creationTimestamp: string;
+    readonly deletionTimestamp?: string;
+    readonly ownerReferences?: readonly { readonly kind: string; readonly name: string }[];
+  };
+  readonly status: {
+    readonly containerStatuses?: readonly {
+      readonly image: string;
+      readonly state?: { readonly waiting?: { readonly reason?: string; readonly message?: string } };
+    }[];
+  };
+}
+
+/** How long a pod may fail to pull its image. A registry's brief outage must not fail the Job. */
+export const imagePullSeconds = 90;
+
+const pullErrors = ["ErrImagePull", "ImagePullBackOff", "InvalidImageName"];
+
+/**
+ * Ends the Jobs whose pods cannot pull their image, by shortening their deadline. Kubernetes would retry until the
+ * original deadline.
+ * @returns a message for each Job that was ended
+ */
+export async function failJobsWithoutImage(
+  api: KubernetesApi,
+  namespace: string,
+  labels: Readonly<Record<string, string>>,
+): Promise<string[]> {
+  const labelSelector = Object.entries(labels)
+    .map(([key, value]) => `${key}=${value}`)
+    .join();
+  const query = new URLSearchParams({ labelSelector }).toString();
+  const { body, time } = await api("GET", `/api/v1/namespaces/${namespace}/pods?${query}`);
+  const messages: string[] = [];
+
+  for (const { metadata, status } of (JSON.parse(body) as { items: JobPod[] }).items) {
+    const job = metadata.ownerReferences?.find(({ kind }) => kind === "Job")?.name;
+    const container = status.containerStatuses?.find(({ state }) => pullErrors.includes(state?.waiting?.reason ?? ""));
+    const isOverdue = time - Date.parse(metadata.creationTimestamp) >= imagePullSeconds * 1000;
+    if (job === undefined || container === undefined || !isOverdue || metadata.deletionTimestamp) continue;
+
+    await api("PATCH", `/apis/batch/v1/namespaces/${namespace}/jobs/${job}`, { spec: { activeDeadlineSeconds: 1 } });
+    messages.push(
+      `the Job ${job} cannot pull ${container.image} (${container.state?.waiting?.message ?? "no reason given"}). ` +
+        "Fix or revert the image settings, then run `pulumi up` again",
+    );
+  }
+  return messages;
+}
