@@ -33,7 +33,7 @@ export interface OutageResult {
   readonly writes: RequestStats;
   /** Seconds from the start of the outage until a write succeeded. */
   readonly writeAfter: number;
-  /** The error from looking up, at the end of the outage, a service that the agent had not cached. Empty on success. */
+  /** The error from looking up, at the end of the outage, a service that was not queried before. Empty on success. */
   readonly firstLookup: Readonly<Record<LookupProtocol, string>>;
   /** Seconds from the end of the outage until all servers were healthy voters. */
   readonly returned: number;

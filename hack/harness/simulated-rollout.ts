@@ -241,7 +241,7 @@ export class SimulatedRollout {
     await this.waitUntilAgentReady(name);
   }
 
-  /** Waits until the agent knows the leader (the DaemonSet's readiness check) and has updated its catalog entry. */
+  /** Waits until the agent knows the leader (the DaemonSet's startup probe) and has updated its catalog entry. */
   private async waitUntilAgentReady(name: string): Promise<void> {
     const { cluster } = this;
     const secrets = getFileContent(cluster.node(name), "secrets.json");

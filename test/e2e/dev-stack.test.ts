@@ -136,8 +136,9 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
   it("names each agent after its node, and saves a snapshot in a server pod", async () => {
     const members = await runConsul("members");
 
-    for (const { name, address } of cluster.nodes)
+    for (const { name, address } of cluster.nodes) {
       assert.match(members, new RegExp(`^${name} +${address}:8301 +alive`, "m"));
+    }
     assert.match(await runConsul("snapshot", "save", "/tmp/test.snap"), /Saved and verified snapshot/);
   });
 

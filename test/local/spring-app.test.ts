@@ -91,7 +91,11 @@ describe("examples/spring-app with a profile and an actuator port", function () 
 
   /** Waits until the application exits during startup. @returns the causes that it printed */
   async function waitForStartupFailure(failing: Pod): Promise<string> {
-    await cluster.waitFor("the application did not exit", () => Promise.resolve(ok(failing.starts > 1)), 300);
+    const hasRestarted = (): Promise<void> => {
+      ok(failing.starts > 1);
+      return Promise.resolve();
+    };
+    await cluster.waitFor("the application did not exit", hasRestarted, 300);
     await failing.stop("SIGKILL");
     return failing.logs.match(/^Startup failed: .*/gm)?.join("\n") ?? "";
   }

@@ -294,7 +294,7 @@ describe("agents on Kubernetes", () => {
     deepEqual(container.securityContext.capabilities, { drop: ["ALL"] });
     equal(container.securityContext.readOnlyRootFilesystem, true);
     equal(container.securityContext.runAsNonRoot, true);
-    equal(container.livenessProbe, undefined);
+    ok(container.livenessProbe);
     equal(container.lifecycle, undefined);
     deepEqual(container.ports.map((port) => `${port.hostPort}/${port.protocol}`).sort(), [
       "8301/TCP",

@@ -28,7 +28,7 @@ describe("agent rollout on a real API server", function () {
   });
 
   /** Returns a kubeconfig whose user has only these permissions in the namespace, and none outside it. */
-  async function createDeployer(name: string, rules: readonly k8s.V1PolicyRule[]): Promise<string> {
+  async function createDeployer(name: string, rules: readonly object[]): Promise<string> {
     const metadata = { name, namespace: "consul" };
     const apiGroup = "rbac.authorization.k8s.io";
     const binding = { roleRef: { apiGroup, kind: "Role", name }, subjects: [{ kind: "ServiceAccount", ...metadata }] };
@@ -39,10 +39,9 @@ describe("agent rollout on a real API server", function () {
     ]);
 
     const core = kube.kubeconfig.makeApiClient(k8s.CoreV1Api);
-    const { status } = await core.createNamespacedServiceAccountToken({
-      ...metadata,
-      body: { spec: { audiences: [] } },
-    });
+    const body = new k8s.AuthenticationV1TokenRequest();
+    body.spec = Object.assign(new k8s.V1TokenRequestSpec(), { audiences: [] });
+    const { status } = await core.createNamespacedServiceAccountToken({ ...metadata, body });
     const cluster = kube.kubeconfig.getCurrentCluster();
     ok(cluster);
 

@@ -6,7 +6,7 @@ import { createStacks, StackConfig, Stacks } from "./stacks";
 import { Credential, Deployment, Site } from "./testbed";
 import { appNamespace, apps } from "./workload";
 
-export const commonConfig = {
+const commonConfig = {
   "alicloud:region": "ap-southeast-1",
   "consul:environment": "prod",
   "consul:version": testedVersion,

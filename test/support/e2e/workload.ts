@@ -1,11 +1,17 @@
 /** The applications that run throughout a scenario: two instances of `stock`, and a probe on every node. */
-import type { V1Deployment } from "@kubernetes/client-node";
 import { readFileSync } from "fs";
 import { join } from "path";
 import { parse } from "yaml";
 import { programDir } from "../../../cli/project/paths";
 import { images } from "./images";
 import { Kubectl } from "./kubectl";
+
+interface Deployment {
+  readonly spec: {
+    readonly selector: object;
+    readonly template: { readonly metadata: object; readonly spec: { readonly containers: readonly object[] } };
+  };
+}
 
 export const appNamespace = "shop";
 
@@ -79,10 +85,10 @@ function buildStock(): object {
 
 /** Runs the pod of examples/kubernetes.yaml on every node, with the probe as a second container. */
 function buildProbes(): object {
-  const { spec } = parse(readFileSync(join(programDir, "examples/kubernetes.yaml"), "utf8")) as V1Deployment;
-  const podSpec = spec?.template.spec;
+  const { spec } = parse(readFileSync(join(programDir, "examples/kubernetes.yaml"), "utf8")) as Deployment;
+  const podSpec = spec.template.spec;
 
-  const orders = { ...podSpec?.containers[0], image: images.node, command: ["node", "/orders/app.js"] };
+  const orders = { ...podSpec.containers[0], image: images.node, command: ["node", "/orders/app.js"] };
   const probe = {
     name: "probe",
     image: images.node,
@@ -98,8 +104,8 @@ function buildProbes(): object {
     kind: "DaemonSet",
     metadata: { name: "orders", namespace: appNamespace },
     spec: {
-      selector: spec?.selector,
-      template: { metadata: spec?.template.metadata, spec: { ...podSpec, containers: [orders, probe], volumes } },
+      selector: spec.selector,
+      template: { metadata: spec.template.metadata, spec: { ...podSpec, containers: [orders, probe], volumes } },
     },
   };
 }

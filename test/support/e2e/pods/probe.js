@@ -8,12 +8,13 @@ const { json } = require("stream/consumers");
 
 const { CONSUL_HTTP_ADDR, CONSUL_HTTP_TOKEN, POD_IP } = process.env;
 const periodMs = 500;
+const timeoutMs = 5000;
 const forgetAfterMs = 120_000;
 
 /** When each address last appeared in a lookup. */
 const lastSeen = new Map();
 
-async function getJson(url, timeoutMs, headers = {}) {
+async function getJson(url, headers = {}) {
   const response = await new Promise((resolve, reject) => {
     get(url, { headers, agent: false, signal: AbortSignal.timeout(timeoutMs) }, resolve).on("error", reject);
   });
@@ -31,17 +32,19 @@ async function lookUpDns() {
 
 async function lookUpHttp() {
   const url = `${CONSUL_HTTP_ADDR}/v1/health/service/stock?passing`;
-  const entries = await getJson(url, 5000, { "X-Consul-Token": CONSUL_HTTP_TOKEN });
+  const entries = await getJson(url, { "X-Consul-Token": CONSUL_HTTP_TOKEN });
   return entries.map(({ Service }) => Service.Address);
 }
 
 /** Calls one random instance, without retrying. */
 async function call() {
-  const instances = await getJson(`http://${POD_IP}:8080/find/stock`, 5000);
+  const instances = await getJson(`http://${POD_IP}:8080/find/stock`).catch((error) => {
+    throw new Error(`find: ${error.code ?? error.message}`);
+  });
   if (instances.length === 0) throw new Error("no instances");
 
   const { address, port } = instances[Math.floor(Math.random() * instances.length)];
-  await getJson(`http://${address}:${port}/`, 2000);
+  await getJson(`http://${address}:${port}/`);
   return [address];
 }
 
@@ -58,7 +61,7 @@ async function attempt(operation) {
 /** Returns the status of every recently seen address, or null for one that does not respond. */
 async function checkInstances() {
   const addresses = [...lastSeen].filter(([, time]) => Date.now() - time < forgetAfterMs).map(([address]) => address);
-  const check = async (address) => [address, await getJson(`http://${address}:9090/`, 2000).catch(() => null)];
+  const check = async (address) => [address, await getJson(`http://${address}:9090/`).catch(() => null)];
   return Object.fromEntries(await Promise.all(addresses.map(check)));
 }
 
