@@ -57,6 +57,7 @@ config:
     - name: orders
       namespace: shop
       services: [orders]
+      # For a Spring application, set `preset: spring` instead of `read`. It also covers profiles.
       kv:
         read: [config/application/, config/orders/]
         write: [state/orders/]
