@@ -1,5 +1,6 @@
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import { ports } from "../../lib/consul/config";
+import { podLayout } from "../../lib/consul/pod/pod";
 import { readScript, stripComments } from "../../lib/consul/scripts";
 import { dnsServiceName } from "./dns";
 
@@ -17,7 +18,7 @@ export function buildAgentProbes(): Probes {
   return {
     // An agent that is waiting for its certificate opens no port, and must not be killed however long that takes.
     startupProbe: {
-      exec: { command: buildScriptCommand("agent-started.sh") },
+      exec: { command: buildScriptCommand("agent-started.sh", `${podLayout.secretDir}/secrets.json`) },
       periodSeconds: 2,
       timeoutSeconds: 150,
       failureThreshold: unlimitedFailures,
@@ -29,9 +30,10 @@ export function buildAgentProbes(): Probes {
       failureThreshold: 2,
     },
     // The agent serves `/` without a server or a token. After 30 to 35 s without a response it gets SIGTERM, which a
-    // hung process ignores, and 5 s later SIGKILL.
+    // hung process ignores, and 5 s later SIGKILL. An httpGet probe would also fail on status 429, which the kubelet gets
+    // if other processes on the host use up its address's connections.
     livenessProbe: {
-      httpGet: { path: "/", port: ports.http },
+      exec: { command: ["/bin/sh", "-c", 'curl -sS -o /dev/null --max-time 4 "$CONSUL_HTTP_ADDR/"'] },
       periodSeconds: 5,
       timeoutSeconds: 5,
       failureThreshold: 6,

@@ -1,10 +1,12 @@
 import * as pulumi from "@pulumi/pulumi";
 import { connectToApi } from "../../lib/kubernetes/api";
-import { failJobsWithoutImage, imagePullSeconds } from "../../lib/kubernetes/job-image";
+import { failJobsWithoutImage } from "../../lib/kubernetes/job-image";
 import { createResourceHook } from "../hook";
 import { ClusterAccess } from "./cluster";
 import { Component } from "./objects";
 
+/** Most Jobs finish before the first check. */
+const firstCheckSeconds = 30;
 const pollSeconds = 10;
 
 /**
@@ -13,12 +15,14 @@ const pollSeconds = 10;
  */
 export function createImagePullHooks({ name, labels }: Component, cluster: ClusterAccess): pulumi.ResourceHookBinding {
   const isPreview = pulumi.runtime.isDryRun();
+  const failingSince = new Map<string, number>();
   let isCreating = false;
 
   async function check(): Promise<void> {
     const options = await cluster.getKubectlOptions();
-    const messages = await failJobsWithoutImage(await connectToApi(options), options.namespace, labels);
-    for (const message of messages) await pulumi.log.error(message);
+    const messages = await failJobsWithoutImage(await connectToApi(options), options.namespace, labels, failingSince);
+    // Only warn, because the Job may be from an interrupted update. If it is this one's, the provider reports its failure.
+    for (const message of messages) await pulumi.log.warn(message);
   }
 
   function scheduleCheck(seconds: number): void {
@@ -34,7 +38,7 @@ export function createImagePullHooks({ name, labels }: Component, cluster: Clust
 
   const start = createResourceHook(`${name}-watch-image`, () => {
     isCreating = !isPreview;
-    scheduleCheck(imagePullSeconds);
+    scheduleCheck(firstCheckSeconds);
   });
   const stop = createResourceHook(`${name}-unwatch-image`, () => {
     isCreating = false;

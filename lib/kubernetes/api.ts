@@ -1,11 +1,12 @@
 import type { KubeConfig } from "@kubernetes/client-node";
-import { existsSync } from "fs";
+import { existsSync, readFileSync } from "fs";
 import * as http from "http";
 import * as https from "https";
 import { homedir } from "os";
-import { delimiter, join } from "path";
+import { delimiter, dirname, join, resolve } from "path";
 import { getProxyForUrl } from "proxy-from-env";
 import { buffer } from "stream/consumers";
+import { parse } from "yaml";
 import { gunzipSync } from "zlib";
 import type { KubectlOptions } from "../transport/kubectl";
 
@@ -67,18 +68,22 @@ export async function connectToApi(options: Pick<KubectlOptions, "kubeconfig" | 
 async function loadKubeconfig(kubeconfig: string | undefined): Promise<KubeConfig> {
   // Loading the library takes about a second, which previews and stacks without agents do not need to spend.
   const { KubeConfig } = await import("@kubernetes/client-node");
-  const merged = new KubeConfig();
+
+  const load = (text: string, directory: string): KubeConfig => {
+    const config = new KubeConfig();
+    // Like kubectl, tolerate incomplete entries that are not in use.
+    config.loadFromString(inlineTokenFiles(text, directory), { onInvalidEntry: "filter" });
+    config.makePathsAbsolute(directory);
+    return config;
+  };
 
   try {
-    if (kubeconfig !== undefined && !existsSync(kubeconfig)) {
-      merged.loadFromString(kubeconfig);
-      return merged;
-    }
+    if (kubeconfig !== undefined && !existsSync(kubeconfig)) return load(kubeconfig, process.cwd());
 
     // The first definition of a name wins, as in kubectl. The library's own merge rejects duplicates.
+    const merged = new KubeConfig();
     for (const file of kubeconfig === undefined ? listDefaultKubeconfigs() : [kubeconfig]) {
-      const config = new KubeConfig();
-      config.loadFromFile(file);
+      const config = load(readFileSync(file, "utf8"), dirname(resolve(file)));
       merged.clusters.push(...config.clusters);
       merged.users.push(...config.users);
       merged.contexts.push(...config.contexts);
@@ -90,6 +95,17 @@ async function loadKubeconfig(kubeconfig: string | undefined): Promise<KubeConfi
     const [summary] = (error as Error).message.split("\n");
     throw new Error(`cannot read the kubeconfig: ${summary}`);
   }
+}
+
+/** Replaces each user's `tokenFile`, which the library ignores, by the token in it. */
+function inlineTokenFiles(kubeconfig: string, directory: string): string {
+  const document = (parse(kubeconfig) ?? {}) as { users?: { user?: { token?: string; tokenFile?: string } }[] };
+
+  for (const { user } of document.users ?? []) {
+    const file = user?.tokenFile && resolve(directory, user.tokenFile);
+    if (user && file && existsSync(file)) user.token = readFileSync(file, "utf8").trim();
+  }
+  return JSON.stringify(document);
 }
 
 function listDefaultKubeconfigs(): string[] {
@@ -106,8 +122,8 @@ function findProxy(server: string): string | undefined {
 }
 
 function send(url: URL, options: https.RequestOptions, payload: string): Promise<http.IncomingMessage> {
-  return new Promise((resolve, reject) => {
-    const request = (url.protocol === "http:" ? http : https).request(url, options, resolve);
+  return new Promise((onResponse, reject) => {
+    const request = (url.protocol === "http:" ? http : https).request(url, options, onResponse);
     request.on("timeout", () => request.destroy(new Error(`no response from ${url.host}`)));
     request.on("error", reject);
     request.end(payload);

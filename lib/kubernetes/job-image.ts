@@ -2,7 +2,7 @@ import { KubernetesApi } from "./api";
 
 interface JobPod {
   readonly metadata: {
-    readonly creationTimestamp: string;
+    readonly uid: string;
     readonly deletionTimestamp?: string;
     readonly ownerReferences?: readonly { readonly kind: string; readonly name: string }[];
   };
@@ -14,20 +14,22 @@ interface JobPod {
   };
 }
 
-/** How long a pod may fail to pull its image. A registry's brief outage must not fail the Job. */
-export const imagePullSeconds = 90;
+/** How long a pod may keep failing to pull its image. A registry's brief outage must not fail the Job. */
+const imagePullSeconds = 60;
 
 const pullErrors = ["ErrImagePull", "ImagePullBackOff", "InvalidImageName"];
 
 /**
  * Ends the Jobs whose pods cannot pull their image, by shortening their deadline. Kubernetes would retry until the
  * original deadline.
+ * @param failingSince when each pod was first seen failing, by UID. Pass the same map in every call.
  * @returns a message for each Job that was ended
  */
 export async function failJobsWithoutImage(
   api: KubernetesApi,
   namespace: string,
   labels: Readonly<Record<string, string>>,
+  failingSince: Map<string, number>,
 ): Promise<string[]> {
   const labelSelector = Object.entries(labels)
     .map(([key, value]) => `${key}=${value}`)
@@ -39,8 +41,11 @@ export async function failJobsWithoutImage(
   for (const { metadata, status } of (JSON.parse(body) as { items: JobPod[] }).items) {
     const job = metadata.ownerReferences?.find(({ kind }) => kind === "Job")?.name;
     const container = status.containerStatuses?.find(({ state }) => pullErrors.includes(state?.waiting?.reason ?? ""));
-    const isOverdue = time - Date.parse(metadata.creationTimestamp) >= imagePullSeconds * 1000;
-    if (job === undefined || container === undefined || !isOverdue || metadata.deletionTimestamp) continue;
+    if (job === undefined || container === undefined || metadata.deletionTimestamp) continue;
+
+    const since = failingSince.get(metadata.uid) ?? time;
+    failingSince.set(metadata.uid, since);
+    if (time - since < imagePullSeconds * 1000) continue;
 
     await api("PATCH", `/apis/batch/v1/namespaces/${namespace}/jobs/${job}`, { spec: { activeDeadlineSeconds: 1 } });
     messages.push(

@@ -1,8 +1,9 @@
 #!/bin/sh
-# agent-started.sh: the startup probe of an agent. Succeeds once the agent has a leader and has run its health checks.
+# agent-started.sh SECRETS_FILE: the startup probe of an agent. Succeeds once the agent has a leader and has run its health checks.
 #
 # Consul restores HTTP, TCP and gRPC checks as critical, and first runs each after a random part of its interval. Until
 # then the node's instances are missing from discovery, so a rollout must not continue with the next node.
+# @include scripts/json.sh
 
 # The checks that have not run yet. TTL checks keep their status across a restart.
 not_run='Status == critical and Output == "" and Type matches "^(http|h2ping|grpc|tcp|udp)$"'
@@ -21,7 +22,9 @@ while :; do
     exit 1
   fi
 
-  checks=$(curl -sfG --max-time 5 --data-urlencode "filter=$not_run" "$CONSUL_HTTP_ADDR/v1/agent/checks")
+  # ACLs may hide the checks from the anonymous token. The agent's token goes through stdin to stay out of `ps`.
+  checks=$(printf 'header = "X-Consul-Token: %s"\n' "$(json_rows . acl.tokens.agent <"$1")" |
+    curl -K - -sfG --max-time 5 --data-urlencode "filter=$not_run" "$CONSUL_HTTP_ADDR/v1/agent/checks")
   if [ "$checks" = '{}' ] || [ "$(date +%s)" -ge "$deadline" ]; then exit 0; fi
   sleep 1
 done

@@ -112,7 +112,7 @@ describe("the GitHub and GitLab pipelines", () => {
   });
 
   it("run the unit and program suites on the minimum Node version and on each later LTS release", () => {
-    const minimumVersion = packageJson.engines.node.replace(">=", "");
+    const minimumVersion = /[\d.]+/.exec(packageJson.engines.node)?.[0] ?? "none";
     const githubJob = getWorkflow("preview.yml").jobs.node;
 
     // On GitHub, the other jobs cover the setup action's default version.

@@ -1,0 +1,30 @@
+import { deepEqual, match } from "assert/strict";
+import { KubernetesApi } from "../../../../lib/kubernetes/api";
+import { failJobsWithoutImage } from "../../../../lib/kubernetes/job-image";
+
+function buildPod(job: string, reason: string): object {
+  return {
+    metadata: { uid: job, ownerReferences: [{ kind: "Job", name: job }] },
+    status: { containerStatuses: [{ image: "consul:typo", state: { waiting: { reason, message: "not found" } } }] },
+  };
+}
+
+describe("failJobsWithoutImage", () => {
+  it("ends a Job a minute after its first failed pull, and leaves a slow pull alone", async () => {
+    const body = JSON.stringify({ items: [buildPod("bad", "ErrImagePull"), buildPod("slow", "ContainerCreating")] });
+    const failingSince = new Map<string, number>();
+    const patched: string[] = [];
+
+    const checkAt = (seconds: number): Promise<string[]> => {
+      const api: KubernetesApi = (method, path) => {
+        if (method === "PATCH") patched.push(path);
+        return Promise.resolve({ body, time: seconds * 1000 });
+      };
+      return failJobsWithoutImage(api, "consul", { app: "tokens" }, failingSince);
+    };
+
+    deepEqual([await checkAt(500), await checkAt(559)], [[], []]);
+    match((await checkAt(560)).join(), /^the Job bad cannot pull consul:typo \(not found\)/);
+    deepEqual(patched, ["/apis/batch/v1/namespaces/consul/jobs/bad"]);
+  });
+});
