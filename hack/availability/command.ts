@@ -21,9 +21,10 @@ export const command = defineCommand(
     // The testbeds remove themselves when this process exits.
     void waitForInterrupt().then(() => process.exit(130));
 
-    const rows = await measureAvailability(words);
+    const { rows, isComplete } = await measureAvailability(words);
     write(`${options.json ? JSON.stringify(rows, null, 2) : formatTable(rows)}\n`);
     for (const figure of listWorseFigures(rows)) console.error(`worse than the hand-built DaemonSet: ${figure}`);
+    if (!isComplete) throw new Error("the table is incomplete because a scenario failed; see the error above");
     if (options.write) await writeToReadme(rows);
 
     return rows.some(({ result }) => result.missedTargets.length > 0) ? 1 : 0;

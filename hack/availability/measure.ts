@@ -4,6 +4,7 @@ import { scenarios } from "../../test/support/e2e/scenarios";
 import { formatResult, runScenario, Scenario, ScenarioResult } from "../../test/support/e2e/scenarios/scenario";
 import { Deployment, Site, startTestbed } from "../../test/support/e2e/testbed";
 import { deployTwoStacks } from "../../test/support/e2e/two-stacks";
+import { mochaGlobalSetup } from "../../test/support/mocha-hooks";
 import { deployBaseline } from "./baseline";
 import { Row } from "./table";
 
@@ -11,16 +12,20 @@ import { Row } from "./table";
  * Runs the scenarios on two clusters at the same time: one with this program, and one with the baseline.
  * @param words selects the scenarios whose name contains one of them; all if empty
  */
-export async function measureAvailability(words: readonly string[]): Promise<Row[]> {
+export async function measureAvailability(words: readonly string[]): Promise<{ rows: Row[]; isComplete: boolean }> {
   const selected = selectScenarios(words);
+  // Removes the processes and temporary files of both testbeds, however this process ends.
+  mochaGlobalSetup();
+
   const skipReason = await findClusterSkipReason();
   if (skipReason !== undefined) throw new Error(skipReason);
 
-  const [results, baselines] = await Promise.all([
+  const [ours, baseline] = await Promise.all([
     runAll("this program", deployTwoStacks, selected),
     runAll("hand-built", deployBaseline, selected),
   ]);
-  return [...results].map(([event, result]) => ({ event, result, baseline: baselines.get(event) }));
+  const rows = [...ours.results].map(([event, result]) => ({ event, result, baseline: baseline.results.get(event) }));
+  return { rows, isComplete: ours.isComplete && baseline.isComplete };
 }
 
 function selectScenarios(words: readonly string[]): readonly Scenario[] {
@@ -38,10 +43,11 @@ async function runAll(
   label: string,
   deploy: (site: Site) => Promise<Deployment>,
   selected: readonly Scenario[],
-): Promise<Map<string, ScenarioResult>> {
+): Promise<{ results: Map<string, ScenarioResult>; isComplete: boolean }> {
   logToStderr(`${label}: starting the cluster and deploying Consul`);
   const testbed = await startTestbed(deploy);
   const results = new Map<string, ScenarioResult>();
+  let isComplete = true;
 
   try {
     for (const scenario of selected.filter((candidate) => candidate.appliesTo?.(testbed) ?? true)) {
@@ -49,8 +55,12 @@ async function runAll(
       results.set(scenario.name, result);
       logToStderr(`${label}: ${scenario.name}: ${formatResult(result)}`);
     }
-    return results;
-  } finally {
-    await testbed.destroy();
+  } catch (error) {
+    // The cluster is in an unknown state, but the results so far are valid.
+    logToStderr(`${label}: stopped early: ${String(error)}\n${await testbed.describe()}`);
+    isComplete = false;
   }
+
+  await testbed.destroy();
+  return { results, isComplete };
 }

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "timers/promises";
 import { KubeNode } from "../node";
 import { combine, Figures, formatChanges, readSamples, summarize } from "../samples";
-import { findLeader, Testbed, waitUntilCorrect } from "../testbed";
+import { consulNamespace, findLeader, Testbed, waitUntilCorrect } from "../testbed";
 
 /** Whether each target was met, by description. */
 type Targets = Readonly<Record<string, boolean>>;
@@ -47,6 +47,8 @@ const slowestRoundMs = 11_000;
 
 /** Runs a scenario, and measures until discovery is correct again on every node. */
 export async function runScenario(scenario: Scenario, testbed: Testbed): Promise<ScenarioResult> {
+  // Kubernetes would replace agents that are still unavailable from the previous scenario all at once.
+  await testbed.kubectl.waitForRollout(consulNamespace, testbed.deployment.agentDaemonSet);
   await scenario.prepare?.(testbed);
   await waitUntilCorrect(testbed);
 
