@@ -18,7 +18,10 @@ for group in $groups; do
   case $group in /sys/fs/cgroup/cpuset/*) for file in cpuset.cpus cpuset.mems; do cat "$group/../$file" >"$group/$file"; done ;; esac
 done
 
+# The test process, which reads this script's output, may be gone by the time the node stops.
+trap '' PIPE
 (
+  trap - PIPE
   for group in $groups; do echo 0 >"$group/cgroup.procs"; done
   exec "$@"
 ) || :
