@@ -22,6 +22,7 @@ export function buildCoreDnsManifests(nodeName: string): object[] {
     name: "coredns",
     image: images.coredns,
     command: ["coredns", "-conf", "/etc/coredns/Corefile"],
+    resources: { requests: { cpu: "100m" } },
     readinessProbe: { tcpSocket: { port: 53 }, periodSeconds: 2 },
     volumeMounts: [
       { name: "coredns", mountPath: "/etc/coredns" },

@@ -24,6 +24,9 @@ export const apps = [
 /** The configuration that examples/node-app needs before it is ready. */
 export const ordersConfig = { key: "config/orders/data", value: "greeting: hello" };
 
+/** Without a request, a container gets almost no CPU while the kubelet is busy, and would look dead. */
+const resources = { requests: { cpu: "200m" } };
+
 export async function createAppNamespace(kubectl: Kubectl): Promise<void> {
   await kubectl.apply({ apiVersion: "v1", kind: "Namespace", metadata: { name: appNamespace } });
 }
@@ -63,6 +66,7 @@ function buildStock(): object {
         image: images.node,
         command: ["node", "/workload/stock.js"],
         env: buildEnv("stock"),
+        resources,
         readinessProbe: { httpGet: { port: 9090 }, periodSeconds: 2, timeoutSeconds: 5 },
       },
     ],
@@ -95,6 +99,7 @@ function buildProbes(): object {
     command: ["node", "/workload/probe.js"],
     // Each getaddrinfo call occupies a thread until it returns.
     env: [...buildEnv("orders"), { name: "UV_THREADPOOL_SIZE", value: "128" }],
+    resources,
     volumeMounts: [{ name: "samples", mountPath: "/samples" }],
   };
   const volumes = [{ name: "samples", hostPath: { path: "/var/lib/probe", type: "DirectoryOrCreate" } }];
