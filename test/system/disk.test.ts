@@ -1,4 +1,4 @@
-import { equal, match, notEqual, ok } from "assert/strict";
+import { equal, match, notEqual } from "assert/strict";
 import { execFileSync, spawnSync } from "child_process";
 import { createHash } from "crypto";
 import {
