@@ -187,6 +187,8 @@ async function startIn(
     // The manager gets a token for each controller at startup: 4 s at the default of 20 requests a second.
     "--kube-api-qps=500",
     "--kube-api-burst=500",
+    // A late heartbeat on a busy host would mark a node's pods as not ready, and kwok never reverts that.
+    "--node-monitor-grace-period=1h",
     `--service-account-private-key-file=${file("accounts.key")}`,
     `--root-ca-file=${file("ca.crt")}`,
   ]);
@@ -201,7 +203,7 @@ async function startIn(
     `--kubeconfig=${file("admin.json")}`,
     `--config=${file("kwok.yaml")}`,
     "--manage-all-nodes=true",
-    "--node-lease-duration-seconds=40",
+    "--node-lease-duration-seconds=1200",
   ]);
 
   const nodes = [...realNodes, ...virtualNodes];
