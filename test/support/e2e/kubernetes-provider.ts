@@ -53,7 +53,14 @@ async function waitUntilReady({ kind, metadata: { name, namespace = "" } }: Kube
 const kubernetesProvider: provider.Provider = {
   version: fake.version,
   check: (urn, olds, news) => fake.check(urn, olds, news),
-  diff: (id, urn, olds, news) => fake.diff(id, urn, (unwrapSecrets(olds) as State).__inputs, news),
+
+  async diff(id, urn, olds, news) {
+    const { __inputs: inputs } = unwrapSecrets(olds) as State;
+    const diff = await fake.diff(id, urn, inputs, news);
+
+    // The replacement of an explicitly named object has the same name, so the old one must go first.
+    return { ...diff, deleteBeforeReplace: !/-[0-9a-f]{8}$/.test(inputs.metadata.name) };
+  },
 
   async create(urn, news) {
     const outs = await apply(urn, news);
