@@ -4,6 +4,7 @@ import { tmpdir } from "os";
 import { dirname, join } from "path";
 import { parse, stringify } from "yaml";
 import { programDir } from "../../../cli/project/paths";
+import { logToStderr } from "../../../cli/tools/progress";
 import { findTool, ToolMissingError } from "../../../hack/tools/find";
 import { Project } from "../engine/project";
 import { addPulumiToPath, appendToPath } from "../engine/pulumi-cli";
@@ -68,7 +69,7 @@ async function findKubernetesProvider(directory: string): Promise<string> {
     return await findTool("pulumi-resource-kubernetes");
   } catch (error) {
     if (!(error instanceof ToolMissingError)) throw error;
-    console.log(`    applying manifests with kubectl, because ${error.message}`);
+    logToStderr(`applying manifests with kubectl, because ${error.message}`);
   }
 
   const launcher = join(directory, "kubernetes-provider");
