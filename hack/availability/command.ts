@@ -24,7 +24,10 @@ export const command = defineCommand(
     const { rows, isComplete } = await measureAvailability(words);
     write(`${options.json ? JSON.stringify(rows, null, 2) : formatTable(rows)}\n`);
     for (const figure of listWorseFigures(rows)) console.error(`worse than the hand-built DaemonSet: ${figure}`);
-    if (!isComplete) throw new Error("the table is incomplete because a scenario failed; see the error above");
+    if (!isComplete) {
+      console.error("the table is incomplete because a scenario failed; see the error above");
+      return 1;
+    }
     if (options.write) await writeToReadme(rows);
 
     return rows.some(({ result }) => result.missedTargets.length > 0) ? 1 : 0;
