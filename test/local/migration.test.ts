@@ -12,7 +12,7 @@ import { ports } from "../../lib/consul/config";
 import { supportsLeadershipTransfer } from "../../lib/consul/releases";
 import { testedVersion } from "../support/consul-binary";
 import { Application } from "../support/local/application";
-import { queryDns } from "../support/local/dns-client";
+import { resolveService } from "../support/local/dns-client";
 import { eventually } from "../support/local/kube-cluster";
 import { LegacyCluster } from "../support/local/legacy-cluster";
 
@@ -155,10 +155,7 @@ describe("migrating a legacy cluster with ACLs and gossip encryption", function 
       .filter(({ Voter }) => Voter)
       .map(({ Node }) => Node)
       .sort();
-  const resolveOrders = async (agent: string) => {
-    const { answers } = await queryDns({ address: agent, port: ports.dns }, "orders.service.consul");
-    return answers.flatMap((answer) => (answer.type === "A" ? [answer.data] : []));
-  };
+  const resolveOrders = (agent: string) => resolveService({ address: agent, port: ports.dns }, "orders");
 
   /** Resolves `orders` through each node's own agent, ten times a second, until the suite ends. */
   function startLookups(): void {

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { Api, ApiError } from "../../../cli/local-cluster/api";
 import { formatErrorWithCause } from "../../../hack/harness/load";
 import { ports } from "../../../lib/consul/config";
-import { queryDns } from "./dns-client";
+import { resolveService } from "./dns-client";
 
 /** An instance that stops updating its check drops out of discovery after this long. */
 const ttlSeconds = 10;
@@ -51,8 +51,8 @@ export class Application {
       this.repeat(200, "find", () => this.api.get(`health/service/${name}?passing`)),
       this.repeat(200, "find, stale", () => this.api.get(`catalog/service/${name}?stale`)),
       this.repeat(100, "DNS", async () => {
-        const { answers } = await queryDns({ address, port: ports.dns }, `${name}.service.consul`);
-        if (answers.length === 0) throw new Error("no instance");
+        const addresses = await resolveService({ address, port: ports.dns }, name);
+        if (addresses.length === 0) throw new Error("no instance");
       }),
     ];
   }

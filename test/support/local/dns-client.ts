@@ -94,3 +94,15 @@ export async function resolve(
   const reply = await queryDns(server, name, type, edns === undefined ? "udp" : { edns });
   return reply.truncated ? queryDns(server, name, type, "tcp") : reply;
 }
+
+/**
+ * Resolves a service at an agent, with the two attempts of a default resolver. An agent returns SERVFAIL if its server
+ * has just stopped, and uses another server for the next query.
+ */
+export async function resolveService(agent: { address: string; port: number }, service: string): Promise<string[]> {
+  const query = () => queryDns(agent, `${service}.service.consul`);
+
+  const first = await query().catch(() => undefined);
+  const { answers } = first === undefined || first.rcode === "SERVFAIL" ? await query() : first;
+  return answers.flatMap((answer) => (answer.type === "A" ? [answer.data] : []));
+}

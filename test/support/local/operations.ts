@@ -1,5 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
-import { deepEqual, equal, notEqual } from "assert/strict";
+import { deepEqual, equal } from "assert/strict";
 import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
@@ -91,7 +91,8 @@ class Workload {
 
   private async lookUpOverDns(sequence: number): Promise<void> {
     const { address } = this.cluster.node(this.pickAgent(sequence));
-    notEqual((await this.resolver.addresses(address, "web.service.consul")).length, 0, "the name has no records");
+    const query = () => this.resolver.addresses(address, "web.service.consul");
+    if ((await lookUpWithRetry(query)) > 1) this.retried.lookups += 1;
   }
 
   private async assertNoWriteLost(): Promise<void> {
