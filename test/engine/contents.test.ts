@@ -10,7 +10,7 @@ import { formatReport } from "../../policy/check-preview";
 import { extractContentsDiff } from "../../policy/contents";
 import { testedVersion } from "../support/consul-binary";
 import { useContentsCluster } from "../support/contents-cluster";
-import { checkOutCommit, Project, requirePulumi } from "../support/engine/project";
+import { checkOutOrSkip, Project, requirePulumi } from "../support/engine/project";
 import { fakeAgentKubectl } from "../support/fake-agent-kubectl";
 import { Files, writeFiles } from "../support/files";
 
@@ -179,7 +179,7 @@ describe("contents with the real engine", function () {
       equal(keys["config/limit"], keys.generated);
     });
 
-    it("upgrades a stack of 59dd39f in one update, and deletes nothing", async () => {
+    it("upgrades a stack of 59dd39f in one update, and deletes nothing", async function () {
       const files = {
         "main/kv/config/limit": "5",
         "main/kv/config/limit.bak": "4",
@@ -188,7 +188,7 @@ describe("contents with the real engine", function () {
         "main/entries/web.json": { Kind: "service-defaults", Name: "web", Protocol: "HTTP" },
         "orders/kv/config/currency": "EUR",
       };
-      project.loadProgram(checkOutCommit("59dd39f", test.directory));
+      project.loadProgram(checkOutOrSkip(this, "59dd39f", test.directory));
       edit({ ...files, "main/kv/bin/path": "ignored by git" });
       configure({ "consul:apps": [orders] });
       await up();

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
-import { checkOutCommit, Project, requirePulumi } from "../support/engine/project";
+import { checkOutOrSkip, Project, requirePulumi } from "../support/engine/project";
 import { drainLog } from "../support/engine/region";
 
 // A stack that an earlier release deployed upgrades with a single `pulumi up`. The earlier releases come from the git
@@ -43,16 +43,6 @@ describe("upgrading a stack from an earlier release", function () {
     if (directory as string | undefined) rmSync(directory, { recursive: true, force: true });
   });
 
-  /** Skips the test if this clone does not have the commit. */
-  function checkOutOrSkip(context: Mocha.Context, commit: string): string {
-    try {
-      return checkOutCommit(commit, directory);
-    } catch (error) {
-      console.log(`      skipped: ${(error as Error).message}`);
-      return context.skip();
-    }
-  }
-
   /** Returns the ID of each stateful resource by URN, and its value, since random resources have no unique ID. */
   async function readStatefulResources(project: Project, stack: string) {
     const json = await project.expectSuccess(`pulumi stack export -s ${stack} --show-secrets 2>/dev/null`);
@@ -67,7 +57,7 @@ describe("upgrading a stack from an earlier release", function () {
    * @returns what the upgrade did to the instances
    */
   async function deployAndUpgrade(context: Mocha.Context, commit: string, stack: string): Promise<string[]> {
-    const project = new Project(stack, {}, { source: checkOutOrSkip(context, commit) });
+    const project = new Project(stack, {}, { source: checkOutOrSkip(context, commit, directory) });
     try {
       const region = project.useFakeServers();
       await project.expectSuccess(`pulumi stack init ${stack}`);

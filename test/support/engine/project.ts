@@ -55,6 +55,15 @@ export function checkOutCommit(commit: string, directory: string): string {
   return target;
 }
 
+/** Like `checkOutCommit`, but skips the test if this clone does not have the commit. */
+export function checkOutOrSkip(context: Mocha.Context, commit: string, directory: string): string {
+  try {
+    return checkOutCommit(commit, directory);
+  } catch (error) {
+    return skipFor(context, (error as Error).message);
+  }
+}
+
 /**
  * Returns a JavaScript expression that evaluates to `[cloud, pods]`, the fake transports of a module in this folder.
  */
