@@ -69,7 +69,10 @@ function defineSteps(migration: Migration): void {
       denied = denied.filter((line) => !line.includes("stale"));
     }
     deepEqual(denied, []);
-    deepEqual(migration.takeFailedLookups(), []);
+
+    // DNS lookups are stale reads too.
+    const failedLookups = migration.takeFailedLookups();
+    if (supportsLeadershipTransfer(testedVersion)) deepEqual(failedLookups, []);
 
     await migration.assertDeadInstanceExpires();
     deepEqual(takeUnexpectedDenials(), []);
