@@ -94,7 +94,7 @@ async function runSuite(files, scope) {
   if (prepared.status !== 0) return prepared.status;
 
   // All tests use this Consul binary instead of searching for their own.
-  const env = { ...process.env, CONSUL_BIN: prepared.output, TEST_SCOPE: scope, E2E_SCOPE: scope };
+  const env = { ...process.env, CONSUL_BIN: prepared.output, TEST_SCOPE: scope };
 
   let firstFailure = 0;
   for (const { title, args } of planRuns(files)) {

@@ -1,6 +1,6 @@
 import { groupBy } from "../collections";
 import { ports } from "../consul/config";
-import { hasStatus, KubernetesApi } from "../kubernetes/api";
+import { formatLabelSelector, hasStatus, KubernetesApi } from "../kubernetes/api";
 import { KubernetesObject, ObjectCache } from "../kubernetes/object-cache";
 import { buildPlacement, HealthCheck, Placement } from "./placement";
 import { Agent, RolloutState } from "./plan";
@@ -56,9 +56,7 @@ export class AgentDaemonSet {
     private readonly api: KubernetesApi,
     readonly ref: DaemonSetRef,
   ) {
-    this.selector = Object.entries(ref.labels)
-      .map(([key, value]) => `${key}=${value}`)
-      .join(",");
+    this.selector = formatLabelSelector(ref.labels);
     this.pods = new ObjectCache(api, this.podsPath, this.selector);
     this.nodes = new ObjectCache(api, "/api/v1/nodes");
   }

@@ -1,4 +1,4 @@
-import { KubernetesApi } from "./api";
+import { formatLabelSelector, KubernetesApi } from "./api";
 
 interface JobPod {
   readonly metadata: {
@@ -31,10 +31,7 @@ export async function failJobsWithoutImage(
   labels: Readonly<Record<string, string>>,
   failingSince: Map<string, number>,
 ): Promise<string[]> {
-  const labelSelector = Object.entries(labels)
-    .map(([key, value]) => `${key}=${value}`)
-    .join();
-  const query = new URLSearchParams({ labelSelector }).toString();
+  const query = new URLSearchParams({ labelSelector: formatLabelSelector(labels) }).toString();
   const { body, time } = await api("GET", `/api/v1/namespaces/${namespace}/pods?${query}`);
   const messages: string[] = [];
 

@@ -13,6 +13,7 @@ import { combine, formatChanges, readSamples, summarize } from "../support/e2e/s
 import { createStacks, StackConfig, Stacks } from "../support/e2e/stacks";
 import { consulNamespace, waitUntilCorrect } from "../support/e2e/testbed";
 import { apps, createAppNamespace, deployWorkload, ordersConfig } from "../support/e2e/workload";
+import { isFullRun } from "../support/scope";
 
 const [server, agent] = ["consul-server-0", "daemonset/consul-agent"];
 const storageClassName = "alicloud-disk-topology-alltype";
@@ -142,7 +143,7 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     assert.match(await runConsul("snapshot", "save", "/tmp/test.snap"), /Saved and verified snapshot/);
   });
 
-  if (process.env.E2E_SCOPE === "core") return;
+  if (!isFullRun) return;
 
   it("restarts all servers and agents without a failed call or DNS lookup", async () => {
     const start = Date.now();

@@ -4,8 +4,9 @@ import { scenarios } from "../support/e2e/scenarios";
 import { formatResult, runScenario } from "../support/e2e/scenarios/scenario";
 import { startTestbed, Testbed } from "../support/e2e/testbed";
 import { deployTwoStacks } from "../support/e2e/two-stacks";
+import { isFullRun } from "../support/scope";
 
-const selected = scenarios.filter(({ core }) => core === true || process.env.E2E_SCOPE !== "core");
+const selected = scenarios.filter(({ core }) => core === true || isFullRun);
 
 describe("discovery from pods, with servers on ECS and agents in a second stack", function () {
   let testbed: Testbed;

@@ -1,5 +1,6 @@
 /** A cluster with Consul and the workload, ready for scenarios. */
 import { readFileSync } from "fs";
+import { setTimeout as sleep } from "timers/promises";
 import { eventually } from "../../../hack/harness/health";
 import { resolveTestedConsul, testedVersion } from "../consul-binary";
 import { Machine } from "../system/machine";
@@ -102,7 +103,7 @@ export async function waitUntilCorrect(
 ): Promise<void> {
   const since = Date.now();
   const attempt = async (): Promise<void> => {
-    await new Promise((resolve) => setTimeout(resolve, 1000));
+    await sleep(1000);
     const pods = await kubectl.listPods(appNamespace, "app=stock");
     const expected = pods.filter(({ spec }) => nodes.some(({ name }) => name === spec?.nodeName));
     if (expected.length === 0 || !expected.every(isPodReady)) throw new Error("the stock pods are not ready");

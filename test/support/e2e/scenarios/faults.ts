@@ -1,5 +1,6 @@
 /** Faults and observations that several scenarios share. */
 import type { V1Pod } from "@kubernetes/client-node";
+import { setTimeout as sleep } from "timers/promises";
 import { ports } from "../../../../lib/consul/config";
 import { Machine } from "../../system/machine";
 import { KubeNode } from "../node";
@@ -40,6 +41,6 @@ export async function pinAgentsTo(server: Machine, { nodes, servers }: Testbed):
   const undoAll = await Promise.all(nodes.map((node) => refuseRpc(node, others)));
 
   // An agent moves to its next server whenever a request fails, and the probes send several each second.
-  await new Promise((resolve) => setTimeout(resolve, 4000));
+  await sleep(4000);
   for (const undo of undoAll) await undo();
 }
