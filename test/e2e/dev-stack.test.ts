@@ -140,7 +140,10 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     for (const { name, address } of cluster.nodes) {
       assert.match(members, new RegExp(`^${name} +${address}:8301 +alive`, "m"));
     }
-    assert.match(await runConsul("snapshot", "save", "/tmp/test.snap"), /Saved and verified snapshot/);
+
+    // A snapshot that a follower forwards to the leader can fail with a connection reset (docs/facts/consul.md).
+    const saved = await eventually("the snapshot is not saved", () => runConsul("snapshot", "save", "/tmp/test.snap"));
+    assert.match(saved, /Saved and verified snapshot/);
   });
 
   if (!isFullRun) return;
