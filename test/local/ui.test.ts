@@ -5,7 +5,6 @@ import { request } from "http";
 import { AddressInfo, connect } from "net";
 import { tmpdir } from "os";
 import { delimiter, join } from "path";
-import { decodeFrame, encodeFrame } from "../../cli/commands/ui/cloud-assistant-session";
 import { createUiCommand } from "../../cli/commands/ui/command";
 import { startProxy } from "../../cli/commands/ui/proxy";
 import { findUiRoutes, UiRouteOptions } from "../../cli/commands/ui/routes";
@@ -33,32 +32,38 @@ interface SessionSocket {
 }
 const { WebSocketServer } = require("ws") as { WebSocketServer: new (options: object) => SocketServer };
 
+/** The header of an output frame with both IDs, as Alibaba Cloud's client reads it. Only the payload length follows. */
+const outputHeader = Buffer.from("01000000312e303103732d3104692d32330068e5cf8b0100000100000000000000", "hex");
+
+function createOutputFrame(payload: Buffer): Buffer {
+  const length = Buffer.alloc(4);
+  length.writeUInt32LE(payload.length);
+  return Buffer.concat([outputHeader, length, payload]);
+}
+
 /** Fakes the Cloud Assistant relay and instance agent. Data sent before the agent connects to the port is dropped. */
 async function startFakeCloudAssistant(address: string, port: number) {
   const sockets = new WebSocketServer({ host: "127.0.0.1", port: 0 });
-  const closedSessions: number[] = [];
   sockets.on("connection", (socket) => {
-    let sequence = 0;
     let target: ReturnType<typeof connect> | undefined;
     setTimeout(() => {
       const connection = connect({ host: address, port }, () => (target = connection));
       connection.on("data", (data) => {
         for (let offset = 0; offset < data.length; offset += 2048) {
-          socket.send(encodeFrame(1, sequence++, data.subarray(offset, offset + 2048)));
+          socket.send(createOutputFrame(data.subarray(offset, offset + 2048)));
         }
       });
       connection.on("error", () => socket.close());
       socket.on("close", () => connection.destroy());
     }, 100);
     socket.on("message", (data) => {
-      const { kind = -1, payload = Buffer.alloc(0) } = decodeFrame(data) ?? {};
+      const payload = data.subarray(30);
       ok(payload.length <= 2048, "Cloud Assistant would reject a message of this size");
-      if (kind === 0) target?.write(payload);
-      if (kind === 3) closedSessions.push(sequence);
+      if (data.toString("hex", 0, 10) === "00000000312e30310000") target?.write(payload);
     });
   });
   await new Promise<void>((resolve) => sockets.on("listening", resolve));
-  return { url: `ws://127.0.0.1:${sockets.address().port}/`, closedSessions, stop: () => sockets.close() };
+  return { url: `ws://127.0.0.1:${sockets.address().port}/`, stop: () => sockets.close() };
 }
 
 /** Implements only `kubectl port-forward`, to the HTTP port of one server. */

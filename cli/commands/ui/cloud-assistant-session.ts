@@ -1,6 +1,7 @@
 import { getProxyForUrl } from "proxy-from-env";
 import { Duplex } from "stream";
 import { setTimeout as sleep } from "timers/promises";
+import { decodeFrame, encodeFrame, frameTypes } from "./session-frame";
 
 // Port forwarding through a Cloud Assistant session, using the protocol of Alibaba Cloud's ali-instance-cli
 // (docs/facts/cloud.md#cloud-assistant). That tool is not used because it listens on all local interfaces and its
@@ -20,23 +21,13 @@ interface Socket {
 }
 type SocketConstructor = new (url: string, options: { agent?: object }) => Socket;
 
-interface Frame {
-  readonly kind: number;
-  readonly payload: Buffer;
-}
-
 const readyStateOpen = 1;
-
-/** The client sends input, size and close frames. The instance sends output and status frames. */
-const frameKinds = { input: 0, output: 1, size: 2, close: 3, status: 5 } as const;
 
 /** The first byte of a status frame is its code. These codes end the session. */
 const terminalStatusCodes: readonly (number | undefined)[] = [2, 5];
-/** This code is followed by a new rate limit in bits per second. */
+/** This code is followed by a new rate limit in bits per second. Unlike the header's integers, it is big-endian. */
 const rateLimitStatusCode = 7;
 
-/** The header holds the kind, protocol version, two one-byte IDs, timestamp, sequence number and payload length. */
-const headerBytes = 30;
 const maxPayloadBytes = 2048;
 
 /** The instance drops input until it has connected to the target port, and does not signal when it has. */
@@ -44,29 +35,12 @@ const defaultConnectDelayMs = 3000;
 /** The instance ends a session after 180 s without input. */
 const keepAliveIntervalMs = 60_000;
 
-/** Encodes a frame for the Cloud Assistant agent. */
-export function encodeFrame(kind: number, sequence: number, payload: Buffer): Buffer {
-  const header = Buffer.alloc(headerBytes, " ");
-  header.writeUInt32BE(kind, 0);
-  header.write("1.01", 4);
-  header.writeBigUInt64BE(BigInt(Date.now()), 10);
-  header.writeBigUInt64BE(BigInt(sequence), 18);
-  header.writeUInt32BE(payload.length, 26);
-  return Buffer.concat([header, payload]);
-}
-
-/** Returns undefined if the message is too short to be a frame. */
-export function decodeFrame(message: Buffer): Frame | undefined {
-  if (message.length < headerBytes) return undefined;
-  return { kind: message.readUInt32BE(0), payload: message.subarray(headerBytes) };
-}
-
 /** A Cloud Assistant session as a byte stream. */
 class Session extends Duplex {
   private sequence = 0;
   /** Cloud Assistant ends a session that sends faster than its rate limit, which is 200 kbit/s by default. */
   private sendIntervalMs = 80;
-  private readonly keepAliveTimer = setInterval(() => this.send(frameKinds.size, Buffer.alloc(4)), keepAliveIntervalMs);
+  private readonly keepAliveTimer = setInterval(() => this.send(frameTypes.size, Buffer.alloc(4)), keepAliveIntervalMs);
 
   constructor(private readonly socket: Socket) {
     super();
@@ -75,16 +49,17 @@ class Session extends Duplex {
     socket.on("close", () => this.push(null));
   }
 
-  private send(kind: number, payload: Buffer): void {
-    if (this.socket.readyState === readyStateOpen) this.socket.send(encodeFrame(kind, this.sequence++, payload));
+  private send(type: number, payload: Buffer): void {
+    if (this.socket.readyState !== readyStateOpen) return;
+    this.socket.send(encodeFrame({ type, payload }, this.sequence++, Date.now()));
   }
 
   private receive(message: Buffer): void {
     const frame = decodeFrame(message);
-    if (frame?.kind === frameKinds.output) {
+    if (frame?.type === frameTypes.output) {
       const hasCapacity = this.push(frame.payload);
       if (!hasCapacity) this.socket.pause();
-    } else if (frame?.kind === frameKinds.status) {
+    } else if (frame?.type === frameTypes.status) {
       this.handleStatus(frame.payload);
     }
   }
@@ -108,7 +83,7 @@ class Session extends Duplex {
 
   private async sendThrottled(data: Buffer): Promise<void> {
     for (let offset = 0; offset < data.length; offset += maxPayloadBytes) {
-      this.send(frameKinds.input, data.subarray(offset, offset + maxPayloadBytes));
+      this.send(frameTypes.input, data.subarray(offset, offset + maxPayloadBytes));
       await sleep(this.sendIntervalMs);
     }
   }
@@ -123,7 +98,7 @@ class Session extends Duplex {
 
   override _destroy(error: Error | null, callback: (error: Error | null) => void): void {
     clearInterval(this.keepAliveTimer);
-    this.send(frameKinds.close, Buffer.from("1"));
+    this.send(frameTypes.close, Buffer.from("1"));
     this.socket.close();
     callback(error);
   }
@@ -131,10 +106,13 @@ class Session extends Duplex {
 
 /**
  * Opens a Cloud Assistant session.
- * @param url the WebSocket URL from StartTerminalSession, which contains a secret
+ * @param sessionUrl the WebSocket URL from StartTerminalSession, which contains a secret
  * @param connectDelayMs how long to wait for the instance to connect to the target port
  */
-export async function openSession(url: string, connectDelayMs = defaultConnectDelayMs): Promise<Duplex> {
+export async function openSession(sessionUrl: string, connectDelayMs = defaultConnectDelayMs): Promise<Duplex> {
+  // Alibaba Cloud's client makes the same correction before it connects.
+  const url = sessionUrl.replace("sessionid", "sessionId");
+
   const proxyUrl = getProxyForUrl(url.replace(/^ws/, "http"));
   const { HttpsProxyAgent } = require("https-proxy-agent") as typeof import("https-proxy-agent");
   const WebSocket = require("ws") as SocketConstructor;
