@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { rule } from "./validation";
-import { list, oneOf, stringMap, text } from "./values";
+import { list, oneOf, secret, stringMap, text } from "./values";
 
 // Reusable schemas for Kubernetes values: quantities, images, tolerations and pod metadata.
 
@@ -44,6 +44,19 @@ export const imageRegistry = text(
   "a registry and namespace with no scheme, tag or trailing slash, such as registry-vpc.cn-hangzhou.aliyuncs.com/ops",
   /^[a-z0-9][a-z0-9.-]*(:\d+)?(\/[a-z0-9][a-z0-9._-]*)*$/,
 );
+
+export const registryCredentials = z.strictObject({
+  username: text("a registry user name without a colon", /^[^\s:]+$/).describe("User name for the registry."),
+  password: secret(text("a password or access token on one line", /^[^\r\n]+$/)).describe(
+    "Password or access token. Set it with `--secret --path`.",
+  ),
+  server: text(
+    "a registry host with no scheme or path, such as crpi-example-vpc.cn-hangzhou.personal.cr.aliyuncs.com",
+    /^[a-z0-9][a-z0-9.-]*(:\d+)?$/,
+  )
+    .optional()
+    .describe("Host of the registry. If not set, the registry of the Consul image (the `consulImage` output)."),
+});
 
 export function secretName(expected: string): z.ZodString {
   return text(expected, /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/);

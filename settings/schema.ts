@@ -8,7 +8,7 @@ import { cluster, dns } from "./cluster";
 import { contents, contentsAllowDeletions, contentsSecrets, secretKeys } from "./contents";
 import { certificates, gossip, tokens } from "./credentials";
 import { JsonSchema } from "./json-schema";
-import { imageRegistry, secretName } from "./kubernetes-values";
+import { imageRegistry, registryCredentials, secretName } from "./kubernetes-values";
 import { logins } from "./logins";
 import { maintenance } from "./maintenance";
 import { monitoring } from "./monitoring";
@@ -49,7 +49,12 @@ export const schema = z.strictObject({
     .describe("Digest that pins the Consul image (sha256:...). If empty, the image is pulled by tag."),
   imagePullSecrets: list(secretName("a Secret name"), "a list of Secret names")
     .default([])
-    .describe("Names of the Secrets in `cluster.namespace` used to pull the image."),
+    .describe("Names of existing Secrets in `cluster.namespace` used to pull the image."),
+  registryCredentials: registryCredentials
+    .optional()
+    .describe(
+      "Login for a private registry. The stack creates a pull secret from it, which all its pods use. See docs/mainland.md.",
+    ),
   logLevel: oneOf("trace", "debug", "info", "warn", "error")
     .default("info")
     .describe("Log level of servers and agents."),
@@ -132,7 +137,7 @@ export function jsonSchema(): JsonSchema {
 /** The last path segment of each setting that accepts a Pulumi output (stacks/component/with-outputs.ts). */
 export type OutputSettingKey =
   | ("vpcId" | "vswitchId" | "imageId" | "image" | "ackClusterId" | "nodeSecurityGroupId" | "kubeconfig")
-  | ("gossipKey" | "otherGossipKey" | "caCertificate" | "agentToken" | "managementToken");
+  | ("gossipKey" | "otherGossipKey" | "caCertificate" | "agentToken" | "managementToken" | "password");
 
 /**
  * Makes `T` deeply read-only.

@@ -46,7 +46,7 @@ export function createTokens({ settings, scope, cluster }: Stack, servers: Serve
 
   const job = { cluster, serverOutputs: servers.outputs, serviceAccountName: "consul-access-tokens" };
   const args = { ...commonArgs, extraObjects: createLogins(cluster, stackName), job };
-  const access = new AccessTokens(name, args, { ...cluster.opts, dependsOn });
+  const access = new AccessTokens(name, args, pulumi.mergeOptions(cluster.opts, { dependsOn }));
 
   // These wait for the Job, so the auth method exists by the time an application can read its name.
   createLoginConfigMaps(cluster, stackName, access);

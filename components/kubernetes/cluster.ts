@@ -1,8 +1,10 @@
 import { getClusterCredentialOutput } from "@pulumi/alicloud/cs/getClusterCredential";
 import { Namespace } from "@pulumi/kubernetes/core/v1/namespace";
+import { Secret } from "@pulumi/kubernetes/core/v1/secret";
 import { Provider } from "@pulumi/kubernetes/provider";
 import * as pulumi from "@pulumi/pulumi";
-import { resolveConsulImage } from "../../lib/consul/pod/image";
+import { getPullSecretName, resolveConsulImage } from "../../lib/consul/pod/image";
+import { getRegistryHost, renderDockerConfig } from "../../lib/kubernetes/pull-secret";
 import { KubectlOptions } from "../../lib/transport/kubectl";
 import { ClusterSettings, Settings } from "../../settings";
 import { explicitProviders } from "../providers";
@@ -31,7 +33,7 @@ export interface ClusterAccess {
   readonly adoptingProvider: Provider | undefined;
 }
 
-/** Creates the Kubernetes providers, and the namespace unless `createNamespace` is false. */
+/** Creates the Kubernetes providers, the namespace unless `createNamespace` is false, and the pull secret if any. */
 export function connectToCluster(settings: Settings, cluster: ClusterSettings, scope: Scope): ClusterAccess {
   const { servers } = settings;
   const { context, namespace } = cluster;
@@ -56,9 +58,32 @@ export function connectToCluster(settings: Settings, cluster: ClusterSettings, s
     opts: { ...scope.opts, providers: [provider] },
     getKubectlOptions: async () => ({ namespace, context, kubeconfig: await resolveOutput(pulumi.output(kubeconfig)) }),
   };
-  if (!cluster.createNamespace) return access;
+  if (!cluster.createNamespace) return withPullSecret(access);
 
-  return { ...access, namespace: createNamespace(access).metadata.name };
+  return withPullSecret({ ...access, namespace: createNamespace(access).metadata.name });
+}
+
+/**
+ * Creates the Secret for `registryCredentials`, and makes all other components wait for it. Pods refer to it by a fixed
+ * name instead of an output, so that a new password replaces the Secret and restarts nothing.
+ */
+function withPullSecret(access: ClusterAccess): ClusterAccess {
+  const { settings, scope, namespace, provider } = access;
+  if (settings.registryCredentials === undefined) return access;
+
+  const { server, username, password } = settings.registryCredentials;
+  const data = pulumi.all([getJobImage(settings).name, password]).apply(([image, password]) => {
+    const config = renderDockerConfig({ server: server ?? getRegistryHost(image), username, password });
+    return { ".dockerconfigjson": Buffer.from(config).toString("base64") };
+  });
+
+  const metadata = { name: getPullSecretName(settings), namespace, labels: { "app.kubernetes.io/name": "consul" } };
+  const secret = new Secret(
+    `${scope.name}-registry`,
+    { metadata, type: "kubernetes.io/dockerconfigjson", data: pulumi.secret(data) },
+    { ...scope.opts, provider },
+  );
+  return { ...access, opts: { ...access.opts, dependsOn: [secret] } };
 }
 
 function createNamespace({ settings, scope, namespace, provider, adoptingProvider }: ClusterAccess): Namespace {

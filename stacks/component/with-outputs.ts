@@ -19,6 +19,7 @@ const placeholderTemplates: Readonly<Record<OutputSettingKey | "secretKeys" | "c
   caCertificate: "-----BEGIN CERTIFICATE-----\n#\n-----END CERTIFICATE-----\n",
   agentToken: "agent-token-#",
   managementToken: "management-token-#",
+  password: "password-#",
   // These two are maps, and any of their values can be an output.
   secretKeys: "value of an output #",
   contentsSecrets: "value of an output #",

@@ -47,7 +47,8 @@ describe("npm run mirror -- --image", function () {
 
     const digest = await runCrane("digest", `${from}:${pinnedVersion}`);
     match(digest, /^sha256:[0-9a-f]{64}$/);
-    deepEqual(settings, [`consul:imageRegistry: ${address}/ops`, `consul:imageDigest: ${digest}`]);
+    deepEqual(settings.slice(0, 2), [`consul:imageRegistry: ${address}/ops`, `consul:imageDigest: ${digest}`]);
+    match(settings.slice(2).join("\n"), /^#.*consul:registryCredentials\.password --secret$/m);
     equal(await runCrane("digest", `${address}/ops/consul:${pinnedVersion}`), digest);
   });
 

@@ -51,8 +51,21 @@ export async function mirror(options: MirrorOptions, progress: Progress, key = h
     const registry = image.replace(/\/$/, "");
     const digest = await copyImage(`${imageFrom}:${version}`, `${registry}/consul:${version}`, progress);
     settings.push(`consul:imageRegistry: ${registry}`, `consul:imageDigest: ${digest}`);
+    settings.push(...formatCredentialsHint(registry));
   }
   return settings;
+}
+
+/** Comments, so that the output can still be pasted into a stack file. */
+function formatCredentialsHint(registry: string): string[] {
+  const isAcrPersonal = /^crpi-[^/]+\.personal\.cr\.aliyuncs\.com(\/|$)/.test(registry);
+  return [
+    isAcrPersonal
+      ? "# ACK's credential helper does not support this registry, so the pods need its login:"
+      : "# If the registry requires a login, and ACK's credential helper does not provide it:",
+    "#   pulumi config set -s STACK --path consul:registryCredentials.username USER",
+    "#   pulumi config set -s STACK --path consul:registryCredentials.password --secret",
+  ];
 }
 
 function validateOptions(version: string, arch: string): void {
