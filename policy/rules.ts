@@ -65,7 +65,9 @@ export const rules: readonly Rule[] = [
   },
   {
     name: "encrypted-disks",
-    description: "Requires encrypted system and data disks, because Raft data contains tokens and certificates.",
+    description:
+      "Requires encrypted system and data disks, because they contain tokens and keys. System disks are exempt in the " +
+      "two zones where ECS cannot encrypt them.",
     resource: checkDiskEncryption,
   },
   {
@@ -209,6 +211,9 @@ function checkServiceExposure({ props }: ResourceView): string[] {
   return messages;
 }
 
+/** A server in one of these zones is unencrypted only if it sets consul:servers.nodes[].systemDiskEncrypted to false. */
+const zonesWithoutSystemDiskEncryption = ["ap-southeast-1a", "cn-hongkong-d"];
+
 function checkDiskEncryption(resource: ResourceView): string[] {
   const { props } = resource;
   const messages: string[] = [];
@@ -217,7 +222,8 @@ function checkDiskEncryption(resource: ResourceView): string[] {
     messages.push("the disk is not encrypted: set encrypted to true");
   }
   if (isInstance(resource)) {
-    if (differsFrom(props.systemDiskEncrypted, true)) {
+    const canEncrypt = !zonesWithoutSystemDiskEncryption.includes(asString(props.availabilityZone));
+    if (canEncrypt && differsFrom(props.systemDiskEncrypted, true)) {
       messages.push("the system disk is not encrypted: set systemDiskEncrypted to true");
     }
     if (asRecords(props.dataDisks).some(({ encrypted }) => differsFrom(encrypted, true))) {

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { canEncryptSystemDisk, zonesWithoutSystemDiskEncryption } from "../lib/alicloud/regions";
 import { extraConfig } from "./extra-config";
 import { cidrContains, getAddressRange } from "./ip";
 import { IssueReporter, Path, rule } from "./validation";
@@ -48,6 +49,11 @@ const node = z
     systemDiskCategory: diskCategory
       .optional()
       .describe("Overrides `servers.systemDisk.category` for this server. Use it while changing the category."),
+    systemDiskEncrypted: flag
+      .default(true)
+      .describe(
+        "Set to false only in ap-southeast-1a and cn-hongkong-d, where ECS cannot encrypt a system disk. The disk stores this server's TLS key and tokens. Cannot be changed after creation.",
+      ),
     imageId: imageId
       .optional()
       .describe(
@@ -58,6 +64,13 @@ const node = z
       .describe("Overrides `servers.instanceType` for this server. Use it if that type is out of stock."),
   })
   .check(
+    rule(({ zone, systemDiskEncrypted }, report) => {
+      if (systemDiskEncrypted || !canEncryptSystemDisk(zone)) return;
+      report(
+        ["systemDiskEncrypted"],
+        `can be false only in ${zonesWithoutSystemDiskEncryption.join(" and ")}: ${zone} supports encryption, and the system disk stores secrets`,
+      );
+    }),
     rule(({ vswitchCidr, address }, report) => {
       if (vswitchCidr === undefined) return;
 

@@ -1,3 +1,4 @@
+import { canEncryptSystemDisk, isMainlandChina } from "../lib/alicloud/regions";
 import { getVulnerabilityWarning, officialSources } from "../lib/consul/releases";
 import type { Settings } from "./schema";
 
@@ -10,17 +11,16 @@ export function collectWarnings(settings: Settings, region = ""): string[] {
   const vulnerability = servers?.platform === "local" ? undefined : getVulnerabilityWarning(version);
   if (vulnerability !== undefined) warnings.push(vulnerability);
 
-  const isMainlandChina = region.startsWith("cn-") && region !== "cn-hongkong";
   const downloadsConsul = servers?.platform === "ecs";
   const usesDefaultMirror = downloadMirror === officialSources.downloadMirror;
 
-  if (isMainlandChina && downloadsConsul && usesDefaultMirror) {
+  if (isMainlandChina(region) && downloadsConsul && usesDefaultMirror) {
     warnings.push(
       `consul:downloadMirror ${downloadMirror} is slow or unreachable from ${region}. Run \`npm run mirror\` to copy Consul to your own bucket (docs/mainland.md)`,
     );
   }
 
-  if (isMainlandChina && pullsFromImageRegistry(settings) && imageRegistry === officialSources.imageRegistry) {
+  if (isMainlandChina(region) && pullsFromImageRegistry(settings) && imageRegistry === officialSources.imageRegistry) {
     warnings.push(
       `consul:imageRegistry ${imageRegistry} is on Docker Hub, which is slow or unreachable from ${region}. Run \`npm run mirror -- --image\` to copy the image to your own registry (docs/mainland.md)`,
     );
@@ -39,7 +39,18 @@ export function collectWarnings(settings: Settings, region = ""): string[] {
     );
   }
 
-  return warnings;
+  return [...warnings, ...collectEncryptionWarnings(settings)];
+}
+
+/** Not a validation error: a server that already runs encrypted in such a zone must keep working. */
+function collectEncryptionWarnings({ servers }: Settings): string[] {
+  if (servers?.platform !== "ecs") return [];
+
+  return servers.nodes.flatMap(({ zone, systemDiskEncrypted }, i) =>
+    systemDiskEncrypted && !canEncryptSystemDisk(zone)
+      ? `consul:servers.nodes[${i}].zone ${zone} cannot encrypt the system disk of a new instance. Use another zone, or set systemDiskEncrypted: false on this server to store its TLS key and tokens unencrypted (docs/security.md)`
+      : [],
+  );
 }
 
 /** Whether any pod takes its image from `imageRegistry` rather than from an explicit `image` setting. */

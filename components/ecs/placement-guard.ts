@@ -1,10 +1,15 @@
 import * as pulumi from "@pulumi/pulumi";
 import { findMovedServers, formatPlacementTag, ServerPlacement } from "../../lib/consul/instance/placement";
+import { fingerprint, splitFingerprints } from "../../lib/consul/secrets";
 import { EcsServersSettings } from "../../settings";
 import { createResourceHook } from "../hook";
 
 /** The security group tag that records each server's placement. */
 const placementTagKey = "consul-places";
+/** The tag that lists the servers without system disk encryption. Absent if there are none. */
+const unencryptedTagKey = "consul-unencrypted";
+/** The tag holds fingerprints, because the names may not fit in a tag value. */
+const fingerprintLength = 8;
 
 /** The tags and the hook to attach to the servers' security group. */
 export interface PlacementGuard {
@@ -15,9 +20,9 @@ export interface PlacementGuard {
 /**
  * Rejects changes that would replace a server without going through the quorum gate.
  *
- * A different zone or system disk category makes the provider create a new instance next to the old one, and a
- * different KMS key creates a new, empty data disk. Pulumi calls no update hook for a replacement. The security group
- * is updated before any instance, so a tag on the group records the placement, and its update hook rejects a change.
+ * A different zone, system disk category or encryption makes the provider create a new instance next to the old one,
+ * and a different KMS key creates a new, empty data disk. Pulumi calls no update hook for a replacement. The security
+ * group is updated before any instance, so its tags record the placement, and its update hook rejects a change.
  *
  * @param lost servers that may be replaced: their instance is already gone, so a new one puts nothing at risk
  * @param waitUntilSafeToStop called for each lost server to replace; must throw if quorum depends on it after all
@@ -39,21 +44,40 @@ export function createPlacementGuard(
   const beforeUpdate = createResourceHook(`${name}-moves`, async ({ oldInputs }) => {
     const { tags = {} } = (oldInputs ?? {}) as { tags?: Record<string, string> };
     const moved = findMovedServers(tags[placementTagKey] ?? "", placements);
-    const rejected = moved.filter((server) => !lost.includes(server));
-    if (rejected.length > 0) {
-      throw new pulumi.RunError(
-        `cannot change the zone, system disk category or data disk KMS key of ${rejected.join(", ")}: this would ` +
-          "replace the instance or its disk without a quorum check. Add servers with new names and the new settings, " +
-          "then remove the old ones (docs/servers.md). To recreate a lost server with the new settings, add it to " +
-          "consul:gate.skip",
-      );
-    }
+    const newlyEncrypted = findNewlyEncrypted(tags[unencryptedTagKey] ?? "", settings);
+    rejectReplacement("change the zone, system disk category or data disk KMS key", moved, lost);
+    rejectReplacement("encrypt the system disk", newlyEncrypted, lost);
 
     if (isPreview) return;
-    for (const server of moved) await waitUntilSafeToStop(server);
+    for (const server of new Set([...moved, ...newlyEncrypted])) await waitUntilSafeToStop(server);
   });
 
-  return { tags: { [placementTagKey]: formatPlacementTag(placements) }, beforeUpdate };
+  return { tags: { [placementTagKey]: formatPlacementTag(placements), ...getUnencryptedTag(settings) }, beforeUpdate };
+}
+
+function rejectReplacement(change: string, servers: readonly string[], lost: readonly string[]): void {
+  const rejected = servers.filter((server) => !lost.includes(server));
+  if (rejected.length === 0) return;
+
+  throw new pulumi.RunError(
+    `cannot ${change} of ${rejected.join(", ")}: this would replace the instance or its disk without a quorum ` +
+      "check. Add servers with new names and the new settings, then remove the old ones (docs/servers.md). To " +
+      "recreate a lost server with the new settings, add it to consul:gate.skip",
+  );
+}
+
+function getUnencryptedTag({ nodes }: EcsServersSettings): Record<string, string> {
+  const unencrypted = nodes.filter((node) => !node.systemDiskEncrypted);
+  const value = unencrypted.map(({ name }) => fingerprint(name, fingerprintLength)).join("");
+  return value === "" ? {} : { [unencryptedTagKey]: value };
+}
+
+/** The opposite change replaces nothing, so it can fix a first update that failed in a zone without encryption. */
+function findNewlyEncrypted(previousTag: string, { nodes }: EcsServersSettings): string[] {
+  const unencrypted = splitFingerprints(previousTag, fingerprintLength);
+  return nodes
+    .filter((node) => node.systemDiskEncrypted && unencrypted.includes(fingerprint(node.name, fingerprintLength)))
+    .map(({ name }) => name);
 }
 
 export function getSystemDiskCategory(

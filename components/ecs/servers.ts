@@ -175,7 +175,8 @@ function createServer(
       instanceType,
       systemDiskCategory: getSystemDiskCategory(servers, node),
       systemDiskSize: servers.systemDisk.size,
-      systemDiskEncrypted: true,
+      // Not false: an account that encrypts all disks by default would show a replacement on every update.
+      systemDiskEncrypted: node.systemDiskEncrypted || undefined,
       instanceChargeType: "PostPaid",
       internetMaxBandwidthOut: 0,
       httpEndpoint: "enabled",
@@ -195,7 +196,8 @@ function createServer(
       hooks: { beforeUpdate: [rollout.createUpdateHook(node.name, userData)] },
       // userData: the hook applies it while the instance runs, whereas the provider would stop the instance.
       // stoppedMode: ECS reports "Not-applicable" for a running instance, which would show up as a diff.
-      ignoreChanges: ["userData", "stoppedMode"],
+      // systemDiskEncrypted: opting out applies to a new instance, and must not replace one that is already encrypted.
+      ignoreChanges: ["userData", "stoppedMode", ...(node.systemDiskEncrypted ? [] : ["systemDiskEncrypted"])],
       additionalSecretOutputs: ["userData"],
       customTimeouts: { create: "20m", update: "20m", delete: "20m" },
     },
@@ -219,7 +221,7 @@ function createServer(
   return { instance, attachment, userData, upToDate };
 }
 
-function createDataDisk(node: NodeSettings, { name, parent, servers, settings, tags }: Context): EcsDisk {
+function createDataDisk(node: NodeSettings, { name, parent, rollout, servers, settings, tags }: Context): EcsDisk {
   const { dataDisk } = servers;
   return new EcsDisk(
     `${name}-${node.name}-data`,
@@ -235,7 +237,7 @@ function createDataDisk(node: NodeSettings, { name, parent, servers, settings, t
       type: "online",
       tags,
     },
-    { parent, protect: settings.protect },
+    { parent, protect: settings.protect, hooks: { afterUpdate: [rollout.createResizeHook(node.name)] } },
   );
 }
 

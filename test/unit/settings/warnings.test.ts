@@ -13,7 +13,7 @@ describe("the Docker Hub warning for mainland China", () => {
       downloadSha256: "0".repeat(64),
       apps: [],
       ...overrides,
-      servers: { platform: "ecs" },
+      servers: { platform: "ecs", nodes: [] },
     };
     return collectWarnings(settings as unknown as Settings, "cn-hangzhou");
   }
