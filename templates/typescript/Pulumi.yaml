@@ -7,11 +7,11 @@ runtime:
 # The template has no `config`, because `pulumi new` would overwrite a stack file's settings with its answers and defaults.
 template:
   displayName: Consul on Alibaba Cloud, in a program of your own
-  description: A VPC, and a highly available Consul cluster in it
+  description: A VPC with a NAT gateway, and a highly available Consul cluster in it
   quickstart: |
     Install the package from the repository of this template, and set the region:
 
       npm install git+https://HOST/consul-alicloud.git#TAG
-      pulumi config set alicloud:region cn-hangzhou
+      pulumi config set alicloud:region eu-central-1
 
-    Then set your zones, addresses and image in index.ts, and run: pulumi preview
+    For another region, also change the zones in index.ts. Check that its image is still offered, then run: pulumi up

@@ -108,10 +108,10 @@ const consul = new ConsulCluster("consul", ${JSON.stringify(readClusterArgs("pro
 export const retryJoin = consul.retryJoin;
 ${change}`;
 
-  const preview = async (text: string) => {
+  const preview = async (text: string, region = "cn-hangzhou") => {
     writeFileSync(join(project, "index.ts"), text);
     writeFileSync(join(project, "Pulumi.yaml"), "name: mine\nruntime: { name: nodejs, options: {} }\n");
-    const config = { "alicloud:region": "cn-hangzhou" };
+    const config = { "alicloud:region": region };
     const result = await runProcess("prod", new CloudProviders(prodOutputs), { directory: project, config });
     equal(result.exitCode, 0, result.log + result.output);
     return result;
@@ -138,7 +138,7 @@ ${change}`;
     for (const text of examples) equal(compile(text).stdout, "");
     const [example = ""] = examples;
     equal(readFileSync(join(programDir, "templates/typescript/index.ts"), "utf8"), example);
-    const result = await preview(example);
+    const result = await preview(example, "eu-central-1");
     equal(result.types.filter((type) => type === "alicloud:ecs/instance:Instance").length, 3);
   });
 
@@ -158,7 +158,7 @@ ${change}`;
     function previewProject(source: string, runtime = "nodejs") {
       writeFileSync(join(project, "index.ts"), source);
       writeFileSync(join(project, "Pulumi.yaml"), `name: mine\nruntime: ${runtime}\n`);
-      writeFileSync(join(project, "Pulumi.prod.yaml"), "config:\n  alicloud:region: cn-hangzhou\n");
+      writeFileSync(join(project, "Pulumi.prod.yaml"), "config:\n  alicloud:region: eu-central-1\n");
       return runCli(project, ["preview", "--stack", "prod", "--json"], { USER_SECRET: "not-for-the-preview" });
     }
 
@@ -177,7 +177,7 @@ new random.RandomPet("pet", { prefix: pulumi.secret(process.env.USER_SECRET) });
     });
 
     it("reports invalid arguments of the component", () => {
-      const { status, stderr } = previewProject(template.replace('"prod"', '"production"'));
+      const { status, stderr } = previewProject(template.replace('"dev"', '"production"'));
 
       equal(status, 2);
       match(stderr, /environment: "production"/);
