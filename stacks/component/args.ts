@@ -32,9 +32,26 @@ export interface ConsulClusterArgs {
    */
   imageDigest?: string;
   /**
-   * Names of the Secrets in `cluster.namespace` used to pull the image.
+   * Names of existing Secrets in `cluster.namespace` used to pull the image.
    */
   imagePullSecrets?: string[];
+  /**
+   * Login for a private registry. The stack creates a pull secret from it, which all its pods use. See docs/mainland.md.
+   */
+  registryCredentials?: {
+    /**
+     * User name for the registry.
+     */
+    username: string;
+    /**
+     * Password or access token. Set it with `--secret --path`.
+     */
+    password: pulumi.Input<string>;
+    /**
+     * Host of the registry. If not set, the registry of the Consul image (the `consulImage` output).
+     */
+    server?: string;
+  };
   /**
    * Log level of servers and agents. Default: "info".
    */
@@ -214,6 +231,10 @@ export interface ConsulClusterArgs {
            * Overrides `servers.systemDisk.category` for this server. Use it while changing the category.
            */
           systemDiskCategory?: "cloud_essd" | "cloud_auto" | "cloud_essd_entry";
+          /**
+           * Set to false only in ap-southeast-1a and cn-hongkong-d, where ECS cannot encrypt a system disk. The disk stores this server's TLS key and tokens. Cannot be changed after creation. Default: true.
+           */
+          systemDiskEncrypted?: boolean;
           /**
            * Overrides `servers.imageId` for this server. Use it to recreate a lost server whose image is no longer available.
            */
