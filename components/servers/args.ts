@@ -1,5 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 import { Command } from "../../lib/consul/commands";
+import { Server } from "../../lib/consul/quorum";
 import { Transport } from "../../lib/transport/transport";
 import { Settings } from "../../settings";
 import { Trust } from "../trust";
@@ -7,7 +8,10 @@ import { Trust } from "../trust";
 /** Arguments shared by all parts of a rollout. */
 export interface RolloutArgs {
   readonly transport: Transport;
-  readonly settings: Pick<Settings, "version" | "gossip" | "certificates" | "tokens" | "gate" | "migration">;
+  readonly settings: Pick<
+    Settings,
+    "version" | "gossip" | "certificates" | "tokens" | "gate" | "migration" | "servers"
+  >;
   readonly trust: Pick<
     Trust,
     "servers" | "certificatesValidFrom" | "caCertificate" | "gossipKeys" | "agentToken" | "managementToken"
@@ -16,6 +20,8 @@ export interface RolloutArgs {
   readonly certificateDatesCommand: Command;
   /** Revokes the agent tokens that this stack no longer uses. */
   readonly revokeTokens: pulumi.Input<Command>;
+  /** Called with the servers that block the quorum gate, before it polls again. The platform may repair them. */
+  readonly repair?: (servers: readonly Server[]) => Promise<void>;
   /** Milliseconds between polls of servers that are not ready. */
   readonly pollIntervalMs: number;
 }

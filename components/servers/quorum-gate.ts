@@ -97,8 +97,11 @@ export class QuorumGate {
 
     return this.waitUntilUnblocked(errorTitle, candidate, async () => {
       const hosts = await transport.list();
-      const result = checkQuorum(await probeServers(transport, hosts, query), query);
+      const servers = await probeServers(transport, hosts, query);
+      const result = checkQuorum(servers, query);
       if (result.ok) return whenHealthy(result, hosts);
+
+      await this.args.repair?.(servers.filter(({ name }) => result.reasons.some(({ server }) => server === name)));
 
       // A new host receives its certificate before its clock can be checked. If that clock is far behind, the
       // certificate is not valid there yet, and waiting does not help.
