@@ -17,6 +17,7 @@ const envFallbacks = {
   sharedCredentialsFile: ["ALICLOUD_SHARED_CREDENTIALS_FILE", "ALIBABA_CLOUD_CREDENTIALS_FILE"],
   credentialsUri: ["ALICLOUD_CREDENTIALS_URI", "ALIBABA_CLOUD_CREDENTIALS_URI"],
   ecsRoleName: ["ALICLOUD_ECS_ROLE_NAME", "ALIBABA_CLOUD_ECS_METADATA"],
+  accountType: ["ALIBABA_CLOUD_ACCOUNT_TYPE"],
 };
 
 /** The provider settings that `loadCloudConfig` reads. */
@@ -32,7 +33,13 @@ export function loadCloudConfig(
 ): ResolvedCloudConfig {
   const getSetting = (key: keyof typeof envFallbacks) => config[`alicloud:${key}`] ?? readEnv(...envFallbacks[key]);
   const getBlock = (key: string) => JSON.parse(config[`alicloud:${key}`] ?? "null") as ProviderBlock | null;
-  const [endpoints] = JSON.parse(config["alicloud:endpoints"] ?? "[]") as { ecs?: string; sts?: string }[];
+  const [endpoints] = JSON.parse(config["alicloud:endpoints"] ?? "[]") as Partial<Record<string, string>>[];
+  const getEndpoint = (product: string) => {
+    const name = product.toUpperCase();
+    // The provider treats an empty endpoint as not set.
+    const configured = endpoints?.[product]?.trim() ?? "";
+    return configured === "" ? readEnv(`ALIBABA_CLOUD_ENDPOINT_${name}`, `${name}_ENDPOINT`)?.trim() : configured;
+  };
 
   const file =
     getSetting("sharedCredentialsFile")?.replace(/^~(?=\/)/, homedir()) ?? join(homedir(), ".aliyun", "config.json");
@@ -46,8 +53,12 @@ export function loadCloudConfig(
 
   return {
     region: getSetting("region") ?? getFromProfile("region_id") ?? "cn-beijing",
-    endpoint: endpoints?.ecs ?? readEnv("ALIBABA_CLOUD_ENDPOINT_ECS", "ECS_ENDPOINT"),
-    stsEndpoint: endpoints?.sts,
+    endpoint: getEndpoint("ecs"),
+    stsEndpoint: getEndpoint("sts"),
+    vpcEndpoint: getEndpoint("vpc"),
+    csEndpoint: getEndpoint("cs"),
+    bssEndpoint: getEndpoint("bssopenapi"),
+    accountType: getSetting("accountType"),
     accessKey: getSetting("accessKey") ?? getFromProfile("access_key_id", hasStaticKeys),
     secretKey: getSetting("secretKey") ?? getFromProfile("access_key_secret", hasStaticKeys),
     securityToken: getSetting("securityToken") ?? getFromProfile("sts_token", mode === "StsToken"),

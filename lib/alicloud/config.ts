@@ -7,6 +7,13 @@ export interface ResolvedCloudConfig {
   endpoint: string | undefined;
   /** host:port of the STS API, which issues role credentials. */
   stsEndpoint: string | undefined;
+  vpcEndpoint: string | undefined;
+  /** host:port of the ACK API. */
+  csEndpoint: string | undefined;
+  /** host:port of the billing API. */
+  bssEndpoint: string | undefined;
+  /** `Domestic` for an account of aliyun.com, `International` for one of alibabacloud.com. Usually not set. */
+  accountType: string | undefined;
   accessKey: string | undefined;
   secretKey: string | undefined;
   securityToken: string | undefined;
@@ -18,5 +25,5 @@ export interface ResolvedCloudConfig {
   assumeRole: ProviderBlock | undefined;
 }
 
-/** The region, endpoints and credentials for calling the ECS API directly, without the alicloud provider. */
+/** The region, endpoints and credentials for calling the APIs directly, without the alicloud provider. */
 export type CloudConfig = { readonly region: string } & Readonly<Partial<ResolvedCloudConfig>>;

@@ -10,6 +10,7 @@ export interface HttpsRequest {
   readonly method: string;
   readonly headers: OutgoingHttpHeaders;
   readonly body?: string | undefined;
+  readonly signal?: AbortSignal | undefined;
 }
 
 export interface HttpsResponse {
@@ -30,13 +31,13 @@ export function usesHttpsProxy(url: string): boolean {
  * Sends one HTTPS request, without retries. Like the alicloud provider, which is written in Go, it honors HTTPS_PROXY,
  * NO_PROXY and SSL_CERT_FILE. Errors name only the host, because a signed URL contains credentials.
  */
-export async function sendHttps({ url, method, headers, body }: HttpsRequest): Promise<HttpsResponse> {
+export async function sendHttps({ url, method, headers, body, ...options }: HttpsRequest): Promise<HttpsResponse> {
   const { host } = new URL(url);
   const caFile = process.env.SSL_CERT_FILE;
   const ca = caFile === undefined ? undefined : readFileSync(caFile, "utf8");
 
   const controller = new AbortController();
-  const { signal } = controller;
+  const signal = options.signal ? AbortSignal.any([controller.signal, options.signal]) : controller.signal;
   let timer: NodeJS.Timeout | undefined;
   const startTimer = (phase: string, timeoutMs: number) => {
     clearTimeout(timer);

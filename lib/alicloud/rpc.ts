@@ -8,10 +8,10 @@ import { HttpsResponse, sendHttps } from "./https";
 type OpenApiCore = typeof import("@alicloud/openapi-core");
 
 /** The parameters of an action. A list is encoded as `InstanceId.1`, and a list of objects as `Tag.1.Key`. */
-export type RpcParams = Readonly<Record<string, string | number | undefined | readonly (string | object)[]>>;
+export type RpcParams = Readonly<Record<string, string | number | boolean | undefined | readonly (string | object)[]>>;
 
 /** Calls an action once, without retries, and returns the parsed response. @throws RpcError */
-export type RpcClient = (action: string, params: RpcParams) => Promise<unknown>;
+export type RpcClient = (action: string, params: RpcParams, signal?: AbortSignal) => Promise<unknown>;
 
 /** An error response from the API, or a failure to get a response. */
 export interface RpcError {
@@ -27,8 +27,8 @@ export function createRpcClient(endpoint: string, version: string, credential?: 
   // Loaded on demand, because the SDK takes a quarter of a second to load.
   const { OpenApiUtil } = require("@alicloud/openapi-core") as OpenApiCore;
 
-  return async (action, params) => {
-    const query: Record<string, string> = {
+  return async (action, params, signal) => {
+    const form: Record<string, string> = {
       Action: action,
       Format: "json",
       Version: version,
@@ -37,26 +37,35 @@ export function createRpcClient(endpoint: string, version: string, credential?: 
       ...OpenApiUtil.query(params),
     };
 
-    // The provider also signs the query with HMAC-SHA1, so one proxy or simulated API can serve both.
+    // The provider also signs with HMAC-SHA1, so one proxy or simulated API can serve both.
     if (credential) {
       const { accessKeyId = "", accessKeySecret = "", securityToken } = await credential.getCredential();
-      if (securityToken) query.SecurityToken = securityToken;
-      query.SignatureMethod = "HMAC-SHA1";
-      query.SignatureVersion = "1.0";
-      query.AccessKeyId = accessKeyId;
-      query.Signature = OpenApiUtil.getRPCSignature(query, "POST", accessKeySecret);
+      if (securityToken) form.SecurityToken = securityToken;
+      form.SignatureMethod = "HMAC-SHA1";
+      form.SignatureVersion = "1.0";
+      form.AccessKeyId = accessKeyId;
+      form.Signature = OpenApiUtil.getRPCSignature(form, "POST", accessKeySecret);
     }
 
+    // Everything goes in the body. Proxies log URLs, and user data and tokens are secret.
     const response = await sendHttps({
-      url: `https://${endpoint}/?${stringify(query)}`,
+      url: `https://${endpoint}/`,
       method: "POST",
-      headers: { "x-acs-version": version, "x-acs-action": action, "user-agent": OpenApiUtil.getUserAgent("") },
+      headers: {
+        "content-type": "application/x-www-form-urlencoded",
+        "user-agent": OpenApiUtil.getUserAgent(""),
+        "x-acs-action": action,
+        "x-acs-version": version,
+      },
+      body: stringify(form),
+      signal,
     });
     return parseResponse(endpoint, response);
   };
 }
 
-function parseResponse(endpoint: string, { statusCode, body }: HttpsResponse): unknown {
+/** Parses the JSON response of an RPC or ROA API. @throws RpcError */
+export function parseResponse(endpoint: string, { statusCode, body }: HttpsResponse): unknown {
   let parsed: unknown;
   try {
     parsed = JSON.parse(body.toString());

@@ -1,0 +1,93 @@
+import { CloudApi } from "./api";
+import { ApiError } from "./errors";
+
+export interface Money {
+  readonly amount: number;
+  /** Such as `CNY` or `USD`. */
+  readonly currency: string;
+}
+
+export interface AccountLimits {
+  /** The quota and usage of pay-as-you-go vCPUs in the region. Undefined if the API does not report them. */
+  readonly maxVcpus: number | undefined;
+  readonly usedVcpus: number | undefined;
+  /** Real-name registration, which instances in mainland China require. Undefined if the API does not report it. */
+  readonly isVerified: boolean | undefined;
+}
+
+export interface DiskSpec {
+  readonly category: string;
+  readonly size: number;
+  readonly performanceLevel?: string | undefined;
+}
+
+export interface InstanceSpec {
+  readonly zone: string;
+  readonly instanceType: string;
+  readonly systemDisk: DiskSpec;
+  readonly dataDisk: DiskSpec;
+}
+
+/** The ARN of the user or role that the credentials belong to. */
+export async function getCallerArn(api: CloudApi): Promise<string> {
+  const { Arn } = await api.call<{ Arn: string }>("sts:GetCallerIdentity");
+  return Arn;
+}
+
+/** Cash plus credit. Negative if the account is overdue. */
+export async function getBalance(api: CloudApi): Promise<Money> {
+  const action = "bss:QueryAccountBalance";
+  const response = await api.call<{
+    Code?: string;
+    Message?: string;
+    Data?: { AvailableAmount?: string; Currency?: string };
+  }>(action);
+
+  // The billing API reports some errors with HTTP 200, and formats amounts with thousands separators.
+  const amount = Number.parseFloat(response.Data?.AvailableAmount?.replaceAll(",", "") ?? "");
+  if (Number.isNaN(amount)) {
+    throw new ApiError(action, { code: response.Code, statusCode: 200, message: response.Message ?? "no balance" });
+  }
+  return { amount, currency: response.Data?.Currency ?? "" };
+}
+
+export async function getAccountLimits(api: CloudApi): Promise<AccountLimits> {
+  const names = ["max-postpaid-instance-vcpu-count", "used-postpaid-instance-vcpu-count", "real-name-authentication"];
+  const { AccountAttributeItems } = await api.call<{
+    AccountAttributeItems?: {
+      AccountAttributeItem?: { AttributeName?: string; AttributeValues?: { ValueItem?: { Value?: string }[] } }[];
+    };
+  }>("ecs:DescribeAccountAttributes", { RegionId: api.region, AttributeName: names });
+
+  const items = AccountAttributeItems?.AccountAttributeItem ?? [];
+  const [max, used, verified] = names.map(
+    (name) => items.find(({ AttributeName }) => AttributeName === name)?.AttributeValues?.ValueItem?.[0]?.Value,
+  );
+  return {
+    maxVcpus: max ? Number(max) : undefined,
+    usedVcpus: used ? Number(used) : undefined,
+    isVerified: verified ? !["no", "false"].includes(verified) : undefined,
+  };
+}
+
+/** The pay-as-you-go price of an instance and its disks for one hour, after the account's discounts. */
+export async function getHourlyPrice(api: CloudApi, spec: InstanceSpec): Promise<Money> {
+  const action = "ecs:DescribePrice";
+  const { PriceInfo } = await api.call<{ PriceInfo?: { Price?: { TradePrice?: number; Currency?: string } } }>(action, {
+    RegionId: api.region,
+    ResourceType: "instance",
+    PriceUnit: "Hour",
+    ZoneId: spec.zone,
+    InstanceType: spec.instanceType,
+    "SystemDisk.Category": spec.systemDisk.category,
+    "SystemDisk.Size": spec.systemDisk.size,
+    "SystemDisk.PerformanceLevel": spec.systemDisk.performanceLevel,
+    "DataDisk.1.Category": spec.dataDisk.category,
+    "DataDisk.1.Size": spec.dataDisk.size,
+    "DataDisk.1.PerformanceLevel": spec.dataDisk.performanceLevel,
+  });
+
+  const { TradePrice: amount, Currency: currency = "" } = PriceInfo?.Price ?? {};
+  if (amount === undefined) throw new ApiError(action, { message: "the response has no price" });
+  return { amount, currency };
+}

@@ -1,0 +1,47 @@
+import { CloudConfig } from "./config";
+
+export type Product = "ecs" | "vpc" | "sts" | "bss" | "cs";
+
+/** Regions whose ECS endpoint does not follow the `ecs.<region>` pattern (docs/facts/cloud.md). */
+const legacyEcsEndpoints: Readonly<Record<string, string>> = {
+  "cn-hangzhou": "ecs-cn-hangzhou",
+  "cn-hangzhou-finance": "ecs",
+  "cn-shanghai-finance-1": "ecs-cn-hangzhou",
+  "cn-shenzhen-finance-1": "ecs-cn-hangzhou",
+  "cn-north-2-gov-1": "ecs",
+};
+
+const billingEndpoints = { domestic: "business.aliyuncs.com", international: "business.ap-southeast-1.aliyuncs.com" };
+
+export function getEcsEndpoint(region: string): string {
+  const prefix = legacyEcsEndpoints[region] ?? `ecs.${region}`;
+  return `${prefix}.aliyuncs.com`;
+}
+
+/**
+ * The hosts that may serve a product, in the order to try them. Only billing has more than one: its endpoint depends on
+ * the site that the account belongs to, which the region does not reveal.
+ */
+export function getEndpoints(product: Product, config: CloudConfig): readonly [string, ...string[]] {
+  const { region } = config;
+  switch (product) {
+    case "ecs":
+      return [config.endpoint ?? getEcsEndpoint(region)];
+    case "vpc":
+      // The regions with a legacy ECS endpoint use the central VPC endpoint.
+      return [config.vpcEndpoint ?? (region in legacyEcsEndpoints ? "vpc.aliyuncs.com" : `vpc.${region}.aliyuncs.com`)];
+    case "sts":
+      return [config.stsEndpoint ?? `sts.${region}.aliyuncs.com`];
+    case "cs":
+      return [config.csEndpoint ?? `cs.${region}.aliyuncs.com`];
+    case "bss":
+      return getBillingEndpoints(config);
+  }
+}
+
+function getBillingEndpoints({ bssEndpoint, accountType }: CloudConfig): readonly [string, ...string[]] {
+  if (bssEndpoint !== undefined) return [bssEndpoint];
+  if (accountType === "Domestic") return [billingEndpoints.domestic];
+  if (accountType === "International") return [billingEndpoints.international];
+  return [billingEndpoints.domestic, billingEndpoints.international];
+}

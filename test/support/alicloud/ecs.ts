@@ -1,0 +1,156 @@
+import { Image, InstanceType } from "../../../lib/alicloud/ecs-queries";
+import { Account } from "./account";
+import { ErrorResponse, getList, getNumberedPage, getTokenPage, Handlers, matches, Params } from "./handler";
+import { getUsedVcpus, runInstances } from "./run-instances";
+
+export const ecsHandlers: Handlers<"ecs"> = {
+  "ecs:RunInstances": runInstances,
+  "ecs:DescribeAvailableResource": describeAvailableResource,
+
+  "ecs:DescribeAccountAttributes": (account, params) => {
+    const values: Partial<Record<string, string>> = {
+      "max-postpaid-instance-vcpu-count": account.maxVcpus?.toString(),
+      "used-postpaid-instance-vcpu-count": String(getUsedVcpus(account)),
+      "real-name-authentication": account.isVerified ? "yes" : "no",
+    };
+    const AccountAttributeItem = getList(params, "AttributeName")
+      .filter((name) => values[name] !== undefined)
+      .map((name) => ({ AttributeName: name, AttributeValues: { ValueItem: [{ Value: values[name] }] } }));
+    return { AccountAttributeItems: { AccountAttributeItem } };
+  },
+
+  "ecs:DescribeImages": (account, params) => {
+    const statuses = (params.Status ?? "Available").split(",");
+    const images = account.images.filter(
+      ({ id, status, osType }) =>
+        statuses.includes(status) &&
+        matches(params.ImageId, id) &&
+        matches(params.OSType, osType) &&
+        matches(params.ImageOwnerAlias, id.startsWith("m-") ? "self" : "system"),
+    );
+    const { items, paging } = getNumberedPage(account, params, images);
+    return { Images: { Image: items.map(renderImage) }, ...paging };
+  },
+
+  "ecs:DescribeImageSupportInstanceTypes": (account, { ImageId }) => {
+    const image = account.images.find(({ id }) => id === ImageId);
+    if (!image) throw new ErrorResponse(404, "InvalidImageId.NotFound");
+    return renderInstanceTypes(account.instanceTypes.filter((type) => type.architecture === image.architecture));
+  },
+
+  "ecs:DescribeInstanceTypes": (account, params) => {
+    const ids = getList(params, "InstanceTypes");
+    return renderInstanceTypes(account.instanceTypes.filter(({ id }) => ids.length === 0 || ids.includes(id)));
+  },
+
+  "ecs:DescribeInstances": (account, params) => {
+    const wanted = JSON.parse(params.PrivateIpAddresses ?? "null") as string[] | null;
+    const instances = account.instances.filter(
+      ({ vpcId, addresses }) =>
+        matches(params.VpcId, vpcId) && (wanted?.some((address) => addresses.includes(address)) ?? true),
+    );
+    const { items, NextToken } = getTokenPage(account, params, instances);
+    const Instance = items.map((instance) => ({
+      InstanceId: instance.id,
+      InstanceName: instance.name,
+      InstanceType: instance.instanceType,
+      ImageId: instance.imageId,
+      Status: "Running",
+      Cpu: instance.vcpus,
+      VpcAttributes: { VpcId: instance.vpcId, PrivateIpAddress: { IpAddress: instance.addresses } },
+      Tags: { Tag: Object.entries(instance.tags).map(([TagKey, TagValue]) => ({ TagKey, TagValue })) },
+    }));
+    return { Instances: { Instance }, NextToken };
+  },
+
+  "ecs:DescribeSecurityGroups": (account, params) => {
+    const groups = account.securityGroups.filter(({ vpcId }) => matches(params.VpcId, vpcId));
+    const { items, NextToken } = getTokenPage(account, params, groups);
+    const SecurityGroup = items.map(({ id, vpcId }) => ({ SecurityGroupId: id, VpcId: vpcId, ServiceManaged: false }));
+    return { SecurityGroups: { SecurityGroup }, NextToken };
+  },
+
+  "ecs:DescribeSecurityGroupAttribute": (account, params) => {
+    const group = account.securityGroups.find(({ id }) => id === params.SecurityGroupId);
+    if (!group) throw new ErrorResponse(404, "InvalidSecurityGroupId.NotFound");
+
+    const { items, NextToken } = getTokenPage(account, params, group.ingressRules);
+    const Permission = items.map((rule) => ({
+      Direction: "ingress",
+      Policy: rule.policy,
+      Priority: String(rule.priority),
+      IpProtocol: rule.protocol,
+      PortRange: rule.portRange,
+      SourceCidrIp: rule.sourceCidr,
+    }));
+    const InnerAccessPolicy = group.allowsMembers ? "Accept" : "Drop";
+    return { SecurityGroupId: group.id, VpcId: group.vpcId, InnerAccessPolicy, Permissions: { Permission }, NextToken };
+  },
+
+  "ecs:DescribeKeyPairs": (account, params) => {
+    const names = account.keyPairs.filter((name) => matches(params.KeyPairName, name));
+    const { items, paging } = getNumberedPage(account, params, names);
+    return { KeyPairs: { KeyPair: items.map((KeyPairName) => ({ KeyPairName })) }, ...paging };
+  },
+
+  "ecs:DescribeCloudAssistantSettings": (account) => ({
+    SessionManagerConfig: { SessionManagerEnabled: account.sessionManagerEnabled },
+  }),
+
+  "ecs:DescribePrice": (account, params) => {
+    const type = account.instanceTypes.find(({ id }) => id === params.InstanceType);
+    if (!type) throw new ErrorResponse(400, "InvalidInstanceType.ValueNotSupported");
+
+    const diskGiB = Number(params["SystemDisk.Size"] ?? 0) + Number(params["DataDisk.1.Size"] ?? 0);
+    const price = type.hourlyPrice + diskGiB * account.hourlyPricePerGiB;
+    return { PriceInfo: { Price: { Currency: account.currency, OriginalPrice: price, TradePrice: price } } };
+  },
+};
+
+function describeAvailableResource(account: Account, params: Params): object {
+  const { DestinationResource: Type, ZoneId, InstanceType: instanceType } = params;
+  if (Type === "SystemDisk" && instanceType === undefined) throw new ErrorResponse(400, "MissingParameter");
+
+  const zones = Object.entries(account.stock).filter(([zone]) => matches(ZoneId, zone));
+  const AvailableZone = zones.flatMap(([zone, { instanceTypes, diskCategories }]) => {
+    if (instanceType !== undefined && !instanceTypes.includes(instanceType)) return [];
+
+    const SupportedResource =
+      Type === "InstanceType"
+        ? account.instanceTypes.map(({ id }) => renderStock(id, instanceTypes.includes(id)))
+        : diskCategories.map((category) => renderStock(category, true));
+    const AvailableResource = [{ Type, SupportedResources: { SupportedResource } }];
+    return [{ ZoneId: zone, Status: "Available", AvailableResources: { AvailableResource } }];
+  });
+
+  // The API omits the list if nothing matches.
+  return AvailableZone.length === 0 ? {} : { AvailableZones: { AvailableZone } };
+}
+
+function renderStock(Value: string, inStock: boolean): object {
+  return { Value, Status: inStock ? "Available" : "SoldOut", StatusCategory: inStock ? "WithStock" : "WithoutStock" };
+}
+
+function renderImage(image: Image): object {
+  const ImdsSupport = image.supportsMetadataTokens ? "v2" : "v1";
+  return {
+    ImageId: image.id,
+    ImageName: image.id,
+    Status: image.status,
+    Architecture: image.architecture,
+    OSType: image.osType,
+    Size: image.sizeGiB,
+    CreationTime: image.createdAt,
+    IsSupportCloudinit: image.supportsCloudInit,
+    Features: image.supportsMetadataTokens === undefined ? {} : { ImdsSupport },
+  };
+}
+
+function renderInstanceTypes(types: readonly InstanceType[]): object {
+  const InstanceType = types.map(({ id, vcpus, memoryGiB }) => ({
+    InstanceTypeId: id,
+    CpuCoreCount: vcpus,
+    MemorySize: memoryGiB,
+  }));
+  return { InstanceTypes: { InstanceType } };
+}
