@@ -7,6 +7,7 @@ import { getKeyringPaths } from "../../lib/consul/gossip";
 import { ConsulNode, stableJson } from "../../lib/consul/node";
 import { supportsConfigKey } from "../../lib/consul/versioned-keys";
 import { ignoreClusterFiles, ignoreInGit, isNodeDirectory } from "../project/git-ignore";
+import type { ConsulBinary } from "../tools/consul-binary";
 import { getProcessIdentity, ProcessId } from "./processes";
 
 /** The contents of run.json. It acts as a lock, and lets the next supervisor find orphaned node processes. */
@@ -15,6 +16,7 @@ interface RunFile {
   readonly nodes: Readonly<Record<string, ProcessId>>;
   /** The Consul version that the nodes run. */
   readonly version?: string | undefined;
+  readonly binary?: string | undefined;
 }
 
 export interface RunState {
@@ -22,6 +24,8 @@ export interface RunState {
   readonly nodes: ReadonlySet<string>;
   /** The Consul version that the nodes run. */
   readonly version: string | undefined;
+  /** The path of the Consul binary that the nodes run. */
+  readonly binary: string | undefined;
 }
 
 const resetHint = "delete the cluster's keys and data with npm start -- --reset";
@@ -32,7 +36,7 @@ export function readRunState(directory: string): RunState | undefined {
   if (!runFile || !isAlive(runFile.supervisor)) return undefined;
 
   const running = Object.entries(runFile.nodes).filter(([, id]) => isAlive(id));
-  return { nodes: new Set(running.map(([name]) => name)), version: runFile.version };
+  return { nodes: new Set(running.map(([name]) => name)), version: runFile.version, binary: runFile.binary };
 }
 
 function readRunFile(file: string): RunFile | undefined {
@@ -52,7 +56,7 @@ export class ClusterDirectory {
   private readonly aclDirectory: string;
   private readonly runFile: string;
   private locked = false;
-  private consulVersion: string | undefined;
+  private consul: ConsulBinary | undefined;
 
   constructor(readonly path: string) {
     this.stateFile = join(path, "state.json");
@@ -102,7 +106,7 @@ export class ClusterDirectory {
     if (!this.locked) return;
 
     const supervisor = { pid: process.pid, identity: getProcessIdentity(process.pid) ?? "" };
-    const content: RunFile = { supervisor, nodes, version: this.consulVersion };
+    const content: RunFile = { supervisor, nodes, ...this.consul };
     writeFileSync(this.runFile, stableJson(content), { mode: 0o600 });
   }
 
@@ -125,14 +129,14 @@ export class ClusterDirectory {
   }
 
   /**
-   * Sets the Consul version that the nodes will run.
+   * Sets the Consul binary that the nodes will run.
    *
    * Consul cannot read data written by a newer version. Newer data is recognized by `server_metadata.json`, which was
    * introduced together with the `server_rejoin_age_max` option.
    * @throws if a server's data was written by a newer version
    */
-  setConsulVersion(version: string): void {
-    this.consulVersion = version;
+  setConsul({ binary, version }: ConsulBinary): void {
+    this.consul = { binary, version };
     if (supportsConfigKey(version, "server_rejoin_age_max")) return;
 
     const hasNewerData = (node: string) => existsSync(join(this.path, node, "data/server_metadata.json"));

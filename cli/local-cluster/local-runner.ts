@@ -1,3 +1,4 @@
+import { resolve } from "path";
 import { renderPlainCommand } from "../../lib/consul/commands";
 import { ports } from "../../lib/consul/config";
 import { execute } from "../../lib/transport/execute";
@@ -18,7 +19,7 @@ export function createLocalRunner(
       const env = {
         PATH: process.env.PATH,
         CONSUL_HTTP_ADDR: `http://${address}:${ports.http}`,
-        CONSUL_HTTP_TOKEN_FILE: tokenFile,
+        CONSUL_HTTP_TOKEN_FILE: resolve(tokenFile),
       };
       return execute("sh", [], { input: renderPlainCommand(command), seconds, env });
     });

@@ -341,7 +341,7 @@ export class Cluster {
   }
 
   /** @throws before the first run of the program */
-  private get spec(): ClusterSpec {
+  get spec(): ClusterSpec {
     if (!this.currentSpec) throw new Error("internal error: the local cluster was used before it was started");
     return this.currentSpec;
   }
@@ -365,7 +365,7 @@ export class Cluster {
     const env = this.consul === "" ? process.env : { CONSUL_BIN: this.consul };
     const { binary, version } = await findConsul(getReleaseSettings(this.loadConfig()), { progress, env });
     this.consul = binary;
-    this.directory.setConsulVersion(version);
+    this.directory.setConsul({ binary, version });
 
     // If another version was substituted for the default, regenerate the nodes' configuration for it.
     if (version !== this.version) await this.update({ "consul:version": version });
