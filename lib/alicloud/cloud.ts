@@ -6,12 +6,13 @@ export interface Cloud {
   /** Lists the instances in a VPC that have the tag. */
   machines(vpcId: string, tag: { readonly key: string; readonly value: string }): Promise<Host[]>;
   /**
-   * Runs a command as root on each instance. A failure on an instance is returned as its result, not thrown.
+   * Runs a command as root on each instance and returns its standard output, which is never truncated. A failure on an
+   * instance is returned as its result, not thrown.
    * @param timeoutSeconds defaults to 120
    */
   run(ids: readonly string[], command: Command, timeoutSeconds?: number): Promise<ReadonlyMap<string, CommandResult>>;
   /**
-   * Replaces an instance's user data. The metadata service serves it immediately, and it runs at the next boot.
+   * Replaces an instance's user data. It runs after the next restart; until then the instance may not see it.
    * @param userData base64-encoded; contains secrets
    * @throws MustBeStoppedError
    */

@@ -1,19 +1,16 @@
 import { randomUUID } from "crypto";
 import { setTimeout as sleep } from "timers/promises";
-import { Command, renderInstanceCommand } from "../consul/commands";
-import { CommandResult, Host } from "../transport/transport";
+import { Host } from "../transport/transport";
 import { assistantOfflineMessage, Cloud, MustBeStoppedError, PowerAction } from "./cloud";
+import { Invocation, Invoke, runCommand } from "./cloud-assistant";
 import { CloudConfig } from "./config";
 import { createEcsClient, EcsClient, InvocationResult } from "./ecs-client";
 import { RpcError, RpcParams } from "./rpc";
 
 const defaultTimeoutSeconds = 120;
 
-/** How long to wait for a command's result after the command's own timeout. */
-const resultGraceSeconds = 30;
-
-/** RunCommand's limit on the length of a base64-encoded command. */
-const maxCommandLength = 18 * 1024;
+/** How long to wait for a command's result after the command's own timeout. Delivery alone may take a minute. */
+const resultGraceSeconds = 90;
 
 const powerActions = { reboot: "RebootInstance", stop: "StopInstance", start: "StartInstance" } as const;
 
@@ -23,27 +20,26 @@ const unfinishedStatuses = ["Pending", "Running", "Scheduled", "Stopping"];
 export function ecsApi(config: CloudConfig): Cloud {
   const client = createEcsClient(config);
   const { region } = config;
+  const invoke: Invoke = (ids, script, timeoutSeconds) => invokeScript(client, region, ids, script, timeoutSeconds);
   return {
     machines: (vpcId, { key, value }) =>
       listInstances(client, { RegionId: region, VpcId: vpcId, Tag: [{ Key: key, Value: value }] }),
-    run: (ids, command, timeoutSeconds = defaultTimeoutSeconds) =>
-      runCommand(client, region, ids, command, timeoutSeconds),
+    run: (ids, command, timeoutSeconds = defaultTimeoutSeconds) => runCommand(invoke, ids, command, timeoutSeconds),
     storeUserData: (id, userData) => storeUserData(client, id, userData),
     power: (id, action) => requestPowerAction(client, id, action),
   };
 }
 
 async function listInstances(client: EcsClient, filter: RpcParams): Promise<Host[]> {
-  const instances: Host[] = [];
-  let nextToken: string | undefined;
-  do {
-    const page = await client("DescribeInstances", { ...filter, MaxResults: 100, NextToken: nextToken });
-    for (const { InstanceId = "", InstanceName = "", Status = "" } of page.Instances?.Instance ?? []) {
-      instances.push({ id: InstanceId, name: InstanceName, status: Status });
-    }
-    nextToken = page.NextToken;
-  } while (nextToken);
-  return instances;
+  const instances = await readPages(Infinity, async (NextToken) => {
+    const page = await client("DescribeInstances", { ...filter, MaxResults: 100, NextToken });
+    return [page.Instances?.Instance, page.NextToken];
+  });
+  return instances.map(({ InstanceId: id = "", InstanceName: name = "", Status: status = "" }) => ({
+    id,
+    name,
+    status,
+  }));
 }
 
 async function storeUserData(client: EcsClient, id: string, userData: string): Promise<void> {
@@ -75,15 +71,15 @@ function getIncorrectStatusCode(error: unknown): string | undefined {
   return code?.startsWith("IncorrectInstanceStatus") ? code : undefined;
 }
 
-async function runCommand(
+async function invokeScript(
   client: EcsClient,
   region: string,
   ids: readonly string[],
-  command: Command,
+  script: string,
   timeoutSeconds: number,
-): Promise<Map<string, CommandResult>> {
+): Promise<Map<string, Invocation>> {
   const onlineIds = await filterOnlineAgents(client, region, ids);
-  const results = new Map<string, CommandResult>();
+  const results = new Map<string, Invocation>();
   for (const id of ids) {
     if (!onlineIds.includes(id)) results.set(id, { problem: assistantOfflineMessage });
   }
@@ -93,8 +89,10 @@ async function runCommand(
     RegionId: region,
     Type: "RunShellScript",
     Name: "consul-pulumi",
-    CommandContent: encodeCommand(command),
+    CommandContent: Buffer.from(script).toString("base64"),
     ContentEncoding: "Base64",
+    // A retained command counts against a quota, and has a lower size limit.
+    KeepCommand: false,
     InstanceId: onlineIds,
     Timeout: timeoutSeconds,
     // An idempotency token. Retries reuse it, so a command does not run twice if a response is lost.
@@ -107,50 +105,48 @@ async function runCommand(
     // Poll quickly at first: most commands are short probes, and updating one server takes about a dozen of them.
     await sleep(Date.now() - sentAt < 5000 ? 300 : 1000);
 
-    const params = { RegionId: region, InvokeId, ContentEncoding: "Base64", MaxResults: 50 };
-    const { Invocation } = await client("DescribeInvocationResults", params);
-    for (const invocation of Invocation?.InvocationResults?.InvocationResult ?? []) {
-      const result = toCommandResult(invocation);
-      if (invocation.InstanceId !== undefined && result) results.set(invocation.InstanceId, result);
+    const params = { RegionId: region, InvokeId, ContentEncoding: "Base64" };
+    for (const invocation of await listInvocations(client, params, onlineIds.length)) {
+      const { InstanceId: id, InvocationStatus: status = "Pending" } = invocation;
+      if (id !== undefined && !unfinishedStatuses.includes(status)) results.set(id, invocation);
     }
 
     const pendingIds = ids.filter((id) => !results.has(id));
     if (pendingIds.length === 0) return results;
     if (Date.now() > deadline) {
-      // The loop polls once more, so a result that arrives at the last moment still replaces this one.
       for (const id of pendingIds) results.set(id, { problem: "timed out waiting for the command's result" });
+      return results;
     }
   }
 }
 
+function listInvocations(client: EcsClient, filter: RpcParams, count: number): Promise<InvocationResult[]> {
+  return readPages(count, async (NextToken) => {
+    const { Invocation: page } = await client("DescribeInvocationResults", { ...filter, MaxResults: 50, NextToken });
+    return [page?.InvocationResults?.InvocationResult, page?.NextToken];
+  });
+}
+
 /** An instance is "Running" before its Cloud Assistant agent has started. A command sent that early fails. */
 async function filterOnlineAgents(client: EcsClient, region: string, ids: readonly string[]): Promise<string[]> {
-  const response = await client("DescribeCloudAssistantStatus", { RegionId: region, InstanceId: ids });
-  const agents = response.InstanceCloudAssistantStatusSet?.InstanceCloudAssistantStatus ?? [];
+  const agents = await readPages(ids.length, async (NextToken) => {
+    const page = await client("DescribeCloudAssistantStatus", { RegionId: region, InstanceId: ids, NextToken });
+    return [page.InstanceCloudAssistantStatusSet?.InstanceCloudAssistantStatus, page.NextToken];
+  });
   return ids.filter((id) => agents.some((agent) => agent.InstanceId === id && agent.CloudAssistantStatus === "true"));
 }
 
-function encodeCommand(command: Command): string {
-  const content = Buffer.from(renderInstanceCommand(command)).toString("base64");
-  if (content.length > maxCommandLength) {
-    throw new Error(
-      `the command is too long for Cloud Assistant: ${content.length} characters in base64, ` +
-        `the limit is ${maxCommandLength}`,
-    );
-  }
-  return content;
-}
-
-/** Returns undefined if the invocation has not finished yet. */
-function toCommandResult(invocation: InvocationResult): CommandResult | undefined {
-  const { InvocationStatus: status, ExitCode: exitCode, Output = "", ErrorCode, ErrorInfo } = invocation;
-  if (status === undefined || unfinishedStatuses.includes(status)) return undefined;
-
-  const output = Buffer.from(Output, "base64").toString();
-  if (status === "Success") return { output };
-
-  const lastLine = output.trim().split("\n").at(-1);
-  const details = [ErrorCode, ErrorInfo, lastLine].filter(Boolean).join(", ");
-  if (!exitCode) return { problem: `the command ended with status ${status}: ${details}` };
-  return { problem: `the command ended with status ${status} (exit code ${exitCode}): ${details}`, ran: true };
+/** Follows NextToken until there is no further page, or `count` items have been read. */
+async function readPages<T>(
+  count: number,
+  readPage: (nextToken: string | undefined) => Promise<[items: T[] | undefined, nextToken: string | undefined]>,
+): Promise<T[]> {
+  const all: T[] = [];
+  let token: string | undefined;
+  do {
+    const [items = [], nextToken] = await readPage(token);
+    all.push(...items);
+    token = nextToken;
+  } while (token && all.length < count);
+  return all;
 }

@@ -1,6 +1,6 @@
 import { randomUUID } from "crypto";
 import { gunzipSync, gzipSync } from "zlib";
-import { chunk } from "../collections";
+import { chunk, mapConcurrently } from "../collections";
 import { decrypt, encrypt, ScriptCall } from "../consul/commands";
 import { Host, runOnAnyHost, Transport } from "./transport";
 
@@ -13,8 +13,8 @@ export interface CommandLimits {
   readonly output: number;
 }
 
-/** Cloud Assistant accepts 18 KB of base64, including exchange.sh, and keeps 24 KB of output. */
-export const cloudAssistantLimits: CommandLimits = { input: 10_000, calls: 1, output: 20_000 };
+/** What fits into one invocation next to exchange.sh (lib/alicloud/cloud-assistant.ts). */
+export const cloudAssistantLimits: CommandLimits = { input: 10_000, calls: 1, output: 17_800 };
 /** For `kubectl exec` and local shells. Linux limits one argument to 128 KB. */
 export const execLimits: CommandLimits = { input: 100_000, calls: 200, output: 200 << 20 };
 
@@ -42,7 +42,7 @@ export async function exchange(args: ExchangeArgs, node: Host, script: string): 
   const parts = chunk(encrypt(gzipSync(script), key), limits.input);
   const lastPart = parts.pop() ?? "";
   const uploads = parts.map((part, i) => ["part", id, String(i), part]);
-  await mapConcurrently(chunk(uploads, limits.calls), run);
+  await mapConcurrently(chunk(uploads, limits.calls), maxConcurrentCommands, run);
 
   const printed = await run([["run", id, String(parts.length), lastPart, String(limits.output)]]);
   const [, length, beginning = ""] = /^(\d+)\n(\S*)\s*$/.exec(printed) ?? [];
@@ -50,7 +50,9 @@ export async function exchange(args: ExchangeArgs, node: Host, script: string): 
 
   const offsets: number[] = [];
   for (let offset = limits.output; offset < Number(length); offset += limits.output) offsets.push(offset);
-  const rest = await mapConcurrently(offsets, (offset) => run([["get", id, String(offset), String(limits.output)]]));
+  const rest = await mapConcurrently(offsets, maxConcurrentCommands, (offset) =>
+    run([["get", id, String(offset), String(limits.output)]]),
+  );
   // What a failed exchange leaves behind is encrypted, and a later exchange removes it.
   if (offsets.length > 0) await run([["end", id]]).catch(() => undefined);
 
@@ -59,20 +61,4 @@ export async function exchange(args: ExchangeArgs, node: Host, script: string): 
     throw new Error(`${node.name}: the output was truncated to ${output.length} of ${length} characters`);
   }
   return gunzipSync(decrypt(output, key)).toString();
-}
-
-/**
- * @returns the results in order
- * @throws the first failure, after all running work has ended
- */
-async function mapConcurrently<T, R>(elements: readonly T[], work: (element: T) => Promise<R>): Promise<R[]> {
-  const results: R[] = [];
-  const queue = elements.entries();
-  const worker = async (): Promise<void> => {
-    for (const [i, element] of queue) results[i] = await work(element);
-  };
-
-  const workers = await Promise.allSettled(Array.from({ length: maxConcurrentCommands }, worker));
-  for (const result of workers) if (result.status === "rejected") throw result.reason;
-  return results;
 }

@@ -36,6 +36,17 @@ export async function findHost(transport: Transport, server: string): Promise<Ho
   return host;
 }
 
+/** Runs a command on one host. A failure is returned, not thrown. */
+export async function runOnHost(
+  transport: Pick<Transport, "run">,
+  host: Host,
+  command: Command,
+  timeoutSeconds?: number,
+): Promise<CommandResult> {
+  const results = await transport.run([host], command, timeoutSeconds);
+  return results.get(host.id) ?? { problem: "no response" };
+}
+
 /**
  * Tries a command on each host in turn until it succeeds.
  * @returns the output of the successful run
@@ -49,10 +60,9 @@ export async function runOnAnyHost(
 ): Promise<string> {
   let lastFailure = "no server is available to run the command";
   for (const host of hosts) {
-    const results = await transport.run([host], command, timeoutSeconds);
-    const result = results.get(host.id);
-    if (result && "output" in result) return result.output;
-    lastFailure = `${host.name}: ${result?.problem ?? "no response"}`;
+    const result = await runOnHost(transport, host, command, timeoutSeconds);
+    if ("output" in result) return result.output;
+    lastFailure = `${host.name}: ${result.problem}`;
   }
   throw new Error(lastFailure);
 }

@@ -13,7 +13,8 @@ import { pipeline } from "stream";
 import * as pulumi from "@pulumi/pulumi";
 import { Cloud, MustBeStoppedError } from "../../../../lib/alicloud/cloud";
 import { ecsApi } from "../../../../lib/alicloud/ecs-api";
-import { getEcsEndpoint, getRetryWindowMs } from "../../../../lib/alicloud/ecs-client";
+import { getEcsEndpoint } from "../../../../lib/alicloud/endpoints";
+import { getRetryWindowMs } from "../../../../lib/alicloud/retry";
 import { createEcsTransport } from "../../../../components/ecs/transport";
 import { NonRetryableError } from "../../../../lib/transport/transport";
 import { Command, renderInstanceCommand } from "../../../../lib/consul/commands";
@@ -225,7 +226,8 @@ describe("ecsApi", () => {
     deepEqual(listActions(), ["DescribeCloudAssistantStatus", "RunCommand", "DescribeInvocationResults"]);
     const [status, command, result] = calls;
     deepEqual([status?.["InstanceId.1"], status?.["InstanceId.2"]], ["i-1", "i-2"]);
-    equal(Buffer.from(command?.CommandContent ?? "", "base64").toString(), renderInstanceCommand(testCommand));
+    ok(Buffer.from(command?.CommandContent ?? "", "base64").includes(renderInstanceCommand(testCommand)));
+    equal(command?.KeepCommand, "false");
     deepEqual(
       [command?.Type, command?.ContentEncoding, command?.["InstanceId.2"], command?.RegionId, command?.AccessKeyId],
       ["RunShellScript", "Base64", "i-2", "cn-hangzhou", "key-id"],
@@ -246,6 +248,35 @@ describe("ecsApi", () => {
 
     deepEqual(results.get("i-2"), { output: "two\n" });
     equal(listActions().filter((action) => action === "DescribeInvocationResults").length, 3);
+  });
+
+  it("follows pagination of the agents' status and of the results", async () => {
+    const getId = ({ NextToken }: Call) => (NextToken === "next" ? "i-2" : "i-1");
+    // The last page has a token too.
+    handlers.DescribeCloudAssistantStatus = (call) => {
+      const InstanceCloudAssistantStatus = [{ InstanceId: getId(call), CloudAssistantStatus: "true" }];
+      return [200, { InstanceCloudAssistantStatusSet: { InstanceCloudAssistantStatus }, NextToken: "next" }];
+    };
+    handlers.DescribeInvocationResults = (call) => {
+      const { Invocation } = invocationResults(invocation(getId(call), getId(call)));
+      return [200, { Invocation: { ...Invocation, NextToken: "next" } }];
+    };
+
+    const results = await createClient().run(["i-1", "i-2"], testCommand);
+
+    deepEqual(Object.fromEntries(results), { "i-1": { output: "i-1" }, "i-2": { output: "i-2" } });
+  });
+
+  it("rejects output that Cloud Assistant has truncated", async () => {
+    const truncated = invocation("i-1", "the end\n", "Success", { ExitCode: 0, Dropped: 812 });
+    handlers.DescribeInvocationResults = () => [200, invocationResults(truncated)];
+
+    const results = await createClient().run(["i-1"], testCommand);
+
+    deepEqual(results.get("i-1"), {
+      problem: "Cloud Assistant truncated the command's output by 812 bytes",
+      ran: true,
+    });
   });
 
   it("reports an offline agent, and runs the command on the other instances", async () => {
@@ -290,8 +321,8 @@ describe("ecsApi", () => {
     handlers.DescribeInvocationResults = () => [
       200,
       invocationResults(
-        invocation("i-1", "first\nkeyring: no\n", "Failed", { ExitCode: 1 }),
-        invocation("i-2", "", "Timeout", { ErrorCode: "ClientNotResponse", ErrorInfo: "no answer" }),
+        invocation("i-1", "first\nkeyring: no\n", "Failed", { ExitCode: 1, ErrorCode: "ExitCodeNonzero" }),
+        invocation("i-2", "", "Timeout", { ExitCode: -1, ErrorCode: "ClientNotResponse", ErrorInfo: "no answer" }),
       ),
     ];
 

@@ -1,0 +1,38 @@
+// A fake of the Cloud Assistant agent. Its rules come from the agent's source and the API metadata
+// (docs/facts/cloud.md), not from lib/alicloud.
+import { spawn } from "child_process";
+import { InvocationResult } from "../../lib/alicloud/ecs-client";
+
+/** The strictest reading of "24 KB of output": 24,000 characters in base64. */
+const outputQuota = 18_000;
+
+/** Returns what DescribeInvocationResults reports for a finished script. The agent drops the start of long output. */
+export function reportInvocation(exitCode: number | "timeout", output: Buffer): InvocationResult {
+  const Dropped = Math.max(0, output.length - outputQuota);
+  const common = { Dropped, Output: output.subarray(Dropped).toString("base64") };
+
+  if (exitCode === 0) return { ...common, InvocationStatus: "Success", ExitCode: 0 };
+  if (exitCode === "timeout") return { ...common, InvocationStatus: "Timeout", ErrorCode: "ExecutionTimeout" };
+  return { ...common, InvocationStatus: "Failed", ExitCode: exitCode, ErrorCode: "ExitCodeNonzero" };
+}
+
+/** Runs a script in a local shell as the agent would: with one stream for stdout and stderr, and killed on timeout. */
+export function runAsAgent(script: string, timeoutSeconds: number): Promise<InvocationResult> {
+  return new Promise((resolve) => {
+    const child = spawn("sh", ["-c", "exec sh 2>&1"], { stdio: ["pipe", "pipe", "ignore"], detached: true });
+    const chunks: Buffer[] = [];
+    const timeout = setTimeout(() => {
+      if (child.pid !== undefined) process.kill(-child.pid, "SIGKILL");
+      resolve(reportInvocation("timeout", Buffer.concat(chunks)));
+    }, timeoutSeconds * 1000);
+
+    child.stdout.on("data", (data: Buffer) => chunks.push(data));
+    child.on("close", (code) => {
+      clearTimeout(timeout);
+      resolve(reportInvocation(code ?? -1, Buffer.concat(chunks)));
+    });
+
+    // The shell may exit before it has read the whole script.
+    child.stdin.on("error", () => undefined).end(script);
+  });
+}
