@@ -1,3 +1,4 @@
+import { generateKeyPairSync } from "crypto";
 import { Cloud, PowerAction } from "../../lib/alicloud/cloud";
 import { Command, probeQuorum } from "../../lib/consul/commands";
 import { listServerPods } from "../../lib/consul/pod/pod";
@@ -73,6 +74,7 @@ export class FakeCloud implements Cloud {
   /** Simulates a command on one server. */
   protected respond(server: string, command: Command): CommandResult {
     const [firstCall] = command;
+    if (firstCall?.script === "instance/upload.sh") return { output: fakeUploadKey() };
     if (firstCall?.script === "instance/apply.sh") {
       const [configDigest = "", action] = firstCall.args;
       this.setRunningConfig(server, configDigest);
@@ -95,6 +97,16 @@ export function createFakePodTransport(count: number, version: string): Transpor
     list: () => Promise.resolve(names.map((name) => ({ id: name, name, status: "Running" }))),
     run: (pods, command) => Promise.resolve(new Map(pods.map(({ id, name }) => [id, respond(name, command)]))),
   };
+}
+
+let uploadKey: string | undefined;
+
+/** Returns what upload.sh prints: a public key. It is generated once, because that is slow. */
+export function fakeUploadKey(): string {
+  uploadKey ??= String(
+    generateKeyPairSync("rsa", { modulusLength: 2048 }).publicKey.export({ type: "spki", format: "pem" }),
+  );
+  return uploadKey;
 }
 
 /** Returns what certificate.sh prints for a certificate that is valid for another year. */

@@ -3,6 +3,7 @@ import { Cloud } from "../../lib/alicloud/cloud";
 import { certificateDates, revokeTokens } from "../../lib/consul/commands";
 import { UserData } from "../../lib/consul/instance/user-data";
 import { isSameVersion } from "../../lib/consul/releases";
+import { serverSnapshotDirs } from "../../lib/consul/snapshots/snapshots";
 import { validateTargetChange } from "../../lib/consul/upgrade";
 import { Settings } from "../../settings";
 import { createResourceHook } from "../hook";
@@ -11,29 +12,36 @@ import { resolveOutput } from "../resolve-output";
 import { RolloutArgs } from "../servers/args";
 import { Rollout } from "../servers/rollout";
 import { changesSigningCa } from "../servers/rotation";
+import { takeUpgradeSnapshot } from "../snapshots/upgrade-snapshot";
 import { findStoppingInputs, getUpdateEffect, InstanceDiff, logPlannedEffect, Tags } from "./instance-diff";
 import { ApplyMode, ServerUpdater } from "./server-updater";
 import { createEcsTransport, EcsTransportArgs } from "./transport";
+import { UserDataRepair } from "./user-data-repair";
 
 export interface EcsRolloutArgs extends EcsTransportArgs, Pick<RolloutArgs, "trust" | "pollIntervalMs"> {
   readonly cloud: Cloud;
   readonly name: string;
-  readonly settings: RolloutArgs["settings"] & Pick<Settings, "downloadMirror" | "downloadSha256">;
+  readonly settings: RolloutArgs["settings"] & Pick<Settings, "downloadMirror" | "downloadSha256" | "backups">;
 }
 
 /** Updates Consul servers on ECS one at a time, while the others keep quorum. */
 export class EcsRollout extends Rollout {
   private readonly updater: ServerUpdater;
+  private readonly userDataRepair: UserDataRepair;
 
   constructor(private readonly args: EcsRolloutArgs) {
-    super({ ...args, transport: createEcsTransport(args), certificateDatesCommand: certificateDates, revokeTokens });
-    const { cloud, settings } = args;
-    this.updater = new ServerUpdater({
-      cloud,
-      settings,
-      transport: this.transport,
-      pollIntervalMs: args.pollIntervalMs,
+    const transport = createEcsTransport(args);
+    const updater = new ServerUpdater({ ...args, transport });
+    const userDataRepair = new UserDataRepair(transport, updater);
+    super({
+      ...args,
+      transport,
+      certificateDatesCommand: certificateDates,
+      revokeTokens,
+      repair: (servers) => userDataRepair.repair(servers),
     });
+    this.updater = updater;
+    this.userDataRepair = userDataRepair;
   }
 
   /**
@@ -44,6 +52,7 @@ export class EcsRollout extends Rollout {
     const isPreview = pulumi.runtime.isDryRun();
     // Pulumi's state refers to hooks by name, so this name must never change.
     const hookName = `${this.args.name}-${server}-quorum-gate`;
+    this.userDataRepair.register(server, userData);
 
     return createResourceHook(hookName, async ({ oldInputs = {}, newInputs = {} }) => {
       const oldTags = (oldInputs.tags ?? {}) as Tags;
@@ -53,9 +62,21 @@ export class EcsRollout extends Rollout {
         throw new pulumi.RunError(`cannot update ${server}: ${error}`);
       }
 
+      if (!isPreview) await this.checkMigrationStep(oldTags);
+
       const diff = { oldTags, newTags, stoppingInputs: await findStoppingInputs(oldInputs, newInputs) };
       if (isPreview) logPlannedEffect(server, diff, userData);
       else await this.updateServer(server, diff, await resolveOutput(userData));
+    });
+  }
+
+  /** Creates the afterUpdate hook for a server's data disk. It grows the file system if the disk was enlarged. */
+  createResizeHook(server: string): pulumi.ResourceHook {
+    const isPreview = pulumi.runtime.isDryRun();
+
+    return createResourceHook(`${this.args.name}-${server}-grow`, async ({ oldInputs = {}, newInputs = {} }) => {
+      const size = Number(newInputs.size);
+      if (!isPreview && size > Number(oldInputs.size)) await this.updater.growFileSystem(server, size);
     });
   }
 
@@ -130,6 +151,7 @@ export class EcsRollout extends Rollout {
       mode = "reload";
     } else {
       await waitUntilSafeToStop();
+      await takeUpgradeSnapshot(this.transport, this.args.settings, serverSnapshotDirs.ecs, oldTags["consul-version"]);
       mode = oldTags["consul-version"] === this.target["consul-version"] ? "restart" : "upgrade";
     }
 

@@ -1,10 +1,11 @@
 import * as pulumi from "@pulumi/pulumi";
 import { setTimeout as sleep } from "timers/promises";
 import { Cloud, MustBeStoppedError } from "../../lib/alicloud/cloud";
-import { ApplyResult, applyUserData, Command, installConsul, parseApplyResult } from "../../lib/consul/commands";
-import { encodeUserData, UserData } from "../../lib/consul/instance/user-data";
+import { ApplyResult, growFileSystem, installConsul, parseApplyResult } from "../../lib/consul/commands";
+import { encodeUserData, encodeUserDataForBoot, UserData } from "../../lib/consul/instance/user-data";
+import { applyUserData } from "../../lib/consul/instance/user-data-upload";
 import { serverConnectivityHint } from "../../lib/consul/quorum";
-import { findHost, Host, Transport } from "../../lib/transport/transport";
+import { CommandResult, findHost, Host, runOnAnyHost, runOnHost, Transport } from "../../lib/transport/transport";
 import { Settings } from "../../settings";
 import { logProgress } from "../progress";
 
@@ -21,6 +22,12 @@ export type ApplyMode = "reload" | "restart" | "upgrade";
 /** Generous, because a download from a distant mirror is slow. */
 const installTimeoutSeconds = 1800;
 const applyTimeoutSeconds = 400;
+
+/**
+ * A server that has just started has not loaded its tokens yet, and an instance that reboots loses the uploaded user
+ * data.
+ */
+const transientProblems = /ACL not found|the upload is incomplete/;
 
 const appliedMessages: Readonly<Record<Exclude<ApplyResult, "restart needed">, string>> = {
   reloaded: "Consul reloaded its configuration",
@@ -54,7 +61,9 @@ export class ServerUpdater {
       const { version, downloadMirror, downloadSha256 } = settings;
       logProgress(`${server}: installing Consul ${version} if necessary`);
       const command = installConsul(version, downloadMirror, downloadSha256);
-      const installOutput = await this.runWithRetry(instance, command, installTimeoutSeconds);
+      const installOutput = await this.runWithRetry(instance, () =>
+        runOnHost(transport, instance, command, installTimeoutSeconds),
+      );
       if (installOutput === undefined) return this.repairByBooting(instance, userData);
     }
 
@@ -68,7 +77,9 @@ export class ServerUpdater {
 
     const action = mode === "reload" ? "reload" : "restart";
     logProgress(`${server}: ${action}ing Consul, the instance keeps running`);
-    const output = await this.runWithRetry(instance, applyUserData(userData.config, action), applyTimeoutSeconds);
+    const output = await this.runWithRetry(instance, () =>
+      applyUserData((command) => runOnHost(transport, instance, command, applyTimeoutSeconds), userData, action),
+    );
     if (output === undefined) return this.repairByBooting(instance, userData);
 
     const applied = parseApplyResult(output);
@@ -80,25 +91,44 @@ export class ServerUpdater {
   }
 
   /**
-   * Runs a command on an instance. If it is unreachable, for example while booting, retries for gate.waitMinutes.
+   * Grows the file system after the data disk was enlarged. Needs neither Consul nor the quorum gate, so it also frees
+   * a server that the watchdog has stopped. A failure is only a warning, because the instance retries by itself.
+   */
+  async growFileSystem(server: string, sizeGiB: number): Promise<void> {
+    const { transport } = this.args;
+    try {
+      const instance = (await transport.list()).find(({ name }) => name === server);
+      // Any other instance grows the file system when it boots.
+      if (instance?.status !== "Running") return;
+
+      logProgress(`${server}: growing the file system to ${sizeGiB} GiB`);
+      await runOnAnyHost(transport, [instance], growFileSystem(sizeGiB));
+    } catch (error) {
+      await pulumi.log.warn(
+        `cannot grow the file system of ${server} to ${sizeGiB} GiB (${(error as Error).message}). The instance ` +
+          "retries every 10 minutes: check `journalctl -u consul-grow` there",
+      );
+    }
+  }
+
+  /**
+   * Runs a step on an instance. If it is unreachable, for example while booting, retries for gate.waitMinutes.
    * @returns the output, or undefined if the instance is unreachable and gate.skip lists it for repair
    * @throws RunError if the command fails or the instance stays unreachable
    */
-  private async runWithRetry(instance: Host, command: Command, timeoutSeconds: number): Promise<string | undefined> {
-    const { transport, settings, pollIntervalMs } = this.args;
+  private async runWithRetry(instance: Host, step: () => Promise<CommandResult>): Promise<string | undefined> {
+    const { settings, pollIntervalMs } = this.args;
     const { id, name } = instance;
     const deadline = Date.now() + settings.gate.waitMinutes * 60_000;
 
     for (;;) {
-      const results = await transport.run([instance], command, timeoutSeconds);
-      const result = results.get(id) ?? { problem: "no response" };
+      const result = await step();
       if ("output" in result) return result.output;
 
       const { problem, ran = false } = result;
       if (!ran && settings.gate.skip.includes(name)) return undefined;
 
-      // "ACL not found" is transient: a server that has just started has not loaded its tokens yet.
-      const isPermanent = ran && !problem.includes("ACL not found");
+      const isPermanent = ran && !transientProblems.test(problem);
       if (isPermanent || Date.now() >= deadline) {
         const hint = ran ? getFailedCommandHint(instance, problem) : getUnreachableHint(instance, problem);
         throw new pulumi.RunError(`failed to update ${name} (${id}): ${problem}. ${hint}`);
@@ -130,7 +160,7 @@ export class ServerUpdater {
         `it will ${isRunning ? "reboot" : "start"} with the new user data`,
     );
 
-    await cloud.storeUserData(id, encodeUserData(userData));
+    await cloud.storeUserData(id, encodeUserDataForBoot(userData));
     if (isRunning) await cloud.power(id, "reboot");
     if (status === "Stopped") await cloud.power(id, "start");
   }
@@ -141,7 +171,7 @@ export class ServerUpdater {
       `stopping and starting ${name} (${id}): ECS rejected new user data for the running instance (${cause.message})`,
     );
     await this.changePowerState(name, "stop");
-    await this.args.cloud.storeUserData(id, encodeUserData(userData));
+    await this.args.cloud.storeUserData(id, encodeUserDataForBoot(userData));
     await this.changePowerState(name, "start");
   }
 

@@ -1,15 +1,17 @@
-import { spawn } from "child_process";
 import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from "fs";
 import { join } from "path";
 import { ApiError } from "../../cli/local-cluster/api";
 import { Cluster } from "../../cli/local-cluster/supervisor";
+import { fakeUploadKey } from "../../cli/mocks/fake-cloud";
 import { getLocalLayout } from "../../components/local/nodes";
 import { Cloud } from "../../lib/alicloud/cloud";
+import { Invocation, Invoke, runCommand, toCommandResult } from "../../lib/alicloud/cloud-assistant";
 import { AclObject } from "../../lib/consul/acl";
-import { Command, renderInstanceCommand } from "../../lib/consul/commands";
+import { Command } from "../../lib/consul/commands";
 import { UserData } from "../../lib/consul/instance/user-data";
 import { readApiScript, readScript } from "../../lib/consul/scripts";
 import { CommandResult, Host } from "../../lib/transport/transport";
+import { runAsAgent } from "./assistant-agent";
 import { listNodeNames } from "./health";
 import { formatErrorWithCause } from "./load";
 
@@ -112,8 +114,13 @@ export class LocalCloud implements Cloud {
   private async runOnServer(server: string, command: Command, timeoutSeconds: number): Promise<CommandResult> {
     const [call] = command;
     if (call?.script === "instance/install.sh") return this.install(server, call.args);
+    if (call?.script === "instance/upload.sh") return { output: fakeUploadKey() };
     if (call?.script === "instance/apply.sh") return this.queueApply(server, ...(call.args as [string, string]));
-    return this.runShell(server, renderInstanceCommand(command), timeoutSeconds);
+
+    const invoke: Invoke = async (_, script, seconds) =>
+      new Map([[server, await this.invoke(server, script, seconds)]]);
+    const results = await runCommand(invoke, [server], command, timeoutSeconds);
+    return results.get(server) ?? { problem: "no response" };
   }
 
   private install(server: string, args: readonly string[]): Promise<CommandResult> {
@@ -182,35 +189,20 @@ export class LocalCloud implements Cloud {
       .replaceAll("/usr/local/lib/consul/acl.sh", `sh ${join(this.aclDir, "acl.sh")}`)
       .replaceAll("/etc/consul.acl", this.aclDir)
       .replaceAll("/run/consul.runs", this.runningDigestsFile(server))
+      .replaceAll("/run/consul-output.", join(this.cluster.dir, "consul-output."))
       .replaceAll("/run/consul.lock", join(this.cluster.dir, `${server}.lock`))
       .replaceAll("=/etc/consul.d", `=${join(this.cluster.dir, getLocalLayout(server).secretDir)}`)
       .replaceAll("systemctl reload consul.service", `kill -HUP ${this.cluster.pid(server) ?? 0}`)
       .replaceAll("systemctl show", "false systemctl show");
   }
 
-  /** Runs a script and kills it on timeout, as Cloud Assistant does. */
-  private runShell(server: string, script: string, timeoutSeconds = 120): Promise<CommandResult> {
-    const localScript = this.toLocalScript(server, script);
+  private invoke(server: string, script: string, timeoutSeconds: number): Promise<Invocation> {
+    return runAsAgent(this.toLocalScript(server, script), timeoutSeconds);
+  }
 
-    return new Promise((resolve) => {
-      const child = spawn("sh", { stdio: ["pipe", "pipe", "pipe"], detached: true });
-      const timeout = setTimeout(() => {
-        if (child.pid !== undefined) process.kill(-child.pid, "SIGKILL");
-        resolve({ problem: `the command ended with status Timeout: exceeded ${timeoutSeconds} s` });
-      }, timeoutSeconds * 1000);
-
-      let stdout = "";
-      let stderr = "";
-      child.stdout.on("data", (data) => (stdout += String(data)));
-      child.stderr.on("data", (data) => (stderr += String(data)));
-      child.on("close", (code) => {
-        clearTimeout(timeout);
-        if (code === 0) resolve({ output: stdout });
-        else resolve({ problem: `exit ${code ?? ""}: ${stderr}${stdout}`, ran: true });
-      });
-
-      child.stdin.end(localScript);
-    });
+  /** Runs a step that is simulated, and so is not a `Command`. */
+  private async runShell(server: string, script: string): Promise<CommandResult> {
+    return toCommandResult(await this.invoke(server, script, 120));
   }
 }
 

@@ -1,7 +1,7 @@
 import { createCipheriv, createDecipheriv, pbkdf2Sync, randomBytes } from "crypto";
 import { AclObject, aclOwners, deriveAccessorId } from "./acl";
 import { formatKeyDigests, formatKeyring, GossipKeys } from "./gossip";
-import { aclDir } from "./instance/layout";
+import { aclDir, dataMount } from "./instance/layout";
 import { normalizeSample, ProbeResult, Sample, sampling } from "./quorum";
 import { readApiScript, readScript, ScriptPath, stripComments } from "./scripts";
 
@@ -39,15 +39,13 @@ export function installConsul(version: string, mirror: string, sha256: string): 
   return [{ script: "instance/install.sh", args }];
 }
 
+/** Grows the file system of the data disk, once the instance sees that the disk has this size. */
+export function growFileSystem(sizeGiB: number): Command {
+  return [{ script: "instance/grow.sh", args: [dataMount, String(sizeGiB * 2 ** 30)] }];
+}
+
 const applyResults = ["reloaded", "restarted", "unchanged", "restart needed"] as const;
 export type ApplyResult = (typeof applyResults)[number];
-
-/** How long the metadata service may keep returning old user data after an update. */
-const staleUserDataSeconds = 120;
-
-export function applyUserData(configDigest: string, mode: "reload" | "restart"): Command {
-  return [{ script: "instance/apply.sh", args: [configDigest, mode, String(staleUserDataSeconds)] }];
-}
 
 export function parseApplyResult(output: string): ApplyResult {
   const result = applyResults.find((candidate) => candidate === getLastLine(output));
@@ -137,7 +135,7 @@ export function renderPlainCommand(command: Command): string {
   return [...header, ...calls, ""].join("\n");
 }
 
-/** Sends json.sh only once if several scripts include it, because Cloud Assistant limits a command to 18 KB. */
+/** Sends json.sh only once if several scripts include it, because Cloud Assistant limits the size of a command. */
 function shareJsonFunctions(parts: readonly string[]): readonly string[] {
   const functions = stripComments(readScript("scripts/json.sh"));
   if (parts.filter((part) => part.includes(functions)).length < 2) return parts;

@@ -71,7 +71,7 @@ describe("the prod-servers stack on ECS", function () {
       events.map((event, i) => event.slice(0, expectedPrefixes[i]?.length)),
       expectedPrefixes,
     );
-    ok(events.filter((event) => event.includes("apply.sh")).every((event) => event.includes(" reload ")));
+    ok(events.filter((event) => event.includes("apply.sh")).every((event) => event.endsWith(" reload")));
   });
 
   it("changes the instance type one server at a time, and transfers leadership first", async () => {

@@ -22,7 +22,7 @@ const statefulTypes =
 
 /** Entries of the region's log that neither stop an instance nor restart Consul. */
 const nonDisruptiveEvent =
-  /: (user data stored|instance\/apply\.sh \S+ reload \d+|provider updated tags|scripts\/stale-credentials\.sh .*)$/;
+  /: (user data stored|instance\/apply\.sh \S+ reload|provider updated tags|scripts\/stale-credentials\.sh .*)$/;
 
 interface State {
   readonly deployment: {

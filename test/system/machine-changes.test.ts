@@ -2,23 +2,23 @@ import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, match, notEqual, ok, rejects } from "assert/strict";
 import { readFileSync } from "fs";
 import { Tags } from "../../components/ecs/instance-diff";
-import { applyUserData, renderInstanceCommand } from "../../lib/consul/commands";
 import { decompressUserData } from "../../lib/consul/instance/boothook";
 import { supportsLeadershipTransfer } from "../../lib/consul/releases";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { editConfigBlock } from "../support/program/edit";
 import { itInFullRun } from "../support/scope";
-import { createNetwork, Machine, Network } from "../support/system/machine";
+import { createNetwork, Disk, Machine, Network } from "../support/system/machine";
 import { MachineCloud } from "../support/system/machine-cloud";
 import { mirrorAddress } from "../support/system/machine-services";
 import { requireMachines } from "../support/system/machines-available";
 import {
+  applyOnMachine,
+  checkThreeHealthyVoters,
   createMockProviders,
   createRollout,
   deriveDiskId,
   getProdConfig,
   getProdVswitches,
-  recomputeDigest,
   RenderedServer,
   renderProd,
   updateServers,
@@ -81,11 +81,13 @@ describe("in-place updates of running servers", function () {
   let machines: Machine[];
   let server1: Machine;
   let server2: Machine;
+  const disks: Disk[] = [];
   let cloud: MachineCloud;
   /** The tags in Pulumi's state, by server. */
   let committedTags: Record<string, Tags> = {};
   const { info, warn } = pulumi.log;
   const ignore = () => Promise.resolve();
+  const warnings: string[] = [];
 
   let outputs: Readonly<Record<string, string>> = {};
   /** The checksum of each version's zip. The settings reject an http mirror without one. */
@@ -103,11 +105,14 @@ describe("in-place updates of running servers", function () {
   }
 
   /** Simulates `pulumi up`. @returns the duration in seconds */
-  async function up(overrides: Readonly<Record<string, string>>): Promise<number> {
+  async function up(
+    overrides: Readonly<Record<string, string>>,
+    replaceImage?: (id: string) => Promise<void>,
+  ): Promise<number> {
     const startedAt = Date.now();
     const stack = await render(overrides);
     const rollout = createRollout(cloud, stack, { waitMinutes: 2, skip: [] }, 500);
-    await updateServers(rollout, stack.servers, committedTags);
+    await updateServers(rollout, stack.servers, committedTags, replaceImage);
     return (Date.now() - startedAt) / 1000;
   }
 
@@ -154,7 +159,7 @@ describe("in-place updates of running servers", function () {
   before(async function () {
     this.timeout("30m");
     await requireMachines(this);
-    Object.assign(pulumi.log, { info: ignore, warn: ignore });
+    Object.assign(pulumi.log, { info: ignore, warn: (message: string) => Promise.resolve(warnings.push(message)) });
 
     const consul = readFileSync(await resolveTestedConsul());
     network = await createNetwork({ vswitches: getProdVswitches() });
@@ -166,7 +171,9 @@ describe("in-place updates of running servers", function () {
     for (const { name, address, userData } of servers) {
       const machine = await network.createMachine({ name, address, userData });
       machines.push(machine);
-      await machine.attach(await network.createDisk({ serial: deriveDiskId(`consul-${name}-data`), size: 512 }));
+      const disk = await network.createDisk({ serial: deriveDiskId(`consul-${name}-data`), size: 512 });
+      disks.push(disk);
+      await machine.attach(disk);
     }
     [server1, server2] = machines as [Machine, Machine];
     await Promise.all(machines.map((machine) => machine.boot()));
@@ -177,6 +184,8 @@ describe("in-place updates of running servers", function () {
   });
   beforeEach(() => {
     cloud.calls.length = 0;
+    cloud.metadataUpdate = "at once";
+    warnings.length = 0;
   });
   after(async () => {
     Object.assign(pulumi.log, { info, warn });
@@ -188,17 +197,54 @@ describe("in-place updates of running servers", function () {
     deepEqual([...new Set(cloud.calls)].sort(), noOpCalls);
   });
 
-  it("applies a log level by a reload, without a restart or a leadership transfer", async () => {
-    const before = [await readBootIds(), await readPids()];
+  for (const [metadataUpdate, logLevel] of [
+    ["at once", "warn"],
+    ["at restart", "debug"],
+  ] as const) {
+    it(`applies a log level by a reload if metadata is updated ${metadataUpdate}`, async () => {
+      cloud.metadataUpdate = metadataUpdate;
+      const before = [await readBootIds(), await readPids()];
 
-    await measureAvailability(() => up({ "consul:logLevel": "debug" }));
+      await measureAvailability(() => up({ "consul:logLevel": logLevel }));
 
-    deepEqual([await readBootIds(), await readPids()], before);
-    for (const machine of machines) equal(await readLogLevel(machine), "debug");
-    ok(!cloud.calls.some((call) => /install|transfer-leadership|stop|reboot/.test(call)), cloud.calls.join());
+      deepEqual([await readBootIds(), await readPids()], before);
+      for (const machine of machines) equal(await readLogLevel(machine), logLevel);
+      ok(!cloud.calls.some((call) => /install|transfer-leadership|stop|reboot/.test(call)), cloud.calls.join());
+      deepEqual(
+        cloud.calls.filter((call) => /^\S+ i-consul-1$/.test(call)),
+        ["store i-consul-1", "upload.sh i-consul-1", "apply.sh i-consul-1"],
+      );
+    });
+  }
+
+  it("leaves no secret in Cloud Assistant's history, and no upload on the instances", async () => {
+    const history = cloud.history.join("\n");
+    for (const name of ["managementToken", "agentToken", "gossipKey"]) ok(!history.includes(outputs[name] ?? ""), name);
+    ok(!history.includes("PRIVATE KEY-----\n"));
+
+    equal(await server1.run("find /run -maxdepth 1 -name 'consul-upload.*' -o -name 'consul-output.*'"), "");
+    equal(await server1.run("stat -c '%a %U' /var/lib/consul-user-data"), "700 root\n");
   });
 
-  it("restarts Consul one server at a time if a setting requires it, without rebooting", async () => {
+  it("keeps a change after a reboot that does not update the metadata, until a restart does", async () => {
+    const readBootedUserData = async () =>
+      decompressUserData(await server1.run("cat /var/lib/cloud/instance/user-data.txt"));
+
+    await server1.shutdown();
+    await server1.boot();
+    await server1.waitUntil(checkThreeHealthyVoters, 120);
+    match(await readBootedUserData(), /"log_level": "warn"/);
+    equal(await readLogLevel(server1), "debug");
+
+    await cloud.power("i-consul-1", "reboot");
+    await server1.waitUntil(checkThreeHealthyVoters, 120);
+    match(await readBootedUserData(), /"log_level": "debug"/);
+    equal(await readLogLevel(server1), "debug");
+    await server1.run("test ! -e /var/lib/consul-user-data");
+  });
+
+  it("restarts Consul one server at a time without rebooting, even if metadata is updated at restart", async () => {
+    cloud.metadataUpdate = "at restart";
     const [before, pids] = [await readBootIds(), await readPids()];
 
     await measureAvailability(() => up({ "consul:logLevel": "debug", "consul:raftMultiplier": "2" }));
@@ -210,6 +256,38 @@ describe("in-place updates of running servers", function () {
       cloud.calls.some((call) => call.startsWith("transfer-leadership.sh")),
       supportsLeadershipTransfer(version),
     );
+  });
+
+  it("grows the file system of an enlarged disk while it is full, or reports why it cannot", async () => {
+    const rollout = createRollout(cloud, await render({}), { waitMinutes: 2, skip: [] }, 500);
+    const readSizeMiB = async () => Number.parseInt(await server1.run("df --output=size -BM /opt/consul | tail -n 1"));
+    await server1.run("systemctl stop consul; ! cat /dev/zero >/opt/consul/filler");
+    await disks[0]?.grow(1024);
+
+    const inputs = { oldInputs: { size: 0.5 }, newInputs: { size: 1 } };
+    await rollout.createResizeHook("consul-1").callback({ urn: "", id: "", name: "", type: "", ...inputs });
+
+    await server1.run("rm /opt/consul/filler; systemctl start consul");
+    deepEqual(cloud.calls, ["grow.sh i-consul-1"]);
+    // ext4 requires CAP_SYS_RESOURCE. Root on this host may lack it, and a namespace cannot grant it.
+    if (warnings.length === 0) ok((await readSizeMiB()) > 900);
+    else
+      match(warnings.join(), /^cannot grow the file system of consul-1 to 1 GiB .*Permission denied.*every 10 minutes/);
+  });
+
+  it("repairs a server whose user data an image change dropped, before it stops the next one", async () => {
+    const nodeId = await server1.run("cat /opt/consul/data/node-id");
+    cloud.metadataUpdate = "at restart";
+
+    await up({ "consul:logLevel": "debug", "consul:raftMultiplier": "2" }, async (id) => {
+      if (id === "i-consul-1") await cloud.replaceSystemDisk(id, { dropUserData: true });
+      else await server1.run("systemctl is-active consul");
+    });
+
+    match(warnings.join("\n"), /^consul-1 \(i-consul-1\) booted without running its user data: [^\n]*$/);
+    equal(await server1.run("cat /opt/consul/data/node-id"), nodeId);
+    equal(await readLogLevel(server1), "debug");
+    await server1.waitUntil("systemctl is-active consul-acl && systemctl is-active consul-grow.timer");
   });
 
   itInFullRun("applies extraConfig by a reload or a restart, and rejects invalid values", async () => {
@@ -275,16 +353,11 @@ describe("in-place updates of running servers", function () {
       '"log_level": "warn"',
       '"log_level": "warn", "no_such_key": 1',
     );
-    const { digest, text } = recomputeDigest(broken);
 
-    server1.setUserData(text);
-    const { code, stderr } = await server1.exec("sh", {
-      input: renderInstanceCommand(applyUserData(digest, "restart")),
-      timeout: 120,
-    });
+    server1.setUserData(broken);
+    const result = await applyOnMachine(server1, broken, "restart");
 
-    equal(code, 1);
-    match(stderr, /the new Consul configuration is invalid and was not applied: .*no_such_key/);
+    match(JSON.stringify(result), /the new Consul configuration is invalid and was not applied: .*no_such_key/);
     deepEqual(await readPids(), pids);
 
     await server1.shutdown();
@@ -323,7 +396,7 @@ describe("in-place updates of running servers", function () {
   });
 
   const killed = new Error("pulumi was killed");
-  const moments = ["before store", "after store", "after apply.sh"] as const;
+  const moments = ["before store", "after store", "after upload.sh", "after apply.sh"] as const;
   for (const moment of moments) {
     for (const rebooted of [false, true]) {
       itInFullRun(`resumes an \`up\` that was killed ${moment}${rebooted ? ", after a reboot" : ""}`, async () => {
@@ -357,15 +430,18 @@ describe("in-place updates of running servers", function () {
     }
   }
 
-  itInFullRun("waits for a metadata service that lags by a minute", async () => {
-    cloud.metadataDelay = { id: "i-consul-2", milliseconds: 60_000 };
-    const servers = await renderServers(upgraded);
-    ok(servers.length === 3);
+  itInFullRun("uploads the user data again if the instance reboots before it is applied", async () => {
+    cloud.onCall = async (call, when) => {
+      if (call !== "upload.sh i-consul-2" || when !== "after") return;
+      cloud.onCall = () => undefined;
+      await server2.shutdown();
+      await server2.boot();
+      await server2.waitUntil(checkThreeHealthyVoters, 120);
+    };
 
-    const seconds = await up({ ...upgraded, "consul:logLevel": "error" });
-    cloud.metadataDelay = undefined;
+    await up({ ...upgraded, "consul:logLevel": "error" });
 
-    ok(seconds > 60, String(seconds));
+    ok(cloud.calls.filter((call) => call === "apply.sh i-consul-2").length >= 2, cloud.calls.join());
     for (const machine of machines) equal(await readLogLevel(machine), "error");
   });
 
@@ -398,6 +474,7 @@ describe("in-place updates of running servers", function () {
     );
     const before = await readBootIds();
     cloud.calls.length = 0;
+    cloud.metadataUpdate = "at restart";
 
     await measureAvailability(() => up(upgraded));
 

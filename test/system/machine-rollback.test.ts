@@ -1,7 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { readFileSync } from "fs";
-import { applyUserData, renderInstanceCommand } from "../../lib/consul/commands";
+import { renderInstanceCommand } from "../../lib/consul/commands";
 import { supportsLeadershipTransfer } from "../../lib/consul/releases";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { findCommand, readRunbook, RunbookCommand, toScript } from "../support/runbook";
@@ -9,12 +9,12 @@ import { createNetwork, Machine, Network } from "../support/system/machine";
 import { MachineCloud } from "../support/system/machine-cloud";
 import { requireMachines } from "../support/system/machines-available";
 import {
+  applyOnMachine,
   createMockProviders,
   createRollout,
   getProdConfig,
   RenderedServer,
   renderProd,
-  toUserData,
   updateServers,
 } from "../support/system/prod-servers";
 
@@ -215,11 +215,7 @@ describe("migration rollback under systemd", function () {
     ok(server);
 
     for (const mode of ["reload", "restart"] as const) {
-      const result = await follower.exec("sh", {
-        input: renderInstanceCommand(applyUserData(toUserData(server).config, mode)),
-      });
-      notEqual(result.code, 0);
-      match(result.stderr, /has left the cluster/);
+      match(JSON.stringify(await applyOnMachine(follower, server.userData, mode)), /"problem":.*has left the cluster/);
     }
     await follower.run("systemctl restart consul-grow consul-acl consul");
 

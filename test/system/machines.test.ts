@@ -1,7 +1,7 @@
 import assert from "assert";
 import { readFileSync } from "fs";
 import { MockProviders } from "../../cli/mocks/run-program";
-import { applyUserData, probeQuorum, renderInstanceCommand } from "../../lib/consul/commands";
+import { probeQuorum, renderInstanceCommand } from "../../lib/consul/commands";
 import { decompressUserData } from "../../lib/consul/instance/boothook";
 import { supportsConfigKey } from "../../lib/consul/versioned-keys";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
@@ -11,10 +11,10 @@ import { mirrorAddress } from "../support/system/machine-services";
 import { requireMachines } from "../support/system/machines-available";
 import {
   checkThreeHealthyVoters,
+  applyOnMachine,
   createMockProviders,
   getProdConfig,
   getProdVswitches,
-  recomputeDigest,
   RenderedServer,
   renderProd,
   withManagementToken,
@@ -354,10 +354,9 @@ describe("servers booted from the program's user data", function () {
     assert.notEqual((await follower.exec("sleep 7; systemctl is-active consul")).code, 0);
     assert.match(await follower.run("sh", { input: renderInstanceCommand(probeQuorum(1)) }), /"unit":"disk-full"/);
 
-    const { digest, text } = recomputeDigest(servers.find(({ name }) => name === follower.name)?.userData ?? "");
-    follower.setUserData(text);
-    const apply = renderInstanceCommand(applyUserData(digest, "restart"));
-    assert.match(await follower.run("sh", { input: apply }), /restarted\n$/, "an update must not wait for the disk");
+    const userData = servers.find(({ name }) => name === follower.name)?.userData ?? "";
+    const applied = await applyOnMachine(follower, userData, "restart");
+    assert.deepEqual(applied, { output: "restarted\n" }, "an update must not wait for the disk");
 
     await follower.run("rm /opt/consul/filler");
     await waitUntilHealthy(follower);
@@ -502,7 +501,6 @@ describe("servers booted from the program's user data", function () {
 
   it("applies a corrected mirror without a reboot or the quorum gate if Consul was never installed", async () => {
     const userData = servers[2]?.userData ?? assert.fail("there is no third server");
-    const corrected = recomputeDigest(userData);
     const id = await readNodeId(server3);
     await server3.shutdown();
     await server3.replaceSystemDisk();
@@ -513,13 +511,9 @@ describe("servers booted from the program's user data", function () {
     const readBootId = () => server3.run("cat /proc/sys/kernel/random/boot_id /proc/1/stat | awk '{ print $1, $22 }'");
     const bootId = await readBootId();
 
-    server3.setUserData(corrected.text);
-    const applied = await server3.exec("sh", {
-      input: renderInstanceCommand(applyUserData(corrected.digest, "reload")),
-      timeout: 120,
-    });
+    server3.setUserData(userData);
+    assert.deepEqual(await applyOnMachine(server3, userData, "reload"), { output: "restarted\n" });
 
-    assert.match(applied.stdout, /restarted\n$/, applied.stderr);
     await waitUntilHealthy(server3);
     assert.equal(await readBootId(), bootId);
     assert.equal(await readNodeId(server3), id);

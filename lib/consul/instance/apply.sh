@@ -1,28 +1,62 @@
 # shellcheck shell=sh
-# apply.sh DIGEST MODE SECONDS: applies the stored user data to this running instance. Waits up to SECONDS for the
-# metadata service to return the user data with this DIGEST. MODE is "restart", or "reload", which changes nothing if
-# Consul would have to restart. The last line of output is the result: reloaded, restarted, unchanged or "restart
-# needed".
-expected_digest=$1 mode=$2 seconds=$3
-metadata=http://100.100.100.200/latest
-user_data=$(mktemp /run/consul.apply.XXXXXX)
-trap 'rm -f "$user_data"' EXIT
+# apply.sh DIGEST MODE: applies the user data with this DIGEST to this running instance. Takes the last part of the
+# upload as upload.sh does, and in KEY its passphrase, encrypted with the upload's public key. MODE is "restart", or
+# "reload", which changes nothing if Consul would have to restart. The last line of output is the result: reloaded,
+# restarted, unchanged or "restart needed".
+# @include instance/upload-part.sh
+digest=$1 mode=$2 user_data=$upload/user-data
+state=/var/lib/consul-user-data
+trap 'rm -rf "$upload"' EXIT
 
-fetch_user_data() {
-  token=$(curl -sf --max-time 5 -X PUT -H 'X-aliyun-ecs-metadata-token-ttl-seconds: 60' "$metadata/api/token") || token=
-  printf 'header = "X-aliyun-ecs-metadata-token: %s"\n' "$token" |
-    curl -K - -sf --max-time 30 -o "$user_data" "$metadata/user-data"
+decrypt() {
+  printf %s "$KEY" | base64 -d |
+    openssl pkeyutl -decrypt -inkey "$upload/key" -pkeyopt rsa_padding_mode:oaep -out "$upload/passphrase" &&
+    cat "$upload"/part-* | base64 -d |
+    openssl enc -d -aes-256-cbc -pbkdf2 -md sha256 -pass "file:$upload/passphrase" | gunzip >"$user_data"
 }
 
-# The line that holds the digest is not part of it.
-digest() { grep -v '^config=' "$user_data" | sha256sum | cut -c 1-16; }
+# ECS promises the new user data only after a restart, which need not include a reboot from inside the instance. If
+# cloud-init runs the same user data as at this boot again, this unit runs the applied one before Consul starts. It is
+# not part of the user data, because the outdated user data would remove it.
+keep_for_next_boot() {
+  booted=/var/lib/cloud/instance/user-data.txt
+  is_outdated="[ ! -s $booted ] || cmp -s $booted $state/superseded"
 
-deadline=$(($(date +%s) + seconds))
-until fetch_user_data && [ "$(digest)" = "$expected_digest" ]; do
-  if [ "$(date +%s)" -ge "$deadline" ]; then
-    echo "apply: the metadata service did not return the new user data within $seconds seconds; nothing was changed" >&2
-    exit 1
-  fi
-  sleep 0.5
-done
-CONSUL_APPLY=$mode sh "$user_data"
+  mkdir -p "$state"
+  cp "$user_data" "$state/applied.new"
+  cat "$booted" >"$state/superseded" 2>/dev/null || :
+  sync "$state/applied.new" "$state/superseded"
+  mv -f "$state/applied.new" "$state/applied"
+
+  install -m 0644 /dev/stdin /etc/systemd/system/consul-user-data.service <<END
+[Unit]
+Description=User data that was applied after the last restart
+After=cloud-config.target
+Before=consul.service consul-acl.service consul-disk.service consul-watchdog.service
+ConditionPathExists=$state/applied
+[Service]
+Type=oneshot
+ExecStart=/bin/sh -c 'if $is_outdated; then sh $state/applied; else rm -r $state; fi'
+[Install]
+WantedBy=multi-user.target
+END
+  systemctl enable --quiet consul-user-data.service
+}
+
+# The line that holds the digest is not part of it. The ECS rollout matches on "upload is incomplete" to retry.
+if ! decrypt || [ "$(grep -v '^config=' "$user_data" | sha256sum | cut -c 1-16)" != "$digest" ]; then
+  echo "apply: the upload is incomplete, as after a reboot; nothing was changed" >&2
+  exit 1
+fi
+
+status=0
+if [ -e /etc/systemd/system/consul.service ]; then
+  CONSUL_APPLY=$mode sh "$user_data" </dev/null || status=$?
+else
+  # No user data has run on this system disk, so do what cloud-init would have done.
+  sh "$user_data" </dev/null && echo restarted || status=$?
+fi
+
+# converge.sh writes this file once it has installed the new files, even if Consul then fails to start.
+if grep -qs "^$digest " /usr/local/lib/consul/wanted; then keep_for_next_boot; fi
+exit "$status"

@@ -15,7 +15,7 @@ get_json() {
   esac
 }
 
-# The next two responses are filtered here, because Cloud Assistant truncates output at 24 KB.
+# The next two responses are filtered here, because they grow with the cluster.
 get_server_members() {
   api_rows agent/members '*' Tags.role Name Status 2>/dev/null |
     awk -F '\t' '$1 == "consul" { printf "%s{\"Name\":\"%s\",\"Status\":%d}", count++ ? "," : "", $2, $3 }'
@@ -28,8 +28,10 @@ get_raft_state() {
 
 get_unit_state() {
   state=$(systemctl show --property SubState consul.service 2>/dev/null) || state=
-  # The unit does not exist until user data has run at the first boot.
-  case $(systemctl show --property LoadState consul.service 2>/dev/null) in *not-found) state=absent ;; esac
+  # The unit does not exist until user data has run. That is a fault only once the boot has finished.
+  case $(systemctl show --property LoadState consul.service 2>/dev/null) in
+    *not-found) case $(systemctl is-system-running) in initializing | starting) ;; *) state=absent ;; esac ;;
+  esac
   # Why watchdog.sh has stopped Consul, on an instance or in a pod. Consul's user can write this file.
   cause=$(head -c 32 /run/consul-watchdog/stopped 2>/dev/null) || cause=
   case $cause in disk-full | disk-read-only | disk-error | disk-hung | stuck) echo "$cause" && return ;; esac

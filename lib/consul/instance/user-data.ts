@@ -1,3 +1,4 @@
+import { randomBytes } from "crypto";
 import { AclObject } from "../acl";
 import { ConfigTree } from "../config-tree";
 import { buildHostMetricsFiles } from "../host-metrics";
@@ -49,6 +50,14 @@ const fileFingerprintLength = 3;
 /** Encodes user data as base64, so that the value that the provider reads back equals its input. */
 export function encodeUserData({ text }: UserData): string {
   return Buffer.from(text).toString("base64");
+}
+
+/**
+ * Encodes user data that must take effect at the next boot. A random comment makes it differ from the user data of the
+ * last boot, which an instance would take for outdated (apply.sh).
+ */
+export function encodeUserDataForBoot(userData: UserData): string {
+  return encodeUserData({ ...userData, text: `${userData.text}# ${randomBytes(4).toString("hex")}\n` });
 }
 
 /**

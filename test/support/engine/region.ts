@@ -3,6 +3,7 @@ import {
   createFakePodTransport,
   createHealthySamples,
   fakeCertificateDates,
+  fakeUploadKey,
   summarizeCommand,
 } from "../../../cli/mocks/fake-cloud";
 import { Cloud } from "../../../lib/alicloud/cloud";
@@ -32,9 +33,11 @@ export interface Region {
   readonly instances: Record<string, FakeInstance>;
   leader?: string;
   minQuorum?: number;
+  /** What the servers report as their cluster ID. A test changes it to simulate the loss of all disks. */
+  clusterId?: string;
   /** Images and instance types that the region no longer offers. */
   unavailable?: string[];
-  /** Every change to an instance and every command run on one, except probes. */
+  /** Every change to an instance and every command run on one, except probes and uploads. */
   readonly log: string[];
 }
 
@@ -131,6 +134,9 @@ function simulateCommand(region: Region, id: string, command: Command): CommandR
   const [first = "", second] = args;
   if (script === "instance/quorum.sh") return { output: simulateQuorumProbe(region, instance, Number(first)) };
   if (script === "instance/certificate.sh" && first === "dates") return { output: fakeCertificateDates() };
+  if (script === "instance/upload.sh") return { output: fakeUploadKey() };
+  if (script === "snapshots/cluster.sh")
+    return { output: region.clusterId === undefined ? "" : `id ${region.clusterId}\n` };
 
   region.log.push(`${instance.name}: ${summarizeCommand(command)}`);
   switch (script) {

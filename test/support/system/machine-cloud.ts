@@ -1,23 +1,29 @@
+import { reportInvocation } from "../../../hack/harness/assistant-agent";
 import { assistantOfflineMessage, Cloud, MustBeStoppedError, PowerAction } from "../../../lib/alicloud/cloud";
-import { Command, renderInstanceCommand } from "../../../lib/consul/commands";
+import { Invocation, Invoke, runCommand } from "../../../lib/alicloud/cloud-assistant";
+import { Command } from "../../../lib/consul/commands";
 import { CommandResult, Host } from "../../../lib/transport/transport";
 import { Machine } from "./machine";
 
 /** Runs before and after each cloud call. Throw from it to inject a failure. */
 export type CallHook = (call: string, when: "before" | "after") => Promise<void> | void;
 
-/**
- * A fake ECS API backed by test machines. Commands run as root, exactly as Cloud Assistant would run them, and the
- * metadata service serves the stored user data.
- */
+/** The exit code of `Machine.exec` after a timeout. */
+const timedOut = 124;
+
+/** A fake ECS API backed by test machines. Commands run as root, with the limits of Cloud Assistant. */
 export class MachineCloud implements Cloud {
   /** Every call in order, such as "store i-consul-1". */
   readonly calls: string[] = [];
   /** The names of the running machines. */
   readonly running: Set<string>;
   onCall: CallHook = () => undefined;
-  /** How long the metadata service keeps serving one machine's previous user data. */
-  metadataDelay: { readonly id: string; readonly milliseconds: number } | undefined;
+  /** Every script and its output, as Cloud Assistant would retain them. */
+  readonly history: string[] = [];
+  /** When the metadata service serves stored user data. The API promises only "at restart". */
+  metadataUpdate: "at once" | "at restart" = "at once";
+  /** The stored user data that the metadata service does not serve yet, by instance ID. */
+  private readonly pendingUserData = new Map<string, string>();
 
   constructor(private readonly all: readonly Machine[]) {
     this.running = new Set(all.map(({ name }) => name));
@@ -32,10 +38,7 @@ export class MachineCloud implements Cloud {
   async run(ids: readonly string[], command: Command, seconds = 120): Promise<ReadonlyMap<string, CommandResult>> {
     const scripts = command.map(({ script }) => script.replace(/.*\//, "")).join(" ");
 
-    return this.recordCall(`${scripts} ${ids.join(" ")}`, async () => {
-      const results = ids.map(async (id) => [id, await this.runOn(this.getMachine(id), command, seconds)] as const);
-      return new Map(await Promise.all(results));
-    });
+    return this.recordCall(`${scripts} ${ids.join(" ")}`, () => runCommand(this.invoke, ids, command, seconds));
   }
 
   async storeUserData(id: string, userData: string): Promise<void> {
@@ -45,9 +48,8 @@ export class MachineCloud implements Cloud {
     }
 
     await this.recordCall(`store ${id}`, () => {
-      const store = () => machine.setUserData(Buffer.from(userData, "base64").toString());
-      if (this.metadataDelay?.id === id) setTimeout(store, this.metadataDelay.milliseconds);
-      else store();
+      this.pendingUserData.set(id, Buffer.from(userData, "base64").toString());
+      if (this.metadataUpdate === "at once") this.serveStoredUserData(id);
       return Promise.resolve();
     });
   }
@@ -60,10 +62,28 @@ export class MachineCloud implements Cloud {
         this.running.delete(machine.name);
       }
       if (action !== "stop") {
+        this.serveStoredUserData(id);
         await machine.boot();
         this.running.add(machine.name);
       }
     });
+  }
+
+  /** Does what the provider does for a new image: StopInstance, ReplaceSystemDisk, StartInstance. */
+  async replaceSystemDisk(id: string, { dropUserData }: { dropUserData: boolean }): Promise<void> {
+    await this.power(id, "stop");
+    await this.getMachine(id).replaceSystemDisk();
+    if (dropUserData) {
+      this.pendingUserData.delete(id);
+      this.getMachine(id).setUserData(undefined);
+    }
+    await this.power(id, "start");
+  }
+
+  private serveStoredUserData(id: string): void {
+    const userData = this.pendingUserData.get(id);
+    if (userData !== undefined) this.getMachine(id).setUserData(userData);
+    this.pendingUserData.delete(id);
   }
 
   private getMachine(id: string): Machine {
@@ -72,18 +92,17 @@ export class MachineCloud implements Cloud {
     return machine;
   }
 
-  private async runOn(machine: Machine, command: Command, seconds: number): Promise<CommandResult> {
+  private readonly invoke: Invoke = async (ids, script, seconds) => {
+    const results = ids.map(async (id) => [id, await this.runOn(this.getMachine(id), script, seconds)] as const);
+    return new Map(await Promise.all(results));
+  };
+
+  private async runOn(machine: Machine, script: string, seconds: number): Promise<Invocation> {
     if (!this.running.has(machine.name)) return { problem: assistantOfflineMessage };
 
-    const { code, stdout, stderr } = await machine.exec("sh", {
-      input: renderInstanceCommand(command),
-      timeout: seconds,
-    });
-    if (code === 0) return { output: stdout };
-
-    // The same format as lib/alicloud/ecs-api.ts.
-    const lastLine = stderr.trim().split("\n").at(-1) ?? "";
-    return { problem: `the command ended with status Failed (exit code ${code}): ${lastLine}`, ran: true };
+    const { code, stdout } = await machine.exec("sh 2>&1", { input: script, timeout: seconds });
+    this.history.push(script, stdout);
+    return reportInvocation(code === timedOut ? "timeout" : code, Buffer.from(stdout));
   }
 
   private async recordCall<T>(call: string, action: () => Promise<T>): Promise<T> {

@@ -89,8 +89,8 @@ export interface Machine {
   readonly address: string;
   /** The machine's requests to the metadata service, across all boots. */
   metadataRequests(): readonly ServedRequest[];
-  /** Like ModifyInstanceAttribute: takes effect at the next boot. */
-  setUserData(text: string): void;
+  /** Sets what the metadata service serves. It runs at the next boot. */
+  setUserData(text: string | undefined): void;
   /** Like ModifyInstanceMetadataOptions: takes effect immediately. */
   setMetadataTokens(tokens: "required" | "optional"): void;
   /**

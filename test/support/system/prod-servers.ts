@@ -12,10 +12,15 @@ import { EcsRollout } from "../../../components/ecs/rollout";
 import { ServerTrust } from "../../../components/trust";
 import { findLatestValidFrom } from "../../../hack/harness/trust";
 import { Cloud } from "../../../lib/alicloud/cloud";
+import { Command } from "../../../lib/consul/commands";
 import { UserData } from "../../../lib/consul/instance/user-data";
+import { applyUserData } from "../../../lib/consul/instance/user-data-upload";
+import { CommandResult } from "../../../lib/transport/transport";
 import { loadSettings, Settings } from "../../../settings";
 import { testedVersion } from "../consul-binary";
 import { readMinimalProdConfig } from "../program/edit";
+import { Machine } from "./machine";
+import { MachineCloud } from "./machine-cloud";
 
 /** A server instance as the program declares it. */
 export interface RenderedServer {
@@ -116,7 +121,7 @@ export async function renderProd(
 }
 
 /** Returns a server's user data with its digests, as the rollout expects it. */
-export function toUserData({ userData, tags }: RenderedServer): UserData {
+function toUserData({ userData, tags }: RenderedServer): UserData {
   const getTag = (name: string) => tags[name] ?? "";
   return {
     text: userData,
@@ -182,22 +187,29 @@ export function createRollout(
  * Simulates `pulumi up`: runs each server's update hook and commits its tags, one server at a time, then waits until
  * all are ready.
  * @param committedTags the tags in Pulumi's state, by server; updated in place
+ * @param replaceImage what the provider does after the hook, if the image changes too
  */
 export async function updateServers(
   rollout: EcsRollout,
   servers: readonly RenderedServer[],
   committedTags: Record<string, Tags>,
+  replaceImage?: (id: string) => Promise<void>,
 ): Promise<void> {
-  for (const server of servers) {
-    const { name, tags } = server;
-    await rollout.createUpdateHook(name, pulumi.secret(toUserData(server))).callback({
+  const updates = servers.map((server) => ({
+    ...server,
+    hook: rollout.createUpdateHook(server.name, pulumi.secret(toUserData(server))),
+  }));
+
+  for (const { name, tags, hook } of updates) {
+    await hook.callback({
       urn: "",
       id: `i-${name}`,
       name,
       type: "",
-      oldInputs: { tags: committedTags[name] },
-      newInputs: { tags },
+      oldInputs: { tags: committedTags[name], imageId: "old" },
+      newInputs: { tags, imageId: replaceImage ? "new" : "old" },
     });
+    await replaceImage?.(`i-${name}`);
     committedTags[name] = tags;
   }
 
@@ -213,13 +225,17 @@ export function waitUntilReady(rollout: EcsRollout, servers: readonly RenderedSe
   return (ready as unknown as { promise(): Promise<void> }).promise();
 }
 
-/** Recomputes the digest of user data that a test has edited, so that apply.sh accepts it. */
-export function recomputeDigest(userData: string): { readonly digest: string; readonly text: string } {
+/** Applies user data to one machine without a rollout. Recomputes its digest, so a test may have edited it. */
+export function applyOnMachine(machine: Machine, userData: string, mode: "reload" | "restart"): Promise<CommandResult> {
   const withoutDigest = userData
     .split("\n")
     .filter((line) => !line.startsWith("config="))
     .join("\n");
-  const digest = createHash("sha256").update(withoutDigest).digest("hex").slice(0, 16);
+  const config = createHash("sha256").update(withoutDigest).digest("hex").slice(0, 16);
+  const text = userData.replace(/^config=.*$/m, `config=${config}`);
 
-  return { digest, text: userData.replace(/^config=.*$/m, `config=${digest}`) };
+  const id = `i-${machine.name}`;
+  const cloud = new MachineCloud([machine]);
+  const run = async (command: Command) => (await cloud.run([id], command)).get(id) ?? { problem: "no response" };
+  return applyUserData(run, { text, config }, mode);
 }

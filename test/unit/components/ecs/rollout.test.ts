@@ -35,6 +35,8 @@ function describeCommand(instanceIds: readonly string[], command: Command): stri
   if (summary.startsWith("scripts/stale-credentials.sh")) return "find stale credentials";
   if (summary.startsWith("instance/install.sh")) return `install ${summary.split(" ")[1] ?? ""} on ${servers}`;
   if (summary.startsWith("instance/certificate.sh")) return `renew ${servers}`;
+  if (summary.startsWith("instance/upload.sh")) return `upload to ${servers}`;
+  if (summary.startsWith("instance/grow.sh")) return `${summary} on ${servers}`;
   if (summary.startsWith("instance/apply.sh")) return `${summary.split(" ")[2] ?? ""} ${servers}`;
   if (summary === "scripts/keyring.sh use") return "use key";
   return summary.includes("acl.sh") ? "remove old secrets" : "?";
@@ -42,7 +44,7 @@ function describeCommand(instanceIds: readonly string[], command: Command): stri
 
 /** A fake cloud that records the commands that it receives, and into which tests can inject faults. */
 class FaultyCloud extends FakeCloud {
-  /** Every action, in order, except queries for certificate dates. */
+  /** Every action, in order, except queries for certificate dates and uploads. */
   readonly log: string[] = [];
   /** Every command, with the instances that it ran on. */
   readonly invocations: { readonly description: string; readonly ids: readonly string[] }[] = [];
@@ -75,6 +77,7 @@ class FaultyCloud extends FakeCloud {
   /** Whether ECS rejects new user data for running instances. */
   mustBeStopped = false;
   installResult: CommandResult = { output: "" };
+  growResult: CommandResult = { output: "" };
   /** Results for the next runs of apply.sh, in order. Later runs succeed. */
   applyResults: CommandResult[] = [];
 
@@ -109,7 +112,7 @@ class FaultyCloud extends FakeCloud {
     const description = describeCommand(ids, command);
     this.invocations.push({ description, ids });
     if (command === certificateDates) this.dateQueries.push(ids.map(toServerName).join(" "));
-    else this.log.push(description);
+    else if (!description.startsWith("upload")) this.log.push(description);
 
     return super.run(ids, command);
   }
@@ -134,6 +137,8 @@ class FaultyCloud extends FakeCloud {
 
     const summary = summarizeCommand(command);
     if (summary.startsWith("instance/install.sh")) return this.installResult;
+    if (summary.startsWith("instance/grow.sh")) return this.growResult;
+    if (summary.startsWith("instance/upload.sh")) return super.respond(name, command);
     if (summary.startsWith("instance/apply.sh")) return this.applyResults.shift() ?? super.respond(name, command);
     if (summary.startsWith("scripts/stale-credentials.sh")) return { output: this.staleCredentials };
     if (summary.startsWith("scripts/outdated-nodes.sh")) {
@@ -442,6 +447,15 @@ describe("EcsRollout", () => {
       deepEqual(cloud.log, [...reloadSteps("consul-1"), "reload consul-1"]);
     });
 
+    it("uploads the user data again if the instance has lost the upload", async () => {
+      cloud.applyResults = [failWith("apply: the upload is incomplete, as after a reboot; nothing was changed")];
+
+      await update(createRollout(), "consul-1", needsReload);
+
+      const steps = ["upload to consul-1", "reload consul-1"];
+      deepEqual(cloud.invocations.map(({ description }) => description).slice(-4), [...steps, ...steps]);
+    });
+
     it("suggests a network check and a reboot if Consul does not respond", async () => {
       cloud.applyResults = [failWith("consul-converge: Consul does not answer: curl: (28)")];
 
@@ -499,6 +513,7 @@ describe("EcsRollout", () => {
       await update(createRollout({ gate: { waitMinutes: 0, skip: ["consul-1"] } }), "consul-1");
 
       deepEqual(cloud.log, [probeAll, ...restartSteps("consul-1"), "store on consul-1", "reboot consul-1"]);
+      match(Buffer.from(cloud.storedUserData.get("i-consul-1") ?? "", "base64").toString(), /^secret text# \w{8}\n$/);
       match(
         messages.at(-1) ?? "",
         /does not accept commands and is listed in consul:gate.skip: it will reboot with the new user data/,
@@ -535,6 +550,114 @@ describe("EcsRollout", () => {
         update(createRollout(noWait), "consul-2", needsReload),
         /is Running instead of Stopped.*StartInstance.*i-consul-2/,
       );
+    });
+  });
+
+  describe("if an instance has booted without its user data", () => {
+    /** The server has no Consul, and its peers see it as failed, until user data has been applied. */
+    function dropUserData(server: string, unit = "absent"): void {
+      const withoutConsul = {
+        leader: null,
+        health: null,
+        raft: null,
+        members: null,
+        self: null,
+        runs: "",
+        minQuorum: 0,
+      };
+      cloud.probe = (name) => {
+        const samples = createSamples(name, cloud.leader);
+        if (cloud.log.includes(`restart ${server}`)) return samples;
+        if (name === server) return [{ ...withoutConsul, unit }];
+
+        for (const member of samples.flatMap(({ members }) => members ?? []))
+          if (member.Name === server) member.Status = 4;
+        return samples;
+      };
+    }
+
+    /** The program creates the hooks of all servers before the engine calls the first. */
+    function createRolloutWithHooks(overrides: Partial<typeof settings> = {}): EcsRollout {
+      const rollout = createRollout(overrides);
+      for (const server of serverNames) rollout.createUpdateHook(server, pulumi.secret(userData));
+      return rollout;
+    }
+
+    it("repairs it, and probes it again, before it updates the next server", async () => {
+      dropUserData("consul-1");
+
+      await update(createRolloutWithHooks(), "consul-2");
+
+      const probe = "probe consul-1 consul-3";
+      deepEqual(cloud.log, [probe, ...restartSteps("consul-1"), probe, ...restartSteps("consul-2")]);
+      match(messages.join("\n"), /consul-1 \(i-consul-1\) booted without running its user data/);
+    });
+
+    it("repairs it in the final check, which covers the last server and an interrupted update", async () => {
+      dropUserData("consul-3");
+
+      await waitUntilReady(createRolloutWithHooks());
+
+      deepEqual(cloud.log, [probeAll, ...restartSteps("consul-3"), probeAll]);
+    });
+
+    it("repairs it if it is the server to update", async () => {
+      dropUserData("consul-1");
+
+      await update(createRolloutWithHooks(), "consul-1");
+
+      deepEqual(cloud.log.slice(0, 4), ["probe consul-2 consul-3", "probe consul-1", ...restartSteps("consul-1")]);
+    });
+
+    it("blocks the next server if the repair fails", async () => {
+      dropUserData("consul-1");
+      cloud.applyResults = [{ problem: "no space left on device", ran: true }];
+
+      await rejects(update(createRolloutWithHooks(noWait), "consul-2"), /failed to update consul-1 .*no space left/);
+
+      deepEqual(cloud.filterLog("store"), ["store on consul-1"]);
+    });
+
+    it("leaves an instance alone that is still booting", async () => {
+      dropUserData("consul-1", "dead");
+
+      await rejects(update(createRolloutWithHooks(noWait), "consul-2"), /consul-1 has not started Consul yet/);
+
+      deepEqual(cloud.filterLog("store"), []);
+    });
+  });
+
+  describe("after a data disk was updated", () => {
+    async function resize(oldSize: number, size: number): Promise<void> {
+      const inputs = { oldInputs: { size: oldSize }, newInputs: { size } };
+      await createRollout()
+        .createResizeHook("consul-2")
+        .callback({ urn: "", id: "", name: "", type: "", ...inputs });
+    }
+
+    it("grows the file system without the quorum gate", async () => {
+      await resize(20, 40);
+
+      deepEqual(cloud.log, ["instance/grow.sh /opt/consul 42949672960 on consul-2"]);
+    });
+
+    it("does nothing if the size is the same, the instance is stopped, or in a preview", async () => {
+      await resize(20, 20);
+      cloud.status = { "consul-2": "Stopped" };
+      await resize(20, 40);
+      cloud.status = {};
+      await setMocks({ preview: true });
+      await resize(20, 40);
+
+      deepEqual([cloud.log, messages], [[], []]);
+    });
+
+    it("warns about a failure, and names the fallback", async () => {
+      cloud.growResult = { problem: "consul-disk: cannot resize the file system: Permission denied", ran: true };
+
+      await resize(20, 40);
+
+      match(messages.at(-1) ?? "", /^cannot grow the file system of consul-2 to 40 GiB .*denied.*every 10 minutes/);
     });
   });
 
