@@ -9,6 +9,7 @@ import { createPodTransport } from "../../lib/transport/pod-transport";
 import { Transport } from "../../lib/transport/transport";
 import { ClusterDirectory, readRunState } from "../local-cluster/cluster-directory";
 import { createLocalRunner } from "../local-cluster/local-runner";
+import { deferClusterAccess } from "./cluster-access";
 import type { Stack } from "./stack";
 
 /** Where Consul keeps things on a server. A value is "" if it does not apply to the platform. */
@@ -43,7 +44,7 @@ export function createServerTransport(stack: Stack, { cloud, context }: Transpor
       return connectToEcsServers(stack, servers, cloud ?? ecsApi(stack.cloud));
     case "kubernetes":
       if (!cluster) throw new Error("consul:cluster is required when the servers run on Kubernetes");
-      return createKubernetesTransport(servers.count, { ...cluster, context: context ?? cluster.context });
+      return createKubernetesTransport(servers.count, deferClusterAccess({ cluster, cloud: stack.cloud }, context));
     case "local":
       return createLocalTransport(stack, servers.nodes);
     case "existing":
@@ -78,9 +79,9 @@ function connectToEcsServers(
   };
 }
 
-function createKubernetesTransport(serverCount: number, cluster: KubectlOptions): ServerTransport {
+function createKubernetesTransport(serverCount: number, getAccess: () => Promise<KubectlOptions>): ServerTransport {
   return {
-    ...createPodTransport(serverCount, () => Promise.resolve(cluster)),
+    ...createPodTransport(serverCount, getAccess),
     // Only the CronJob mounts the snapshot volume.
     layout: { dataDir: podLayout.dataDir, snapshotDir: "", unitPattern: "", secretPaths: [podLayout.secretDir] },
   };

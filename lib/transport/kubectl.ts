@@ -45,7 +45,7 @@ export async function prepareKubectl(cluster: KubectlOptions): Promise<KubectlIn
       writeFileSync(env.KUBECONFIG, kubeconfig, { mode: 0o600 });
     }
 
-    const context = await findContext(cluster, env);
+    const context = await selectContext(cluster);
     const contextFlags = context === undefined ? [] : [`--context=${context}`];
     return { args: [...contextFlags, `--namespace=${namespace}`], env, cleanUp };
   } catch (error) {
@@ -72,17 +72,20 @@ export async function kubectl(
   }
 }
 
-/** The configured context, or else the one for the ACK cluster. ACK context names end with the cluster ID. */
-async function findContext(
-  { context, ackClusterId }: KubectlOptions,
-  env: NodeJS.ProcessEnv,
-): Promise<string | undefined> {
+async function selectContext({ context, ackClusterId }: KubectlOptions): Promise<string | undefined> {
   if (context !== undefined || ackClusterId === undefined) return context;
 
-  const output = await execute("kubectl", ["config", "get-contexts", "-o", "name"], { input: "", seconds: 10, env });
-  const matches = output.split("\n").filter((name) => name.endsWith(ackClusterId));
-  if (matches.length === 1) return matches[0];
+  // Falling back to the current context could run the command in another cluster.
+  const found = await findAckContext(ackClusterId);
+  if (found !== undefined) return found;
+  throw new Error(`the kubeconfig has no single context for ACK cluster ${ackClusterId}. Select one with --context`);
+}
 
-  const count = matches.length === 0 ? "no context" : "more than one context";
-  throw new Error(`the kubeconfig has ${count} for ACK cluster ${ackClusterId}. Select a context with --context`);
+/** Finds the only context for an ACK cluster in the user's kubeconfig. ACK context names end with the cluster ID. */
+export async function findAckContext(ackClusterId: string): Promise<string | undefined> {
+  const options = { input: "", seconds: 10, env: process.env };
+  const output = await execute("kubectl", ["config", "get-contexts", "-o", "name"], options).catch(() => "");
+
+  const matches = output.split("\n").filter((name) => name.endsWith(ackClusterId));
+  return matches.length === 1 ? matches[0] : undefined;
 }

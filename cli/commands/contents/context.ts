@@ -18,6 +18,7 @@ import { createRemoteClient } from "../../../lib/transport/consul-client";
 import { createAgentTransport } from "../../../lib/transport/pod-transport";
 import { connectsThroughAgents } from "../../../settings/contents";
 import { findRelatedContentsFolders } from "../../../settings/related-stacks";
+import { deferClusterAccess } from "../../deployment/cluster-access";
 import { createServerTransport, TransportOptions } from "../../deployment/server-transport";
 import type { Stack } from "../../deployment/stack";
 import { projectDir } from "../../project/paths";
@@ -56,9 +57,8 @@ export function connect(stack: Stack, options: TransportOptions): ConsulClient {
   if (cluster === undefined) {
     throw new Error("the stack has neither servers nor Kubernetes agents to send requests through");
   }
-  const kubectlOptions = { ...cluster, context: options.context ?? cluster.context };
   return createRemoteClient({
-    transport: createAgentTransport(() => Promise.resolve(kubectlOptions)),
+    transport: createAgentTransport(deferClusterAccess({ cluster, cloud: stack.cloud }, options.context)),
     limits: execLimits,
     token,
   });

@@ -1,0 +1,38 @@
+import { getKubeconfig } from "../../lib/alicloud/ack-queries";
+import { createCloudApi } from "../../lib/alicloud/api";
+import type { CloudConfig } from "../../lib/alicloud/config";
+import { findAckContext, KubectlOptions } from "../../lib/transport/kubectl";
+
+/**
+ * Decides how a command reaches a stack's Kubernetes cluster. For an ACK cluster, a context in the user's kubeconfig
+ * comes first, because it may use a private endpoint. Without one, ACK supplies the kubeconfig, as for `pulumi up`.
+ * @param context the value of `--context`
+ */
+export async function resolveClusterAccess(
+  { cluster, cloud }: { readonly cluster: KubectlOptions; readonly cloud: CloudConfig },
+  context?: string,
+): Promise<KubectlOptions> {
+  const { namespace, kubeconfig, ackClusterId } = cluster;
+  if (ackClusterId === undefined || context !== undefined) {
+    return { namespace, kubeconfig, context: context ?? cluster.context };
+  }
+
+  const localContext = await findAckContext(ackClusterId);
+  if (localContext !== undefined) return { namespace, context: localContext };
+
+  try {
+    return { namespace, kubeconfig: await getKubeconfig(createCloudApi(cloud), ackClusterId) };
+  } catch (cause) {
+    throw new Error(
+      `cannot get the kubeconfig of ACK cluster ${ackClusterId}: ${(cause as Error).message}. ` +
+        "To use your own kubeconfig instead, select a context with --context",
+      { cause },
+    );
+  }
+}
+
+/** Like `resolveClusterAccess`, but resolves once, when the result is first needed. */
+export function deferClusterAccess(...args: Parameters<typeof resolveClusterAccess>): () => Promise<KubectlOptions> {
+  let access: Promise<KubectlOptions> | undefined;
+  return () => (access ??= resolveClusterAccess(...args));
+}
