@@ -5,6 +5,7 @@ import { LocallySignedCert } from "@pulumi/tls/locallySignedCert";
 import { PrivateKey } from "@pulumi/tls/privateKey";
 import { SelfSignedCert } from "@pulumi/tls/selfSignedCert";
 import { AclObject, buildServerAclObjects } from "../lib/consul/acl";
+import { findSigner, normalizeBundle } from "../lib/consul/legacy-ca";
 import { areAclsEnabled } from "../lib/consul/migration";
 import { encodeGossipKey, parseUuid7Time } from "../lib/consul/secrets";
 import { Settings } from "../settings";
@@ -44,7 +45,7 @@ export interface Trust {
   readonly gossipKey: pulumi.Output<string>;
   /** Secret. The whole keyring, with the primary key first. */
   readonly gossipKeys: pulumi.Output<string[]>;
-  /** The PEM bundle of all trusted CAs, ordered by generation. */
+  /** The PEM bundle of all trusted CAs, ordered by generation. During a migration, the legacy CAs follow. */
   readonly caCertificate: pulumi.Output<string>;
   /** The time from which the signing CA and all server certificates are valid. */
   readonly certificatesValidFrom: pulumi.Output<string>;
@@ -62,6 +63,14 @@ interface CertificateAuthority {
   readonly generation: number;
   readonly keyPem: pulumi.Output<string>;
   readonly cert: SelfSignedCert;
+}
+
+/** The CA that signs the server certificates. */
+interface Issuer {
+  readonly keyPem: pulumi.Output<string>;
+  readonly certPem: pulumi.Input<string>;
+  /** Intermediate CAs, which a server presents together with its certificate. */
+  readonly chainPem: string;
 }
 
 interface GossipKey {
@@ -82,7 +91,10 @@ export function createTrust(name: string, args: TrustArgs, opts: pulumi.Componen
   const otherCas = certificates.caAlsoTrusted.map((generation) => createCa(name, args, generation, parent));
   const trustedCas = [signingCa, ...otherCas].sort((a, b) => a.generation - b.generation);
 
-  const servers = args.servers.map((server) => createServerTrust(name, args, server, signingCa, parent));
+  const legacyCas = normalizeBundle(args.migration?.legacyTls?.caCertificate ?? "");
+
+  const issuer = getLegacyIssuer(args) ?? { keyPem: signingCa.keyPem, certPem: signingCa.cert.certPem, chainPem: "" };
+  const servers = args.servers.map((server) => createServerTrust(name, args, server, issuer, parent));
   const startDates = sortDates([signingCa.cert.validityStartTime, ...servers.map((server) => server.certValidFrom)]);
   const serverEndDates = sortDates(servers.map((server) => server.certExpires));
 
@@ -93,7 +105,7 @@ export function createTrust(name: string, args: TrustArgs, opts: pulumi.Componen
     servers,
     gossipKey: primaryKey.key,
     gossipKeys: pulumi.all([primaryKey, ...secondaryKeys].map(({ key }) => key)),
-    caCertificate: pulumi.all(trustedCas.map(({ cert }) => cert.certPem)).apply((pems) => pems.join("")),
+    caCertificate: pulumi.all(trustedCas.map(({ cert }) => cert.certPem)).apply((pems) => pems.join("") + legacyCas),
     certificatesValidFrom: startDates.apply((dates) => dates.at(-1) ?? ""),
     managementToken,
     agentToken,
@@ -170,11 +182,38 @@ function createCa(name: string, args: TrustArgs, generation: number, parent: pul
   return { generation, keyPem, cert };
 }
 
+/**
+ * While legacy nodes may remain, their CA signs the server certificates, so that none of them has to be reconfigured.
+ * Cross-signing this stack's CA instead would fail for a legacy CA that may not have intermediates (path length 0).
+ */
+function getLegacyIssuer({ migration, certificates }: TrustArgs): Issuer | undefined {
+  if (migration?.tls !== "offer" || migration.legacyTls?.caKey === undefined) return undefined;
+
+  const signer = findSigner(migration.legacyTls.caCertificate, migration.legacyTls.caKey);
+  if (!signer) throw new Error("consul:migration.legacyTls.caKey belongs to none of the legacy CAs");
+
+  const daysLeft = (signer.expires.getTime() - Date.now()) / millisecondsPerDay;
+  const date = signer.expires.toISOString().slice(0, 10);
+  if (daysLeft <= 0) {
+    throw new pulumi.RunError(
+      `consul:migration.legacyTls.caCertificate: the legacy CA expired on ${date}, so no node would accept a ` +
+        "certificate that it signs. Replace it first (docs/migration.md#expired-ca)",
+    );
+  }
+  if (daysLeft < certificates.warnDays) {
+    void pulumi.log.warn(
+      `the legacy CA expires on ${date}: set consul:migration.tls to use before then (docs/migration.md)`,
+    );
+  }
+
+  return { ...signer, keyPem: pulumi.secret(signer.keyPem) };
+}
+
 function createServerTrust(
   name: string,
   { datacenter, certificates }: TrustArgs,
   server: ServerNames,
-  ca: CertificateAuthority,
+  issuer: Issuer,
   parent: pulumi.Resource,
 ): ServerTrust {
   const key = new PrivateKey(`${name}-${server.name}-key`, keyAlgorithm, { parent });
@@ -197,8 +236,8 @@ function createServerTrust(
     `${name}-${server.name}-cert`,
     {
       certRequestPem: request.certRequestPem,
-      caPrivateKeyPem: ca.keyPem,
-      caCertPem: ca.cert.certPem,
+      caPrivateKeyPem: issuer.keyPem,
+      caCertPem: issuer.certPem,
       allowedUses: ["digital_signature", "key_encipherment", "server_auth", "client_auth"],
       validityPeriodHours: certificates.serverDays * hoursPerDay,
       earlyRenewalHours: certificates.renewDays * hoursPerDay,
@@ -208,7 +247,7 @@ function createServerTrust(
 
   return {
     name: server.name,
-    cert: cert.certPem,
+    cert: cert.certPem.apply((pem) => pem + issuer.chainPem),
     key: keyPem,
     agentToken: createRandomToken(`${name}-${server.name}-token`, { parent }),
     certValidFrom: cert.validityStartTime,

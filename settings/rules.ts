@@ -3,6 +3,7 @@ import { listServerPods } from "../lib/consul/pod/pod";
 import { isNewer, oldestSupportedVersion, supportsPolicyBinding } from "../lib/consul/releases";
 import { parseRrsaClusterId } from "./backups";
 import { clusterAccessError, cluster as clusterSchema } from "./cluster";
+import { managedTagCount } from "./ecs-servers";
 import { expectedApiServer } from "./logins";
 import type { ParsedSettings } from "./schema";
 import { rejectUnquotedDates } from "./unquoted-dates";
@@ -18,6 +19,7 @@ export const crossBlockRules: readonly CrossBlockRule[] = [
   validateExistingServerTokens,
   validateStackLayout,
   validateMigrationAcls,
+  validateMigrationTags,
   validateVersion,
   validateDownloadMirror,
   validateClusterRequired,
@@ -44,6 +46,12 @@ function validateExistingServers(settings: ParsedSettings, report: IssueReporter
   }
   if (gossip.existingKey !== undefined) {
     report(["gossip", "existingKey"], "not supported with existing servers: set consul:servers.gossipKey instead");
+  }
+  if (servers.domain !== "consul" && agents?.extraConfig.alt_domain !== undefined) {
+    report(
+      ["agents", "extraConfig", "alt_domain"],
+      "conflicts with consul:servers.domain: agents use alt_domain to serve .consul",
+    );
   }
   if (backups !== undefined) {
     report(
@@ -107,6 +115,15 @@ function validateMigrationAcls({ migration, apps, logins, monitoring }: ParsedSe
     if (!block) continue;
     report([key], 'requires ACLs, which are disabled until consul:migration.tls is "use" (docs/migration.md)');
   }
+}
+
+/** A migration records its progress in one more instance tag. */
+function validateMigrationTags({ migration, servers }: ParsedSettings, report: IssueReporter): void {
+  if (!migration || servers?.platform !== "ecs") return;
+
+  const count = Object.keys(servers.tags).length;
+  const max = 20 - managedTagCount - 1; // ECS allows 20
+  if (count > max) report(["servers", "tags"], `must have at most ${max} tags during a migration`, `${count} tags`);
 }
 
 function validateVersion({ version, servers }: ParsedSettings, report: IssueReporter): void {

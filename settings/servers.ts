@@ -3,8 +3,7 @@ import { ecsServers } from "./ecs-servers";
 import { existingServers } from "./existing-servers";
 import { kubernetesServers } from "./kubernetes-servers";
 import { localServers } from "./local";
-import { rule } from "./validation";
-import { dnsLabel, integer, ipv4, list, oneOf } from "./values";
+import { dnsLabel, flag, integer, list } from "./values";
 
 export const servers = z.discriminatedUnion(
   "platform",
@@ -23,29 +22,11 @@ export const gate = z.strictObject({
     .describe(
       "Names of failed servers. The quorum gate does not wait for them, and an update repairs them. Clear the list afterwards.",
     ),
+  ignoreMissingTokens: flag
+    .optional()
+    .describe(
+      "Lets an update remove `migration` although some services have no ACL token, or may have none. Remove it afterwards.",
+    ),
 });
 
-export const migration = z
-  .strictObject({
-    servers: list(ipv4, "a list of the legacy servers' IP addresses")
-      .default([])
-      .describe(
-        "IP addresses of the legacy servers, which the new servers join and replace. Clear the list after they leave the cluster.",
-      ),
-    acl: oneOf("none", "allow", "deny")
-      .default("deny")
-      .describe(
-        "ACL mode of the legacy cluster: `none` if ACLs are disabled, otherwise its `default_policy` (`allow` if unset). Until the migration ends, the new nodes allow whatever the legacy cluster allows.",
-      ),
-    tls: oneOf("offer", "use")
-      .default("offer")
-      .describe(
-        "TLS mode of the new servers. `offer` accepts incoming TLS connections. `use` also uses TLS for outgoing connections. TLS is required after the migration.",
-      ),
-  })
-  .check(
-    rule(({ servers, tls }, report) => {
-      if (servers.length === 0 || tls === "offer") return;
-      report(["tls"], 'must be "offer" until migration.servers is empty: the legacy servers do not use TLS');
-    }),
-  );
+export { migration } from "./migration";

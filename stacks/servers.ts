@@ -6,6 +6,7 @@ import { describeServer } from "../components/server-node";
 import { createBackupBucket } from "../components/snapshots/bucket";
 import { createTrust, Trust } from "../components/trust";
 import { ports, ServerConfig } from "../lib/consul/config";
+import { getRpcVerification } from "../lib/consul/migration";
 import { listServerDnsNames, listServerPods } from "../lib/consul/pod/pod";
 import { isNewer } from "../lib/consul/releases";
 import { createAgentTransport } from "../lib/transport/pod-transport";
@@ -89,7 +90,7 @@ function createManagedServers(stack: Stack, servers: ManagedServersSettings): Se
     ui: servers.platform === "kubernetes" ? servers.ui !== undefined : servers.ui,
     localAddress: "127.0.0.1",
     joinFirst: settings.migration?.servers ?? [],
-    tls: settings.migration?.tls,
+    rpcVerification: getRpcVerification(settings.migration),
   };
 
   return {

@@ -16,7 +16,7 @@ export interface CreatedResource {
 
 interface CertificateParts {
   readonly subject: x509.JsonName;
-  readonly issuer: x509.JsonName;
+  readonly issuer: x509.JsonName | x509.Name;
   readonly publicKey: x509.PublicKey;
   readonly signingKey: webcrypto.CryptoKey;
   readonly extensions: readonly x509.Extension[];
@@ -25,7 +25,6 @@ interface CertificateParts {
 export const millisecondsPerHour = 3_600_000;
 
 const signingAlgorithm = { name: "ECDSA", hash: "SHA-256" };
-const keyAlgorithm = { name: "ECDSA", namedCurve: "P-256" };
 
 const keyUsages: Readonly<Record<string, number>> = {
   digital_signature: x509.KeyUsageFlags.digitalSignature,
@@ -104,7 +103,7 @@ export async function issueLocallySignedCert(inputs: ResourceInputs, now: Date):
 
   return issueCertificate(inputs, now, {
     subject: request.subjectName.toJSON(),
-    issuer: ca.subjectName.toJSON(),
+    issuer: ca.subjectName,
     publicKey: request.publicKey,
     signingKey: caKeys.privateKey,
     extensions,
@@ -132,7 +131,7 @@ async function issueCertificate(inputs: ResourceInputs, now: Date, parts: Certif
     notAfter,
     publicKey: parts.publicKey,
     signingKey: parts.signingKey,
-    signingAlgorithm,
+    signingAlgorithm: { ...signingAlgorithm, name: parts.signingKey.algorithm.name },
     extensions,
   });
 
@@ -154,6 +153,11 @@ async function importKeyPair(keyPem: unknown): Promise<webcrypto.CryptoKeyPair> 
   const key = createPrivateKey(String(keyPem));
   const privateDer = key.export({ type: "pkcs8", format: "der" });
   const publicDer = createPublicKey(key).export({ type: "spki", format: "der" });
+
+  // The CA of a legacy cluster can have any key that Consul accepts.
+  const { kty, crv = "" } = key.export({ format: "jwk" });
+  const curveAlgorithm = kty === "EC" ? { name: "ECDSA", namedCurve: crv } : { name: crv };
+  const keyAlgorithm = kty === "RSA" ? { name: "RSASSA-PKCS1-v1_5", hash: "SHA-256" } : curveAlgorithm;
   return {
     privateKey: await webcrypto.subtle.importKey("pkcs8", privateDer, keyAlgorithm, false, ["sign"]),
     publicKey: await webcrypto.subtle.importKey("spki", publicDer, keyAlgorithm, true, ["verify"]),

@@ -138,7 +138,9 @@ function buildDataInitContainer(
   settings: Settings,
   { image, resources }: KubernetesAgentsSettings,
 ): inputs.core.v1.Container {
-  const script = stripComments(readScript("pod/agent-data.sh"));
+  // During a migration, the directory may come from a legacy agent.
+  const legacyChecks = settings.migration ? readScript("pod/legacy-checks.sh") : "";
+  const script = stripComments(legacyChecks + readScript("pod/agent-data.sh"));
   return {
     name: "prepare-data",
     image: resolveConsulImage(settings, image).name,

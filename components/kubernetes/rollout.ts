@@ -47,8 +47,10 @@ export class PodRollout extends Rollout {
         throw new pulumi.RunError(`${updateBlocked}: ${stepError}`);
       }
 
-      if (isPreview || stableJson(before.spec) === stableJson(after.spec)) return;
-      await this.waitUntilSafeToRoll(deployed);
+      if (isPreview) return;
+
+      await this.checkMigrationStep(deployed);
+      if (stableJson(before.spec) !== stableJson(after.spec)) await this.waitUntilSafeToRoll(deployed);
     });
   }
 

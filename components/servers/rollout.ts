@@ -3,12 +3,12 @@ import { setTimeout as sleep } from "timers/promises";
 import { Command, findStaleCredentials, removeOtherKeys } from "../../lib/consul/commands";
 import { buildTrustPattern } from "../../lib/consul/config";
 import { getRolloutTarget, RolloutTarget } from "../../lib/consul/upgrade";
-import { formatMissingTokenWarning, parseLabeledLines } from "../../lib/consul/without-token";
 import { findOutdatedAgents, Host, runOnAnyHost, Transport } from "../../lib/transport/transport";
 import { logProgress } from "../progress";
 import { resolveOutput } from "../resolve-output";
 import { RolloutArgs } from "./args";
 import { CertificateRenewal } from "./certificate-renewal";
+import { checkMigrationStep, MigrationGuardArgs, warnAboutRemainingSteps } from "./migration-guard";
 import { QuorumGate } from "./quorum-gate";
 import { planRotationStep, RotationStep } from "./rotation";
 
@@ -22,6 +22,8 @@ export class Rollout {
   readonly transport: Transport;
   protected readonly gate: QuorumGate;
   protected readonly renewal: CertificateRenewal;
+  /** By the state that they start from. After an interrupted update, the servers are in different states. */
+  private readonly migrationChecks = new Map<string, Promise<void>>();
 
   constructor(private readonly baseArgs: RolloutArgs) {
     this.transport = baseArgs.transport;
@@ -43,13 +45,24 @@ export class Rollout {
 
     const done = pulumi.all([this.baseArgs.revokeTokens, after]).apply(async ([revokeCommand]) => {
       if (isPreview) return;
-      if (this.baseArgs.settings.migration) await this.warnAboutServicesWithoutToken();
+      if (this.baseArgs.settings.migration) await warnAboutRemainingSteps(this.migrationGuardArgs);
 
       const needsCleanup = (await earlyCheck) ?? (await this.mayHaveOldSecrets());
       if (needsCleanup) await this.removeOldSecrets(revokeCommand);
     });
     // The inputs are secret, but the fact that the cleanup has finished is not.
     return pulumi.unsecret(done);
+  }
+
+  /**
+   * Rejects a step of a migration that would cut off a node. The check runs once per update, before the first server.
+   * @param current the target that the last update stored, for one server or for all
+   */
+  protected checkMigrationStep(current: Partial<RolloutTarget>): Promise<void> {
+    const key = `${current["consul-migration"] ?? ""} ${current["consul-gossip"] ?? ""}`;
+    const check = this.migrationChecks.get(key) ?? checkMigrationStep(this.migrationGuardArgs, current);
+    this.migrationChecks.set(key, check);
+    return check;
   }
 
   /** @param current the target that the last update stored, for one server or for all */
@@ -64,11 +77,8 @@ export class Rollout {
     logProgress(`autopilot: min_quorum is now ${count}`);
   }
 
-  /** Warns about the services that ACLs will deny once the migration is complete. Best effort. */
-  private async warnAboutServicesWithoutToken(): Promise<void> {
-    const output = await this.runOnActiveServer([{ script: "scripts/without-token.sh", args: [] }]).catch(() => "");
-    const services = parseLabeledLines("without-token", output);
-    if (services.length > 0) await pulumi.log.warn(formatMissingTokenWarning(services));
+  private get migrationGuardArgs(): MigrationGuardArgs {
+    return { ...this.baseArgs, serverNames: this.transport.names, run: (command) => this.runOnActiveServer(command) };
   }
 
   /** Whether the cluster may still hold a gossip key or an agent token that is no longer in the settings. */

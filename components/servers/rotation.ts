@@ -1,6 +1,7 @@
 import { useGossipKeys } from "../../lib/consul/commands";
 import { buildTrustPattern } from "../../lib/consul/config";
 import { buildGossipPattern, onlyAddsKeys } from "../../lib/consul/gossip";
+import { switchesLegacyCa } from "../../lib/consul/migration-steps";
 import { getSigningCa, RolloutTarget } from "../../lib/consul/upgrade";
 import { findOutdatedAgents, Host, runOnAnyHost } from "../../lib/transport/transport";
 import { logProgress } from "../progress";
@@ -14,8 +15,14 @@ import { RolloutArgs } from "./args";
  */
 export type RotationStep = (peers: readonly Host[]) => Promise<string[]>;
 
-/** Whether the update switches to a different signing CA. */
+/** Whether the update may switch to a different signing CA. A step of a migration can, to or from the legacy CA. */
 export function changesSigningCa(current: Partial<RolloutTarget>, target: RolloutTarget): boolean {
+  return (
+    changesCaGeneration(current, target) || switchesLegacyCa(current["consul-migration"], target["consul-migration"])
+  );
+}
+
+function changesCaGeneration(current: Partial<RolloutTarget>, target: RolloutTarget): boolean {
   const currentCa = getSigningCa(current);
   return currentCa !== undefined && currentCa !== getSigningCa(target);
 }
@@ -33,7 +40,7 @@ export function planRotationStep(
   const { transport, trust } = args;
   const targetGossip = target["consul-gossip"];
   const currentGossip = current["consul-gossip"] ?? targetGossip;
-  const switchesCa = changesSigningCa(current, target);
+  const switchesCa = changesCaGeneration(current, target);
 
   let keyringIsUpToDate = currentGossip === targetGossip;
   if (keyringIsUpToDate && !switchesCa) return undefined;

@@ -171,6 +171,8 @@ export class SimulatedRollout {
     const { cluster, servers } = this;
     const keyring = servers[0] ? getFileContent(servers[0], "gossip.keyring") : "";
     const certificates = servers.map((server) => getFileContent(server, "/server.pem"));
+    // The same settings that the program has just loaded.
+    const settings = loadSettings();
 
     return new EcsRollout({
       name: "consul",
@@ -179,8 +181,7 @@ export class SimulatedRollout {
       servers: servers.map(({ name }) => name),
       vpcId: "vpc",
       tag: { key: "consul-datacenter", value: "local" },
-      // The same settings that the program has just loaded.
-      settings: { ...loadSettings(), gate: { waitMinutes: this.waitMinutes, skip: [...this.skip] } },
+      settings: { ...settings, gate: { ...settings.gate, waitMinutes: this.waitMinutes, skip: [...this.skip] } },
       trust: {
         servers: servers.map(toServerTrust),
         certificatesValidFrom: pulumi.output(findLatestValidFrom(certificates)),

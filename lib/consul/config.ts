@@ -1,5 +1,6 @@
 import { ConfigTree, mergeConfig } from "./config-tree";
 import { formatKeyring, getKeyringPaths, GossipKeys } from "./gossip";
+import { getRpcVerification, RpcVerification } from "./migration";
 import { ConsulFile, ConsulNode, NodeLayout, publicFile, secretFile, stableJson } from "./node";
 import { digest, formatUuid, shortDigest } from "./secrets";
 import { omitUnsupportedKeys, supportsConfigKey } from "./versioned-keys";
@@ -24,12 +25,8 @@ export interface ServerConfig extends DatacenterConfig {
   readonly grpc: boolean;
   /** Legacy servers to join first during a migration (docs/migration.md). */
   readonly joinFirst?: readonly string[];
-  /**
-   * Relaxes TLS for RPC, which is required if this is unset.
-   * - "use": outgoing connections use TLS, but incoming ones may be plaintext.
-   * - "offer": incoming connections may use TLS, and outgoing ones are plaintext.
-   */
-  readonly tls?: "use" | "offer" | undefined;
+  /** Relaxes TLS for RPC during a migration. If unset, the server verifies everything. */
+  readonly rpcVerification?: RpcVerification;
   /** Bind address for plaintext HTTP and DNS. This is the loopback address unless the platform needs another. */
   readonly localAddress: string;
 }
@@ -180,6 +177,7 @@ export function buildServerNode(
 function buildServerConfig(config: ServerConfig, layout: NodeLayout) {
   const { http, https, dns } = ports;
   const legacyServers = config.joinFirst ?? [];
+  const verify = config.rpcVerification ?? getRpcVerification(undefined);
 
   return {
     ...buildCommonConfig(config, layout),
@@ -212,11 +210,11 @@ function buildServerConfig(config: ServerConfig, layout: NodeLayout) {
         ca_file: `${layout.configDir}/ca.pem`,
         cert_file: `${layout.secretDir}/server.pem`,
         key_file: `${layout.secretDir}/server-key.pem`,
-        verify_incoming: config.tls === undefined,
-        verify_outgoing: config.tls !== "offer",
+        verify_incoming: verify.incoming,
+        verify_outgoing: verify.outgoing,
         tls_min_version: "TLSv1_2",
       },
-      internal_rpc: { verify_server_hostname: config.tls !== "offer" },
+      internal_rpc: { verify_server_hostname: verify.serverHostname },
       // Operators and probes authenticate with an ACL token rather than a client certificate.
       https: { verify_incoming: false },
       ...(config.grpc ? { grpc: { verify_incoming: false } } : {}),

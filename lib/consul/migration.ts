@@ -1,9 +1,38 @@
 import { ConfigTree } from "./config-tree";
 
 /** The state of a migration from an existing cluster to this stack (docs/migration.md). */
-interface Migration {
+export interface Migration {
+  readonly servers: readonly string[];
   readonly tls: "offer" | "use";
   readonly acl: "none" | "allow" | "deny";
+  readonly legacyTls?: LegacyTls | undefined;
+}
+
+interface LegacyTls {
+  readonly caCertificate: string;
+  readonly verifyIncoming: boolean;
+  readonly verifyServerHostname: boolean;
+}
+
+/** What a server verifies on RPC connections. */
+export interface RpcVerification {
+  /** Requires TLS and a client certificate on incoming connections. */
+  readonly incoming: boolean;
+  /** Uses TLS on outgoing connections. */
+  readonly outgoing: boolean;
+  readonly serverHostname: boolean;
+}
+
+/** The servers verify everything, except during a migration. Even then they verify no less than the legacy servers. */
+export function getRpcVerification(migration: Migration | undefined): RpcVerification {
+  if (!migration) return { incoming: true, outgoing: true, serverHostname: true };
+
+  const { tls, legacyTls } = migration;
+  return {
+    incoming: legacyTls?.verifyIncoming ?? false,
+    outgoing: tls === "use" || legacyTls !== undefined,
+    serverHostname: tls === "use" || (legacyTls?.verifyServerHostname ?? false),
+  };
 }
 
 /**

@@ -1,6 +1,8 @@
 // Validates changes that must be made in steps: Consul upgrades and rotations of the CA, gossip key and agent token.
 
 import { formatGossipTag, GossipGenerations, validateGossipKeyChange } from "./gossip";
+import { Migration } from "./migration";
+import { formatMigrationTag, validateMigrationChange } from "./migration-steps";
 import { formatSeries, getMaxUpgradeSeries, getSeriesIndex, isNewer } from "./releases";
 
 /**
@@ -8,23 +10,38 @@ import { formatSeries, getMaxUpgradeSeries, getSeriesIndex, isNewer } from "./re
  * StatefulSet annotations, so a preview can reject an unsafe change without contacting the servers.
  *
  * The CA and gossip key generations are written as `1`, `1+2` or `2+1`. The first is the one that signs or encrypts.
+ * `consul-migration` is present only during a migration.
  */
 export type RolloutTarget = Readonly<
-  Record<"consul-version" | "consul-ca" | "consul-gossip" | "consul-agent-token", string>
+  Record<"consul-version" | "consul-ca" | "consul-gossip" | "consul-agent-token", string> & {
+    "consul-migration"?: string;
+  }
 >;
 
-export function getRolloutTarget(settings: {
+interface TargetSettings {
   readonly version: string;
   readonly certificates: { readonly caGeneration: number; readonly caAlsoTrusted: readonly number[] };
   readonly gossip: GossipGenerations;
   readonly tokens: { readonly agentGeneration: number };
-}): RolloutTarget {
+  readonly migration?: Migration | undefined;
+  readonly servers?:
+    { readonly platform: string; readonly allowedCidrs?: { readonly nodes: readonly string[] } } | undefined;
+}
+
+/** The networks from which the servers' security group admits nodes. Empty if the servers have no security group. */
+export function getAllowedNetworks({ servers }: TargetSettings): readonly string[] {
+  return servers?.allowedCidrs?.nodes ?? [];
+}
+
+export function getRolloutTarget(settings: TargetSettings): RolloutTarget {
+  const { migration } = settings;
   const { caGeneration, caAlsoTrusted } = settings.certificates;
   return {
     "consul-version": settings.version,
     "consul-ca": [caGeneration, ...caAlsoTrusted].join("+"),
     "consul-gossip": formatGossipTag(settings.gossip),
     "consul-agent-token": String(settings.tokens.agentGeneration),
+    ...(migration && { "consul-migration": formatMigrationTag(migration, getAllowedNetworks(settings)) }),
   };
 }
 
@@ -41,10 +58,16 @@ export function validateTargetChange(from: Partial<RolloutTarget>, to: RolloutTa
   const current = { ...to, ...from };
   return (
     validateVersionChange(current["consul-version"], to["consul-version"]) ??
+    validateMigrationChange(getDeployedMigration(from, to), to["consul-migration"]) ??
     validateCaChange(current["consul-ca"], to["consul-ca"]) ??
     validateGossipKeyChange(current["consul-gossip"], to["consul-gossip"]) ??
     validateAgentTokenChange(Number(current["consul-agent-token"]), Number(to["consul-agent-token"]))
   );
+}
+
+/** Unlike the other values, a missing migration has a meaning, provided that the last update stored a target at all. */
+function getDeployedMigration(from: Partial<RolloutTarget>, to: RolloutTarget): string | undefined {
+  return from["consul-version"] === undefined ? to["consul-migration"] : from["consul-migration"];
 }
 
 /** Rejects a downgrade, and an upgrade that skips more releases than Consul's upgrade guide supports. */
