@@ -11,8 +11,9 @@ import { JsonSchema } from "./json-schema";
 import { imageRegistry, registryCredentials, secretName } from "./kubernetes-values";
 import { logins } from "./logins";
 import { maintenance } from "./maintenance";
+import { migration } from "./migration";
 import { monitoring } from "./monitoring";
-import { gate, migration, servers } from "./servers";
+import { gate, servers } from "./servers";
 import { consulVersion, dnsLabel, duration, integer, list, oneOf, text } from "./values";
 
 /** The schema of all settings. Rules that span several blocks are in rules.ts. */

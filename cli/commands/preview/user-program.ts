@@ -6,6 +6,7 @@ import { useFakeTransports } from "../../../stacks/component/transports";
 import { createFakePodTransport } from "../../mocks/fake-cloud";
 import { FixtureProviders, FixtureRun, prodServersOutputs, UnsupportedFixtureError } from "../../mocks/fixtures";
 import { createHealthyCloud, MockProviders, MockResourceResult, runProgram } from "../../mocks/run-program";
+import { runsBundledProgram } from "../../project/bundled-program";
 import { packaged, programDir } from "../../project/paths";
 import { readProject } from "../../project/stack-file";
 
@@ -14,8 +15,8 @@ import { readProject } from "../../project/stack-file";
 const usePulumiPreview = "Run `pulumi preview` instead";
 
 /**
- * Returns the entry file of the project's own program. Undefined if the bundled program applies: in a clone, and in a
- * directory that holds only stack files.
+ * Returns the entry file of the project's own program. Undefined if the bundled program applies: in a clone, in a
+ * project that `init` created, and in a directory that holds only stack files.
  * @throws if the project has a program that cannot run under the mocks
  */
 export function findUserProgram(directory: string, stack: string): string | undefined {
@@ -23,6 +24,7 @@ export function findUserProgram(directory: string, stack: string): string | unde
   if (!packaged || !hasFile("Pulumi.yaml") || !hasFile(`Pulumi.${stack}.yaml`)) return undefined;
 
   const { runtime, main } = readProject(directory);
+  if (runsBundledProgram(directory, main)) return undefined;
   if (runtime !== "nodejs") {
     throw new Error(`only Node.js programs can be previewed offline; this one uses ${runtime}. ${usePulumiPreview}`);
   }

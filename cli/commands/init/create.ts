@@ -1,0 +1,145 @@
+import { lstatSync, rmSync, writeFileSync } from "fs";
+import { join } from "path";
+import { UsageError } from "../../framework/command";
+import { showProgress } from "../../framework/output";
+import { projectDir } from "../../project/paths";
+import { Plan } from "./model";
+import { NewStack } from "./names";
+import { installPackage, ProjectSetup } from "./project";
+import { InterruptedError } from "./prompt";
+import { Pulumi } from "./pulumi";
+import { renderStackFile } from "./render";
+
+export interface CreateArgs {
+  readonly plan: Plan;
+  readonly stacks: readonly [NewStack, ...NewStack[]];
+  readonly project: ProjectSetup;
+  /** Undefined to write only the files. */
+  readonly pulumi: Pulumi | undefined;
+  readonly secretsProvider: string | undefined;
+  /** Stored as a secret in the stack that has the agents. */
+  readonly kubeconfig: string | undefined;
+}
+
+export interface StackFile {
+  readonly name: string;
+  readonly file: string;
+  readonly content: string;
+}
+
+type Undo = () => unknown;
+
+/** @throws UsageError if one of the files exists, even as a dangling link */
+export function assertFilesAbsent(stacks: readonly NewStack[], project: ProjectSetup): void {
+  const files = [...stacks.map(({ file }) => file), ...Object.keys(project.files)];
+  const existing = files.filter((file) => lstatSync(join(projectDir, file), { throwIfNoEntry: false }));
+  if (existing.length === 0) return;
+
+  throw new UsageError(`will not overwrite ${existing.join(" and ")}. Choose another stack name, or move the file`);
+}
+
+/** The name that a stack gets on every backend except Pulumi Cloud, where the default is the user's organization. */
+function guessQualifiedName({ ref, name }: NewStack, project: string): string {
+  return `${ref.includes("/") ? ref.split("/")[0] : "organization"}/${project}/${name}`;
+}
+
+/** @param serversStack the fully qualified name of the server stack, if Pulumi has reported it */
+export function renderStackFiles({ plan, stacks, project }: CreateArgs, serversStack?: string): StackFile[] {
+  return stacks.map(({ ref, file, role }) => {
+    const content = renderStackFile(plan, role, serversStack ?? guessQualifiedName(stacks[0], project.name));
+    return { name: ref, file, content };
+  });
+}
+
+/** Creates the project, the stack files and the stacks. After a failure or a signal, removes them again. */
+export async function createStacks(args: CreateArgs): Promise<StackFile[]> {
+  const signals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+  const interruption = new AbortController();
+  const interrupt = () => interruption.abort(new InterruptedError());
+  for (const signal of signals) process.on(signal, interrupt);
+
+  const undoSteps: Undo[] = [];
+  try {
+    await createProject(args, undoSteps);
+    const serversStack = await createEachStack(args, undoSteps, interruption.signal);
+    interruption.signal.throwIfAborted();
+    return renderStackFiles(args, serversStack);
+  } catch (error) {
+    await rollBack(undoSteps);
+    // Ctrl-C also reaches the child process, whose error says less.
+    interruption.signal.throwIfAborted();
+    throw error;
+  } finally {
+    for (const signal of signals) process.off(signal, interrupt);
+  }
+}
+
+async function createProject({ project, pulumi }: CreateArgs, undoSteps: Undo[]): Promise<void> {
+  for (const [file, content] of Object.entries(project.files)) createFile(file, content, undoSteps);
+  if (project.install === undefined || pulumi === undefined) return;
+
+  for (const path of ["node_modules", "package-lock.json"].map((name) => join(projectDir, name))) {
+    const exists = lstatSync(path, { throwIfNoEntry: false }) !== undefined;
+    if (!exists) undoSteps.push(() => rmSync(path, { recursive: true, force: true }));
+  }
+  showProgress("installing consul-alicloud in this directory");
+  await installPackage(project.install);
+}
+
+/** @returns the fully qualified name of the first stack */
+async function createEachStack(args: CreateArgs, undoSteps: Undo[], signal: AbortSignal): Promise<string> {
+  const { plan, stacks, project, pulumi, secretsProvider, kubeconfig } = args;
+  let serversStack = guessQualifiedName(stacks[0], project.name);
+
+  for (const { ref, file, role } of stacks) {
+    signal.throwIfAborted();
+    createFile(file, renderStackFile(plan, role, serversStack), undoSteps);
+    if (pulumi === undefined) continue;
+
+    showProgress(`creating the stack ${ref}`);
+    await initStack(pulumi, ref, secretsProvider);
+    undoSteps.push(() => pulumi(["stack", "rm", ref, "--yes", "--preserve-config"]));
+
+    if (role === "servers") {
+      const name = await pulumi(["stack", "--show-name", "--fully-qualify-stack-names", "--stack", ref]);
+      // An old self-managed backend has no organizations or projects.
+      if (name.includes("/")) serversStack = name;
+    } else if (kubeconfig !== undefined) {
+      await pulumi(["config", "set", "--secret", "--path", "consul:cluster.kubeconfig", "--stack", ref], kubeconfig);
+    }
+  }
+
+  await pulumi?.(["stack", "select", stacks[0].ref]);
+  return serversStack;
+}
+
+async function initStack(pulumi: Pulumi, ref: string, secretsProvider: string | undefined): Promise<void> {
+  const providerOption = secretsProvider === undefined ? [] : [`--secrets-provider=${secretsProvider}`];
+  try {
+    await pulumi(["stack", "init", ref, "--no-select", ...providerOption]);
+  } catch (cause) {
+    if (!(cause as Error).message.includes("already exists")) throw cause;
+    throw new UsageError(
+      `the stack ${ref} already exists in the Pulumi backend. Choose another name or, if the stack has no resources, ` +
+        "pass --files-only",
+      { cause },
+    );
+  }
+}
+
+function createFile(name: string, content: string, undoSteps: Undo[]): void {
+  const path = join(projectDir, name);
+  // "wx" fails if another process has created the file since it was checked.
+  writeFileSync(path, content, { flag: "wx" });
+  undoSteps.push(() => rmSync(path, { force: true }));
+}
+
+async function rollBack(undoSteps: Undo[]): Promise<void> {
+  for (const undo of undoSteps.reverse()) {
+    try {
+      await undo();
+    } catch (error) {
+      showProgress(`warning: cannot clean up: ${(error as Error).message}`);
+    }
+  }
+}

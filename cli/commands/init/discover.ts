@@ -1,0 +1,78 @@
+import { CloudApi } from "../../../lib/alicloud/api";
+import { UsageError } from "../../framework/command";
+import { showProgress } from "../../framework/output";
+import { selectCluster } from "./cluster";
+import { findOffers, listInstanceTypes } from "./hardware";
+import { Environment, InitOptions, Plan, Warn } from "./model";
+import { inferEnvironment } from "./names";
+import { createAddressCheck, discoverNetwork } from "./network";
+import { findServersInVpc } from "./other-stacks";
+import { planPlacement } from "./placement";
+import { askChoice } from "./prompt";
+
+export interface DiscoveryArgs {
+  readonly api: CloudApi;
+  readonly stack: string;
+  readonly datacenter: string;
+  readonly options: InitOptions;
+  readonly interactive: boolean;
+  readonly warn: Warn;
+}
+
+/** Finds out everything that the stack files say, with read-only calls and the user's answers. */
+export async function discover({ api, stack, datacenter, options, interactive, warn }: DiscoveryArgs): Promise<Plan> {
+  const cluster = await selectCluster(api, options.cluster, interactive);
+  // A command line that names the cluster is complete, and gets no questions that have a default.
+  const environment = options.environment ?? (await chooseEnvironment(stack, options.cluster === undefined));
+
+  const otherStacks = findServersInVpc(cluster.vpcId);
+  const namesake = otherStacks.find((other) => other.datacenter === datacenter);
+  if (namesake) {
+    throw new UsageError(
+      `the stack ${namesake.stack} already has the datacenter ${datacenter} in ${cluster.vpcId}. Pass --datacenter`,
+    );
+  }
+
+  showProgress(`inspecting ${cluster.vpcId}`, true);
+  const network = await discoverNetwork(api, cluster, warn);
+
+  showProgress("checking images, stock and addresses", true);
+  const zones = [...new Set(network.vswitches.map(({ zone }) => zone))];
+  const instanceTypes = options.instanceType === undefined ? listInstanceTypes(environment) : [options.instanceType];
+  const reservedAddresses = otherStacks.flatMap(({ addresses }) => addresses);
+
+  const { hardware, servers } = await planPlacement({
+    network,
+    environment,
+    zones: options.zones,
+    offers: await findOffers(api, zones, instanceTypes),
+    isFree: createAddressCheck(api, reservedAddresses, warn),
+    allowUnencrypted: createEncryptionQuestion(options.allowUnencryptedSystemDisk === true, interactive),
+    warn,
+  });
+  return { region: api.region, environment, datacenter, network, hardware, servers, context: options.context };
+}
+
+async function chooseEnvironment(stack: string, shouldAsk: boolean): Promise<Environment> {
+  if (!shouldAsk) return inferEnvironment(stack);
+
+  showProgress("Only prod protects the servers and their data from `pulumi destroy`.");
+  return askChoice("Environment", ["dev", "staging", "prod"], inferEnvironment(stack));
+}
+
+function createEncryptionQuestion(isAllowed: boolean, interactive: boolean): (zone: string) => Promise<boolean> {
+  let answer: string | undefined;
+
+  return async (zone) => {
+    if (isAllowed || !interactive) return isAllowed;
+
+    if (answer === undefined) {
+      showProgress(
+        `Surviving a zone outage takes three zones. The only third one is ${zone}, where ECS cannot encrypt\n` +
+          "a system disk. The TLS key and the tokens of the server there would be stored unencrypted.",
+      );
+      answer = await askChoice(`Use ${zone}`, ["yes", "no"], "no");
+    }
+    return answer === "yes";
+  };
+}

@@ -1,0 +1,122 @@
+import { parse } from "yaml";
+import { getKubeconfig } from "../../../lib/alicloud/ack-queries";
+import { CloudApi, createCloudApi } from "../../../lib/alicloud/api";
+import { AccessDeniedError } from "../../../lib/alicloud/errors";
+import { escapeControlCharacters } from "../../../lib/escape";
+import { loadCloudConfig, parseSettings } from "../../../settings";
+import { ecsServers } from "../../../settings/ecs-servers";
+import { Streams, UsageError } from "../../framework/command";
+import { showProgress } from "../../framework/output";
+import { readProject } from "../../project/stack-file";
+import { assertFilesAbsent, createStacks, renderStackFiles } from "./create";
+import { discover } from "./discover";
+import { InitOptions, Plan, Warn } from "./model";
+import { chooseDatacenter, listNewStacks } from "./names";
+import { planProjectSetup } from "./project";
+import { ask, hasTerminal, InterruptedError } from "./prompt";
+import { connectToPulumi } from "./pulumi";
+import { renderStackFile } from "./render";
+import { buildReport, formatReport, formatStackFiles, InitReport, listNextCommands } from "./report";
+
+/** @returns the exit code */
+export async function runInit(stack: string, options: InitOptions, write: Streams["write"]): Promise<number> {
+  let report: InitReport;
+  try {
+    report = await init(stack, options);
+  } catch (error) {
+    if (error instanceof InterruptedError) return 130;
+    throw explainError(error as Error);
+  } finally {
+    showProgress("", true);
+  }
+
+  if (options.json) {
+    write(`${JSON.stringify(report, null, 2)}\n`);
+    return 0;
+  }
+
+  for (const warning of report.warnings) showProgress(`warning: ${escapeControlCharacters(warning)}`);
+  write(options.dryRun ? formatStackFiles(report) : formatReport(report));
+  return 0;
+}
+
+async function init(stack: string, options: InitOptions): Promise<InitReport> {
+  const { twoStacks = false, dryRun = false, filesOnly = false, secretsProvider } = options;
+  const interactive = hasTerminal() && !options.json;
+
+  // Everything that can be checked locally comes before the first question and the first API call.
+  const stacks = listNewStacks(stack, twoStacks);
+  const datacenter = chooseDatacenter(stack, options.datacenter);
+  validateOptions(options, interactive);
+  const project = dryRun ? { name: readProject().name, files: {}, install: undefined } : planProjectSetup();
+  if (!dryRun) assertFilesAbsent(stacks, project);
+  const pulumi = dryRun || filesOnly ? undefined : await connectToPulumi(secretsProvider, interactive);
+
+  const region = options.region ?? (await ask("Region of the ACK cluster", parseRegion));
+  const api = createCloudApi(loadCloudConfig({ ...readProject().config, "alicloud:region": region }));
+  const warnings: string[] = [];
+  const warn: Warn = (message) => void warnings.push(message);
+
+  const plan = await discover({ api, stack, datacenter, options, interactive, warn });
+  validatePlan(plan);
+  const kubeconfig = await getPrivateKubeconfig(api, plan, pulumi !== undefined, warn);
+
+  const args = { plan, stacks, project, pulumi, secretsProvider, kubeconfig };
+  const files = dryRun ? renderStackFiles(args) : await createStacks(args);
+  return buildReport(plan, files, warnings, listNextCommands(plan, stacks, options, project.install));
+}
+
+function validateOptions({ region, cluster, instanceType, zones }: InitOptions, interactive: boolean): void {
+  if (region !== undefined) parseRegion(region);
+  else if (!interactive) {
+    const missing = cluster === undefined ? "--region and --cluster are" : "--region is";
+    throw new UsageError(`${missing} required without a terminal, and with --json`);
+  }
+
+  const issue = ecsServers.shape.instanceType.safeParse(instanceType).error?.issues[0];
+  if (issue) throw new UsageError(`--instance-type ${JSON.stringify(instanceType)}: ${issue.message}`);
+  if (zones?.length === 0) throw new UsageError("--zones is empty");
+}
+
+/** The region becomes part of the API's host name. */
+function parseRegion(text: string): string {
+  if (/^[a-z]{2,3}(-[a-z]+)+(-\d+)?$/.test(text) && !/-[a-z]$/.test(text)) return text;
+  throw new UsageError(`${JSON.stringify(text)} is not a region ID such as cn-hangzhou or ap-southeast-5`);
+}
+
+/** The values come from an API, so they get the same validation as a stack file that a user wrote. */
+function validatePlan(plan: Plan): void {
+  const file = parse(renderStackFile({ ...plan, context: "any" }, "all")) as { config: Record<string, unknown> };
+  const settings = Object.entries(file.config).filter(([key]) => key.startsWith("consul:"));
+
+  const input = Object.fromEntries(settings.map(([key, value]) => [key.slice("consul:".length), value]));
+  parseSettings(input, undefined, plan.region);
+}
+
+/** With `ackClusterId`, the provider requests a kubeconfig for the public endpoint. Without one, the stack stores its own. */
+async function getPrivateKubeconfig(
+  api: CloudApi,
+  { network, context }: Plan,
+  canStoreSecret: boolean,
+  warn: Warn,
+): Promise<string | undefined> {
+  if (network.hasPublicEndpoint || context !== undefined) return undefined;
+
+  const problem = "the cluster's API server has only a private endpoint";
+  if (!canStoreSecret) {
+    throw new UsageError(`${problem}, and only Pulumi can encrypt a kubeconfig for it. Pass --context`);
+  }
+
+  warn(
+    `${problem}. Your kubeconfig for it is stored encrypted in consul:cluster.kubeconfig. Run the next commands ` +
+      `from a network that reaches ${network.vpcId}`,
+  );
+  return getKubeconfig(api, network.clusterId, { privateEndpoint: true });
+}
+
+/** Messages quote API responses, which must not be able to control the terminal. */
+function explainError(error: Error): Error {
+  const hint = error instanceof AccessDeniedError ? ". Attach the policy in docs/ram-policy.json" : "";
+  const ErrorClass = error instanceof UsageError ? UsageError : Error;
+  return new ErrorClass(escapeControlCharacters(error.message) + hint, { cause: error });
+}

@@ -1,0 +1,134 @@
+import { canEncryptSystemDisk, isMainlandChina } from "../../../lib/alicloud/regions";
+import { escapeControlCharacters } from "../../../lib/escape";
+import { adaptInvocations } from "../../framework/output";
+import { packaged } from "../../project/paths";
+import { Plan, Server } from "./model";
+import { NewStack } from "./names";
+
+/** Which of Consul's default sources are out of reach. */
+export function listNeededMirrors({ region, servers, network }: Plan): { download: boolean; image: boolean } {
+  const nodeVswitches = network.vswitches.filter(({ usedBy }) => usedBy.nodes);
+  return {
+    download: isMainlandChina(region) || servers.some(({ vswitch }) => vswitch.reachesInternet === false),
+    image: isMainlandChina(region) || nodeVswitches.some(({ reachesInternet }) => reachesInternet === false),
+  };
+}
+
+/**
+ * Renders a stack file. If the cluster has only a private endpoint, `consul:cluster` is left for the caller to fill in.
+ * @param serversStack the fully qualified name of the server stack, for an agent stack
+ */
+export function renderStackFile(plan: Plan, role: NewStack["role"], serversStack = ""): string {
+  const hasServers = role !== "agents";
+  const hasAgents = role !== "servers";
+  const mirrors = listNeededMirrors(plan);
+
+  const config = [
+    `alicloud:region: ${quote(plan.region)}`,
+    plan.environment === "prod"
+      ? "# prod protects the instances, the disks and the CA key from `pulumi destroy`."
+      : "# Change this to prod to protect the instances, the disks and the CA key from `pulumi destroy`.",
+    `consul:environment: ${plan.environment}`,
+    hasServers ? `consul:datacenter: ${quote(plan.datacenter)}` : `consul:serversStack: ${quote(serversStack)}`,
+    ...(hasServers && mirrors.download ? [renderMirrorHint("downloadMirror", "downloadSha256")] : []),
+    ...(hasAgents && mirrors.image ? [renderMirrorHint("imageRegistry", "imageDigest")] : []),
+    ...(hasServers ? ["consul:servers:", ...indent(renderServers(plan, role))] : []),
+    ...(hasAgents ? renderAgents(plan) : []),
+  ];
+
+  const schemaHint = packaged ? [] : ["# yaml-language-server: $schema=settings/stack-file.schema.json"];
+  const header = "# Written by `init`. All settings are in docs/settings.md.";
+  return `${[...schemaHint, header, "config:", ...indent(config)].join("\n")}\n`;
+}
+
+function renderMirrorHint(location: string, checksum: string): string {
+  return adaptInvocations(`# Add consul:${location} and consul:${checksum} here, as \`npm run mirror\` prints them.`);
+}
+
+function renderServers({ network, hardware, servers }: Plan, role: NewStack["role"]): string[] {
+  const { vpcId, nodeCidrs, podCidrs, nodeSecurityGroupId } = network;
+  const { imageId, instanceType, diskCategory } = hardware;
+
+  const lines = [
+    "platform: ecs",
+    `vpcId: ${quote(vpcId)}`,
+    "# Pinned, so that a newly published image does not affect the servers.",
+    `imageId: ${quote(imageId)}`,
+    `instanceType: ${quote(instanceType)}`,
+  ];
+  if (diskCategory !== "cloud_essd") {
+    lines.push(...["systemDisk", "dataDisk"].flatMap((disk) => [`${disk}:`, `  category: ${quote(diskCategory)}`]));
+  }
+
+  lines.push("nodes:", ...indent(servers.flatMap(renderServer)));
+  lines.push(
+    "allowedCidrs:",
+    "  # The vSwitches of the node pools. If you add one to a node pool, add it here too.",
+    `  nodes: ${quoteList(nodeCidrs)}`,
+  );
+  if (podCidrs.length > 0) {
+    lines.push(`  # For Prometheus to scrape the servers, add the pods to \`api\`: ${quoteList(podCidrs)}`);
+  }
+  // A single stack opens the API to the nodes by itself, once it has a Job that needs it.
+  if (role === "servers") {
+    lines.push("  # The agent stack's Job creates ACL tokens from the nodes.", `  api: ${quoteList(nodeCidrs)}`);
+  }
+
+  if (nodeSecurityGroupId !== undefined) {
+    lines.push(
+      "# The stack adds rules to this group of the nodes, to allow gossip from the servers.",
+      `nodeSecurityGroupId: ${quote(nodeSecurityGroupId)}`,
+    );
+  }
+  return lines;
+}
+
+function renderServer({ name, vswitch, address }: Server): string[] {
+  const lines = [
+    `- name: ${name}`,
+    `  zone: ${quote(vswitch.zone)}`,
+    `  vswitchId: ${quote(vswitch.id)}`,
+    `  vswitchCidr: ${quote(vswitch.cidr)}`,
+    `  address: ${quote(address)}`,
+  ];
+  if (canEncryptSystemDisk(vswitch.zone)) return lines;
+
+  return [
+    ...lines,
+    "  # ECS cannot encrypt a system disk in this zone. It stores this server's TLS key and tokens.",
+    "  systemDiskEncrypted: false",
+  ];
+}
+
+function renderAgents({ network, context }: Plan): string[] {
+  const access =
+    context !== undefined
+      ? `context: ${quote(context)}`
+      : network.hasPublicEndpoint && `ackClusterId: ${quote(network.clusterId)}`;
+
+  return [
+    `# The ACK cluster ${quote(network.clusterName)}.`,
+    "consul:cluster:",
+    ...indent([access || "namespace: consul"]),
+    "# One agent on every node.",
+    "consul:agents: {}",
+  ];
+}
+
+function indent(lines: readonly string[]): string[] {
+  return lines.map((line) => `  ${line}`);
+}
+
+const plainWord = /^[a-z][\w./-]*$/;
+const ipv4OrCidr = /^\d+(\.\d+){3}(\/\d+)?$/;
+const yamlKeyword = /^(y|n|yes|no|on|off|true|false|null)$/i;
+
+/** Returns a YAML scalar on one line that every parser reads as this string. Also safe in a comment. */
+function quote(text: string): string {
+  const isPlain = (plainWord.test(text) && !yamlKeyword.test(text)) || ipv4OrCidr.test(text);
+  return isPlain ? text : escapeControlCharacters(JSON.stringify(text), "");
+}
+
+function quoteList(items: readonly string[]): string {
+  return `[${items.map(quote).join(", ")}]`;
+}

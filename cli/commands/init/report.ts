@@ -1,0 +1,105 @@
+import { canEncryptSystemDisk } from "../../../lib/alicloud/regions";
+import { escapeControlCharacters } from "../../../lib/escape";
+import { adaptInvocations, formatTable } from "../../framework/output";
+import { StackFile } from "./create";
+import { InitOptions, Plan } from "./model";
+import { NewStack } from "./names";
+import { listNeededMirrors } from "./render";
+
+/** The result of `init`, as `--json` prints it. */
+export interface InitReport {
+  readonly ok: true;
+  readonly stacks: readonly StackFile[];
+  readonly region: string;
+  readonly environment: string;
+  readonly datacenter: string;
+  readonly clusterId: string;
+  readonly vpcId: string;
+  readonly nodeCidrs: readonly string[];
+  readonly podCidrs: readonly string[];
+  readonly instanceType: string;
+  readonly diskCategory: string;
+  readonly imageId: string;
+  readonly servers: readonly {
+    readonly name: string;
+    readonly zone: string;
+    readonly vswitchId: string;
+    readonly address: string;
+    readonly systemDiskEncrypted: boolean;
+  }[];
+  readonly needsMirror: boolean;
+  readonly warnings: readonly string[];
+  /** The commands to run next, in order. */
+  readonly next: readonly string[];
+}
+
+export function buildReport(
+  plan: Plan,
+  stacks: InitReport["stacks"],
+  warnings: readonly string[],
+  next: readonly string[],
+): InitReport {
+  const { region, environment, datacenter, hardware } = plan;
+  const { clusterId, vpcId, nodeCidrs, podCidrs } = plan.network;
+  const { download, image } = listNeededMirrors(plan);
+
+  const servers = plan.servers.map(({ name, vswitch: { id, zone }, address }) => {
+    return { name, zone, vswitchId: id, address, systemDiskEncrypted: canEncryptSystemDisk(zone) };
+  });
+  const network = { clusterId, vpcId, nodeCidrs, podCidrs };
+  const settings = { region, environment, datacenter, ...network, ...hardware, servers };
+  return { ok: true, stacks, ...settings, needsMirror: download || image, warnings, next };
+}
+
+/** @param install the argument of the `npm install` that the project needs, if any */
+export function listNextCommands(
+  plan: Plan,
+  stacks: readonly NewStack[],
+  { filesOnly }: InitOptions,
+  install: string | undefined,
+): string[] {
+  const { download, image } = listNeededMirrors(plan);
+  const mirrorOptions = [
+    ...(download ? [`--to oss://BUCKET/consul --region ${plan.region}`] : []),
+    ...(download && plan.hardware.imageId.includes("_arm64_") ? ["--arch arm64"] : []),
+    ...(image ? ["--image REGISTRY/NAMESPACE"] : []),
+  ];
+
+  const commands = [
+    ...(filesOnly && install !== undefined ? [`npm install '${install}'`] : []),
+    ...(filesOnly ? stacks.map(({ ref }) => `pulumi stack init ${ref}`) : []),
+    ...(mirrorOptions.length > 0 ? [`npm run mirror -- ${mirrorOptions.join(" ")}`] : []),
+    ...stacks.flatMap(({ ref }) => [`npm run doctor -- ${ref}`, `pulumi up -s ${ref}`]),
+    ...stacks.slice(-1).map(({ ref }) => `npm run verify -- ${ref}`),
+  ];
+  return commands.map(adaptInvocations);
+}
+
+export function formatReport(report: InitReport): string {
+  const { stacks, servers, environment, datacenter, instanceType, diskCategory, imageId, needsMirror, next } = report;
+  const summary = formatTable([
+    ["datacenter", `${datacenter} (${environment})`],
+    ["servers", `${instanceType}, ${diskCategory}, ${imageId}`],
+    ...servers.map(({ name, zone, vswitchId, address }) => [name, `${address} in ${vswitchId} (${zone})`]),
+    ["agents", `on the nodes of ${report.clusterId} (${report.nodeCidrs.join(", ")})`],
+  ]);
+
+  const lines = [
+    `Wrote ${stacks.map(({ file }) => file).join(" and ")}.`,
+    "",
+    ...summary.map((line) => `  ${line}`),
+    "",
+    needsMirror
+      ? "This network cannot rely on Docker Hub or HashiCorp's release site. Mirror Consul first, and add the\n" +
+        "settings that `mirror` prints where the stack file says (docs/mainland.md):"
+      : "Next:",
+    "",
+    ...next.map((command) => `  ${command}`),
+  ];
+  return `${escapeControlCharacters(lines.join("\n"))}\n`;
+}
+
+/** For `--dry-run`. Two files become two YAML documents. */
+export function formatStackFiles({ stacks }: InitReport): string {
+  return stacks.map(({ file, content }) => `# ${file}\n${content}`).join("---\n");
+}

@@ -1,0 +1,281 @@
+import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from "fs";
+import { tmpdir } from "os";
+import { join } from "path";
+import { createInitCommand } from "../../../../../cli/commands/init/command";
+import { InitReport } from "../../../../../cli/commands/init/report";
+import { preview } from "../../../../../cli/commands/preview/preview";
+import { programDir } from "../../../../../cli/project/paths";
+import { readStackFile } from "../../../../../cli/project/stack-file";
+import { Account, ackClusterId, createAccount, createImage, imageId } from "../../../../support/alicloud/account";
+import { useFakeAlicloud } from "../../../../support/alicloud/hooks";
+import { runCommand } from "../../../../support/run-command";
+
+// Covers discovery with --dry-run. test/engine/init.test.ts covers the files, the stacks and the prompts.
+
+describe("init", function () {
+  this.timeout(120_000);
+  const getFake = useFakeAlicloud();
+  let account: Account;
+  let directory: string;
+
+  const useRegion = (...args: Parameters<typeof createAccount>) =>
+    (account = getFake().account = createAccount(...args));
+  const getCluster = () => account.clusters[0] as Account["clusters"][number];
+  const getVswitch = (i: number) => account.vswitches[i] as Account["vswitches"][number];
+  const getStock = (zone: string) => account.stock[zone] as Account["stock"][string];
+  const listZones = ({ servers }: InitReport) => servers.map(({ zone }) => zone.at(-1)).join("");
+
+  beforeEach(() => {
+    useRegion("ap-southeast-5");
+    directory = mkdtempSync(join(tmpdir(), "init-"));
+    cpSync(join(programDir, "Pulumi.yaml"), join(directory, "Pulumi.yaml"));
+  });
+  afterEach(() => rmSync(directory, { recursive: true }));
+
+  async function run(stack: string, options: readonly string[]) {
+    let stdout = "";
+    const write = (text: string) => (stdout += text);
+    const args = ["--region", account.region, "--cluster", "platform", "--dry-run", "--json", ...options];
+
+    const exitCode = await runCommand(createInitCommand(), [...args, "--", stack], write, () => undefined);
+    return { exitCode, output: JSON.parse(stdout) as InitReport & { error: string } };
+  }
+
+  async function init(stack = "trial", ...options: string[]): Promise<InitReport> {
+    const { exitCode, output } = await run(stack, options);
+    equal(exitCode, 0, output.error);
+
+    for (const { file, content } of output.stacks) writeFileSync(join(directory, file), content);
+    return output;
+  }
+
+  async function expectError(exitCode: number, message: RegExp, stack = "trial", ...options: string[]): Promise<void> {
+    const result = await run(stack, options);
+    match(result.output.error, message);
+    equal(result.exitCode, exitCode);
+  }
+
+  /** Runs the program with a stack file, which validates it, and checks the resources with the policy pack. */
+  async function previewStack(stack: string) {
+    const { resources, violations } = await preview(stack, undefined, directory);
+    deepEqual(violations, []);
+    return resources;
+  }
+
+  const readBlock = (stack: string, key: string): unknown =>
+    JSON.parse(readStackFile(stack, directory).config[`consul:${key}`] ?? "null");
+
+  function addVswitch(zoneIndex: number, id: string, cidr: string): void {
+    account.vswitches.push({ ...getVswitch(zoneIndex), id, cidr });
+    account.snatEntries.push(...account.snatEntries.slice(0, 1).map((entry) => ({ ...entry, vswitchId: id })));
+  }
+
+  it("writes a short stack file for a trial, in which nothing is protected", async () => {
+    const report = await init();
+
+    deepEqual(
+      report.servers.map(({ zone, address }) => `${zone} ${address}`),
+      ["ap-southeast-5a 10.16.0.252", "ap-southeast-5b 10.16.1.252", "ap-southeast-5c 10.16.2.252"],
+    );
+    deepEqual([report.imageId, report.podCidrs, report.warnings], [imageId, ["172.20.0.0/16"], []]);
+    deepEqual(report.next, ["npm run doctor -- trial", "pulumi up -s trial", "npm run verify -- trial"]);
+    ok((report.stacks[0]?.content.split("\n").length ?? Infinity) < 50);
+    doesNotMatch(JSON.stringify(await previewStack("trial")), /"(protect|retainOnDelete)":true/);
+  });
+
+  it("writes a protected pair of stacks for a name that starts with prod", async () => {
+    const report = await init("acme/prod-id", "--two-stacks");
+
+    deepEqual([report.environment, report.datacenter, report.instanceType], ["prod", "prod-id", "ecs.g7.large"]);
+    match(JSON.stringify(await previewStack("prod-id-servers")), /"protect":true/);
+    await previewStack("prod-id-agents");
+    equal(readStackFile("prod-id-agents", directory).config["consul:serversStack"], "acme/consul/prod-id-servers");
+  });
+
+  it("gets the same result through paging and throttling", async () => {
+    const expected = await init();
+    Object.assign(account, { maxPageSize: 1, throttled: { "vpc:DescribeVSwitches": 1 } });
+    deepEqual(await init(), expected);
+  });
+
+  describe("hardware", () => {
+    it("is in stock in every zone", async () => {
+      getStock("ap-southeast-5a").instanceTypes = ["ecs.g7.large", "ecs.g8i.large"];
+      getStock("ap-southeast-5b").instanceTypes = ["ecs.g8i.large", "ecs.u1-c1m2.large"];
+      getStock("ap-southeast-5c").diskCategories = ["cloud_auto"];
+      const report = await init();
+
+      deepEqual([report.instanceType, report.diskCategory, listZones(report)], ["ecs.g8i.large", "cloud_auto", "abc"]);
+      await previewStack("trial");
+    });
+
+    it("has the newest plain image that supports metadata tokens and fits the instance type", async () => {
+      account.images.push(
+        createImage("ubuntu_24_04_x64_20G_alibase_20261001.vhd", { supportsMetadataTokens: false }),
+        createImage("ubuntu_24_04_x64_100G_with_gpu_driver_alibase_20261101.vhd"),
+      );
+      equal((await init()).imageId, imageId);
+      match((await init("trial", "--instance-type", "ecs.g8y.large")).imageId, /_arm64_/);
+
+      account.images = [];
+      await expectError(1, /no public Ubuntu 24.04 or Debian 13 image/);
+    });
+
+    it("is reported if it is sold out everywhere", async () => {
+      for (const stock of Object.values(account.stock)) stock.instanceTypes = [];
+      await expectError(1, /no zone can host a server\n {2}ap-southeast-5a: .*out of stock/);
+    });
+  });
+
+  describe("zones", () => {
+    it("are skipped if their vSwitch is full, even if it reports free addresses", async () => {
+      useRegion("ap-southeast-5", ["a", "b", "c", "d", "e"]);
+      getVswitch(0).freeAddressCount = 0;
+      getVswitch(1).cidr = "10.16.1.0/29";
+      getVswitch(1).freeAddressCount = 999;
+      account.usedAddresses.push("10.16.1.3", "10.16.1.4", "10.16.2.252");
+      const report = await init();
+
+      deepEqual([listZones(report), report.servers[0]?.address], ["cde", "10.16.2.251"]);
+    });
+
+    it("can be fewer than three, with a warning, except in prod", async () => {
+      useRegion("ap-southeast-5", ["a", "b"]);
+      const report = await init();
+
+      deepEqual(
+        report.servers.map(({ address }) => address),
+        ["10.16.0.252", "10.16.1.252", "10.16.0.251"],
+      );
+      match(report.warnings.join(), /one zone outage can break quorum\n.*has no vSwitch there/);
+      await previewStack("trial");
+      await expectError(1, /^prod needs three zones/, "prod-id");
+    });
+
+    it("include one without system disk encryption only if it is needed and allowed", async () => {
+      const flag = "--allow-unencrypted-system-disk";
+      useRegion("cn-hongkong", ["b", "c", "d"]);
+      equal(listZones(await init()), "bcb");
+      await expectError(1, new RegExp(`cn-hongkong-d: cannot encrypt system disks.*${flag}`), "prod-hk");
+
+      const report = await init("prod-hk", flag);
+      deepEqual(
+        report.servers.map(({ systemDiskEncrypted }) => systemDiskEncrypted),
+        [true, true, false],
+      );
+      match(report.warnings.join(), /system disk of consul-3 in cn-hongkong-d is not encrypted/);
+      await previewStack("prod-hk");
+
+      useRegion("ap-southeast-1", ["a", "b", "c", "d"]);
+      equal(listZones(await init("prod-sg", flag)), "bcd");
+    });
+
+    it("can be restricted", async () => {
+      useRegion("ap-southeast-5", ["a", "b", "c", "d"]);
+      equal(listZones(await init("trial", "--zones", "ap-southeast-5d, ap-southeast-5b,ap-southeast-5c")), "bcd");
+      await expectError(2, /has no vSwitch in ap-southeast-5z/, "trial", "--zones", "ap-southeast-5z");
+    });
+  });
+
+  describe("the network", () => {
+    it("keeps servers out of the vSwitches of nodes and of Terway pods, if it can", async () => {
+      addVswitch(0, "vsw-pods", "10.16.64.0/19");
+      addVswitch(1, "vsw-quiet", "10.16.250.0/28");
+      Object.assign(getCluster(), { podCidr: undefined, podVswitchIds: ["vsw-pods"] });
+      const { servers, nodeCidrs, podCidrs } = await init();
+
+      deepEqual(
+        servers.map(({ address }) => address),
+        ["10.16.0.252", "10.16.250.12", "10.16.2.252"],
+      );
+      deepEqual([nodeCidrs, podCidrs], [["10.16.0.0/24", "10.16.1.0/24", "10.16.2.0/24"], ["10.16.64.0/19"]]);
+    });
+
+    it("covers every node pool, and names those in another security group", async () => {
+      addVswitch(0, "vsw-gpu", "10.16.9.0/24");
+      getCluster().nodePools.push({ name: "gpu", vswitchIds: ["vsw-gpu"], securityGroupIds: ["sg-gpu"] });
+      const { nodeCidrs, warnings } = await init();
+
+      ok(nodeCidrs.includes("10.16.9.0/24"));
+      match(warnings.join(), /^the node pool "gpu" is not in .* Allow TCP and UDP 8301 .* in sg-gpu$/);
+    });
+
+    it("leads to `mirror` in mainland China, and without a route to the internet", async () => {
+      const expected = /^npm run mirror -- --to oss:\/\/BUCKET\/consul --region \S+ --image /;
+      account.snatEntries = [];
+      match((await init()).next[0] ?? "", expected);
+
+      useRegion("cn-hangzhou", ["h", "i", "j"]);
+      const { next, needsMirror, stacks } = await init();
+      match(next[0] ?? "", expected);
+      match(stacks[0]?.content ?? "", /# Add consul:downloadMirror/);
+      ok(needsMirror);
+    });
+
+    it("avoids the addresses and the datacenter of another stack file", async () => {
+      const { config } = readStackFile("prod");
+      const { vpcId, nodes } = JSON.parse(config["consul:servers"] ?? "") as { vpcId: string; nodes: object[] };
+      getCluster().vpcId = vpcId;
+      for (const vswitch of account.vswitches) vswitch.vpcId = vpcId;
+      getVswitch(0).cidr = "10.16.190.0/27";
+
+      match(JSON.stringify(nodes), /10\.16\.190\.28/);
+      equal((await init()).servers[0]?.address, "10.16.190.27");
+      await expectError(2, /already has the datacenter/, "trial", "--datacenter", config["consul:datacenter"] ?? "");
+    });
+  });
+
+  describe("the cluster", () => {
+    it("may have any name, which stays text", async () => {
+      getCluster().name = 'x"\n  consul:environment: prod\u2028\u0085\x1b[2J # 集群';
+      const { stacks } = await init("1e3", "--cluster", ackClusterId, "--context", "no\n#: *a");
+
+      doesNotMatch(stacks[0]?.content.replaceAll("\n", "") ?? "", /[\p{C}\p{Zl}]/u);
+      deepEqual(readBlock("1e3", "cluster"), { context: "no\n#: *a" });
+      const { config } = readStackFile("1e3", directory);
+      deepEqual([config["consul:environment"], config["consul:datacenter"]], ["dev", "1e3"]);
+      await expectError(2, /^no cluster has the name[^]*\\u001b\[2J/);
+    });
+
+    it("is rejected if the API returns an ID that is not one", async () => {
+      getCluster().securityGroupId = "sg-1\n  protect: true";
+      getCluster().nodePools = [];
+      await expectError(1, /nodeSecurityGroupId: .* must be the security group ID/);
+    });
+
+    it("must be unambiguous, in the region and not serverless", async () => {
+      account.clusters.push({ ...getCluster(), id: "c".repeat(33), profile: "Serverless" });
+      await expectError(2, /several clusters are named "platform"/);
+      await expectError(2, /is serverless/, "trial", "--cluster", "c".repeat(33));
+
+      getCluster().region = "eu-central-1";
+      await expectError(2, /Pass --region eu-central-1/, "trial", "--cluster", ackClusterId);
+      account.clusters = [];
+      await expectError(2, /there is no ACK cluster in ap-southeast-5/);
+    });
+  });
+
+  it("names a missing permission, and continues without those that only verify a choice", async () => {
+    account.denied = ["vpc:DescribeNatGateways", "vpc:CheckCanAllocateVpcPrivateIpAddress"];
+    const { warnings, needsMirror } = await init();
+    deepEqual([warnings.map((warning) => /permission (\S+)/.exec(warning)?.[1]), needsMirror], [account.denied, false]);
+
+    account.denied = ["ecs:DescribeImages"];
+    await expectError(1, /lack the permission ecs:DescribeImages.*ram-policy\.json/);
+  });
+
+  it("rejects invalid names and options before any API call", async () => {
+    const callCount = getFake().calls.length;
+    for (const name of ["", "../x", "a b", "-x", ".", "a/b/c", "试用", "a\n", "a".repeat(101)]) {
+      await expectError(2, /^invalid stack name/, name);
+    }
+    await expectError(2, /^invalid stack name/, "a".repeat(95), "--two-stacks");
+    await expectError(2, /is not a region ID/, "trial", "--region", "cn-hangzhou-h");
+    await expectError(2, /is not a region ID/, "trial", "--region", "example.invalid/#");
+    await expectError(2, /non-burstable/, "trial", "--instance-type", "ecs.t6-c1m1.large");
+    await expectError(2, /DNS label/, "trial", "--datacenter", "A_B");
+
+    equal(getFake().calls.length, callCount);
+  });
+});
