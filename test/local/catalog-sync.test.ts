@@ -212,12 +212,12 @@ describe("the API calls of HashiCorp's catalog sync", function () {
     deepEqual(await listPassingAddresses("k8s-web-shop"), ["10.244.1.7"]);
   });
 
-  it("create a node that does not block a rotation, because it never had a gossip key", async () => {
+  it("create a node that does not block a rotation, like any other that is not a gossip member", async () => {
     const script = join(dir, "outdated-nodes.sh");
     writeFileSync(script, readApiScript("scripts/outdated-nodes.sh"));
-    await cluster.api("server-1").put("catalog/register", { Node: "of-an-earlier-release", Address: "10.0.0.1" });
+    await cluster.api("server-1").put("catalog/register", { Node: "registered-by-hand", Address: "10.0.0.1" });
 
-    const { stdout } = await promisify(execFile)("sh", [script, '[^"]*'], {
+    const { stdout } = await promisify(execFile)("sh", [script, ".*"], {
       env: {
         PATH: process.env.PATH,
         CONSUL_HTTP_ADDR: cluster.api("server-1").address,
@@ -226,8 +226,12 @@ describe("the API calls of HashiCorp's catalog sync", function () {
     });
 
     const outdated = stdout.trim().split("\n");
-    ok(outdated.includes("of-an-earlier-release"), stdout);
-    ok(!outdated.includes("agent-1") && !outdated.includes(node), stdout);
+    // Servers have no fingerprint, and the callers leave them out.
+    deepEqual(
+      outdated.filter((name) => !name.startsWith("server-")),
+      [],
+    );
+    ok(outdated.includes("server-1"), stdout);
   });
 
   it("remove all entries on uninstall", async () => {
