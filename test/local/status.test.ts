@@ -112,7 +112,7 @@ describe("npm run status, on a local cluster", function () {
     await cluster.kill("agent-2");
     await cluster.waitFor("the failed agent is not reported", async () => {
       const { problems, code } = await fetchStatus();
-      deepEqual([problems, code], [["agents are unreachable: agent-2"], 1]);
+      deepEqual([problems, code], [[`agents are unreachable: agent-2; check ${cluster.logFile("agent-2")}`], 1]);
     });
 
     cluster.start("agent-2");

@@ -5,7 +5,8 @@ import { resolveStack, withDeploymentOptions } from "../../framework/options";
 import { stdoutHasColours } from "../../framework/output";
 
 const description = `Show the current health of a deployment: leader and voters, versions, certificate and key expiry, the \
-last snapshot, outdated agents, and whether each server is safe to stop. Read-only.
+last snapshot, outdated agents, and whether each server is safe to stop. Read-only. Of a servers stack and \
+an agents stack, either one can be given.
 
 Servers on ECS are queried through Cloud Assistant, so no route into the VPC is needed. Servers in Kubernetes are \
 queried through kubectl. Settings and outputs are read with the Pulumi CLI.`;

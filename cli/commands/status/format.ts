@@ -1,7 +1,10 @@
 import { styleText } from "util";
 import { formatTable } from "../../framework/output";
-import type { Expiration, ServerStatus, SnapshotStatus, Status } from "./evaluate";
+import type { Status } from "./evaluate";
+import type { Expiration } from "./keys";
 import { formatOrphanedInstances } from "./orphaned-instances";
+import type { ServerStatus } from "./servers";
+import type { SnapshotStatus } from "./snapshots";
 
 type Style = "green" | "red" | "bold";
 
@@ -32,11 +35,12 @@ export function formatStatus(status: Status, useColor = false): string {
   ].join("\n");
 }
 
-function formatSummary({ stack, component, datacenter, ok, problems }: Status): string {
+function formatSummary({ stack, serversStack, component, datacenter, ok, problems }: Status): string {
   const name = component === undefined ? stack : `${stack}, ${component}`;
   const problemCount = problems.length === 1 ? "1 problem" : `${problems.length} problems`;
   const health = ok ? "healthy" : `UNHEALTHY, ${problemCount}`;
-  return `${name} (datacenter ${datacenter}): ${health}`;
+  const servers = serversStack === undefined ? "" : `, servers in ${serversStack}`;
+  return `${name} (datacenter ${datacenter}${servers}): ${health}`;
 }
 
 function formatServers(servers: readonly ServerStatus[]): string[] {

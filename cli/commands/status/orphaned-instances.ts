@@ -1,3 +1,4 @@
+import { shellQuote } from "../../../lib/consul/commands";
 import { inServerShell } from "../../../lib/consul/hints";
 import { parseLabeledLines } from "../../../lib/consul/without-token";
 
@@ -36,6 +37,6 @@ export function formatOrphanedInstances(instances: readonly OrphanedInstance[]):
 }
 
 function buildDeregisterCommand({ node, id }: OrphanedInstance): string {
-  const body = JSON.stringify({ Node: node, ServiceID: id }).replaceAll("'", "'\\''");
-  return `${printTokenHeader} | curl -K - -X PUT -d '${body}' "${apiAddress}/v1/catalog/deregister"`;
+  const body = shellQuote(JSON.stringify({ Node: node, ServiceID: id }));
+  return `${printTokenHeader} | curl -K - -X PUT -d ${body} "${apiAddress}/v1/catalog/deregister"`;
 }

@@ -1,10 +1,11 @@
 import { Command, parseView, probeQuorum } from "../../../lib/consul/commands";
 import { buildTrustPattern } from "../../../lib/consul/config";
 import { getSamples, Server } from "../../../lib/consul/quorum";
-import { parseLabeledLines } from "../../../lib/consul/without-token";
-import { CommandResult, Host } from "../../../lib/transport/transport";
+import { auditTokens, describeTokenUncertainty, parseTokenAudit } from "../../../lib/consul/token-audit";
+import { CommandResult, Host, runOnHost } from "../../../lib/transport/transport";
 import type { ServerTransport } from "../../deployment/server-transport";
 import type { Stack } from "../../deployment/stack";
+import { findDataProblems } from "../snapshot/data-loss";
 import { OrphanedInstance, parseOrphanedInstances } from "./orphaned-instances";
 
 /** What a server reports about itself. Values that it could not determine are undefined. */
@@ -22,7 +23,7 @@ export interface ServerFacts {
   readonly snapshot?: { readonly at: Date; readonly everyHours: number; readonly bytes: number } | undefined;
 }
 
-/** The client agents as seen by a server. Each list has at most 25 entries. Printed by `status --json`. */
+/** The client agents as seen by a server. Printed by `status --json`. */
 export interface AgentSummary {
   readonly members: number;
   readonly failed: readonly string[];
@@ -32,7 +33,7 @@ export interface AgentSummary {
   readonly earlierTrust: readonly string[];
   /** Services that only an operator's token or the anonymous token may write. */
   readonly withoutToken: readonly string[];
-  /** The instances of those services. */
+  /** Up to 25 instances of those services. */
   readonly abandoned: readonly OrphanedInstance[];
 }
 
@@ -45,6 +46,10 @@ export interface QueriedServer extends Server {
 export interface QueryResults {
   readonly servers: readonly QueriedServer[];
   readonly agents: AgentSummary | { readonly problem: string };
+  /** Why `agents.withoutToken` may be incomplete. */
+  readonly tokenUncertainty?: readonly string[];
+  /** Whether the cluster has lost its data, or a restore is unfinished. */
+  readonly dataProblems?: readonly string[];
 }
 
 /**
@@ -63,33 +68,45 @@ export async function queryServers(stack: Stack, transport: ServerTransport): Pr
   const results = await transport.run(runningHosts, command);
   const servers = hosts.map((host) => parseServerResult(host, results.get(host.id)));
 
-  return { servers, agents: await queryAgents(stack, transport, servers) };
+  // The leader comes first, because followers forward their requests to it.
+  const responsiveHosts = servers
+    .filter(({ facts }) => facts?.version !== undefined)
+    .sort((a, b) => Number(isLeader(b)) - Number(isLeader(a)))
+    .map(({ host }) => host);
+
+  const [agents, dataProblems] = await Promise.all([
+    queryAgents(stack, transport, responsiveHosts),
+    servers.some(isLeader)
+      ? findDataProblems(stack, { ...transport, list: () => Promise.resolve(responsiveHosts) })
+      : [],
+  ]);
+  return { servers, ...agents, dataProblems };
 }
 
 /** Gets the agent summary from the first server that responds. */
 async function queryAgents(
   { settings, outputs }: Stack,
   transport: ServerTransport,
-  servers: readonly QueriedServer[],
-): Promise<QueryResults["agents"]> {
+  hosts: readonly Host[],
+): Promise<Pick<QueryResults, "agents" | "tokenUncertainty">> {
   const command: Command = [
     { script: "diagnostics/agents.sh", args: [settings.version] },
-    { script: "scripts/outdated-nodes.sh", args: [buildTrustPattern(outputs.caCertificate, outputs)] },
-    { script: "scripts/without-token.sh", args: [] },
+    { script: "scripts/outdated-nodes.sh", args: [buildTrustPattern(outputs.caCertificate, outputs), "all"] },
+    ...auditTokens,
   ];
 
-  // Try the leader first, because followers forward their requests to it.
-  const responsiveServers = servers
-    .filter(({ facts }) => facts?.version !== undefined)
-    .sort((a, b) => Number(isLeader(b)) - Number(isLeader(a)));
-
   let problem = "no server is reachable";
-  for (const { host } of responsiveServers) {
-    const result = (await transport.run([host], command)).get(host.id);
-    if (result && "output" in result) return parseAgentSummary(result.output, transport.names);
-    problem = `${host.name}: ${result?.problem ?? "no response"}`;
+  for (const host of hosts) {
+    const result = await runOnHost(transport, host, command);
+    if ("output" in result) {
+      return {
+        agents: parseAgentSummary(result.output, transport.names),
+        tokenUncertainty: describeTokenUncertainty(parseTokenAudit(result.output)),
+      };
+    }
+    problem = `${host.name}: ${result.problem}`;
   }
-  return { problem };
+  return { agents: { problem } };
 }
 
 function isLeader({ view }: Server): boolean {
@@ -165,7 +182,7 @@ export function parseAgentSummary(output: string, serverNames: readonly string[]
     failed: getRows("failed").map(([, name = ""]) => name),
     otherVersion: getRows("version").map(([, name = "", version = ""]) => ({ name, version })),
     earlierTrust: outdatedNodes.filter((name) => name !== "" && !serverNames.includes(name)),
-    withoutToken: parseLabeledLines("without-token", output),
+    withoutToken: parseTokenAudit(output).withoutToken,
     abandoned: parseOrphanedInstances(output),
   };
 }

@@ -1,4 +1,5 @@
 import { createServerTransport, TransportOptions } from "../../deployment/server-transport";
+import { readServersStack } from "../../deployment/servers-stack";
 import { readStack, StackOptions } from "../../deployment/stack";
 import { evaluateStatus, Status } from "./evaluate";
 import { queryServers } from "./query";
@@ -13,7 +14,8 @@ export async function getStatus(
   now = () => new Date(),
 ): Promise<Status> {
   const stack = await readStack(stackName, options);
-  const responses = await queryServers(stack, createServerTransport(stack, options));
+  const serversStack = await readServersStack(stack);
+  const responses = await queryServers(serversStack, createServerTransport(serversStack, options));
 
-  return evaluateStatus(stack, responses, now());
+  return evaluateStatus(serversStack, responses, now(), stack);
 }

@@ -1,6 +1,5 @@
 # shellcheck shell=sh
-# agents.sh VERSION: prints the number of client agents, up to 25 that have failed, and up to 25 that run another
-# version.
+# agents.sh VERSION: prints the number of client agents, those that have failed, and those that run another version.
 # @include scripts/json.sh
 members=$(api_rows agent/members '*' Tags.role Status Name Tags.build)
 
@@ -8,6 +7,6 @@ members=$(api_rows agent/members '*' Tags.role Status Name Tags.build)
 printf '%s\n' "$members" | awk -F '\t' -v version="$1" '
   $1 != "node" || $2 == 3 { next }
   { total++; sub(/[:+].*/, "", $4) }
-  $2 != 1 { if (failed++ < 25) print "failed", $3; next }
-  $4 != version { if (outdated++ < 25) print "version", $3, $4 }
+  $2 != 1 { print "failed", $3; next }
+  $4 != version { print "version", $3, $4 }
   END { print "members", total + 0 }'

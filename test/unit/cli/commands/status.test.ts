@@ -1,7 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, doesNotMatch, equal, match, ok, rejects, throws } from "assert/strict";
 import { spawnSync } from "child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "fs";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { delimiter, join } from "path";
 import { createStatusCommand } from "../../../../cli/commands/status/command";
@@ -204,7 +204,7 @@ describe("evaluating the status of a deployment", () => {
     [
       "a failed systemd unit",
       { facts: (name) => (name === "consul-1" ? { failedUnits: ["consul-snapshot.service"] } : {}) },
-      /^systemd unit consul-snapshot\.service failed on consul-1: check `journalctl -u consul-snapshot\.service` on that server$/,
+      /^systemd unit consul-snapshot\.service failed on consul-1: check `npm run logs -- consul-1 --unit consul-snapshot\.service --stack prod`$/,
     ],
     [
       "a min_quorum that differs from the server count",
@@ -226,7 +226,11 @@ describe("evaluating the status of a deployment", () => {
       { facts: () => ({ snapshotTaken: inDays(0, -1), snapshot: { at: inDays(0, -7), everyHours: 6, bytes: 1 } }) },
       /^the snapshot taken at 2026-11-29T11:00:00\.000Z is on a server's disk but was not uploaded to example-consul-prod\/prod\/: /,
     ],
-    ["an unreachable agent", { agents: { failed: ["node-7"] } }, /^agents are unreachable: node-7$/],
+    [
+      "an unreachable agent",
+      { agents: { failed: ["node-7"] } },
+      /^agents are unreachable: node-7; check `kubectl get node node-7` .* `npm run exec -- --stack prod -- consul force-leave -prune node-7`$/,
+    ],
     [
       "agents with another version",
       { agents: { otherVersion: [{ name: "node-1", version: "1.21.5" }] } },
@@ -257,6 +261,27 @@ describe("evaluating the status of a deployment", () => {
       "the certificate authority 1 expires in 10 days: rotate it (docs/change.md)",
       "the gossip key was due for rotation on 2026-11-26T12:00:00.000Z: rotate it (docs/change.md)",
     ]);
+  });
+
+  it("counts every agent of 1,000, and names 25 of them", () => {
+    const lines = Array.from({ length: 1000 }, (_, i) => (i < 300 ? `failed node-${i}` : `node-${i}`));
+    const agents = parseAgentSummary([...lines, "members 1000", ...serverNames].join("\n"), serverNames);
+
+    const text = formatStatus(evaluateStatus(stack, buildResults({ agents }), now));
+
+    match(text, /^Agents +1000 total, 300 unreachable, 700 outdated$/m);
+    match(text, /^- agents are unreachable: node-0, .*, node-24 and 275 more; check `kubectl get node NODE`/m);
+    match(text, /^- agents use an outdated .*, node-324 and 675 more; run/m);
+  });
+
+  it("keeps an agent's name out of the suggested commands unless it is plain", () => {
+    const [problem = ""] = evaluateStatus(stack, buildResults({ agents: { failed: ["$(id)"] } }), now).problems;
+    doesNotMatch(problem.slice(problem.indexOf(";")), /\$\(id\)/);
+  });
+
+  it("reports lost data before any other problem", () => {
+    const results = { ...buildResults({ server: stopServer("consul-2") }), dataProblems: ["the data is gone"] };
+    equal(evaluateStatus(stack, results, now).problems[0], "the data is gone");
   });
 
   it("reports that no server is safe to stop while one is down", () => {
@@ -474,6 +499,19 @@ describe("the status command", () => {
 
     const text = await runStatus(["prod"], new StatusCloud({ ...fakeServers, leader: "consul-2" }));
     equal(text.code, 0, text.stdout);
+  });
+
+  it("reports on the servers of the other stack if this one has only agents", async () => {
+    const serversDirectory = join(directory, "servers");
+    mkdirSync(serversDirectory);
+    fakePulumi(serversDirectory, { ...stackConfig("prod-servers"), "consul:version": serverVersion }, outputs);
+    const redirect = `case "$*" in *prod-servers*) exec '${serversDirectory}/pulumi' "$@" ;; esac`;
+    fakePulumi(directory, stackConfig("prod-agents"), outputs, redirect);
+
+    const { code, stdout, stderr } = await runStatus(["prod-agents"]);
+
+    equal(code, 0, stdout + stderr);
+    match(stdout, /^prod-agents \(datacenter \S+, servers in prod-servers\): healthy\n/);
   });
 
   it("exits with 1 if a server is stopped", async () => {

@@ -1,0 +1,156 @@
+import { Blocker, checkQuorum, formatBlocker, getSamples, Sample, sampling } from "../../../lib/consul/quorum";
+import { isSameVersion } from "../../../lib/consul/releases";
+import type { Stack } from "../../deployment/stack";
+import { formatStackOptions } from "./hints";
+import { describeExpiration, Expiration, toExpiration } from "./keys";
+import type { QueriedServer } from "./query";
+
+// `status --json` prints the interface below, so its field names are part of the public API.
+
+export interface ServerStatus {
+  readonly name: string;
+  /** ID of the instance, pod or process. */
+  readonly id: string;
+  readonly state: string;
+  /** "unknown" if no server reports this one as a Raft peer. */
+  readonly role: "leader" | "voter" | "non-voter" | "unknown";
+  readonly version: string | undefined;
+  readonly certificate: Expiration | undefined;
+  /** The free fraction of the data disk, from 0 to 1. */
+  readonly diskFree: number | undefined;
+  /** Whether the quorum gate considers this server safe to stop now, and if not, why. */
+  readonly mayGoDown: { readonly ok: boolean; readonly reasons: readonly string[] };
+}
+
+/** Raft and a snapshot need this fraction of the data disk to be free. snapshot.sh reserves the same amount. */
+const minDiskFree = 0.1;
+
+export interface ServersReport {
+  readonly servers: readonly ServerStatus[];
+  readonly voters: number;
+  readonly problems: readonly string[];
+}
+
+export function evaluateServers(stack: Stack, queried: readonly QueriedServer[], now: Date): ServersReport {
+  const { settings } = stack;
+  const samples = getLatestSamples(queried);
+  const servers = queried.map((server) =>
+    buildServerStatus(server, samples.at(-1), checkSafeToStop(server.name, queried, settings), now),
+  );
+
+  return {
+    servers,
+    voters: samples.at(-1)?.raft?.Servers.filter(({ Voter }) => Voter).length ?? 0,
+    problems: [
+      ...findQuorumProblems(queried, settings),
+      ...servers.flatMap((server) => findServerProblems(server, settings.version, settings.certificates.warnDays)),
+      ...queried.flatMap((server) => findFailedUnits(server, stack)),
+      ...findMissingCertificates(queried),
+      ...findMinQuorumProblems(samples, queried.length),
+      ...findStaleSkips(settings.gate.skip, queried),
+    ],
+  };
+}
+
+/** Returns the latest sample of each server that can reach a leader. The leader's own sample comes last. */
+function getLatestSamples(servers: readonly QueriedServer[]): Sample[] {
+  return servers
+    .flatMap(({ view }) => getSamples(view).slice(-1))
+    .filter(({ raft, health }) => raft !== null && health !== null)
+    .sort((a, b) => Number(a.self?.state === "Leader") - Number(b.self?.state === "Leader"));
+}
+
+function checkSafeToStop(
+  candidate: string,
+  servers: readonly QueriedServer[],
+  { gate, migration }: Stack["settings"],
+): ServerStatus["mayGoDown"] {
+  const lost = gate.skip.filter((name) => name !== candidate);
+  const verdict = checkQuorum(servers, { candidate, lost, legacyServers: migration?.servers ?? [] });
+  return verdict.ok ? { ok: true, reasons: [] } : { ok: false, reasons: verdict.reasons.map(formatWithFix) };
+}
+
+function formatWithFix(reason: Blocker): string {
+  return reason.hint === undefined ? formatBlocker(reason) : `${formatBlocker(reason)}: ${reason.hint}`;
+}
+
+function buildServerStatus(
+  { name, host, facts }: QueriedServer,
+  sample: Sample | undefined,
+  safeToStop: ServerStatus["mayGoDown"],
+  now: Date,
+): ServerStatus {
+  const { certificateExpires, disk } = facts ?? {};
+  return {
+    name,
+    id: host.id,
+    state: host.status,
+    role: getRaftRole(name, sample),
+    version: facts?.version ?? sample?.health?.Servers.find(({ Name }) => Name === name)?.Version,
+    certificate: certificateExpires && toExpiration(`certificate of ${name}`, certificateExpires, now),
+    diskFree: disk && disk.free / disk.size,
+    mayGoDown: safeToStop,
+  };
+}
+
+function getRaftRole(serverName: string, sample: Sample | undefined): ServerStatus["role"] {
+  const peer = sample?.raft?.Servers.find(({ Node }) => Node === serverName);
+  if (peer === undefined) return "unknown";
+  if (peer.Leader) return "leader";
+  return peer.Voter ? "voter" : "non-voter";
+}
+
+function findQuorumProblems(servers: readonly QueriedServer[], { gate, migration }: Stack["settings"]): string[] {
+  const verdict = checkQuorum(servers, { lost: gate.skip, legacyServers: migration?.servers ?? [] });
+  return verdict.ok ? [] : verdict.reasons.map(formatWithFix);
+}
+
+function findServerProblems(server: ServerStatus, desiredVersion: string, warnDays: number): string[] {
+  const { name, version, certificate, diskFree } = server;
+  const problems: string[] = [];
+
+  if (version !== undefined && !isSameVersion(version, desiredVersion)) {
+    problems.push(`${name} runs Consul ${version}, expected ${desiredVersion}: run \`pulumi up\``);
+  }
+  if (certificate && certificate.daysLeft < warnDays) {
+    problems.push(`the ${certificate.what} ${describeExpiration(certificate)}: run \`pulumi up\` to renew it`);
+  }
+  if (diskFree !== undefined && diskFree < minDiskFree) {
+    const percent = Math.round(diskFree * 100);
+    problems.push(`${name} is low on disk space (${percent}% free): expand the data disk or keep fewer snapshots`);
+  }
+  return problems;
+}
+
+function findFailedUnits({ name, facts }: QueriedServer, stack: Stack): string[] {
+  const units = facts?.failedUnits ?? [];
+  return units.map((unit) => {
+    const command = `npm run logs -- ${name} --unit ${unit} ${formatStackOptions(stack)}`;
+    return `systemd unit ${unit} failed on ${name}: check \`${command}\``;
+  });
+}
+
+function findMissingCertificates(servers: readonly QueriedServer[]): string[] {
+  return servers
+    .filter(({ facts }) => facts?.version !== undefined && !facts.certificateExpires)
+    .map(({ name }) => `${name} does not present a TLS certificate on its HTTPS port`);
+}
+
+function findMinQuorumProblems(samples: readonly Sample[], serverCount: number): string[] {
+  const minQuorum = samples.find((sample) => sample.minQuorum > 0)?.minQuorum;
+  if (minQuorum === undefined || minQuorum === serverCount) return [];
+  return [`Autopilot's min_quorum is ${minQuorum}, but the stack has ${serverCount} servers: run \`pulumi up\``];
+}
+
+/** A recovered server that is still listed in `gate.skip` would hide its next failure. */
+function findStaleSkips(skip: readonly string[], servers: readonly QueriedServer[]): string[] {
+  return servers
+    .filter((server) => skip.includes(server.name) && hasRecovered(server))
+    .map(({ name }) => `${name} has recovered: remove it from consul:gate.skip and run \`pulumi up\``);
+}
+
+function hasRecovered({ host, view }: QueriedServer): boolean {
+  const samples = getSamples(view);
+  const alwaysHasLeader = samples.every(({ leader }) => leader !== null && leader !== "");
+  return host.status === "Running" && samples.length >= sampling.samples && alwaysHasLeader;
+}
