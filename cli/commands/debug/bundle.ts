@@ -1,11 +1,13 @@
 import { execFileSync } from "child_process";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "fs";
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { basename, dirname, join, resolve } from "path";
-import { createServerTransport, TransportOptions } from "../../deployment/server-transport";
-import { readStack, Stack, StackOptions } from "../../deployment/stack";
+import type { TransportOptions } from "../../deployment/server-transport";
+import { readServersStack } from "../../deployment/servers-stack";
+import { readStack, StackOptions } from "../../deployment/stack";
 import { showProgress } from "../../framework/output";
 import { collectDebugBundle, DebugBundle } from "./collect";
+import { listKnownSecrets } from "./known-secrets";
 import { redact } from "./redact";
 
 export interface Bundle {
@@ -27,25 +29,19 @@ export async function createBundle(
   options: StackOptions & TransportOptions,
 ): Promise<Bundle> {
   const now = new Date();
-  const stack = withKubeContext(await readStack(stackName, options), options.context);
+  const stack = await readStack(stackName, options);
+  const serversStack = await readServersStack(stack);
 
   const timestamp = now.toISOString().replace(/[-:]|\.\d+/g, "");
   const file = resolve(output ?? `consul-${stack.name}-${timestamp}.tar.gz`);
   if (existsSync(file)) throw new Error(`${file} already exists. Choose another file with --output`);
 
-  const collected = await collectDebugBundle(stack, createServerTransport(stack, options), showProgress);
+  const collected = await collectDebugBundle(stack, serversStack, options, showProgress);
   const unredacted = new Map([...collected.files, [indexFile, formatIndex(stack.name, collected, now)]]);
-  const files = redact(unredacted, listKnownSecrets(stack));
+  const files = redact(unredacted, [stack, serversStack].flatMap(listKnownSecrets));
 
   writeArchive(file, files);
   return { file, index: files.get(indexFile) ?? "" };
-}
-
-function withKubeContext(stack: Stack, context: string | undefined): Stack {
-  const { settings } = stack;
-  if (!settings.cluster || context === undefined) return stack;
-
-  return { ...stack, settings: { ...settings, cluster: { ...settings.cluster, context } } };
 }
 
 function formatIndex(stackName: string, { files, missing }: DebugBundle, now: Date): string {
@@ -57,31 +53,6 @@ function formatIndex(stackName: string, { files, missing }: DebugBundle, now: Da
   if (missing.length > 0) lines.push("", "Missing:", ...missing.map((item) => `- ${item}`));
 
   return `${lines.join("\n")}\n`;
-}
-
-/** The secrets in the stack's outputs and settings and, for a local cluster, in its state file. */
-function listKnownSecrets({ outputs, settings, directory }: Stack): string[] {
-  const secrets = [
-    ...outputs.gossipKeys,
-    outputs.agentToken,
-    outputs.managementToken,
-    settings.gossip.existingKey,
-    settings.cluster?.kubeconfig,
-  ].filter((secret) => secret !== undefined);
-
-  const stateFile = directory === undefined ? undefined : join(directory, "state.json");
-  if (stateFile !== undefined && existsSync(stateFile)) {
-    secrets.push(...findGeneratedSecrets(JSON.parse(readFileSync(stateFile, "utf8"))));
-  }
-  return secrets;
-}
-
-/** Finds the outputs of RandomPassword and PrivateKey resources. */
-function findGeneratedSecrets(value: unknown, key = ""): string[] {
-  if (typeof value === "string") return /^(result|.*privateKeyPem.*)$/i.test(key) ? [value] : [];
-  if (value === null || typeof value !== "object") return [];
-
-  return Object.entries(value).flatMap(([name, entry]) => findGeneratedSecrets(entry, name));
 }
 
 /** Writes a .tar.gz atomically. Temporary files are removed even if the process exits midway. */

@@ -1,14 +1,15 @@
 import { readFileSync } from "fs";
 import { gunzipSync } from "zlib";
 import type { Command } from "../../../lib/consul/commands";
-import { kubectl, KubectlOptions } from "../../../lib/transport/kubectl";
 import { Host } from "../../../lib/transport/transport";
-import type { ServerTransport } from "../../deployment/server-transport";
+import { createServerTransport, ServerTransport, TransportOptions } from "../../deployment/server-transport";
 import type { Stack } from "../../deployment/stack";
 import { ClusterDirectory } from "../../local-cluster/cluster-directory";
 import { evaluateStatus } from "../status/evaluate";
 import { formatStatus } from "../status/format";
 import { queryServers } from "../status/query";
+import { BundleBuilder } from "./bundle-builder";
+import { collectFromKubernetes } from "./kubernetes";
 
 /** The contents of a debug bundle, before redaction. */
 export interface DebugBundle {
@@ -19,65 +20,35 @@ export interface DebugBundle {
 }
 
 /** The sections that debug.sh can print. */
-const sections = ["consul", "self", "metrics", "disk", "journal", "boot", "units"] as const;
+const sections = ["consul", "members", "self", "metrics", "disk", "journal", "boot", "units"] as const;
 
 const systemdSections: readonly string[] = ["journal", "boot", "units"];
 
-/** Cloud Assistant keeps only 24 KB of a command's output. */
-const maxOutputLength = 20_000;
-
-/** In a cluster with hundreds of nodes, the logs of the first pods are representative. */
-const maxPodLogs = 40;
+/** Compressed. On ECS, each 18 KB takes another Cloud Assistant command. */
+const maxSectionLength = 300_000;
 
 const maxLocalLogLength = 2 << 20;
 
 const commandTimeoutSeconds = 120;
 
-const kubernetesKinds = [
-  "nodes",
-  "pods",
-  "statefulsets",
-  "daemonsets",
-  "jobs",
-  "cronjobs",
-  "services",
-  "persistentvolumeclaims",
-  "configmaps",
-  "events",
-];
-
-class BundleBuilder {
-  readonly files = new Map<string, string>();
-  readonly errors: string[] = [];
-
-  constructor(private readonly onProgress: (line: string) => void) {}
-
-  /** Runs a collection step. A failure is recorded instead of thrown. */
-  async runStep(name: string, step: () => Promise<void> | void): Promise<void> {
-    this.onProgress(name);
-    try {
-      await step();
-    } catch (error) {
-      this.errors.push(`${name}: ${(error as Error).message}`);
-    }
-  }
-}
-
 /**
  * Collects the logs and state of a deployment. Sources that fail are listed in `missing` and do not affect the others.
+ * @param serversStack the same as `stack`, unless that has only agents
  * @param onProgress called with the name of each step before it starts
  */
 export async function collectDebugBundle(
   stack: Stack,
-  transport: ServerTransport,
+  serversStack: Stack,
+  options: TransportOptions,
   onProgress: (line: string) => void,
 ): Promise<DebugBundle> {
   const bundle = new BundleBuilder(onProgress);
+  const transport = createServerTransport(serversStack, options);
   const hosts = await transport.list();
   bundle.files.set("machines.json", formatJson(hosts));
 
   await bundle.runStep("status", async () => {
-    const status = evaluateStatus(stack, await queryServers(stack, transport), new Date());
+    const status = evaluateStatus(serversStack, await queryServers(serversStack, transport), new Date(), stack);
     bundle.files.set("status.txt", formatStatus(status));
     bundle.files.set("status.json", formatJson(status));
   });
@@ -85,8 +56,8 @@ export async function collectDebugBundle(
   await collectFromServers(bundle, transport, hosts);
   if (stack.directory !== undefined) await collectLocalLogs(bundle, new ClusterDirectory(stack.directory), hosts);
 
-  const { cluster } = stack.settings;
-  if (cluster) await bundle.runStep("Kubernetes resources", () => collectFromKubernetes(bundle, cluster));
+  await collectFromKubernetes(bundle, stack, "kubernetes", options.context);
+  if (serversStack !== stack) await collectFromKubernetes(bundle, serversStack, "kubernetes-servers", options.context);
 
   return { files: bundle.files, missing: bundle.errors };
 }
@@ -108,7 +79,7 @@ async function collectFromServers(
 
     await bundle.runStep(`servers: ${section}`, async () => {
       const command: Command = [
-        { script: "diagnostics/debug.sh", args: [section, String(maxOutputLength), ...secretPaths] },
+        { script: "diagnostics/debug.sh", args: [section, String(maxSectionLength), ...secretPaths] },
       ];
       const results = await transport.run(runningHosts, command, commandTimeoutSeconds);
 
@@ -129,24 +100,6 @@ async function collectLocalLogs(
   for (const { name } of hosts) {
     await bundle.runStep(`logs of ${name}`, () => {
       bundle.files.set(`servers/${name}/consul.log`, truncateLog(readFileSync(directory.logFile(name), "utf8")));
-    });
-  }
-}
-
-/** Collects objects, events and pod logs from the deployment's namespace. Never reads Secrets. */
-async function collectFromKubernetes(bundle: BundleBuilder, cluster: KubectlOptions): Promise<void> {
-  for (const kind of kubernetesKinds) {
-    bundle.files.set(`kubernetes/${kind}.txt`, await kubectl(cluster, ["get", kind, "-o", "wide"]));
-  }
-
-  const descriptions = await kubectl(cluster, ["describe", "pods"], { seconds: commandTimeoutSeconds });
-  bundle.files.set("kubernetes/pods-described.txt", descriptions);
-
-  const pods = (await kubectl(cluster, ["get", "pods", "-o", "name"])).trim().split("\n").filter(Boolean);
-  for (const pod of pods.slice(0, maxPodLogs)) {
-    await bundle.runStep(`logs of ${pod}`, async () => {
-      const logs = await kubectl(cluster, ["logs", pod, "--all-containers", "--tail=5000", "--timestamps"]);
-      bundle.files.set(`kubernetes/${pod}.log`, logs);
     });
   }
 }

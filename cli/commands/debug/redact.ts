@@ -2,11 +2,16 @@
 const publicIdPattern =
   /"(?:ID|NodeID|AccessorID|CreateID|Address)":\s*"([0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12})"/g;
 
+/** Matches the accessor ID in the log line of a denied request. */
+const loggedAccessorPattern = /\bAccessorID(?: '|=)([0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12})/gi;
+
 const uuidPattern = /\b[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b/gi;
 
 const secretPatterns: readonly RegExp[] = [
   // PEM private keys, including those on a single line in JSON.
   /-----BEGIN [A-Z ]*PRIVATE KEY-----[^]*?(?:-----END [A-Z ]*PRIVATE KEY-----|$)/g,
+  // A full line of a PEM key whose first line was cut off. Unlike a hex digest, it has both cases.
+  /(?<=^|\s)(?=\S{0,63}[a-z])(?=\S{0,63}[A-Z])[A-Za-z0-9+/]{64}$/gm,
   // 32-byte and 16-byte gossip keys.
   /(?<![A-Za-z0-9+/])(?:[A-Za-z0-9+/]{43}=|[A-Za-z0-9+/]{22}==)(?![A-Za-z0-9+/=])/g,
   // Alibaba Cloud access key IDs.
@@ -30,14 +35,31 @@ export function redact(
   files: ReadonlyMap<string, string>,
   knownSecrets: readonly string[],
 ): ReadonlyMap<string, string> {
+  const redactFile = createRedactor([...files.values()], knownSecrets);
+  return new Map([...files].map(([name, text]) => [name, redactFile(text)]));
+}
+
+/** Like `redact`, for the lines of a log. Returns one line for each. */
+export function redactLines(lines: readonly string[], knownSecrets: readonly string[]): string[] {
+  const redactLine = createRedactor(lines, knownSecrets);
+  let isInKey = false;
+
+  return lines.map((line) => {
+    const isKeyLine = isInKey && /(?:^|\s)[A-Za-z0-9+/=]+$/.test(line);
+    isInKey = isKeyLine || /-----BEGIN [A-Z ]*PRIVATE KEY-----$/.test(line);
+    return isKeyLine ? replacement : redactLine(line);
+  });
+}
+
+function createRedactor(texts: readonly string[], knownSecrets: readonly string[]): (text: string) => string {
   const secrets = [...new Set(knownSecrets.flatMap(listEncodings))]
     .filter((secret) => secret.length >= minSecretLength)
     .sort((a, b) => b.length - a.length);
 
-  const publicIds = new Set([...files.values()].flatMap(findPublicIds));
+  const publicIds = new Set(texts.flatMap(findPublicIds));
   for (const secret of secrets) publicIds.delete(secret);
 
-  return new Map([...files].map(([name, text]) => [name, redactText(text, secrets, publicIds)]));
+  return (text) => redactText(text, secrets, publicIds);
 }
 
 function redactText(text: string, secrets: readonly string[], publicIds: ReadonlySet<string>): string {
@@ -48,7 +70,7 @@ function redactText(text: string, secrets: readonly string[], publicIds: Readonl
 }
 
 function findPublicIds(text: string): string[] {
-  return [...text.matchAll(publicIdPattern)].map(([, id = ""]) => id);
+  return [...text.matchAll(publicIdPattern), ...text.matchAll(loggedAccessorPattern)].map(([, id = ""]) => id);
 }
 
 /** Lists the forms in which a secret can appear: plain, JSON-escaped, base64, and line by line for a PEM key. */

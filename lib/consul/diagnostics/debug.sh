@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # debug.sh SECTION BYTES SECRET_PATH...: prints one section of a server's diagnostics, gzipped and base64-encoded. If
-# the result would exceed BYTES, the start of the text is dropped. Secrets found in the SECRET_PATHs (files or
+# the result would exceed BYTES, a note replaces the start of the text. Secrets found in the SECRET_PATHs (files or
 # directories) are redacted, because Cloud Assistant keeps command output for weeks. Writes nothing to disk.
 section=$1 limit=$2
 shift 2
@@ -30,6 +30,7 @@ print_section() {
       for path in status/leader status/peers operator/autopilot/state operator/raft/configuration \
         operator/autopilot/configuration; do print_endpoint "$path"; done
       ;;
+    members) print_endpoint agent/members ;;
     self) print_endpoint agent/self ;;
     metrics) print_endpoint agent/metrics ;;
   esac
@@ -57,9 +58,14 @@ text=$({ list_secrets "$@" && printf '%s\n' "$separator" && print_section 2>&1; 
     print
   }')
 
-bytes=$(printf %s "$text" | wc -c)
-while encoded=$(printf %s "$text" | tail -c "$bytes" | gzip -9 | base64 | tr -d '\n') &&
-  [ "${#encoded}" -gt "$limit" ]; do
+total=$(printf %s "$text" | wc -c)
+bytes=$((total))
+print_text() {
+  [ "$bytes" -eq "$total" ] || echo "== the first $((total - bytes)) bytes were left out"
+  printf %s "$text" | tail -c "$bytes"
+}
+
+while encoded=$(print_text | gzip -9 | base64 | tr -d '\n') && [ "${#encoded}" -gt "$limit" ]; do
   bytes=$((bytes * 3 / 4))
 done
 printf '%s\n' "$encoded"

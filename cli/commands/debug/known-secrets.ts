@@ -1,0 +1,30 @@
+import { existsSync, readFileSync } from "fs";
+import { join } from "path";
+import type { Stack } from "../../deployment/stack";
+
+/** The secrets in the stack's outputs and settings and, for a local cluster, in its state file. */
+export function listKnownSecrets({ outputs, settings, directory }: Stack): string[] {
+  const secrets = [
+    ...outputs.gossipKeys,
+    outputs.agentToken,
+    outputs.managementToken,
+    settings.gossip.existingKey,
+    settings.migration?.legacyTls?.caKey,
+    settings.cluster?.kubeconfig,
+    settings.registryCredentials?.password,
+  ].filter((secret) => secret !== undefined);
+
+  const stateFile = directory === undefined ? undefined : join(directory, "state.json");
+  if (stateFile !== undefined && existsSync(stateFile)) {
+    secrets.push(...findGeneratedSecrets(JSON.parse(readFileSync(stateFile, "utf8"))));
+  }
+  return secrets;
+}
+
+/** Finds the outputs of RandomPassword and PrivateKey resources. */
+function findGeneratedSecrets(value: unknown, key = ""): string[] {
+  if (typeof value === "string") return /^(result|.*privateKeyPem.*)$/i.test(key) ? [value] : [];
+  if (value === null || typeof value !== "object") return [];
+
+  return Object.entries(value).flatMap(([name, entry]) => findGeneratedSecrets(entry, name));
+}

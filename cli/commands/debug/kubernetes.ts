@@ -1,0 +1,129 @@
+import { mapConcurrently } from "../../../lib/collections";
+import { kubectl, KubectlOptions } from "../../../lib/transport/kubectl";
+import type { Stack } from "../../deployment/stack";
+import type { BundleBuilder } from "./bundle-builder";
+
+/** The fields of `kubectl get pods -o json` that are used here. */
+export interface Pod {
+  readonly metadata: {
+    readonly name: string;
+    readonly labels?: Readonly<Record<string, string>>;
+    readonly deletionTimestamp?: string;
+  };
+  readonly status: {
+    readonly phase?: string;
+    readonly conditions?: readonly { readonly type: string; readonly status: string }[];
+    readonly containerStatuses?: readonly { readonly restartCount?: number }[];
+  };
+}
+
+const kinds = [
+  "nodes",
+  "pods",
+  "statefulsets",
+  "daemonsets",
+  "jobs",
+  "cronjobs",
+  "services",
+  "persistentvolumeclaims",
+  "configmaps",
+  "events",
+];
+
+/** Keeps the bundle small enough to share, and its collection short, in a cluster with hundreds of nodes. */
+const maxPods = 40;
+
+const maxConcurrentRequests = 4;
+const timeout = { seconds: 120 };
+
+/**
+ * Collects objects, events and pod logs from the stack's namespace, if it has one. Never reads Secrets.
+ * @param folder the folder in the bundle
+ */
+export async function collectFromKubernetes(
+  bundle: BundleBuilder,
+  { settings: { cluster } }: Stack,
+  folder: string,
+  context: string | undefined,
+): Promise<void> {
+  if (!cluster) return;
+
+  await bundle.runStep("Kubernetes resources", async () => {
+    const access = await Promise.resolve({ ...cluster, context: context ?? cluster.context });
+    // If this fails, the other requests would too.
+    const { items } = JSON.parse(await kubectl(access, ["get", "pods", "-o", "json"], timeout)) as { items: Pod[] };
+
+    // A role that is limited to the namespace cannot list nodes, which must not keep the rest out.
+    await mapConcurrently(kinds, maxConcurrentRequests, (kind) =>
+      bundle.runStep(`Kubernetes ${kind}`, async () => {
+        bundle.files.set(`${folder}/${kind}.txt`, await kubectl(access, ["get", kind, "-o", "wide"], timeout));
+      }),
+    );
+    await collectPods(bundle, access, folder, items);
+  });
+}
+
+async function collectPods(
+  bundle: BundleBuilder,
+  access: KubectlOptions,
+  folder: string,
+  pods: readonly Pod[],
+): Promise<void> {
+  const { selected, leftOut } = selectPods(pods);
+  if (selected.length === 0) return;
+
+  if (leftOut.length > 0) {
+    const list = `${folder}/pods-left-out.txt`;
+    const lines = leftOut.map((pod) => `${pod.metadata.name} ${isHealthy(pod) ? "healthy" : "unhealthy"}\n`);
+    const unhealthy = leftOut.filter((pod) => !isHealthy(pod)).length;
+
+    bundle.files.set(list, lines.join(""));
+    bundle.errors.push(
+      `logs and descriptions of ${leftOut.length} of ${pods.length} pods (${unhealthy} unhealthy): ` +
+        `the limit is ${maxPods} pods. They are listed in ${list}`,
+    );
+  }
+
+  await bundle.runStep("pod descriptions", async () => {
+    const names = selected.map(({ metadata }) => metadata.name);
+    bundle.files.set(`${folder}/pods-described.txt`, await kubectl(access, ["describe", "pods", ...names], timeout));
+  });
+
+  await mapConcurrently(selected, maxConcurrentRequests, async (pod) => {
+    const path = `pod/${pod.metadata.name}`;
+    const collectLog = (step: string, file: string, ...flags: string[]) =>
+      bundle.runStep(step, async () => {
+        const args = ["logs", path, "--all-containers", "--tail=5000", "--timestamps", ...flags];
+        bundle.files.set(`${folder}/${file}`, await kubectl(access, args));
+      });
+
+    await collectLog(`logs of ${path}`, `${path}.log`);
+    if (countRestarts(pod) > 0) await collectLog(`previous logs of ${path}`, `${path}.previous.log`, "--previous");
+  });
+}
+
+/** Selects the servers, then the unhealthy pods, then those that have restarted most. */
+export function selectPods(pods: readonly Pod[]): { selected: Pod[]; leftOut: Pod[] } {
+  const ranked = [...pods].sort(
+    (a, b) =>
+      Number(isServer(b)) - Number(isServer(a)) ||
+      Number(isHealthy(a)) - Number(isHealthy(b)) ||
+      countRestarts(b) - countRestarts(a),
+  );
+  return { selected: ranked.slice(0, maxPods), leftOut: ranked.slice(maxPods) };
+}
+
+function isServer({ metadata }: Pod): boolean {
+  return metadata.labels?.["app.kubernetes.io/component"] === "server";
+}
+
+function isHealthy({ metadata, status }: Pod): boolean {
+  if (status.phase === "Succeeded") return true;
+
+  const isReady = status.conditions?.some((condition) => condition.type === "Ready" && condition.status === "True");
+  return isReady === true && metadata.deletionTimestamp === undefined;
+}
+
+function countRestarts({ status }: Pod): number {
+  return (status.containerStatuses ?? []).reduce((sum, { restartCount = 0 }) => sum + restartCount, 0);
+}
