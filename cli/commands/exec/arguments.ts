@@ -1,0 +1,55 @@
+// What `exec` needs to know about a Consul command line. The arguments themselves are never changed.
+
+import { UsageError } from "../../framework/command";
+
+export interface CommandLine {
+  /** The stack, if it was given as an argument. */
+  readonly stack: string | undefined;
+  /** The arguments after `consul`. */
+  readonly args: readonly string[];
+}
+
+/** The flags whose value Consul reads from standard input if it is `-`, or from a file if it is `@FILE`. */
+const dataFlag = /^--?(?:rules|config|filter|filename|from-token|kubernetes-ca-cert|f)=(.*)$/s;
+
+/**
+ * Parses `[STACK] [--] consul ARGUMENT...`.
+ * @param server the value of --server
+ */
+export function parseCommandLine(words: readonly string[], server: string | undefined): CommandLine {
+  const hasStack = words[1] === "--" ? words[2] === "consul" : words[0] !== "consul" && words[1] === "consul";
+  const [program, ...args] = hasStack ? words.slice(words[1] === "--" ? 2 : 1) : words;
+
+  if (program !== "consul") {
+    throw new UsageError(
+      'the command must start with "consul", and options must come before it, as in: ' +
+        "npm run exec -- --stack prod -- consul members",
+    );
+  }
+  if (args[0] === "leave" && server === undefined) {
+    throw new UsageError("`consul leave` removes the server that it runs on. Choose that server with --server");
+  }
+  return { stack: hasStack ? words[0] : undefined, args };
+}
+
+/** Whether Consul will read standard input. Reading it otherwise would hang on a pipe that nobody writes to. */
+export function readsStandardInput(args: readonly string[]): boolean {
+  return listDataArguments(args).some((value) => ["-", "/dev/stdin", "@/dev/stdin"].includes(value));
+}
+
+/** Returns the paths that are named as `@FILE` or `-flag=@FILE`. */
+export function findFileReferences(args: readonly string[]): string[] {
+  return listDataArguments(args)
+    .filter((value) => value.startsWith("@") && value !== "@/dev/stdin")
+    .map((value) => value.slice(1));
+}
+
+/** Returns the arguments and flag values that may name a source of data. */
+function listDataArguments(args: readonly string[]): string[] {
+  // These commands take only keys, and `-` is a common separator.
+  if (args[0] === "kv" && ["get", "delete", "export"].includes(args[1] ?? "")) return [];
+
+  return args
+    .filter((_, i) => !/^--?description$/.test(args[i - 1] ?? ""))
+    .map((arg) => dataFlag.exec(arg)?.[1] ?? arg);
+}

@@ -1,0 +1,77 @@
+import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import type { TransportOptions } from "../../deployment/server-transport";
+import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
+import { collectValues, resolveStack, withDeploymentOptions } from "../../framework/options";
+import { waitForInterrupt } from "../../framework/signals";
+import { parseCommandLine } from "./arguments";
+import type { StandardStreams } from "./output";
+
+const defaultTimeoutSeconds = 120;
+
+/** exchange.sh removes the files of an exchange after an hour. */
+const maxTimeoutSeconds = 1800;
+
+const description = `Run a Consul command on a server, with the management token. No route into the VPC is needed. \
+Arguments, input and output are encrypted in transit. The command runs at most once, and its output is printed when it \
+has ended.
+
+Standard input is forwarded if an argument is "-". The command runs in an empty directory on the server. A local file \
+named as @FILE or with --file is copied there, and files that the command creates there are copied back. An absolute \
+path is a path on the server.`;
+
+const examples = formatExamples(
+  [
+    "consul-alicloud exec --stack prod -- consul operator raft list-peers",
+    "consul-alicloud exec -- consul kv put config/orders/password - < password.txt",
+    "consul-alicloud exec -- consul kv export config/ > keys.json",
+    "consul-alicloud exec -- consul kv import @keys.json",
+    "consul-alicloud exec --file web.hcl -- consul config write web.hcl",
+    "consul-alicloud exec --server consul-2 --timeout 30 -- consul monitor -log-level debug",
+  ],
+  "Exit code: that of the Consul command, or 2 if it was not started, 124 after the timeout, 125 if its result or\n" +
+    "output was lost, 130 after Ctrl-C. The timeout and Ctrl-C stop the command on the server.",
+);
+
+function parseTimeout(text: string): number {
+  const seconds = /^\d+$/.test(text) ? Number(text) : 0;
+  if (seconds < 1 || seconds > maxTimeoutSeconds) {
+    throw new InvalidArgumentError(`Expected a number of seconds, 1 to ${maxTimeoutSeconds}.`);
+  }
+  return seconds;
+}
+
+/**
+ * @param cloud replaces the ECS API in tests
+ * @param streams carry the Consul command's input and output, which may be binary
+ */
+export function createExecCommand(cloud?: TransportOptions["cloud"], streams: StandardStreams = process): Subcommand {
+  return defineCommand(
+    () =>
+      withDeploymentOptions(new Command("exec"))
+        .summary("run a Consul command on a server")
+        .description(description)
+        .usage("[options] -- consul <arguments...>")
+        .argument("<command...>", "the Consul command")
+        // npm removes the "--", and Commander would read Consul's -stale as -s tale.
+        .passThroughOptions()
+        .option("--server <name>", "server to run on (default: the first one that sees a leader)")
+        .option("--timeout <seconds>", "stop the command after this time", parseTimeout, defaultTimeoutSeconds)
+        .option("--file <path>", "copy a file below the current directory to the server; repeatable", collectValues)
+        .option("-i, --stdin", 'forward standard input even if no argument is "-"')
+        .option("--json", "print the server, exit code and output as JSON")
+        .addHelpText("after", examples),
+
+    async ({ args: [words], options }) => {
+      const commandLine = parseCommandLine(words, options.server);
+      const stack = await resolveStack(commandLine.stack, options.stack);
+      const { prepareExec, runExec } = await import("./exec");
+
+      const interrupted = waitForInterrupt();
+      const preparing = prepareExec(stack, commandLine.args, { ...options, cloud }, streams).catch(throwAsUsageError);
+      const job = await Promise.race([interrupted, preparing]);
+      if (typeof job === "string") return 130;
+
+      return runExec(job, { json: options.json === true, streams, interrupted });
+    },
+  );
+}

@@ -1,0 +1,203 @@
+import { randomUUID } from "crypto";
+import { createServerShell, findRunningHost } from "../../deployment/server-shell";
+import { createServerTransport, TransportOptions } from "../../deployment/server-transport";
+import { readServersStack } from "../../deployment/servers-stack";
+import { readStack, Stack, StackOptions } from "../../deployment/stack";
+import { showProgress } from "../../framework/output";
+import { readRunState } from "../../local-cluster/cluster-directory";
+import { InputOptions, readInput } from "./input";
+import { Job, JobReport, removeJob, runJob, stopJob } from "./job";
+import { CapturedOutput, captureOutput, printOutput, saveFile, StandardStreams, writeTo } from "./output";
+import { selectServer } from "./select-server";
+
+export interface ExecOptions extends StackOptions, TransportOptions, InputOptions {
+  readonly server?: string | undefined;
+  /** In seconds. */
+  readonly timeout: number;
+}
+
+export interface RunOptions {
+  readonly json: boolean;
+  readonly streams: StandardStreams;
+  /** Resolves on Ctrl-C. */
+  readonly interrupted: Promise<NodeJS.Signals>;
+}
+
+/** `exec --json` prints this, so its field names are part of the public API. */
+interface ExecResult extends Partial<CapturedOutput> {
+  readonly exitCode: number;
+  /** Why the exit code is not the Consul command's own. */
+  readonly error?: string;
+  /** The local paths of the files that the command has created. */
+  readonly files?: readonly string[];
+}
+
+/** Those of timeout(1) and of a shell, which Consul does not use. */
+const exitCodes = { timeout: 124, lost: 125, interrupted: 130 } as const;
+
+/** One Ctrl-C arrives twice under npm, which forwards the signal that the terminal has also sent. */
+const duplicateSignalMs = 1000;
+
+const checkFirst = "It may have taken effect: check before you run it again";
+
+/**
+ * Reads the stack and the input, and selects a server. Runs nothing of the user's yet.
+ * @param args the arguments after `consul`
+ */
+export async function prepareExec(
+  stackName: string,
+  args: readonly string[],
+  options: ExecOptions,
+  { stdin }: StandardStreams,
+): Promise<Job> {
+  const stack = await readServersStack(await readStack(stackName, options));
+  const transport = createServerTransport(stack, options);
+  const input = await readInput(args, options, stdin);
+
+  const { server } = options;
+  const host = server === undefined ? await selectServer(transport) : await findRunningHost(transport, server);
+
+  return {
+    id: randomUUID(),
+    shell: createServerShell(stack, transport),
+    host,
+    command: [getConsulBinary(stack), ...args],
+    input,
+    timeoutSeconds: options.timeout,
+  };
+}
+
+function getConsulBinary({ settings, directory }: Stack): string {
+  if (directory !== undefined) return readRunState(directory)?.binary ?? "consul";
+
+  // Cloud Assistant does not document its PATH. install.sh creates this link.
+  return settings.servers?.platform === "ecs" ? "/usr/local/bin/consul" : "consul";
+}
+
+/**
+ * Runs the command and prints its output.
+ * @returns the exit code
+ */
+export async function runExec(job: Job, options: RunOptions): Promise<number> {
+  const { json, streams } = options;
+  const result = await runAndCollect(job, options);
+
+  if (result.error !== undefined) await writeTo(streams.stderr, `exec: ${result.error}\n`);
+  if (json) {
+    const summary = { ok: result.exitCode === 0, server: job.host.name, ...result };
+    await writeTo(streams.stdout, `${JSON.stringify(summary, null, 2)}\n`);
+  }
+  return result.exitCode;
+}
+
+async function runAndCollect(job: Job, options: RunOptions): Promise<ExecResult> {
+  const server = job.host.name;
+
+  showStatus(`running on ${server}`);
+  const outcome = await Promise.race([options.interrupted, runJob(job).catch((error: unknown) => error as Error)]);
+  const isComplete = typeof outcome === "object" && !(outcome instanceof Error);
+
+  // After Ctrl-C or a lost connection, the command may still be running, or its report may still be on the server.
+  const report = isComplete ? outcome : await stopOnServer(job);
+  showStatus("");
+
+  const wasInterrupted = typeof outcome === "string";
+  if (report) return collect(job, report, options, wasInterrupted);
+
+  if (wasInterrupted) {
+    return { exitCode: exitCodes.interrupted, error: `interrupted before ${server} reported a result. ${checkFirst}` };
+  }
+  const cause = outcome instanceof Error ? outcome.message : "no report";
+  return { exitCode: exitCodes.lost, error: `the result of the command is unknown (${cause}). ${checkFirst}` };
+}
+
+/** A second Ctrl-C gives up waiting. The command's timeout still applies. */
+function stopOnServer(job: Job): Promise<JobReport | undefined> {
+  showStatus(`stopping the command on ${job.host.name}; press Ctrl-C to exit now`);
+  return unlessInterrupted(stopJob(job).catch(() => undefined));
+}
+
+/** Downloads the output and removes it from the server. */
+async function collect(job: Job, report: JobReport, options: RunOptions, wasInterrupted: boolean): Promise<ExecResult> {
+  const server = job.host.name;
+
+  try {
+    const output = await unlessInterrupted(download(job, report, options), wasInterrupted ? duplicateSignalMs : 0);
+    if (output) return { ...describeResult(job, report, wasInterrupted), ...output };
+
+    return { exitCode: exitCodes.interrupted, error: `the command ran on ${server}, but its output is incomplete` };
+  } catch (error) {
+    const { message } = error as Error;
+    return {
+      exitCode: exitCodes.lost,
+      error: `the command ran on ${server}, but its output is incomplete: ${message}`,
+    };
+  } finally {
+    // If this fails, a later `exec` on that server removes the output.
+    if (!report.removed) await unlessInterrupted(removeJob(job).catch(() => undefined));
+  }
+}
+
+async function download(job: Job, report: JobReport, { json, streams }: RunOptions): Promise<Partial<ExecResult>> {
+  const captured = json ? await captureOutput(job, report) : undefined;
+  if (!json) await printOutput(job, report, streams);
+
+  // A command that did not succeed may have left half a file.
+  const files: string[] = [];
+  for (const [name, file] of report.result === 0 ? report.files : []) {
+    const path = await saveFile(job, name, file);
+    if (path !== name) await writeTo(streams.stderr, `exec: ${name} exists, so the new file was saved as ${path}\n`);
+    files.push(path);
+  }
+  return { ...captured, files };
+}
+
+function describeResult({ host, timeoutSeconds }: Job, { result }: JobReport, wasInterrupted: boolean): ExecResult {
+  switch (result) {
+    case "timeout":
+      return {
+        exitCode: exitCodes.timeout,
+        error: `stopped the command on ${host.name} after ${timeoutSeconds} s. Allow more time with --timeout`,
+      };
+    case "stopped":
+      return wasInterrupted
+        ? { exitCode: exitCodes.interrupted, error: `stopped the command on ${host.name}` }
+        : {
+            exitCode: exitCodes.lost,
+            error: `lost the connection to ${host.name} and stopped the command. ${checkFirst}`,
+          };
+    case "disk-full":
+      return {
+        exitCode: exitCodes.lost,
+        error: `the command ran, but ${host.name} has no disk space for its output. Free some, or use another --server`,
+      };
+    default:
+      return { exitCode: result };
+  }
+}
+
+/**
+ * Resolves to undefined if Ctrl-C or SIGTERM comes before the result.
+ * @param ignoreMs how long to ignore them at first
+ */
+async function unlessInterrupted<T>(work: Promise<T>, ignoreMs = duplicateSignalMs): Promise<T | undefined> {
+  const listenFrom = Date.now() + ignoreMs;
+  let onSignal = (): void => undefined;
+  const interrupted = new Promise<undefined>((resolve) => {
+    onSignal = () => {
+      if (Date.now() >= listenFrom) resolve(undefined);
+    };
+  });
+  process.on("SIGINT", onSignal).on("SIGTERM", onSignal);
+
+  try {
+    return await Promise.race([interrupted, work]);
+  } finally {
+    process.off("SIGINT", onSignal).off("SIGTERM", onSignal);
+  }
+}
+
+/** Only on a terminal, so that a redirected stderr holds nothing but the command's own. */
+function showStatus(text: string): void {
+  if (process.stderr.isTTY) showProgress(text, true);
+}

@@ -1,0 +1,38 @@
+import { InvalidArgumentError } from "@commander-js/extra-typings";
+
+export const defaultLines = 100;
+
+/** A log is read into memory, and on ECS it arrives in pieces of 18 KB. */
+export const maxLines = 100_000;
+
+const secondsPerUnit: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86_400 };
+
+const rfc3339 = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
+
+export function parseLines(text: string): number {
+  if (!/^\d+$/.test(text) || Number(text) > maxLines) throw new InvalidArgumentError(`Expected 0 to ${maxLines}.`);
+  return Number(text);
+}
+
+/** Parses a duration before `now`, such as 1h30m, or a time with its zone. The result is not before 1970. */
+export function parseSince(text: string, now: Date): Date {
+  if (/^(\d+[smhd])+$/.test(text)) {
+    const parts = [...text.matchAll(/(\d+)(.)/g)];
+    const seconds = parts.reduce((sum, [, count, unit = ""]) => sum + Number(count) * (secondsPerUnit[unit] ?? 0), 0);
+    return new Date(Math.max(0, now.getTime() - seconds * 1000));
+  }
+
+  // Date.parse accepts February 30.
+  const day = rfc3339.exec(text)?.[1];
+  const time = Date.parse(text);
+  if (day === undefined || Number.isNaN(time) || !new Date(day).toISOString().startsWith(day)) {
+    throw new InvalidArgumentError("Expected a duration such as 10m or 2h, or a time such as 2027-06-01T02:30:00Z.");
+  }
+  return new Date(Math.max(0, time));
+}
+
+/** Returns a unit name or pattern for journalctl. */
+export function parseUnit(text: string): string {
+  if (!/^\w[\w@.:*-]*$/.test(text)) throw new InvalidArgumentError("Expected a unit name such as consul-snapshot.");
+  return text === "all" ? "consul*" : text;
+}
