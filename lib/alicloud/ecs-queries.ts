@@ -138,19 +138,11 @@ function toInstanceTypes({ InstanceTypes }: InstanceTypesResponse): InstanceType
   }));
 }
 
-/** The instances in a VPC that have one of these private addresses. */
-export function listInstancesAt(api: CloudApi, vpcId: string, addresses: readonly string[]): Promise<Instance[]> {
+export function listTaggedInstances(api: CloudApi, vpcId: string, key: string, value: string): Promise<Instance[]> {
   return listByToken(async (NextToken) => {
     const page = await api.call<{ Instances?: { Instance?: InstanceResponse[] }; NextToken?: string }>(
       "ecs:DescribeInstances",
-      {
-        RegionId: api.region,
-        VpcId: vpcId,
-        InstanceNetworkType: "vpc",
-        PrivateIpAddresses: JSON.stringify(addresses),
-        MaxResults: 100,
-        NextToken,
-      },
+      { RegionId: api.region, VpcId: vpcId, Tag: [{ Key: key, Value: value }], MaxResults: 100, NextToken },
     );
     return { items: page.Instances?.Instance?.map(toInstance), next: page.NextToken };
   });

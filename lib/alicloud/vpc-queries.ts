@@ -33,6 +33,17 @@ export interface NextHop {
   readonly id: string;
 }
 
+export interface Route {
+  /** A CIDR block, or the ID of a prefix list. */
+  readonly destination: string;
+  readonly nextHop: NextHop;
+}
+
+interface RouteResponse {
+  DestinationCidrBlock: string;
+  NextHops?: { NextHop?: { NextHopType?: string; NextHopId?: string }[] };
+}
+
 interface VSwitchResponse {
   VSwitchId?: string;
   VSwitchName?: string;
@@ -137,21 +148,25 @@ async function listSnatTable(api: CloudApi, natGatewayId: string, tableId: strin
 }
 
 /** The next hops of a route table's 0.0.0.0/0 route. Empty if it has none. */
-export function listDefaultRoutes(api: CloudApi, routeTableId: string): Promise<NextHop[]> {
-  return listByToken(async (NextToken) => {
-    const page = await api.call<{
-      RouteEntrys?: { RouteEntry?: { NextHops?: { NextHop?: { NextHopType?: string; NextHopId?: string }[] } }[] };
-      NextToken?: string;
-    }>("vpc:DescribeRouteEntryList", {
-      RegionId: api.region,
-      RouteTableId: routeTableId,
-      DestinationCidrBlock: "0.0.0.0/0",
-      MaxResult: 100,
-      NextToken,
-    });
+export async function listDefaultRoutes(api: CloudApi, routeTableId: string): Promise<NextHop[]> {
+  const routes = await listRoutes(api, routeTableId);
+  return routes.filter(({ destination }) => destination === "0.0.0.0/0").map(({ nextHop }) => nextHop);
+}
 
-    const hops = page.RouteEntrys?.RouteEntry?.flatMap(({ NextHops }) => NextHops?.NextHop ?? []);
-    const items = hops?.map(({ NextHopType = "", NextHopId = "" }) => ({ type: NextHopType, id: NextHopId }));
+/** The IPv4 routes of a route table. A route with several next hops is listed once for each. */
+export function listRoutes(api: CloudApi, routeTableId: string): Promise<Route[]> {
+  return listByToken(async (NextToken) => {
+    const page = await api.call<{ RouteEntrys?: { RouteEntry?: RouteResponse[] }; NextToken?: string }>(
+      "vpc:DescribeRouteEntryList",
+      { RegionId: api.region, RouteTableId: routeTableId, IpVersion: "ipv4", MaxResult: 100, NextToken },
+    );
+
+    const items = page.RouteEntrys?.RouteEntry?.flatMap(({ DestinationCidrBlock: destination, NextHops }) =>
+      (NextHops?.NextHop ?? []).map(({ NextHopType: type = "", NextHopId: id = "" }) => ({
+        destination,
+        nextHop: { type, id },
+      })),
+    );
     return { items, next: page.NextToken };
   });
 }

@@ -3,7 +3,7 @@
 import { AckClusterDetail, Addon, NodePool } from "../../../lib/alicloud/ack-queries";
 import { Action } from "../../../lib/alicloud/actions";
 import { Image, IngressRule, Instance, InstanceType } from "../../../lib/alicloud/ecs-queries";
-import { NextHop, SnatEntry, Vpc, VSwitch } from "../../../lib/alicloud/vpc-queries";
+import { NextHop, Route, SnatEntry, Vpc, VSwitch } from "../../../lib/alicloud/vpc-queries";
 
 type Mutable<T> = { -readonly [Key in keyof T]: T[Key] extends readonly (infer Item)[] ? Item[] : T[Key] };
 
@@ -25,6 +25,8 @@ export interface Account {
   snatEntries: (Mutable<SnatEntry> & { vpcId: string })[];
   /** The next hop of 0.0.0.0/0, by route table ID. */
   defaultRoutes: Record<string, NextHop | undefined>;
+  /** The other routes, which every route table has. */
+  otherRoutes: Route[];
   images: Mutable<Image>[];
   instanceTypes: (Mutable<InstanceType> & { architecture: string; hourlyPrice: number })[];
   /** By zone. Instance types that are not listed are sold out. */
@@ -100,6 +102,7 @@ export function createAccount(region = "ap-southeast-1", zoneLetters = ["a", "b"
     usedAddresses: ["10.16.0.10"],
     snatEntries: vswitches.map(({ id }) => ({ natGatewayId, vpcId, vswitchId: id, cidr: undefined })),
     defaultRoutes: { [routeTableId]: { type: "NatGateway", id: natGatewayId } },
+    otherRoutes: [{ destination: "10.16.0.0/16", nextHop: { type: "local", id: "" } }],
     images: [
       createImage("ubuntu_24_04_x64_20G_alibase_20260115.vhd"),
       createImage(imageId),

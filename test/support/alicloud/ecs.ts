@@ -44,10 +44,9 @@ export const ecsHandlers: Handlers<"ecs"> = {
   },
 
   "ecs:DescribeInstances": (account, params) => {
-    const wanted = JSON.parse(params.PrivateIpAddresses ?? "null") as string[] | null;
+    const { VpcId, "Tag.1.Key": tagKey = "", "Tag.1.Value": tagValue } = params;
     const instances = account.instances.filter(
-      ({ vpcId, addresses }) =>
-        matches(params.VpcId, vpcId) && (wanted?.some((address) => addresses.includes(address)) ?? true),
+      ({ vpcId, tags }) => matches(VpcId, vpcId) && matches(tagValue, tags[tagKey] ?? ""),
     );
     const { items, NextToken } = getTokenPage(account, params, instances);
     const Instance = items.map((instance) => ({

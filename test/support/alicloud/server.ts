@@ -33,6 +33,7 @@ export interface FakeAlicloud {
   stop(): void;
 }
 
+const jsonHeaders = { "content-type": "application/json" };
 const accessKey = "fake-access-key";
 const secretKey = "fake-secret-key";
 
@@ -56,20 +57,23 @@ const deniedResponses: Readonly<Record<string, [number, string]>> = {
   cs: [403, "StatusForbidden"],
 };
 
-export async function startFakeAlicloud(account = createAccount()): Promise<FakeAlicloud> {
+/** Adds or overrides actions, by names such as `ecs:RunCommand`. They are validated like the others. */
+type ExtraHandlers = Readonly<Record<string, (params: Params) => object | Promise<object>>>;
+
+export async function startFakeAlicloud(
+  account = createAccount(),
+  extraHandlers: ExtraHandlers = {},
+): Promise<FakeAlicloud> {
   const { key, cert } = await createCertificate();
   const directory = mkdtempSync(join(tmpdir(), "consul-alicloud-"));
   writeFileSync(join(directory, "ca.pem"), cert);
 
   const violations: string[] = [];
   const server = createServer({ key, cert }, (request, response) => {
-    void text(request).then(
-      (body) => {
-        const [status, payload] = respond(fake, request, body, violations);
-        response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(payload));
-      },
-      () => response.destroy(),
-    );
+    text(request)
+      .then((body) => respond(fake, extraHandlers, request, body, violations))
+      .then(([status, payload]) => response.writeHead(status, jsonHeaders).end(JSON.stringify(payload)))
+      .catch(() => response.destroy());
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   const endpoint = `127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -102,9 +106,16 @@ export async function startFakeAlicloud(account = createAccount()): Promise<Fake
   return fake;
 }
 
-function respond(fake: FakeAlicloud, request: IncomingMessage, body: string, violations: string[]): [number, object] {
+async function respond(
+  fake: FakeAlicloud,
+  extraHandlers: ExtraHandlers,
+  request: IncomingMessage,
+  body: string,
+  violations: string[],
+): Promise<[number, object]> {
   const name = String(request.headers["x-acs-action"]);
-  const action = Object.keys(handlers).find((candidate) => candidate.endsWith(`:${name}`)) as Action | undefined;
+  const action = Object.keys({ ...handlers, ...extraHandlers }).find((candidate) => candidate.endsWith(`:${name}`)) as
+    Action | undefined;
   try {
     if (action === undefined) throw new ErrorResponse(404, "InvalidAction.NotFound");
 
@@ -112,7 +123,7 @@ function respond(fake: FakeAlicloud, request: IncomingMessage, body: string, vio
     fake.calls.push({ action, params, url: request.url ?? "" });
     injectErrors(fake.account, action, params);
 
-    const payload = handlers[action](fake.account, params);
+    const payload = await (extraHandlers[action]?.(params) ?? handlers[action](fake.account, params));
     throwIfAny(validateResponse(action, payload));
     return [200, payload];
   } catch (error) {

@@ -59,9 +59,10 @@ export const vpcHandlers: Handlers<"vpc"> = {
 
   "vpc:DescribeRouteEntryList": (account, params) => {
     const hop = account.defaultRoutes[params.RouteTableId ?? ""];
-    const { items, NextToken } = getTokenPage(account, params, hop ? [hop] : []);
-    const RouteEntry = items.map(({ type, id }) => ({
-      DestinationCidrBlock: "0.0.0.0/0",
+    const routes = [...account.otherRoutes, ...(hop ? [{ destination: "0.0.0.0/0", nextHop: hop }] : [])];
+    const { items, NextToken } = getTokenPage(account, params, routes);
+    const RouteEntry = items.map(({ destination, nextHop: { type, id } }) => ({
+      DestinationCidrBlock: destination,
       NextHops: { NextHop: [{ NextHopType: type, NextHopId: id }] },
     }));
     return { RouteEntrys: { RouteEntry }, NextToken };

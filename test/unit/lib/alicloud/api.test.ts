@@ -91,7 +91,7 @@ describe("CloudApi", function () {
     equal(await ecs.hasKeyPair(api, "none"), false);
     deepEqual(await vpc.listSnatEntries(api, "vpc-none"), []);
     deepEqual(await vpc.listDefaultRoutes(api, "vtb-none"), []);
-    deepEqual(await ecs.listInstancesAt(api, vpcId, ["10.16.0.99"]), []);
+    deepEqual(await ecs.listTaggedInstances(api, vpcId, "team", "none"), []);
   });
 
   it("does not mistake a wrong endpoint for a missing resource", async () => {
