@@ -24,6 +24,8 @@ export interface AckClusterDetail extends AckCluster {
   /** URLs of the API server. */
   readonly publicEndpoint: string | undefined;
   readonly privateEndpoint: string | undefined;
+  /** With Terway, as chosen when the cluster was created. */
+  readonly podVswitchIds: readonly string[];
   /** Whether pods can assume RAM roles. */
   readonly rrsaEnabled: boolean;
 }
@@ -55,6 +57,7 @@ interface ClusterResponse {
   service_cidr?: string;
   /** JSON. Empty while the cluster is being created. */
   master_url?: string;
+  parameters?: Partial<Record<string, string>> | null;
   rrsa_config?: { enabled?: boolean } | null;
 }
 
@@ -72,8 +75,19 @@ export async function findCluster(api: CloudApi, id: string): Promise<AckCluster
     ...toCluster(response),
     publicEndpoint: omitEmpty(urls.api_server_endpoint),
     privateEndpoint: omitEmpty(urls.intranet_api_server_endpoint),
+    podVswitchIds: parseIds(response.parameters?.PodVswitchIds),
     rrsaEnabled: response.rrsa_config?.enabled === true,
   };
+}
+
+/** `parameters` is free-form, so anything but a JSON list counts as empty. */
+function parseIds(json = ""): string[] {
+  try {
+    const ids: unknown = JSON.parse(json);
+    return Array.isArray(ids) ? ids.map(String) : [];
+  } catch {
+    return [];
+  }
 }
 
 export function listClusters(api: CloudApi): Promise<AckCluster[]> {

@@ -18,3 +18,11 @@ export interface Check {
   /** The missing permission, if that is why the status is `unknown`. */
   readonly permission?: string;
 }
+
+/** A result without the ID of its check. */
+export type Finding = Omit<Check, "id">;
+
+export const ok = (message: string): Finding => ({ status: "ok", message });
+export const warn = (message: string, fix: string): Finding => ({ status: "warn", message, fix });
+export const fail = (message: string, fix: string): Finding => ({ status: "fail", message, fix });
+export const unknown = (message: string, fix: string): Finding => ({ status: "unknown", message, fix });

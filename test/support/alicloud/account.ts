@@ -157,6 +157,7 @@ function createCluster(region: string, vswitches: readonly VSwitch[]): FakeClust
     serviceCidr: "172.21.0.0/20",
     publicEndpoint: "https://203.0.113.10:6443",
     privateEndpoint: "https://10.16.0.10:6443",
+    podVswitchIds: [],
     rrsaEnabled: false,
     addons: [
       { name: "coredns", version: "v1.11.3.5-5321daf49-aliyun" },

@@ -15,6 +15,7 @@ export const ackHandlers: Handlers<"cs"> = {
     const cluster = getCluster(account, params);
     return {
       ...renderCluster(cluster),
+      parameters: { PodVswitchIds: JSON.stringify(cluster.podVswitchIds) },
       rrsa_config: { enabled: cluster.rrsaEnabled },
       master_url: JSON.stringify({
         api_server_endpoint: cluster.publicEndpoint ?? "",
