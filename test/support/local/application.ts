@@ -20,6 +20,8 @@ export class Application {
   readonly failed: string[] = [];
   /** The value of each write that Consul acknowledged, by key. */
   readonly written = new Map<string, string>();
+  /** When each write was acknowledged, in milliseconds. */
+  readonly writeTimes: number[] = [];
   requests = 0;
   /** Set while its agent is being replaced. Failures during that time are expected and not recorded. */
   agentRestarting = false;
@@ -47,6 +49,7 @@ export class Application {
         const key = `${name}/${address}/${++sequence}`;
         await this.api.put(`kv/${key}`, String(sequence));
         this.written.set(key, String(sequence));
+        this.writeTimes.push(Date.now());
       }),
       this.repeat(200, "find", () => this.api.get(`health/service/${name}?passing`)),
       this.repeat(200, "find, stale", () => this.api.get(`catalog/service/${name}?stale`)),

@@ -81,8 +81,10 @@ function defineSteps(migration: Migration): void {
   it("6. anonymous requests are limited to discovery, and no acknowledged write is lost", async () => {
     await migration.assertNoWritesLost();
 
+    await migration.assertRejected({ "consul:migration": undefined }, /without an ACL token: billing, orders\./);
+
     migration.applicationsLockedOut = true;
-    await migration.up({ "consul:migration": undefined });
+    await migration.up({ "consul:migration": undefined, "consul:gate": { ignoreMissingTokens: true } });
 
     await migration.cluster.waitFor("anonymous writes are still accepted", () => {
       ok(migration.takeDeniedRequests().some((line) => line.includes("write")));
@@ -91,5 +93,12 @@ function defineSteps(migration: Migration): void {
     await migration.cluster.waitFor("an instance that cannot renew its check is still served", async () => {
       deepEqual(await migration.api.get("health/service/billing?passing"), []);
     });
+  });
+
+  it("rolls back steps 6 and 4, after which requests need no token again", async () => {
+    await migration.up({ "consul:migration": { acl, tls: "use" } });
+    await migration.up({ "consul:migration": { acl } });
+
+    await migration.assertWritable();
   });
 }

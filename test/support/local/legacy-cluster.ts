@@ -1,5 +1,7 @@
+import { execFile } from "child_process";
 import { writeFileSync } from "fs";
 import { join } from "path";
+import { promisify } from "util";
 import { Api } from "../../../cli/local-cluster/api";
 import { NodeProcess } from "../../../cli/local-cluster/processes";
 import { ports } from "../../../lib/consul/config";
@@ -10,6 +12,8 @@ type Config = Readonly<Record<string, unknown>>;
 export interface LegacyNode {
   readonly name: string;
   readonly address: string;
+  /** Configuration for this node only, such as its certificate. */
+  readonly config?: Config;
 }
 
 export interface LegacyClusterOptions {
@@ -46,7 +50,7 @@ export class LegacyCluster {
 
     const config = this.adaptToLoopback(servers.includes(node) ? server : client, node);
     const file = join(directory, `${name}.json`);
-    writeFileSync(file, stableJson({ ...config, ...overrides }), { mode: 0o600 });
+    writeFileSync(file, stableJson({ ...config, ...node.config, ...overrides }), { mode: 0o600 });
 
     const log = join(directory, `${name}.log`);
     this.running.set(name, new NodeProcess(consul, ["agent", `-config-file=${file}`], directory, log));
@@ -82,6 +86,13 @@ export class LegacyCluster {
   api(name: string, token?: string, timeout?: number): Api {
     const node = [...this.servers, ...this.clients].find((candidate) => candidate.name === name);
     return new Api(`http://${node?.address ?? ""}:${ports.http}`, token, timeout);
+  }
+
+  /** Runs the Consul CLI against a node, in the cluster's directory. */
+  async cli(name: string, args: readonly string[], token = ""): Promise<string> {
+    const { consul, directory } = this.options;
+    const env = { CONSUL_HTTP_ADDR: this.api(name).address, CONSUL_HTTP_TOKEN: token };
+    return (await promisify(execFile)(consul, args, { cwd: directory, env })).stdout;
   }
 
   /** Stops a node's process with a signal, as a service manager does. */

@@ -1,4 +1,5 @@
-import { deepEqual, equal, ok } from "assert/strict";
+import { deepEqual, equal, ok, rejects } from "assert/strict";
+import { execFileSync } from "child_process";
 import { mkdirSync, mkdtempSync, renameSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
@@ -7,7 +8,8 @@ import { Api } from "../../../cli/local-cluster/api";
 import { Cluster, loopbackConfig } from "../../../cli/local-cluster/supervisor";
 import { logToStderr } from "../../../cli/tools/progress";
 import { SimulatedRollout } from "../../../hack/harness/simulated-rollout";
-import { ports } from "../../../lib/consul/config";
+import { deriveAgentNodeId, ports } from "../../../lib/consul/config";
+import { readScript } from "../../../lib/consul/scripts";
 import { Application } from "./application";
 import { LegacyCluster, LegacyNode } from "./legacy-cluster";
 
@@ -22,6 +24,8 @@ export interface MigrationOptions {
   readonly clients: readonly string[];
   readonly server: Config;
   readonly client: Config;
+  /** The configuration of single legacy nodes, by name. */
+  readonly nodes?: Readonly<Record<string, Config>>;
   /** Returns the legacy cluster's Consul binary. Defaults to that of the new cluster. */
   readonly consul?: () => Promise<string>;
   /** Stack settings that must match the legacy cluster. */
@@ -55,10 +59,21 @@ export class Migration {
   }
 
   private get legacyServers(): LegacyNode[] {
-    return this.options.servers.map((name, i) => ({ name, address: `${this.options.prefix}.${i + 1}` }));
+    const { servers, prefix, nodes } = this.options;
+    return servers.map((name, i) => ({ name, address: `${prefix}.${i + 1}`, config: { ...nodes?.[name] } }));
   }
 
-  private get legacyAddresses(): string[] {
+  /** A pod reads the node ID from the data directory, but a local agent derives it. So both must have the derived one. */
+  private get legacyClients(): LegacyNode[] {
+    const { clients, prefix, nodes } = this.options;
+    return clients.map((name, i) => ({
+      name,
+      address: `${prefix}.${21 + i}`,
+      config: { node_id: deriveAgentNodeId(`agent-${i + 1}`), ...nodes?.[name] },
+    }));
+  }
+
+  get legacyAddresses(): string[] {
     return this.legacyServers.map(({ address }) => address);
   }
 
@@ -68,7 +83,7 @@ export class Migration {
 
   /** Starts the legacy servers. The new cluster is only configured. */
   async startLegacyServers(): Promise<void> {
-    const { prefix, clients, server, client, consul, management } = this.options;
+    const { server, client, consul, management } = this.options;
     // The first two steps run the program and find the Consul binary. They start no nodes.
     for (const step of this.cluster.steps().slice(0, 2)) await step.run(logToStderr);
 
@@ -76,7 +91,7 @@ export class Migration {
       consul: consul ? await consul() : this.cluster.consul,
       directory: this.directory,
       servers: this.legacyServers,
-      clients: clients.map((name, i) => ({ name, address: `${prefix}.${21 + i}` })),
+      clients: this.legacyClients,
       server,
       client,
     });
@@ -97,9 +112,11 @@ export class Migration {
     for (const address of addresses) this.applications.push(new Application(name, address, token));
   }
 
-  /** A new server's API. Prefers the legacy management token, the only valid one until a new server leads. */
+  /** A server's API. Prefers the legacy management token, the only valid one until a new server leads. */
   get api(): Api {
-    return this.cluster.api("server-1", this.options.management ?? this.cluster.managementToken);
+    const token = this.options.management ?? this.cluster.managementToken;
+    if (this.cluster.pid("server-1") !== undefined) return this.cluster.api("server-1", token);
+    return this.legacy.api(this.options.servers[0] ?? "", token);
   }
 
   async listVoters(): Promise<string[]> {
@@ -149,7 +166,28 @@ export class Migration {
   }
 
   async assertNoWritesLost(): Promise<void> {
-    for (const application of this.applications) deepEqual(await application.findLostWrites(this.api), []);
+    for (const application of this.applications) {
+      const lost = await this.cluster.waitFor("cannot read the keys", () => application.findLostWrites(this.api));
+      deepEqual(lost, []);
+    }
+  }
+
+  /** Asserts that every application can write now, and that no acknowledged write has been lost. */
+  async assertWritable(): Promise<void> {
+    const since = Date.now();
+    await this.cluster.waitFor("not every application can write", () => {
+      ok(this.applications.every(({ writeTimes }) => (writeTimes.at(-1) ?? 0) > since));
+      return Promise.resolve();
+    });
+    await this.assertNoWritesLost();
+  }
+
+  /** Summarizes the writes after a point in time. */
+  describeWrites(since = 0): string {
+    const times = this.applications.map(({ writeTimes }) => writeTimes.filter((time) => time >= since));
+    const all = times.flat().sort((a, b) => a - b);
+    const longestForOne = Math.max(...times.map(findLongestGap));
+    return `${all.length} writes acknowledged; longest gap ${findLongestGap(all)} s, ${longestForOne} s for one application`;
   }
 
   /** Returns the requests that ACLs have denied since the last call. */
@@ -175,7 +213,7 @@ export class Migration {
     }
   }
 
-  private waitUntilHealthy(): Promise<void> {
+  waitUntilHealthy(): Promise<void> {
     return this.cluster.waitFor("not every server is a healthy voter", async () => {
       type Health = { Healthy: boolean; Servers: { Healthy: boolean; Voter: boolean }[] };
       const { Servers } = await this.api.get<Health>("operator/autopilot/health");
@@ -190,13 +228,72 @@ export class Migration {
     const node = `agent-${index + 1}`;
 
     this.setAgentRestarting(client.address, true);
-    await this.legacy.stopNode(client.name);
+    // SIGTERM makes an agent leave. That ends its sessions, but frees its node ID for another name.
+    await this.legacy.stopNode(client.name, client.name === node ? "SIGKILL" : "SIGTERM");
 
+    const dataDir = join(this.cluster.dir, node, "data");
     mkdirSync(join(this.cluster.dir, node), { recursive: true });
-    renameSync(this.legacy.getDataDir(client.name), join(this.cluster.dir, node, "data"));
+    renameSync(this.legacy.getDataDir(client.name), dataDir);
+    execFileSync("sh", ["-c", readScript("pod/legacy-checks.sh"), "legacy-checks.sh", dataDir]);
 
     this.cluster.start(node);
     await this.waitForAgent(client.address);
+  }
+
+  /** The rollback of `replaceAgent`. */
+  async restoreAgent(index: number): Promise<void> {
+    const client = this.legacy.clients[index];
+    if (!client) throw new Error(`no legacy client at index ${index}`);
+    const node = `agent-${index + 1}`;
+
+    this.setAgentRestarting(client.address, true);
+    if (client.name !== node)
+      await this.cluster
+        .api(node)
+        .leave()
+        .catch(() => undefined);
+    await this.cluster.stopNode(node);
+    renameSync(join(this.cluster.dir, node, "data"), this.legacy.getDataDir(client.name));
+
+    this.startLegacyNode(client.name);
+    await this.waitForAgent(client.address);
+  }
+
+  /** Starts a legacy node that has the new servers in its retry_join. */
+  startLegacyNode(name: string): void {
+    const newAddresses = newServers.map((server) => this.cluster.node(server).address);
+    this.legacy.start(name, { retry_join: [...this.legacyAddresses, ...newAddresses] });
+  }
+
+  /** The rollback of `removeLegacyServers`. */
+  async restoreLegacyServers(): Promise<void> {
+    for (const { name } of this.legacy.servers) {
+      this.startLegacyNode(name);
+      await this.cluster.waitFor(`${name} is not a voter`, async () => ok((await this.listVoters()).includes(name)));
+    }
+  }
+
+  /** The rollback of `joinNewServers`. */
+  async removeNewServers(): Promise<void> {
+    for (const name of [...newServers].reverse()) {
+      await this.waitUntilHealthy();
+      // The node may exit before it responds.
+      await this.cluster
+        .api(name, this.options.management)
+        .leave()
+        .catch(() => undefined);
+      await this.cluster.stopNode(name);
+      await this.cluster.waitFor(`${name} is still a Raft peer`, async () =>
+        ok(!(await this.listVoters()).includes(name)),
+      );
+    }
+  }
+
+  /** Asserts that `up` rejects a change with this message, and changes no server. */
+  async assertRejected(change: Config, message: RegExp): Promise<void> {
+    const applied = [...this.rollout.cloud.applied];
+    await rejects(this.up(change), message);
+    deepEqual(this.rollout.cloud.applied, applied);
   }
 
   /** Applications expect errors while their own agent restarts, and do not record them. */
@@ -240,6 +337,12 @@ export class Migration {
     await this.cluster.stop();
     rmSync(this.directory, { recursive: true, force: true });
   }
+}
+
+/** In seconds. */
+function findLongestGap(times: readonly number[]): number {
+  const gaps = times.slice(1).map((time, i) => time - (times[i] ?? time));
+  return Math.round(Math.max(0, ...gaps) / 100) / 10;
 }
 
 /** Serializes settings as for `pulumi up --config`. An undefined value removes the setting. */

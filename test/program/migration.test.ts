@@ -1,0 +1,93 @@
+import { deepEqual, doesNotMatch, equal, match, ok, rejects } from "assert/strict";
+import { mkdtempSync, rmSync } from "fs";
+import { tmpdir } from "os";
+import { join } from "path";
+import { runFixture } from "../../cli/mocks/fixtures";
+import { RegisteredResource } from "../../cli/mocks/resource-recorder";
+import { createCertificate, readCertificate, readKey } from "../support/legacy-pki";
+import { editConfigBlock } from "../support/program/edit";
+
+describe("a stack that migrates a cluster with TLS", function () {
+  this.timeout(120_000);
+  let directory: string;
+  let legacyTls: { caCertificate: string; caKey: string };
+
+  function createCa(name: string, days: number): typeof legacyTls {
+    const ca = createCertificate(directory, name, { days });
+    return { caCertificate: readCertificate(ca), caKey: readKey(ca) };
+  }
+
+  async function run(migration: object): Promise<readonly RegisteredResource[]> {
+    const { resources } = await runFixture(
+      "prod",
+      (config) => (config["consul:migration"] = JSON.stringify(migration)),
+    );
+    return resources;
+  }
+
+  const filterByType = (resources: readonly RegisteredResource[], suffix: string) =>
+    resources.filter(({ type }) => type.endsWith(suffix));
+  const listIssuers = (resources: readonly RegisteredResource[]) =>
+    filterByType(resources, ":LocallySignedCert").map(({ inputs }) => inputs.caCertPem === legacyTls.caCertificate);
+
+  before(() => {
+    directory = mkdtempSync(join(tmpdir(), "consul-legacy-ca-"));
+    legacyTls = createCa("legacy", 365);
+  });
+
+  after(() => rmSync(directory, { recursive: true, force: true }));
+
+  it("gives the legacy CA's key to the certificate provider only", async () => {
+    const resources = await run({ legacyTls });
+    const [, keyLine = ""] = legacyTls.caKey.split("\n");
+    const hasKey = ({ inputs }: RegisteredResource) =>
+      JSON.stringify(inputs).includes(keyLine) || Buffer.from(String(inputs.userData), "base64").includes(keyLine);
+
+    deepEqual(listIssuers(resources), [true, true, true]);
+    deepEqual(resources.filter(hasKey), filterByType(resources, ":LocallySignedCert"));
+  });
+
+  it("signs with its own CA once migration.tls is use, and records that step", async () => {
+    const resources = await run({ legacyTls, tls: "use" });
+
+    deepEqual(listIssuers(resources), [false, false, false]);
+    for (const { inputs } of filterByType(resources, ":Instance")) {
+      match(JSON.stringify(inputs.tags), /"consul-migration":"use\.[\w-]{8}\.[\w-]+"/);
+    }
+  });
+
+  it("converts script checks on the nodes only during a migration", async () => {
+    const describeAgents = (resources: readonly RegisteredResource[]) =>
+      JSON.stringify(filterByType(resources, ":DaemonSet").map(({ inputs }) => inputs));
+
+    match(describeAgents(await run({})), /ChkType\.ScriptArgs/);
+    doesNotMatch(describeAgents((await runFixture("prod")).resources), /ChkType\.ScriptArgs/);
+  });
+
+  it("rejects an expired legacy CA, unless it no longer signs", async () => {
+    const expired = createCa("expired", 0);
+
+    await rejects(run({ legacyTls: expired }), /the legacy CA expired on \d{4}-/);
+    ok((await run({ legacyTls: expired, tls: "use" })).length > 0);
+  });
+
+  it("rejects a missing or wrong key without printing it", async () => {
+    const { caCertificate } = legacyTls;
+    await rejects(run({ legacyTls: { caCertificate } }), /caKey.*required until migration\.tls is "use"/);
+
+    const { caKey } = createCa("other", 365);
+    const message = await run({ legacyTls: { caCertificate, caKey } }).then(() => "", String);
+    match(message, /caKey.*must be the key of a CA in/);
+    equal(message.includes("PRIVATE KEY"), false);
+  });
+
+  it("leaves room for its instance tag", async () => {
+    const tags = Object.fromEntries(Array.from({ length: 12 }, (_, i) => [`tag-${i}`, "value"]));
+    const program = runFixture("prod", (config) => {
+      config["consul:migration"] = "{}";
+      editConfigBlock(config, "servers", (servers) => (servers.tags = tags));
+    });
+
+    await rejects(program, /at most 11 tags during a migration/);
+  });
+});
