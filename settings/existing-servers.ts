@@ -1,6 +1,7 @@
 import { z } from "zod";
+import { ports } from "../lib/consul/config";
 import { reportDuplicates, rule } from "./validation";
-import { flag, gossipKey, ipv4, list, oneOf, secret, text } from "./values";
+import { flag, gossipKey, integer, ipv4, list, oneOf, secret, text } from "./values";
 
 const token = secret(text("an ACL token with no whitespace", /^[\x21-\x7e]+$/));
 
@@ -9,6 +10,28 @@ export const caCertificatePem = text(
   /^\s*-----BEGIN CERTIFICATE-----[\s\S]+-----END CERTIFICATE-----\s*$/,
   (pem) => pem.includes("PRIVATE KEY"),
 );
+
+const port = integer(1, 65535);
+
+export const dnsName = text(
+  "a lowercase DNS name without a trailing period, such as consul.example.com",
+  /^[a-z0-9]([a-z0-9_-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9_-]*[a-z0-9])?)*$/,
+).meta({ title: "DNS name" });
+
+const api = z
+  .strictObject({
+    scheme: oneOf("https", "http")
+      .optional()
+      .describe("Defaults to `https` if `servers.caCertificate` is set. `http` sends tokens in plain text."),
+    port: port.optional().describe("Defaults to 8501 for HTTPS and 8500 for HTTP."),
+    serverName: dnsName
+      .optional()
+      .describe(
+        "A name in every server's HTTPS certificate, or `ip` to verify each server's IP address. Defaults to server.<datacenter>.<domain>.",
+      ),
+  })
+  .prefault({})
+  .describe("How the token Job, Prometheus and `ui` reach the servers' HTTP API. Agents do not use it.");
 
 export const existingServers = z
   .strictObject({
@@ -23,7 +46,16 @@ export const existingServers = z
           reportDuplicates(entries, report, ["servers", "addresses"]);
         }),
       )
-      .describe("IP addresses of all servers. Agents join them on port 8301."),
+      .describe("IP addresses of all servers. Agents join them on `servers.gossipPort`."),
+    gossipPort: port.default(ports.gossip).describe("The servers' `ports.serf_lan`. Agents always listen on 8301."),
+    rpcPort: port.default(ports.rpc).describe("The servers' `ports.server`."),
+    api,
+    domain: dnsName
+      .default("consul")
+      .describe("The servers' `domain`. Agents answer DNS queries for both this domain and `.consul`."),
+    primaryDatacenter: dnsName
+      .optional()
+      .describe("The servers' `primary_datacenter`, if they belong to a secondary datacenter."),
     gossipKey: gossipKey
       .optional()
       .describe("Gossip encryption key of the servers (`encrypt`). If not set, gossip is not encrypted."),
@@ -32,9 +64,7 @@ export const existingServers = z
       .describe("Second key in the servers' keyring. Set it during a gossip key rotation."),
     caCertificate: caCertificatePem
       .optional()
-      .describe(
-        "PEM certificate of the CA that signed the server certificates. If set, agents connect over TLS and the API uses HTTPS on port 8501. Otherwise the API uses HTTP on port 8500.",
-      ),
+      .describe("PEM certificate of the CA that signed the server certificates. If set, agents connect over TLS."),
     autoEncrypt: flag
       .default(true)
       .describe(
@@ -43,7 +73,7 @@ export const existingServers = z
     verifyServerHostname: flag
       .default(true)
       .describe(
-        "Requires server certificates to be valid for server.<datacenter>.consul, like those from `consul tls cert create`.",
+        "Requires server certificates to be valid for server.<datacenter>.<domain>, like those from `consul tls cert create`.",
       ),
     agentToken: token
       .optional()
@@ -62,6 +92,11 @@ export const existingServers = z
       if (otherGossipKey === undefined) return;
       if (gossipKey === undefined || gossipKey === otherGossipKey) {
         report(["otherGossipKey"], "requires servers.gossipKey (the primary key) and must differ from it");
+      }
+    }),
+    rule(({ api, caCertificate }, report) => {
+      if (api.scheme === "https" && caCertificate === undefined) {
+        report(["api", "scheme"], "requires servers.caCertificate to verify the servers");
       }
     }),
   );

@@ -4,9 +4,8 @@ import { ClusterAccess } from "../components/kubernetes/cluster";
 import { createRandomToken } from "../components/random";
 import { buildAgentRules } from "../lib/consul/acl";
 import { buildGrantObjects } from "../lib/consul/application-acl";
-import { ports } from "../lib/consul/config";
 import { mergeConfig } from "../lib/consul/config-tree";
-import { buildAgentOverrides } from "../lib/consul/existing-servers";
+import { buildAgentOverrides, resolveServerApi } from "../lib/consul/existing-servers";
 import { ExistingServersSettings, Settings } from "../settings";
 import type { Expiry } from "./expiry";
 import type { ServerOutputs, Servers } from "./server-types";
@@ -32,13 +31,13 @@ export function useExistingServers(stack: Stack, servers: ExistingServersSetting
 function buildServerOutputs({ datacenter }: Settings, servers: ExistingServersSettings): ServerOutputs {
   const { addresses, gossipKey, otherGossipKey, caCertificate } = servers;
   const gossipKeys = [gossipKey, otherGossipKey].filter((key) => key !== undefined);
-  const scheme = caCertificate === undefined ? "http" : "https";
+  const { scheme, port } = resolveServerApi(servers, datacenter);
 
   return {
     datacenter: pulumi.output(datacenter),
     retryJoin: pulumi.output([...addresses]),
     serverNames: pulumi.output<string[]>([]),
-    serverUrls: pulumi.output(addresses.map((address) => `${scheme}://${address}:${ports[scheme]}`)),
+    serverUrls: pulumi.output(addresses.map((address) => `${scheme}://${address}:${port}`)),
     // The certificate is public, even if the stack file stores it encrypted.
     caCertificate: pulumi.unsecret(pulumi.output(caCertificate ?? "")).apply((pem) => pem && `${pem.trim()}\n`),
     gossipKey: toSecretOrEmpty(gossipKey),

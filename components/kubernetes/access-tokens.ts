@@ -4,7 +4,7 @@ import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
 import { AclObject, deriveAccessorId } from "../../lib/consul/acl";
 import { buildGrantObjects, getGrantOwner, StackName } from "../../lib/consul/application-acl";
-import { ports } from "../../lib/consul/config";
+import { resolveServerApi } from "../../lib/consul/existing-servers";
 import { podLayout } from "../../lib/consul/pod/pod";
 import { readApiScript } from "../../lib/consul/scripts";
 import { Settings } from "../../settings";
@@ -205,15 +205,12 @@ function getServerRoute({ servers, datacenter }: Settings, urls: pulumi.Output<s
 
   // Servers outside the cluster accept traffic from the node network, but not from the pod network.
   const onHostNetwork = { hostNetwork: true, dnsPolicy: "ClusterFirstWithHostNet" };
-  if (servers?.platform !== "existing" || servers.caCertificate === undefined) {
-    return { urls, podNetwork: onHostNetwork };
-  }
+  if (servers?.platform !== "existing") return { urls, podNetwork: onHostNetwork };
 
-  // Certificates from `consul tls cert create` have this name, which is not in DNS, and lack the server's IP address.
-  const hostname = `server.${datacenter}.consul`;
-  const hostAliases = servers.addresses.map((ip) => ({ ip, hostnames: [hostname] }));
-  return {
-    urls: pulumi.output([`https://${hostname}:${ports.https}`]),
-    podNetwork: { ...onHostNetwork, hostAliases },
-  };
+  const { port, serverName } = resolveServerApi(servers, datacenter);
+  if (serverName === undefined) return { urls, podNetwork: onHostNetwork };
+
+  // Certificates from `consul tls cert create` have a name that is not in DNS, and lack the server's IP address.
+  const hostAliases = servers.addresses.map((ip) => ({ ip, hostnames: [serverName] }));
+  return { urls: pulumi.output([`https://${serverName}:${port}`]), podNetwork: { ...onHostNetwork, hostAliases } };
 }

@@ -9,12 +9,14 @@ import { join } from "path";
 import { parse } from "yaml";
 import { snapshotMetricsKey } from "../../lib/consul/application-acl";
 import { ports } from "../../lib/consul/config";
+import { resolveServerApi } from "../../lib/consul/existing-servers";
+import { Settings } from "../../settings";
 import { JoinConfig } from "../agent-node";
 import { TokenReference } from "./app-access";
 import { ClusterAccess } from "./cluster";
 import { buildLabels, Component, createComponent, skipAwait } from "./objects";
 
-type Scheme = pulumi.Output<"http" | "https">;
+type ServerApi = pulumi.Output<ReturnType<typeof resolveServerApi>>;
 type MetricsToken = pulumi.Output<TokenReference> | undefined;
 
 const agentMetricsRequest = { path: "/v1/agent/metrics", params: { format: ["prometheus"] } };
@@ -66,8 +68,9 @@ function scrapeAgents(component: Component, cluster: ClusterAccess, servers: Joi
 
 function scrapeServers(component: Component, cluster: ClusterAccess, servers: JoinConfig, token: MetricsToken): void {
   const { settings } = cluster;
-  const scheme: Scheme = servers.caCertificate.apply((ca) => (ca === "" ? "http" : "https"));
-  const tlsConfig = createTlsConfig(component, servers, scheme);
+  const api = getServerApi(settings, servers);
+  const { scheme } = api;
+  const tlsConfig = createTlsConfig(component, servers, api);
 
   const buildEndpoint = (job: string, request: object): object => ({
     ...buildScrapeEndpoint(job, servers.datacenter, token),
@@ -87,7 +90,7 @@ function scrapeServers(component: Component, cluster: ClusterAccess, servers: Jo
 
   const matchLabels = { "app.kubernetes.io/component": "server-metrics" };
   const serviceLabels = { ...component.labels, ...matchLabels };
-  createExternalServersService({ ...component, labels: serviceLabels }, scheme, servers.retryJoin);
+  createExternalServersService({ ...component, labels: serviceLabels }, api, servers.retryJoin);
   createOperatorResource(component, "server-monitor", {
     kind: "ServiceMonitor",
     name: "consul-servers",
@@ -95,18 +98,27 @@ function scrapeServers(component: Component, cluster: ClusterAccess, servers: Jo
   });
 }
 
+function getServerApi({ servers }: Settings, { caCertificate, datacenter }: JoinConfig): ServerApi {
+  return pulumi.all([caCertificate, datacenter]).apply(([ca, datacenter]) => {
+    if (servers?.platform === "existing") return resolveServerApi(servers, datacenter);
+
+    const scheme = ca === "" ? "http" : "https";
+    return { scheme, port: ports[scheme], serverName: `server.${datacenter}.consul` };
+  });
+}
+
 /** Stores the CA certificate in a ConfigMap. Returns the `tlsConfig` that refers to it, or undefined without TLS. */
 function createTlsConfig(
   { name, namespace, labels, parent }: Component,
-  { caCertificate, datacenter }: JoinConfig,
-  scheme: Scheme,
+  { caCertificate }: JoinConfig,
+  api: ServerApi,
 ): pulumi.Output<object | undefined> {
   const metadata = { name: "consul-servers-ca", namespace, labels };
   const configMap = new ConfigMap(`${name}-ca`, { metadata, data: { "ca.pem": caCertificate } }, { parent });
 
-  return pulumi.all([scheme, datacenter, configMap.metadata.name]).apply(([scheme, datacenter, configMapName]) => {
+  return pulumi.all([api, configMap.metadata.name]).apply(([{ scheme, serverName }, configMapName]) => {
     if (scheme !== "https") return undefined;
-    return { ca: { configMap: { name: configMapName, key: "ca.pem" } }, serverName: `server.${datacenter}.consul` };
+    return { ca: { configMap: { name: configMapName, key: "ca.pem" } }, serverName };
   });
 }
 
@@ -154,10 +166,10 @@ function createOperatorResource(
 /** Creates a headless Service without a selector, through which Prometheus discovers servers outside the cluster. */
 function createExternalServersService(
   { name, namespace, labels, parent }: Component,
-  scheme: Scheme,
+  api: ServerApi,
   serverAddresses: pulumi.Output<string[]>,
 ): void {
-  const port = { name: scheme, port: scheme.apply((scheme) => ports[scheme]), protocol: "TCP" };
+  const port = { name: api.scheme, port: api.port, protocol: "TCP" };
   const service = new Service(
     `${name}-servers`,
     {

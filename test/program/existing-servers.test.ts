@@ -123,6 +123,19 @@ describe("a stack with existing servers", () => {
     deepEqual(ports, [{ name: "http", port: 8500, protocol: "TCP" }]);
   });
 
+  it("scrapes the servers on their own API port, and verifies the name in their certificates", async () => {
+    const api = { port: 9501, serverName: "consul.example.com" };
+    const run = await runWithExistingServers({ caCertificate, api }, { monitoring: {} });
+
+    const { endpoints } = getInputs(run, "consul-monitoring-server-monitor").spec as {
+      endpoints: { tlsConfig: Tree }[];
+    };
+    equal(endpoints[0]?.tlsConfig.serverName, api.serverName);
+
+    const [{ ports }] = getInputs(run, "consul-monitoring-servers-addresses").subsets as [{ ports: Tree[] }];
+    deepEqual(ports, [{ name: "https", port: api.port, protocol: "TCP" }]);
+  });
+
   it("exports user data for VMs even without agents on Kubernetes", async () => {
     const run = await runWithExistingServers({ gossipKey }, { cluster: undefined, agents: undefined, machines: {} });
 

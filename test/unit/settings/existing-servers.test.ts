@@ -48,6 +48,12 @@ const invalidCases: Readonly<Record<string, readonly [serverOverrides: Block, ov
     {},
     /^servers\.otherGossipKey: requires servers\.gossipKey .* must differ from it/,
   ],
+  "HTTPS without a CA": [{ api: { scheme: "https" } }, {}, /^servers\.api\.scheme: requires servers\.caCertificate/],
+  "an alt_domain in addition to a custom domain": [
+    { domain: "corp" },
+    { agents: { extraConfig: { alt_domain: "other" } } },
+    /^agents\.extraConfig\.alt_domain: conflicts with consul:servers\.domain/,
+  ],
   "a file path as the CA certificate": [
     { caCertificate: "ca.pem" },
     {},
@@ -170,6 +176,11 @@ describe("settings for existing servers", () => {
 describe("an agent that joins existing servers", () => {
   it("keeps the default ACL and TLS configuration if the servers are configured like managed ones", () => {
     const overrides = buildAgentOverrides({
+      addresses: ["10.16.190.28"],
+      gossipPort: 8301,
+      rpcPort: 8300,
+      api: {},
+      domain: "consul",
       caCertificate: "PEM",
       gossipKey: "key",
       agentToken: "token",
