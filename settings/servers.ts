@@ -28,5 +28,3 @@ export const gate = z.strictObject({
       "Lets an update remove `migration` although some services have no ACL token, or may have none. Remove it afterwards.",
     ),
 });
-
-export { migration } from "./migration";

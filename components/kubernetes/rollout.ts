@@ -2,12 +2,14 @@ import * as pulumi from "@pulumi/pulumi";
 import { aclOwners } from "../../lib/consul/acl";
 import { applyAclObjects, podCertificateDates } from "../../lib/consul/commands";
 import { stableJson } from "../../lib/consul/node";
+import { serverSnapshotDirs } from "../../lib/consul/snapshots/snapshots";
 import { RolloutTarget, validateTargetChange } from "../../lib/consul/upgrade";
 import { Host, runOnAnyHost } from "../../lib/transport/transport";
 import { createResourceHook } from "../hook";
 import { logProgress } from "../progress";
 import { RolloutArgs } from "../servers/args";
 import { Rollout } from "../servers/rollout";
+import { takeUpgradeSnapshot } from "../snapshots/upgrade-snapshot";
 import { Trust } from "../trust";
 
 export interface PodRolloutArgs extends Omit<RolloutArgs, "certificateDatesCommand" | "revokeTokens"> {
@@ -50,7 +52,15 @@ export class PodRollout extends Rollout {
       if (isPreview) return;
 
       await this.checkMigrationStep(deployed);
-      if (stableJson(before.spec) !== stableJson(after.spec)) await this.waitUntilSafeToRoll(deployed);
+      if (stableJson(before.spec) === stableJson(after.spec)) return;
+
+      await this.waitUntilSafeToRoll(deployed);
+      await takeUpgradeSnapshot(
+        this.transport,
+        this.args.settings,
+        serverSnapshotDirs.kubernetes,
+        deployed["consul-version"],
+      );
     });
   }
 

@@ -10,7 +10,7 @@ export interface RolloutArgs {
   readonly transport: Transport;
   readonly settings: Pick<
     Settings,
-    "version" | "gossip" | "certificates" | "tokens" | "gate" | "migration" | "servers"
+    "version" | "gossip" | "certificates" | "tokens" | "gate" | "migration" | "servers" | "backups"
   >;
   readonly trust: Pick<
     Trust,
