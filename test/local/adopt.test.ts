@@ -5,7 +5,7 @@ import { AddressInfo } from "net";
 import { tmpdir } from "os";
 import { join } from "path";
 import { createAdoptCommand } from "../../cli/commands/adopt/command";
-import type { Cluster } from "../../cli/commands/adopt/inspect";
+import type { Cluster } from "../../cli/commands/adopt/cluster";
 import { Api } from "../../cli/local-cluster/api";
 import { NodeProcess } from "../../cli/local-cluster/processes";
 import { stableJson } from "../../lib/consul/node";
@@ -176,8 +176,8 @@ describe("npm run adopt", function () {
 
   it("continues if some requests fail or time out, and lists them", async () => {
     const address = await serve(({ url = "" }, response) => {
-      if (url.endsWith("status/leader")) response.end('"10.0.0.1:8300"');
-      else if (url.endsWith("status/peers")) response.end('["10.0.0.1:8300"]');
+      if (url.endsWith("status/leader")) response.end('"127.51.9.9:8300"');
+      else if (url.endsWith("status/peers")) response.end('["127.51.9.9:8300"]');
       else if (url.endsWith("agent/self")) response.writeHead(500).end("rpc error\u001b[2J");
       else if (url.endsWith("agent/members")) response.end('{"not": "a list"}');
     });

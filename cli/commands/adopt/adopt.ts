@@ -2,49 +2,44 @@ import { writeFileSync } from "fs";
 import { join } from "path";
 import { throwAsUsageError } from "../../framework/command";
 import { showProgress } from "../../framework/output";
-import { Environment, parseApiUrl, readCaFile, readToken } from "./connection";
+import { ConnectionOptions, Environment, resolveEndpoint } from "./connection";
+import { describeEndpoint, withConnectionPool } from "./http-client";
 import { inspectCluster } from "./inspect";
+import type { AgentApi } from "./inspect-agents";
 import { planAdoption } from "./plan";
 import { renderStackFile } from "./render-stack-file";
 import { formatAdoptionReport, formatEscapedJson, PlanWithStackFile } from "./report";
 
-export interface AdoptOptions {
+export interface AdoptOptions extends ConnectionOptions {
   readonly stack?: string;
-  readonly tokenFile?: string;
-  readonly caFile?: string;
-  readonly tlsServerName?: string;
-  /** Seconds. */
-  readonly timeout: number;
+  readonly agentApi?: AgentApi;
   readonly json?: boolean;
 }
 
 /**
- * Inspects a cluster and writes a stack file for each migration strategy.
+ * Inspects a cluster and writes a stack file for each migration strategy that has no blocker.
  * @returns the report to print
  */
 export async function adoptCluster(
-  address: string,
+  address: string | undefined,
   options: AdoptOptions,
   directory: string,
   environment: Environment,
 ): Promise<string> {
-  const caFile = options.caFile ?? environment.CONSUL_CACERT;
-  const ca = caFile ? readCaFile(caFile) : undefined;
-  const serverName = options.tlsServerName ?? environment.CONSUL_TLS_SERVER_NAME;
-  const url = parseApiUrl(address);
-  const token = readToken(options.tokenFile, environment);
+  const endpoint = resolveEndpoint(address, options, environment, (message) => showProgress(`warning: ${message}`));
 
-  showProgress(`querying ${url}…`, true);
-  const cluster = await inspectCluster({ url, token, ca, serverName, timeout: options.timeout * 1000 }).catch(
-    throwAsUsageError,
-  );
+  showProgress(`querying ${describeEndpoint(endpoint)}…`, true);
+  const cluster = await withConnectionPool(endpoint, (pooled) =>
+    inspectCluster(pooled, options.agentApi, showProgress),
+  ).catch(throwAsUsageError);
   showProgress("", true);
 
   const stack = options.stack ?? /^[a-z0-9_-]+$/.exec(cluster.datacenter ?? "")?.[0] ?? "adopted";
   const strategies = planAdoption(cluster, stack).map((strategy): PlanWithStackFile => {
     const file = `Pulumi.${stack}${strategy.way === "stay" ? "-agents" : ""}.yaml`;
-    const content = renderStackFile(cluster, strategy, ca);
-    return { ...strategy, file, content, written: writeIfAbsent(join(directory, file), content) };
+    const content = renderStackFile(cluster, strategy, endpoint.ca);
+    const written = strategy.obstacles.length === 0 && writeIfAbsent(join(directory, file), content);
+    return { ...strategy, file, content, written };
   });
 
   return options.json ? formatEscapedJson({ cluster, ways: strategies }) : formatAdoptionReport(cluster, strategies);

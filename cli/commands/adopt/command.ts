@@ -2,22 +2,35 @@ import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import { defineCommand, formatExamples, Subcommand } from "../../framework/command";
 import { projectDir } from "../../project/paths";
 import type { Environment } from "./connection";
+import type { AgentApi } from "./inspect-agents";
 
 const description = `Inspect an existing Consul cluster and plan its migration. The cluster is not changed.
 
-Writes two stack files to start from: one that replaces your servers with new ones, and one that keeps your servers and \
-adds agents. An existing file is never overwritten.
+Reports blockers and what would not be preserved. Writes two stack files to start from: one that replaces your servers \
+with new ones, and one that keeps your servers and adds agents. A plan with blockers gets no file, and an existing file \
+is never overwritten.
 
-The token needs agent:read, node:read, service:read and operator:read. Without a token, the report says what could not \
-be read.`;
+Connects to every member to read its configuration. The token needs read access to agent, node, service, session, key, \
+keyring, acl and peering, and operator:write to read the Connect CA provider. What cannot be read is reported as unknown.
+
+Reads the same CONSUL_* environment variables as the consul CLI.`;
 
 const examples = formatExamples(
   [
     "consul-alicloud adopt http://10.16.190.28:8500",
-    "consul-alicloud adopt https://10.16.190.28:8501 --ca-file ca.pem --token-file token",
+    "consul-alicloud adopt https://10.16.190.28:8501 --ca-file ca.pem --tls-server-name server.dc1.consul --token-file token",
+    "CONSUL_HTTP_ADDR=unix:///run/consul/http.sock consul-alicloud adopt --agent-api http:8500",
   ],
-  "Exit code: 0 if the cluster was read, 2 if it could not be reached.",
+  "Exit code: 0 if the cluster was read, even if there are blockers; 2 if it could not be reached.",
 );
+
+function parseAgentApi(text: string): AgentApi {
+  if (text === "none") return text;
+
+  const [, scheme, port] = /^(https?):([1-9]\d*)$/.exec(text) ?? [];
+  if (!(Number(port) <= 65535)) throw new InvalidArgumentError("Expected http:PORT, https:PORT or none.");
+  return { scheme: scheme === "https" ? "https" : "http", port: Number(port) };
+}
 
 function parseStackName(text: string): string {
   if (!/^[\w.-]{1,90}$/.test(text)) {
@@ -39,15 +52,23 @@ export function createAdoptCommand(directory = projectDir, environment: Environm
       new Command("adopt")
         .summary("plan the migration of an existing Consul cluster")
         .description(description)
-        .argument("<address>", "HTTP API of one of its servers")
+        .argument("[address]", "HTTP API of one of its servers (default: CONSUL_HTTP_ADDR, or 127.0.0.1:8500)")
         .option(
           "-s, --stack <name>",
           "write Pulumi.NAME.yaml and Pulumi.NAME-agents.yaml (default: the datacenter's name)",
           parseStackName,
         )
         .option("--token-file <file>", "file with an ACL token (default: CONSUL_HTTP_TOKEN_FILE or CONSUL_HTTP_TOKEN)")
-        .option("--ca-file <file>", "CA certificate for an https address, as PEM (default: CONSUL_CACERT)")
+        .option("--ca-file <file>", "the cluster's CA certificate, as PEM (default: CONSUL_CACERT)")
+        .option("--ca-path <directory>", "directory of CA certificates (default: CONSUL_CAPATH)")
+        .option("--client-cert <file>", "client certificate, as PEM (default: CONSUL_CLIENT_CERT)")
+        .option("--client-key <file>", "key of the client certificate (default: CONSUL_CLIENT_KEY)")
         .option("--tls-server-name <name>", "name in the server's certificate (default: CONSUL_TLS_SERVER_NAME)")
+        .option(
+          "--agent-api <scheme:port>",
+          "where the other members serve their API, such as http:8500, or none to skip them (default: as the server)",
+          parseAgentApi,
+        )
         .option("--timeout <seconds>", "timeout of each request", parseTimeout, 15)
         .option("--json", "print JSON, including both stack files")
         .addHelpText("after", examples),

@@ -1,16 +1,29 @@
-import { request as httpRequest } from "http";
-import { request as httpsRequest, RequestOptions } from "https";
+import { Agent, request as httpRequest } from "http";
+import { Agent as HttpsAgent, request as httpsRequest, RequestOptions } from "https";
+import { isIP } from "net";
+import { checkServerIdentity, ConnectionOptions } from "tls";
 
 /** How to reach the HTTP API of an existing Consul cluster. */
 export interface ApiEndpoint {
   /** Base URL without a trailing slash, such as http://10.16.190.28:8500. */
   readonly url: string;
+  /** A Unix socket to connect to instead of the host in the URL. */
+  readonly socketPath?: string | undefined;
   /** A secret ACL token, or "" for anonymous requests. */
   readonly token: string;
+  /** USER:PASSWORD for a reverse proxy. */
+  readonly basicAuth?: string | undefined;
   /** The CA certificate in PEM format. Defaults to the system's CAs. */
   readonly ca?: string | undefined;
-  /** The name in the server's certificate, if it differs from the host in the URL. */
-  readonly serverName?: string | undefined;
+  /** A client certificate and its key, in PEM format. */
+  readonly client?: { readonly cert: string; readonly key: string } | undefined;
+  /** The certificate must be valid for one of these names or, if there are none, for the host in the URL. */
+  readonly serverNames: readonly string[];
+  readonly skipVerify: boolean;
+  /** Query parameters for every request. */
+  readonly query: string;
+  /** Connections to reuse. Without it, each request opens its own. */
+  readonly pool?: Agent;
   /** Timeout in milliseconds for a request, including the response body. */
   readonly timeout: number;
 }
@@ -25,6 +38,26 @@ export interface ApiResponse {
 /** Far above any real response: a list of 100,000 services is 10 MB. */
 const maxResponseBytes = 64 << 20;
 
+/** Shorter than the idle timeout of a proxy, so that a request never gets a connection that is being closed. */
+const maxIdleMs = 1000;
+
+/** Saves a TLS handshake for each of the thousands of requests that a large catalog takes. */
+export async function withConnectionPool<T>(
+  endpoint: ApiEndpoint,
+  work: (pooled: ApiEndpoint) => Promise<T>,
+): Promise<T> {
+  const pool = new (endpoint.url.startsWith("https:") ? HttpsAgent : Agent)({ keepAlive: true, timeout: maxIdleMs });
+  try {
+    return await work({ ...endpoint, pool });
+  } finally {
+    pool.destroy();
+  }
+}
+
+export function describeEndpoint({ url, socketPath }: ApiEndpoint): string {
+  return socketPath === undefined ? url : `unix://${socketPath}`;
+}
+
 /**
  * Sends a GET request, or a POST request if there is a body.
  * @throws with a short reason if no response arrives
@@ -34,18 +67,25 @@ export function sendRequest(
   path: string,
   { body, token = endpoint.token }: { body?: string; token?: string } = {},
 ): Promise<ApiResponse> {
-  const { url, ca, serverName, timeout } = endpoint;
-  const createRequest = url.startsWith("https:") ? httpsRequest : httpRequest;
+  const { url, socketPath, basicAuth, query, timeout } = endpoint;
+  const isHttps = url.startsWith("https:");
+  const createRequest = isHttps ? httpsRequest : httpRequest;
 
   const headers: Record<string, string> = { Accept: "application/json" };
   if (token !== "") headers["X-Consul-Token"] = token;
 
-  const options: RequestOptions = { method: body === undefined ? "GET" : "POST", headers, agent: false };
-  if (ca !== undefined) options.ca = ca;
-  if (serverName !== undefined) options.servername = serverName;
+  const options: RequestOptions = {
+    method: body === undefined ? "GET" : "POST",
+    headers,
+    agent: endpoint.pool ?? false,
+    socketPath,
+    auth: basicAuth,
+    ...(isHttps ? buildTlsOptions(endpoint) : {}),
+  };
+  const suffix = query === "" ? "" : `${path.includes("?") ? "&" : "?"}${query}`;
 
   return new Promise((resolve, reject) => {
-    const request = createRequest(`${url}/v1/${path}`, options, (response) => {
+    const request = createRequest(`${url}/v1/${path}${suffix}`, options, (response) => {
       const chunks: Buffer[] = [];
       let receivedBytes = 0;
       response.on("data", (chunk: Buffer) => {
@@ -72,12 +112,33 @@ export function sendRequest(
   });
 }
 
+function buildTlsOptions({ ca, client, serverNames, skipVerify }: ApiEndpoint): ConnectionOptions {
+  // Like Go, trust an intermediate CA without its root.
+  const options: ConnectionOptions = { ca, ...client, allowPartialTrustChain: true, rejectUnauthorized: !skipVerify };
+
+  const [firstName] = serverNames;
+  if (firstName === undefined) return options;
+
+  // TLS does not allow an IP address as the server name.
+  if (isIP(firstName) === 0) options.servername = firstName;
+  options.checkServerIdentity = (_, certificate) => {
+    const errors = serverNames.map((name) => checkServerIdentity(name, certificate));
+    return errors.includes(undefined) ? undefined : errors[0];
+  };
+  return options;
+}
+
 /** Explains a connection error, with a hint if a different URL or flag would fix it. */
-function describeConnectionError({ code = "", message }: NodeJS.ErrnoException): string {
+export function describeConnectionError({ code = "", message }: NodeJS.ErrnoException): string {
   if (code === "ECONNREFUSED") return "connection refused";
+  if (code === "ENOENT") return "the socket does not exist";
+  if (/alert (bad certificate|certificate required|unknown ca)/.test(message)) {
+    return "the server requires a client certificate from its CA: pass --client-cert and --client-key";
+  }
+  if (code === "CERT_HAS_EXPIRED") return "the certificate has expired: renew it, then run `consul reload`";
   if (code === "ENOTFOUND" || code === "EAI_AGAIN") return "cannot resolve the host name";
   if (code === "ECONNRESET" || code === "HPE_INVALID_CONSTANT") {
-    return "no valid HTTP response: check the port, or try https://";
+    return "no valid HTTP response: check the port, or try https:// or a client certificate (--client-cert)";
   }
   if (code === "EPROTO") return "TLS handshake failed: if the server uses plain HTTP, try http://";
   if (code === "ERR_TLS_CERT_ALTNAME_INVALID") {

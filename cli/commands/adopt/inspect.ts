@@ -1,238 +1,129 @@
 import { z } from "zod";
 import { isNewer } from "../../../lib/consul/releases";
-import { ApiEndpoint, ApiResponse, sendRequest } from "./http-client";
+import type { Progress } from "../../tools/progress";
+import { ApiReader, fetchJson, nullableList, tryParseJson } from "./api-reader";
+import { Cluster, findOldestServerVersion, listServerConfigs, Member, NodeConfig, topics } from "./cluster";
+import { ApiEndpoint, describeEndpoint, sendRequest } from "./http-client";
+import { detectAcls, inspectAcls } from "./inspect-acls";
+import { AgentApi, inspectAgents } from "./inspect-agents";
+import { inspectRegistrations, inspectSessions } from "./inspect-catalog";
+import { inspectCertificates, Peer } from "./inspect-certificates";
+import { nodeConfigSchema } from "./node-config";
 
-// `adopt --json` prints the interfaces below, so their field names are part of the public API. All names come from the
-// inspected cluster and can contain any characters.
-
-export interface Member {
-  readonly name: string;
-  readonly address: string;
-  readonly server: boolean;
-  readonly alive: boolean;
-  /** The version without an edition suffix, such as 1.14.11. */
-  readonly version: string;
-  readonly enterprise: boolean;
-  /** Whether a server advertises TLS. Always false for client agents, which do not advertise it. */
-  readonly tls: boolean;
-}
-
-/** The configuration of the queried server. */
-export interface ServerConfig {
-  /** Whether gossip encryption is enabled. */
-  readonly encrypted: boolean;
-  readonly verifyIncoming: boolean;
-  readonly autoEncrypt: boolean;
-  readonly verifyServerHostname: boolean;
-  readonly defaultPolicy: string;
-}
-
-/** Something that could not be inspected, and why. */
-interface InspectionGap {
-  readonly what: string;
-  readonly why: string;
-}
-
-/** An existing Consul cluster, as seen through its HTTP API. */
-export interface Cluster {
-  readonly address: string;
-  readonly leader: string;
-  readonly datacenter: string | undefined;
-  readonly datacenters: readonly string[];
-  readonly members: readonly Member[];
-  /** Whether ACLs are enabled. Undefined if unknown. */
-  readonly acls: boolean | undefined;
-  readonly config: ServerConfig | undefined;
-  /** Addresses of the Raft peers, which Consul reports without a token. */
-  readonly servers: readonly string[];
-  /** The Raft protocol versions in use. */
-  readonly raftProtocols: readonly string[];
-  readonly services: readonly string[];
-  /** Services that can be registered without a token. Undefined if unknown. */
-  readonly open: readonly string[] | undefined;
-  readonly policies: readonly string[];
-  readonly unseen: readonly InspectionGap[];
-}
-
-const stringMap = z.record(z.string(), z.string());
 const stringList = z.array(z.string());
 const membersSchema = z.array(
-  z.object({ Name: z.string(), Addr: z.string(), Status: z.number(), Tags: stringMap.catch({}) }),
+  z.object({
+    Name: z.string(),
+    Addr: z.string(),
+    Port: z.number(),
+    Status: z.number(),
+    Tags: z.record(z.string(), z.string()).catch({}),
+  }),
 );
-const rpcTlsSchema = z.object({ VerifyIncoming: z.boolean(), VerifyServerHostname: z.boolean() });
-const agentSelfSchema = z.object({
-  Config: z.object({ Datacenter: z.string(), Server: z.boolean() }),
-  DebugConfig: z
-    .object({
-      AutoEncryptAllowTLS: z.boolean().catch(false),
-      ACLResolverSettings: z.object({ ACLDefaultPolicy: z.string() }).optional().catch(undefined),
-      ACLDefaultPolicy: z.string().optional().catch(undefined),
-      // Consul 1.12 and later. Earlier versions have the Verify* fields directly in DebugConfig.
-      TLS: z.object({ InternalRPC: rpcTlsSchema }).optional().catch(undefined),
-      VerifyIncoming: z.boolean().catch(false),
-      VerifyIncomingRPC: z.boolean().catch(false),
-      VerifyServerHostname: z.boolean().catch(false),
-    })
-    .optional(),
-  Stats: z.object({ serf_lan: stringMap }).optional().catch(undefined),
-});
 const servicesSchema = z.record(z.string(), z.unknown());
 const raftConfigSchema = z.object({ Servers: z.array(z.object({ ProtocolVersion: z.string().catch("") })) });
-const policiesSchema = z.array(z.object({ Name: z.string() }));
-const authorizationsSchema = z.array(z.object({ Segment: z.string(), Allow: z.boolean() }));
+const namesSchema = nullableList(z.object({ Name: z.string() }));
+const caConfigSchema = z.object({ Provider: z.string() });
 
-/** Consul's limit on the number of checks in one authorization request. */
-const maxAuthorizationBatch = 64;
+const keyCounts = z.record(z.string(), z.number());
+const keyringsSchema = z.array(z.object({ WAN: z.boolean(), Keys: keyCounts, PrimaryKeys: keyCounts.nullish() }));
 
-const serfStatusAlive = 1;
-
-const tokenHint = "the token is missing or lacks permissions (--token-file)";
-
-/** Reads API endpoints, and records a gap instead of throwing if one is unavailable. */
-class ApiReader {
-  readonly gaps: InspectionGap[] = [];
-
-  constructor(private readonly endpoint: ApiEndpoint) {}
-
-  /** @param looksFiltered detects results that ACLs filtered without Consul reporting it */
-  async read<T>(
-    what: string,
-    path: string,
-    schema: z.ZodType<T>,
-    looksFiltered: (data: T) => boolean = () => false,
-  ): Promise<T | undefined> {
-    try {
-      const response = await sendRequest(this.endpoint, path);
-      if (response.status !== 200) throw new Error(describeHttpError(response));
-
-      const { data } = schema.safeParse(tryParseJson(response.text));
-      if (data === undefined) throw new Error("unexpected response format");
-
-      if (response.filtered || looksFiltered(data)) {
-        this.gaps.push({ what, why: `results may be incomplete: ${tokenHint}` });
-      }
-      return data;
-    } catch (error) {
-      this.gaps.push({ what, why: (error as Error).message });
-      return undefined;
-    }
-  }
-}
+const serfStatus = { alive: 1, left: 3 };
 
 /**
  * Inspects an existing cluster. Read-only.
  * @throws if the endpoint is unreachable or is not Consul's HTTP API
  */
-export async function inspectCluster(endpoint: ApiEndpoint): Promise<Cluster> {
+export async function inspectCluster(
+  endpoint: ApiEndpoint,
+  agentApi: AgentApi | undefined,
+  progress: Progress,
+): Promise<Cluster> {
   const leader = await fetchLeader(endpoint);
   const api = new ApiReader(endpoint);
 
   // Consul does not report ACL filtering before 1.11, and never for service names. An unfiltered result always includes
   // the servers and their "consul" service.
-  const [self, members = [], datacenters = [], catalog = {}, raft, peers = [], acls] = await Promise.all([
-    api.read("server configuration", "agent/self", agentSelfSchema),
-    api.read("members and their versions", "agent/members", membersSchema, (list) => list.length === 0),
+  const [self, allMembers = [], datacenters = [], catalog = {}, raft, peerList = [], acls] = await Promise.all([
+    api.read("server configuration", "agent/self", nodeConfigSchema),
+    api.read(topics.members, "agent/members", membersSchema, (list) => list.length === 0),
     api.read("other datacenters", "catalog/datacenters", stringList),
-    api.read("services", "catalog/services", servicesSchema, (byName) => !("consul" in byName)),
+    api.read(topics.services, "catalog/services", servicesSchema, (byName) => !("consul" in byName)),
     api.read("Raft protocol version", "operator/raft/configuration", raftConfigSchema),
     api.read("server addresses", "status/peers", stringList),
     detectAcls(endpoint),
   ]);
 
+  // A member that has left stays in the list for days.
+  const members = allMembers.filter(({ Status }) => Status !== serfStatus.left).map(toMember);
+  const peers = peerList.map(toPeer);
   const services = Object.keys(catalog)
     .filter((name) => name !== "consul")
     .sort();
-  const anonymousServices = acls === false ? services : await findAnonymouslyWritableServices(endpoint, services);
-  if (anonymousServices === undefined) {
-    api.gaps.push({ what: "services that need no token", why: "Consul's ACL authorization endpoint is unavailable" });
-  }
-  if (self && !self.Config.Server) {
-    api.gaps.push({
-      what: "server configuration",
-      why: "the address belongs to a client agent: use a server's address",
-    });
+
+  const agents = await inspectAgents(api, { members, acls, self, agentApi }, progress);
+  const [config] = listServerConfigs({ agents, config: self?.server ? self : undefined });
+  if (self && !config) {
+    api.addGap("server configuration", "the address belongs to a client agent: use a server's address");
   }
 
-  const policies = acls === true ? await api.read("ACL policies", "acl/policies", policiesSchema) : [];
-  const firstServer = members.find(({ Tags }) => Tags.role === "consul");
+  const [aclReport, registrations, sessions, certificates, gossipKeys, connectCaProvider, peerings, tenants] =
+    await Promise.all([
+      inspectAcls(api, acls, services),
+      inspectRegistrations(api, members, progress),
+      inspectSessions(api),
+      inspectCertificates(api, peers, { members, agents, config }),
+      countGossipKeys(api, config),
+      readConnectCaProvider(api, config),
+      listPeerings(api, members),
+      listTenants(api, members),
+    ]);
+
+  const firstServer = allMembers.find(({ Tags }) => Tags.role === "consul");
   const onlyDatacenter = datacenters.length === 1 ? datacenters[0] : undefined;
 
   return {
-    address: endpoint.url,
+    address: describeEndpoint(endpoint),
     leader,
+    datacenter: self?.datacenter ?? firstServer?.Tags.dc ?? onlyDatacenter,
     datacenters,
-    members: members.map(toMember),
+    members,
     acls,
-    services,
-    open: anonymousServices,
-    unseen: api.gaps,
-    datacenter: self?.Config.Datacenter ?? firstServer?.Tags.dc ?? onlyDatacenter,
-    config: self?.Config.Server ? toServerConfig(self) : undefined,
-    servers: peers.map((peer) => peer.replace(/:\d+$/, "")).sort(),
+    config,
+    servers: peers.map(({ address }) => address).sort(),
+    rpcPorts: [...new Set(peers.map(({ port }) => port))],
     raftProtocols: [...new Set(raft?.Servers.map(({ ProtocolVersion }) => ProtocolVersion))],
-    policies: (policies ?? []).map(({ Name }) => Name),
+    services,
+    ...aclReport,
+    ...registrations,
+    agents,
+    certificates,
+    gossipKeys,
+    connectCaProvider,
+    peerings,
+    tenants,
+    sessions,
+    unseen: api.gaps.sort((a, b) => a.what.localeCompare(b.what, "en")),
   };
 }
 
 /** This request needs no token, so it also verifies that the endpoint is Consul. */
 async function fetchLeader(endpoint: ApiEndpoint): Promise<string> {
+  const address = describeEndpoint(endpoint);
   const response = await sendRequest(endpoint, "status/leader").catch((error: unknown) => {
-    throw new Error(`${endpoint.url}: ${(error as Error).message}`, { cause: error });
+    throw new Error(`${address}: ${(error as Error).message}`, { cause: error });
   });
 
   const leader = tryParseJson(response.text);
-  if (response.status !== 200 || typeof leader !== "string") {
-    throw new Error(
-      `${endpoint.url}: unexpected response (HTTP ${response.status}): check that this is Consul's HTTP API address`,
-    );
-  }
-  return leader;
+  if (response.status === 200 && typeof leader === "string") return leader;
+
+  let hint = "check that this is Consul's HTTP API address";
+  if (response.status === 401) hint = "set CONSUL_HTTP_AUTH to USER:PASSWORD";
+  if (response.text.includes("HTTP request to an HTTPS server")) hint = "use https://";
+  throw new Error(`${address}: unexpected response (HTTP ${response.status}): ${hint}`);
 }
 
-/** Whether ACLs are enabled, which Consul reveals without a token. Undefined if the response is inconclusive. */
-async function detectAcls(endpoint: ApiEndpoint): Promise<boolean | undefined> {
-  const response = await sendRequest(endpoint, "acl/token/self").catch(() => undefined);
-  if (response?.status === 401 && /ACL support disabled/i.test(response.text)) return false;
-  if (response?.status === 200 || response?.status === 403) return true;
-  return undefined;
-}
-
-/** Checks which services the anonymous token may register, without registering any. Undefined if the check fails. */
-async function findAnonymouslyWritableServices(
-  endpoint: ApiEndpoint,
-  services: readonly string[],
-): Promise<string[] | undefined> {
-  const writable: string[] = [];
-  for (let start = 0; start < services.length; start += maxAuthorizationBatch) {
-    const checks = services
-      .slice(start, start + maxAuthorizationBatch)
-      .map((name) => ({ Resource: "service", Segment: name, Access: "write" }));
-    const anonymousRequest = { body: JSON.stringify(checks), token: "" };
-
-    const response = await sendRequest(endpoint, "internal/acl/authorize", anonymousRequest).catch(() => undefined);
-    if (response?.status !== 200) return undefined;
-
-    const { data } = authorizationsSchema.safeParse(tryParseJson(response.text));
-    if (data === undefined) return undefined;
-    writable.push(...data.filter(({ Allow }) => Allow).map(({ Segment }) => Segment));
-  }
-  return writable;
-}
-
-function describeHttpError({ status, text }: ApiResponse): string {
-  if (status === 403) return `403 permission denied: ${tokenHint}`;
-  return `${status} ${text.trim().slice(0, 200)}`.trim();
-}
-
-function tryParseJson(text: string): unknown {
-  try {
-    return JSON.parse(text) as unknown;
-  } catch {
-    return undefined;
-  }
-}
-
-function toMember({ Name, Addr, Status, Tags }: z.output<typeof membersSchema>[number]): Member {
+function toMember({ Name, Addr, Port, Status, Tags }: z.output<typeof membersSchema>[number]): Member {
   const [build = ""] = (Tags.build ?? "").split(":");
   const isServer = Tags.role === "consul";
   return {
@@ -240,32 +131,60 @@ function toMember({ Name, Addr, Status, Tags }: z.output<typeof membersSchema>[n
     address: Addr,
     server: isServer,
     version: /^\d+\.\d+\.\d+/.exec(build)?.[0] ?? "",
-    alive: Status === serfStatusAlive,
+    alive: Status === serfStatus.alive,
     enterprise: build.includes("+ent"),
     tls: isServer && Tags.use_tls !== undefined,
+    gossipPort: Port,
   };
 }
 
-function toServerConfig({ DebugConfig: config, Stats }: z.output<typeof agentSelfSchema>): ServerConfig | undefined {
-  if (!config || !Stats) return undefined;
-
-  const { TLS, VerifyIncoming, VerifyIncomingRPC, VerifyServerHostname } = config;
-  const rpcTls = TLS?.InternalRPC ?? { VerifyIncoming: VerifyIncoming || VerifyIncomingRPC, VerifyServerHostname };
-  return {
-    encrypted: Stats.serf_lan.encrypted === "true",
-    verifyIncoming: rpcTls.VerifyIncoming,
-    verifyServerHostname: rpcTls.VerifyServerHostname,
-    autoEncrypt: config.AutoEncryptAllowTLS,
-    defaultPolicy: config.ACLResolverSettings?.ACLDefaultPolicy ?? config.ACLDefaultPolicy ?? "",
-  };
+function toPeer(hostAndPort: string): Peer {
+  const separator = hostAndPort.lastIndexOf(":");
+  return { address: hostAndPort.slice(0, separator), port: Number(hostAndPort.slice(separator + 1)) };
 }
 
-/** Returns the oldest Consul version among the live servers, or undefined if no version is known. */
-export function findOldestServerVersion({ members }: Pick<Cluster, "members">): string | undefined {
-  let oldest: string | undefined;
-  for (const { server, alive, version } of members) {
-    if (!server || !alive || version === "") continue;
-    if (oldest === undefined || isNewer(oldest, version)) oldest = version;
+/** The response holds the keys themselves. Only their number is kept. */
+async function countGossipKeys(api: ApiReader, config: NodeConfig | undefined): Promise<Cluster["gossipKeys"]> {
+  if (config?.encrypted !== true) return undefined;
+
+  const keyrings = await api.read("gossip keyring", "operator/keyring?local-only=true", keyringsSchema);
+  const lan = keyrings?.find(({ WAN }) => !WAN);
+  if (lan === undefined) return undefined;
+
+  const installed = Object.keys(lan.Keys).length;
+  if (installed > 1 && !lan.PrimaryKeys)
+    api.addGap("gossip keyring", "this Consul version does not report primary keys");
+  return { installed, primary: lan.PrimaryKeys ? Object.keys(lan.PrimaryKeys).length : 1 };
+}
+
+/** The configuration files set only the initial provider. It can be changed through the API. */
+async function readConnectCaProvider(api: ApiReader, config: NodeConfig | undefined): Promise<string | undefined> {
+  if (config?.connect !== true) return undefined;
+
+  const current = await api.read("Connect CA provider", "connect/ca/configuration", caConfigSchema);
+  return current?.Provider ?? (config.connectCaProvider || undefined);
+}
+
+async function listPeerings(api: ApiReader, members: readonly Member[]): Promise<string[]> {
+  const version = findOldestServerVersion({ members });
+  if (version !== undefined && isNewer("1.13.0", version)) return [];
+
+  try {
+    return (await fetchJson(api.endpoint, "peerings", namesSchema)).data.map(({ Name }) => Name);
+  } catch (error) {
+    const { message } = error as Error;
+    if (!message.includes("peering must be enabled")) api.addGap("cluster peerings", message);
+    return [];
   }
-  return oldest;
+}
+
+async function listTenants(api: ApiReader, members: readonly Member[]): Promise<string[]> {
+  if (!members.some(({ enterprise }) => enterprise)) return [];
+
+  const tenants: string[] = [];
+  for (const kind of ["namespace", "partition"]) {
+    const list = (await api.read(`Enterprise ${kind}s`, `${kind}s`, namesSchema)) ?? [];
+    tenants.push(...list.filter(({ Name }) => Name !== "default").map(({ Name }) => `${kind} ${Name}`));
+  }
+  return tenants;
 }

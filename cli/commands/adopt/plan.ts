@@ -1,4 +1,4 @@
-import { isIPv4 } from "net";
+import { ports } from "../../../lib/consul/config";
 import { withOwnToken } from "../../../lib/consul/hints";
 import {
   formatSeries,
@@ -8,8 +8,10 @@ import {
   pinnedVersion,
   validateRelease,
 } from "../../../lib/consul/releases";
-import { schema } from "../../../settings";
-import { Cluster, findOldestServerVersion } from "./inspect";
+import { findAgentsOnlyBlockers, findMigrationBlockers, listServerGossipPorts } from "./blockers";
+import { Cluster, findOldestServerVersion, usesTls } from "./cluster";
+import { findLosses, Loss } from "./losses";
+import { chooseServerApi, findTokenJobProblem } from "./server-api";
 import { isMinorVersion, KnownIssue, planUpgrade } from "./upgrade-path";
 
 // `adopt --json` prints the interfaces below, so their field names are part of the public API.
@@ -31,6 +33,10 @@ export interface AdoptionPlan {
   readonly version: string | undefined;
   /** Blockers that must be resolved first. */
   readonly obstacles: readonly string[];
+  /** Features of the stack that do not work with this cluster, each with its cause and fix. */
+  readonly limits: readonly string[];
+  /** What the plan does not preserve. */
+  readonly losses: readonly Loss[];
   readonly steps: readonly Step[];
 }
 
@@ -61,33 +67,41 @@ function planServerMigration(cluster: Cluster, stack: string): AdoptionPlan {
       applications: noImpact,
     },
     ...planManualUpgrades(oldestVersion, oldestJoinableVersion),
+    ...planGossipAccess(cluster),
+    ...planLegacyCa(cluster, stack),
     {
       what: `Fill in Pulumi.${stack}.yaml and run ${pulumiUp}. The new servers join your cluster`,
       applications: noImpact,
     },
     {
       what:
-        "Transfer leadership to a new server. Then disable automatic restarts and run `consul leave` on the legacy " +
-        "servers, one at a time, and empty consul:migration.servers",
+        "Add the new servers to your agents' retry_join, and transfer leadership to a new server. Then disable " +
+        "automatic restarts and run `consul leave` on the legacy servers, one at a time, and empty consul:migration.servers",
       applications: `clients that use a legacy server's address must switch to their local agent; ${electionImpact}`,
     },
     {
       what: `Add consul:agents and run ${pulumiUp}. Agents are replaced one node at a time`,
       applications: agentReplacementImpact,
     },
-  ];
-
-  if (cluster.config?.verifyIncoming !== true) {
-    steps.push({ what: `Enable TLS: set consul:migration.tls and run ${pulumiUp}`, applications: electionImpact });
-  }
-  steps.push(
+    {
+      what:
+        `${usesTls(cluster) ? "Switch to the stack's CA" : "Enable TLS"}: set consul:migration.tls to use and run ` +
+        `${pulumiUp}. This is rejected while an old agent remains`,
+      applications: electionImpact,
+    },
     { what: "Create a token for each application with consul:apps", applications: describeTokenImpact(cluster) },
     {
       what: `Remove consul:migration and run ${pulumiUp} to enforce TLS and ACLs`,
       applications: "clients without a token can still discover services, but cannot register them or read keys",
     },
-    { what: "Rotate the gossip key to generation 2 (docs/change.md)", applications: noImpact },
-  );
+  ];
+
+  if (cluster.config?.encrypted !== false) {
+    steps.push({ what: "Rotate the gossip key to generation 2 (docs/change.md)", applications: noImpact });
+  }
+  if (cluster.acls !== false) {
+    steps.push({ what: "Revoke the old tokens", applications: "requests with an old token are denied" });
+  }
 
   for (const { to, knownIssues } of planUpgrade(version ?? pinnedVersion, pinnedVersion)) {
     steps.push({
@@ -98,10 +112,12 @@ function planServerMigration(cluster: Cluster, stack: string): AdoptionPlan {
 
   return {
     way: "takeover",
-    about: "Migrate to new servers, preserving keys, sessions and service registrations",
+    about: "Migrate to new servers, preserving KV data, ACLs and config entries",
     document: "docs/migration.md",
     version,
-    obstacles: [...findCommonBlockers(cluster), ...findMigrationBlockers(cluster)],
+    obstacles: findMigrationBlockers(cluster),
+    limits: [],
+    losses: findLosses(cluster, true),
     steps,
   };
 }
@@ -109,19 +125,19 @@ function planServerMigration(cluster: Cluster, stack: string): AdoptionPlan {
 function planAgentsOnly(cluster: Cluster, stack: string): AdoptionPlan {
   const { config, acls, services } = cluster;
   const oldestVersion = findOldestServerVersion(cluster);
+  const createsAgentToken = findTokenJobProblem(cluster) === undefined;
 
   const secretKeys: string[] = [];
   if (config?.encrypted !== false) secretKeys.push("gossipKey");
-  if (acls !== false) secretKeys.push("managementToken");
+  if (acls !== false) secretKeys.push(createsAgentToken ? "managementToken" : "agentToken");
   const commands = secretKeys.map((key) => `\`pulumi config set -s ${stack} --secret --path consul:servers.${key}\``);
   const secretsHint = commands.length > 0 ? `. Set secrets with ${commands.join(" and ")}` : "";
 
   const steps: Step[] = [
     ...planManualUpgrades(oldestVersion, formatSeries(getSeriesIndex(oldestSupportedVersion))),
-    {
-      what: "Allow traffic from the nodes to the servers on ports 8300 and 8301, and back to the nodes on port 8301",
-      applications: noImpact,
-    },
+    planNetworkAccess(cluster),
+    ...planGossipAccess(cluster),
+    ...planAclPreparation(cluster, createsAgentToken),
     { what: `Fill in Pulumi.${stack}.yaml${secretsHint}`, applications: noImpact },
     {
       what: `Run \`pulumi up -s ${stack}\`. While it waits, delete the old agents one node at a time`,
@@ -140,9 +156,77 @@ function planAgentsOnly(cluster: Cluster, stack: string): AdoptionPlan {
     about: "Keep your existing servers, and deploy only agents, DNS and monitoring",
     document: "docs/existing-servers.md",
     version: chooseInitialVersion(oldestVersion),
-    obstacles: findCommonBlockers(cluster),
+    obstacles: findAgentsOnlyBlockers(cluster),
+    limits: findAgentsOnlyLimits(cluster),
+    losses: findLosses(cluster, false),
     steps,
   };
+}
+
+function planLegacyCa(cluster: Cluster, stack: string): Step[] {
+  if (usesTls(cluster) !== true) return [];
+
+  const what =
+    "Let your CA sign the new servers' first certificates (docs/migration.md#clusters-with-tls): " +
+    `\`pulumi config set -s ${stack} --secret --path consul:migration.legacyTls.caKey <consul-agent-ca-key.pem\``;
+  return [{ what, applications: noImpact }];
+}
+
+function planNetworkAccess(cluster: Cluster): Step {
+  const api = chooseServerApi(cluster);
+  const serverPorts = [
+    cluster.rpcPorts[0] ?? ports.rpc,
+    listServerGossipPorts(cluster)[0] ?? ports.gossip,
+    ...(api && "port" in api ? [api.port] : []),
+  ];
+  return {
+    what: `Allow traffic from the nodes to the servers on ports ${serverPorts.join(", ")}, and from all members to the nodes on port ${ports.gossip}`,
+    applications: noImpact,
+  };
+}
+
+function planGossipAccess({ agents }: Cluster): Step[] {
+  const cidrs = [...new Set(agents.flatMap(({ config }) => config?.gossipAllowedCidrs ?? []))];
+  if (cidrs.length === 0) return [];
+
+  const what = `Add the new nodes to \`serf_lan_allowed_cidrs\` on every member, unless ${cidrs.join(", ")} covers them`;
+  return [{ what, applications: noImpact }];
+}
+
+function planAclPreparation({ acls, anonymousDiscovery }: Cluster, createsAgentToken: boolean): Step[] {
+  if (acls === false) return [];
+
+  const actions: string[] = [];
+  if (!createsAgentToken)
+    actions.push("Create a token for the agents, with the rules in docs/existing-servers.md#tokens");
+  if (anonymousDiscovery !== true) {
+    actions.push(
+      "Let the anonymous token read nodes and services (docs/existing-servers.md#tokens). Otherwise the new agents resolve no DNS names",
+    );
+  }
+  return actions.map((what) => ({ what, applications: noImpact }));
+}
+
+function findAgentsOnlyLimits(cluster: Cluster): string[] {
+  const { acls, config } = cluster;
+  const api = chooseServerApi(cluster);
+  const tokenProblem = acls === false ? undefined : findTokenJobProblem(cluster);
+  const limits: string[] = [];
+
+  if (api && "problem" in api) {
+    const features = acls === false ? "consul:monitoring.scrape" : "consul:apps, logins and monitoring.scrape";
+    limits.push(`${features} cannot be used, because ${api.problem}`);
+  } else if (tokenProblem !== undefined) {
+    limits.push(`consul:apps, logins and monitoring.scrape cannot be used, because ${tokenProblem}`);
+  }
+
+  for (const domain of [config?.domain, config?.domain === "consul" ? config.altDomain : undefined]) {
+    if (domain === undefined || domain === "" || domain === "consul") continue;
+    limits.push(
+      `the stack's CoreDNS block forwards only .consul. To resolve .${domain} in pods too, forward it to the same address`,
+    );
+  }
+  return limits;
 }
 
 /** The upgrades that the operator has to perform on the existing cluster to reach `targetVersion`. */
@@ -180,46 +264,4 @@ function chooseInitialVersion(existingVersion: string | undefined): string | und
   if (existingVersion === undefined) return undefined;
   if (isNewer(oldestSupportedVersion, existingVersion)) return fallbackVersion;
   return validateRelease(existingVersion) === undefined ? existingVersion : pinnedVersion;
-}
-
-/** Finds the blockers that apply to both plans. */
-function findCommonBlockers({ leader, datacenter, members, servers: addresses, raftProtocols }: Cluster): string[] {
-  const servers = members.filter(({ server }) => server);
-  const liveServers = servers.filter(({ alive }) => alive);
-  const downCount = servers.length - liveServers.length;
-  const versions = [...new Set(liveServers.map(({ version }) => version))];
-  const blockers: string[] = [];
-
-  if (leader === "") blockers.push("no cluster leader: restore quorum first");
-  if (downCount > 0) {
-    blockers.push(`${downCount} of ${servers.length} servers are not alive: repair or remove them first`);
-  }
-  if (versions.length > 1) {
-    blockers.push(`the servers run different versions (${versions.join(" and ")}): finish the upgrade first`);
-  }
-  if (datacenter !== undefined && !schema.shape.datacenter.safeParse(datacenter).success) {
-    blockers.push(
-      "the datacenter name is not supported: consul:datacenter allows lowercase letters, digits and dashes",
-    );
-  }
-  if (addresses.some((address) => !isIPv4(address))) {
-    blockers.push("the servers have IPv6 addresses, which are not supported");
-  }
-  if (raftProtocols.includes("2")) blockers.push("the servers use Raft protocol 2: set `raft_protocol = 3` first");
-  return blockers;
-}
-
-/** Finds the blockers that apply only if the servers are replaced. */
-function findMigrationBlockers({ members, datacenters }: Cluster): string[] {
-  const blockers: string[] = [];
-  if (members.some(({ enterprise }) => enterprise)) {
-    blockers.push("the servers run Consul Enterprise, whose data the Community Edition cannot read");
-  }
-  if (datacenters.length > 1) {
-    blockers.push(
-      `there are ${datacenters.length} datacenters, but the new servers do not support WAN federation: ` +
-        "cross-datacenter queries would fail",
-    );
-  }
-  return blockers;
 }

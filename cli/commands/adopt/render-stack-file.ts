@@ -1,8 +1,12 @@
 import { isIPv4 } from "net";
+import { ports } from "../../../lib/consul/config";
+import { escapeControlCharacters } from "../../../lib/escape";
 import { schema } from "../../../settings";
 import { packaged } from "../../project/paths";
-import { Cluster } from "./inspect";
+import { listServerGossipPorts } from "./blockers";
+import { Cluster, coversName, usesTls } from "./cluster";
 import type { AdoptionPlan } from "./plan";
+import { chooseServerApi, findTokenJobProblem } from "./server-api";
 
 const secretHint = "set with pulumi config set --secret --path";
 
@@ -15,7 +19,10 @@ export function renderStackFile(cluster: Cluster, plan: AdoptionPlan, ca: string
   const lines: string[] = [];
 
   if (!packaged) lines.push("# yaml-language-server: $schema=settings/stack-file.schema.json");
-  lines.push(`# See ${document} for the steps. Replace every <placeholder>.`, "config:");
+  lines.push(`# See ${document} for the steps. Replace every <placeholder>.`);
+  if (cluster.unseen.length > 0)
+    lines.push("# Parts of the cluster could not be inspected. See the report of `adopt`.");
+  lines.push("config:");
 
   if (replacesServers) lines.push(`  alicloud:region: ${renderPlaceholder("region of the new servers")}`);
   lines.push(
@@ -23,16 +30,17 @@ export function renderStackFile(cluster: Cluster, plan: AdoptionPlan, ca: string
     `  consul:datacenter: ${hasValidDatacenter ? quote(datacenter) : renderPlaceholder("name of the datacenter")}`,
     `  consul:version: ${version === undefined ? renderPlaceholder("version of the oldest server") : quote(version)}`,
   );
-  lines.push(...(replacesServers ? renderMigrationSettings(cluster) : renderExistingServerSettings(cluster, ca)));
+  lines.push(...(replacesServers ? renderMigrationSettings(cluster, ca) : renderExistingServerSettings(cluster, ca)));
 
   return `${lines.join("\n")}\n`;
 }
 
-function renderMigrationSettings(cluster: Cluster): string[] {
+function renderMigrationSettings(cluster: Cluster, ca: string | undefined): string[] {
   const lines = [
     "  consul:migration:",
     `    servers: ${renderServerAddresses(cluster)}`,
     `    acl: ${renderLegacyAclPolicy(cluster)}`,
+    ...renderLegacyTls(cluster, ca),
   ];
 
   if (cluster.config?.encrypted !== false) {
@@ -50,6 +58,22 @@ function renderMigrationSettings(cluster: Cluster): string[] {
     ...chooseServerNames(cluster).map(renderNode),
   );
   return lines;
+}
+
+function renderLegacyTls(cluster: Cluster, ca: string | undefined): string[] {
+  const { config } = cluster;
+  const tls = usesTls(cluster);
+  if (tls === false) return [];
+  if (tls === undefined)
+    return [`    legacyTls: ${renderPlaceholder("see docs/migration.md, or remove if the servers have no TLS")}`];
+
+  return [
+    "    legacyTls:",
+    `      caCertificate: ${renderCa(ca)}`,
+    `      caKey: ${renderPlaceholder(`the CA's private key, ${secretHint}`)}`,
+    `      verifyIncoming: ${renderFlag(config?.verifyIncoming, "verify_incoming")}`,
+    `      verifyServerHostname: ${renderFlag(config?.verifyServerHostname, "verify_server_hostname")}`,
+  ];
 }
 
 /** The default ACL policy of the legacy servers, or "none" if they have ACLs disabled. */
@@ -77,29 +101,92 @@ function renderNode(name: string): string {
 }
 
 function renderExistingServerSettings(cluster: Cluster, ca: string | undefined): string[] {
-  const { acls, config, members } = cluster;
+  const { acls, config } = cluster;
   const lines = [
     "  consul:cluster:",
     `    context: ${renderPlaceholder("kubeconfig context, or use ackClusterId instead")}`,
     "  consul:servers:",
     "    platform: existing",
     `    addresses: ${renderServerAddresses(cluster)}`,
+    ...renderTopology(cluster),
   ];
 
   if (config?.encrypted !== false) lines.push(`    gossipKey: ${renderGossipKeyPlaceholder()}`);
 
-  const usesTls = ca !== undefined || members.some((member) => member.tls);
-  if (usesTls) {
-    const caCertificate = ca === undefined ? renderPlaceholder("PEM CA certificate from `ca_file`") : quote(ca);
-    lines.push(`    caCertificate: ${caCertificate}`);
-    if (config?.autoEncrypt === false) lines.push("    autoEncrypt: false");
-  }
+  lines.push(...renderExistingServerTls(cluster, ca));
 
-  if (acls !== false) lines.push(`    managementToken: ${renderPlaceholder(`a token with acl:write, ${secretHint}`)}`);
+  if (acls !== false) {
+    lines.push(
+      findTokenJobProblem(cluster) === undefined
+        ? `    managementToken: ${renderPlaceholder(`a token with acl:write, ${secretHint}`)}`
+        : `    agentToken: ${renderPlaceholder(`a token for the agents, ${secretHint}`)}`,
+    );
+  }
   if (acls === true && config?.defaultPolicy === "allow") lines.push("    aclDefaultPolicy: allow");
 
-  lines.push("  consul:agents: {}");
+  // With a custom domain, alt_domain is needed for .consul.
+  const altDomain = config?.domain === "consul" ? config.altDomain : "";
+  lines.push(`  consul:agents: ${altDomain === "" ? "{}" : `{ extraConfig: { alt_domain: ${quote(altDomain)} } }`}`);
   return lines;
+}
+
+/** The ports and names that differ from the defaults. */
+function renderTopology(cluster: Cluster): string[] {
+  const { config, rpcPorts } = cluster;
+  const [gossipPort = ports.gossip] = listServerGossipPorts(cluster);
+  const [rpcPort = ports.rpc] = rpcPorts;
+  const api = chooseServerApi(cluster);
+  const lines: string[] = [];
+
+  if (gossipPort !== ports.gossip) lines.push(`    gossipPort: ${gossipPort}`);
+  if (rpcPort !== ports.rpc) lines.push(`    rpcPort: ${rpcPort}`);
+  if (config && config.domain !== "consul") lines.push(`    domain: ${quote(config.domain)}`);
+  if (config && config.primaryDatacenter !== config.datacenter) {
+    lines.push(`    primaryDatacenter: ${quote(config.primaryDatacenter)}`);
+  }
+
+  if (api && "port" in api) {
+    const fields: string[] = [];
+    if (api.port !== ports[api.scheme]) fields.push(`port: ${api.port}`);
+    if (api.serverName !== undefined) fields.push(`serverName: ${quote(api.serverName)}`);
+    if (fields.length > 0) lines.push(`    api: { ${fields.join(", ")} }`);
+  }
+  return lines;
+}
+
+function renderExistingServerTls(cluster: Cluster, ca: string | undefined): string[] {
+  const { config, certificates } = cluster;
+  const tls = usesTls(cluster);
+  if (tls === false) return [];
+  if (tls === undefined && ca === undefined) {
+    return [
+      `    caCertificate: ${renderPlaceholder("PEM CA certificate from `ca_file`, or remove if the servers have no TLS")}`,
+    ];
+  }
+
+  const lines = [`    caCertificate: ${renderCa(ca)}`];
+  if (config?.autoEncrypt !== true)
+    lines.push(`    autoEncrypt: ${renderFlag(config?.autoEncrypt, "auto_encrypt.allow_tls")}`);
+  if (config === undefined || config.verifyServerHostname) return lines;
+
+  // The servers do not verify each other's name. Agents do so anyway if the certificates allow it.
+  const name = `server.${config.datacenter}.${config.domain}`;
+  if (certificates.some(({ rpc }) => rpc && !coversName(rpc, name))) {
+    lines.push("    verifyServerHostname: false");
+  } else if (certificates.some(({ rpc }) => rpc === undefined)) {
+    lines.push(
+      `    verifyServerHostname: ${renderPlaceholder(`true if every server's certificate has the name ${name}`)}`,
+    );
+  }
+  return lines;
+}
+
+function renderCa(ca: string | undefined): string {
+  return ca === undefined ? renderPlaceholder("PEM CA certificate from `ca_file`") : quote(ca);
+}
+
+function renderFlag(value: boolean | undefined, consulSetting: string): string {
+  return value === undefined ? renderPlaceholder(`the servers' ${consulSetting}: true or false`) : String(value);
 }
 
 function renderServerAddresses({ servers }: Cluster): string {
@@ -107,7 +194,7 @@ function renderServerAddresses({ servers }: Cluster): string {
 }
 
 function renderGossipKeyPlaceholder(): string {
-  return renderPlaceholder(`the gossip key from \`encrypt\`, ${secretHint}`);
+  return renderPlaceholder(`the key from \`consul keyring -list-primary\`, ${secretHint}`);
 }
 
 /** Settings validation rejects a placeholder that is left in the file, and explains which values are accepted. */
@@ -117,5 +204,5 @@ function renderPlaceholder(description: string): string {
 
 /** Quotes a value so that YAML does not parse it as a number, date or mapping. */
 function quote(text: string): string {
-  return JSON.stringify(text);
+  return escapeControlCharacters(JSON.stringify(text));
 }

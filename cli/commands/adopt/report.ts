@@ -1,13 +1,14 @@
 import { escapeControlCharacters } from "../../../lib/escape";
 import { formatTable } from "../../framework/output";
-import type { Cluster, Member } from "./inspect";
+import { Cluster, Member, topics, usesTls } from "./cluster";
+import type { Loss } from "./losses";
 import type { AdoptionPlan } from "./plan";
 
 /** An adoption plan with its stack file. Printed by `adopt --json`. */
 export interface PlanWithStackFile extends AdoptionPlan {
   readonly file: string;
   readonly content: string;
-  /** False if the file already existed, in which case it is left unchanged. */
+  /** False if the plan has blockers, or if the file already existed and was left unchanged. */
   readonly written: boolean;
 }
 
@@ -50,13 +51,17 @@ function formatOverview(cluster: Cluster): string[] {
     ["Gossip encryption", formatGossipEncryption(cluster)],
     ["TLS", formatTls(cluster)],
     ["ACLs", formatAcls(cluster)],
-    ["Services", String(services.length)],
+    ["Services", `${mayHideServices(cluster) ? "at least " : ""}${services.length}`],
     ["Anonymous writes", formatAnonymousWrites(cluster)],
   ];
 
   const otherDatacenters = datacenters.filter((name) => name !== datacenter);
   if (otherDatacenters.length > 0) rows.push(["Other datacenters", formatNames(otherDatacenters)]);
   return formatTable(rows);
+}
+
+function mayHideServices({ unseen }: Cluster): boolean {
+  return unseen.some(({ what }) => what === topics.services);
 }
 
 function formatNames(names: readonly string[]): string {
@@ -89,13 +94,15 @@ function formatGossipEncryption({ config }: Cluster): string {
 }
 
 function formatTls({ members, config }: Cluster): string {
+  if (usesTls({ members, config }) === false && !members.some(({ tls }) => tls)) return "disabled on all nodes";
+
   const servers = members.filter(({ server }) => server);
   if (servers.length === 0) return unknown;
 
   const serversWithoutTls = servers.filter(({ tls }) => !tls).map(({ name }) => name);
-  if (serversWithoutTls.length === servers.length) return "disabled on all nodes";
   if (serversWithoutTls.length > 0) return `disabled on servers ${formatNames(serversWithoutTls)}`;
 
+  if (config?.rpcTls === false) return "disabled: the servers have a CA but no certificate";
   if (config === undefined) return "enabled on all servers; unknown whether it is enforced for agents";
   if (config.verifyIncoming) return "enabled on all nodes and enforced by the servers";
   return "enabled on all servers but not enforced, so agents might not use it";
@@ -108,23 +115,42 @@ function formatAcls({ acls, config }: Cluster): string {
   return `enabled, default policy ${config.defaultPolicy === "allow" ? "allow" : "deny"}`;
 }
 
-function formatAnonymousWrites({ open, services }: Cluster): string {
-  if (open === undefined) return unknown;
+function formatAnonymousWrites(cluster: Cluster): string {
+  const { open, services } = cluster;
+  if (open === undefined || (open.length === 0 && mayHideServices(cluster))) return unknown;
   if (services.length === 0) return "no services found";
   if (open.length === 0) return "none: every service needs a token to register";
   return `${open.length} of ${services.length} services can register without a token: ${formatNames(open)}`;
 }
 
-function formatPlan({ about, document, file, written, obstacles, steps }: PlanWithStackFile): string[] {
-  const fileStatus = written ? "created" : "already exists and was not overwritten; use --stack to choose another name";
+function formatPlan(plan: PlanWithStackFile): string[] {
+  const { about, document, file, obstacles, limits, losses, steps } = plan;
+  const lossHeading = plan.way === "takeover" ? "Not preserved" : "Not preserved on nodes whose agent you replace";
+
   return [
     "",
     `${about} (${document})`,
-    `  ${file}: ${fileStatus}`,
+    `  ${file}: ${formatFileStatus(plan)}`,
     ...obstacles.map((obstacle) => `  Blocker: ${escapeLine(obstacle)}`),
+    ...limits.map((limit) => `  Limit: ${escapeLine(limit)}`),
+    ...(losses.length > 0 ? ["", `  ${lossHeading}`, ...losses.flatMap(formatLoss)] : []),
+    "",
     ...steps.flatMap(({ what, applications }, index) => [
-      `  ${index + 1}. ${what}.`,
+      `  ${index + 1}. ${escapeLine(what)}.`,
       `     Application impact: ${applications}.`,
     ]),
   ];
+}
+
+function formatFileStatus({ written, obstacles }: PlanWithStackFile): string {
+  if (written) return "created";
+  if (obstacles.length > 0) return "not written; fix the blockers and run adopt again";
+  return "already exists and was not overwritten; use --stack to choose another name";
+}
+
+function formatLoss({ what, fix, items, complete }: Loss): string[] {
+  if (items.length === 0) return [`  - ${what}: ${unknown}`];
+
+  const count = complete ? String(items.length) : `at least ${items.length}`;
+  return [`  - ${what}: ${count}`, `    ${formatNames(items)}`, `    Fix: ${fix}.`];
 }

@@ -2,39 +2,15 @@ import { deepEqual, equal, match, ok, throws } from "assert/strict";
 import { mkdtempSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
+import type { Cluster } from "../../../../cli/commands/adopt/cluster";
 import { parseApiUrl, readToken } from "../../../../cli/commands/adopt/connection";
-import type { Cluster, Member } from "../../../../cli/commands/adopt/inspect";
 import { AdoptionPlan, planAdoption } from "../../../../cli/commands/adopt/plan";
 import { renderStackFile } from "../../../../cli/commands/adopt/render-stack-file";
 import { escapeLine, formatAdoptionReport, formatEscapedJson } from "../../../../cli/commands/adopt/report";
 import { planUpgrade } from "../../../../cli/commands/adopt/upgrade-path";
 import { parseGoYaml } from "../../../../cli/project/go-yaml";
+import { cluster, member, nodeConfig } from "../../../support/adopt-fixtures";
 import { getSettingsErrors } from "../../../support/settings-errors";
-
-const member = (name: string, overrides: Partial<Member> = {}): Member => ({
-  ...{ name, address: "10.16.190.28", server: true, alive: true, version: "1.14.11", enterprise: false, tls: false },
-  ...overrides,
-});
-
-const cluster = (overrides: Partial<Cluster> = {}): Cluster => ({
-  address: "http://10.16.190.28:8500",
-  leader: "10.16.190.28:8300",
-  datacenter: "aly-consul",
-  datacenters: ["aly-consul"],
-  members: [member("one"), member("two"), member("three"), member("host-1", { server: false, version: "1.10.0" })],
-  acls: false,
-  config: {
-    ...{ encrypted: true, verifyIncoming: false, autoEncrypt: false, verifyServerHostname: false },
-    defaultPolicy: "allow",
-  },
-  servers: ["10.16.190.28", "10.16.190.29", "10.16.190.30"],
-  raftProtocols: ["3"],
-  services: ["billing", "orders"],
-  open: ["billing", "orders"],
-  policies: [],
-  unseen: [],
-  ...overrides,
-});
 
 function findPlan(existing: Cluster, way: AdoptionPlan["way"]): AdoptionPlan {
   const plan = planAdoption(existing, "prod").find((candidate) => candidate.way === way);
@@ -101,9 +77,21 @@ describe("planAdoption", () => {
       /^the servers run different versions \(1\.14\.11 and 1\.13\.1\)/,
     ],
     "a datacenter that is not a DNS label": [{ datacenter: "aly_consul" }, /^the datacenter name is not supported/],
+    "TLS on only some servers": [
+      { members: [member("one"), member("two", { tls: true })] },
+      /^only some servers have TLS/,
+    ],
     "IPv6 addresses": [{ servers: ["[fd00::1]"] }, /^the servers have IPv6 addresses/],
     "Raft protocol 2": [{ raftProtocols: ["2", "3"] }, /^the servers use Raft protocol 2/],
     "several datacenters": [{ datacenters: ["aly-consul", "two"] }, /^there are 2 datacenters/, true],
+    "Vault as the Connect CA": [{ connectCaProvider: "vault" }, /^the Connect CA provider is vault/, true],
+    auto_config: [{ config: nodeConfig({ autoConfig: true }) }, /do not support auto_config/, true],
+    "a secondary datacenter whose primary is unreachable": [
+      { config: nodeConfig({ primaryDatacenter: "east" }) },
+      /^this is a secondary datacenter of east/,
+      true,
+    ],
+    "servers on different ports": [{ rpcPorts: [8300, 9300] }, /^the servers use port 9300/],
     "Consul Enterprise": [
       { members: [member("one", { enterprise: true })] },
       /^the servers run Consul Enterprise/,
@@ -116,6 +104,29 @@ describe("planAdoption", () => {
       equal(planAgentsOnly(cluster(overrides)).obstacles.length, takeoverOnly ? 0 : 1);
     });
   }
+
+  it("blocks Community Edition agents if Enterprise namespaces or segments are in use", () => {
+    const enterprise = cluster({ tenants: ["namespace team"], config: nodeConfig({ segments: ["dmz"] }) });
+    match(
+      planAgentsOnly(enterprise).obstacles.join("\n"),
+      /^Community Edition agents cannot use namespace team, segment dmz/,
+    );
+  });
+
+  it("does not rely on an API that only listens on loopback, or that restricts writes", () => {
+    for (const overrides of [{ http: { port: 8500, exposed: false } }, { restrictsAclApi: true }]) {
+      const { limits, steps } = planAgentsOnly(cluster({ acls: true, config: nodeConfig(overrides) }));
+      match(limits.join("\n"), /^consul:apps, logins and monitoring\.scrape cannot be used/);
+      ok(steps.some(({ what }) => what.includes("consul:servers.agentToken")));
+    }
+  });
+
+  it("reports losses as unknown if their source could not be read", () => {
+    const blind = cluster({ unseen: [{ what: "sessions", why: "403" }] });
+    const plans = [{ ...planAgentsOnly(blind), file: "", content: "", written: true }];
+    match(formatAdoptionReport(blind, plans), /^ {2}- Sessions end .*: unknown$/m);
+    deepEqual(planAgentsOnly(cluster()).losses, []);
+  });
 });
 
 /** Parses the `consul:` settings of a stack file as Pulumi would. */
@@ -135,12 +146,15 @@ describe("renderStackFile", () => {
     parseStackSettings(renderStackFile(existing, plan(existing), ca));
 
   it("is valid as generated for existing servers without encryption or ACLs", () => {
-    const insecure = cluster({ config: { ...cluster().config, encrypted: false } as Cluster["config"] });
+    const insecure = cluster({ config: nodeConfig({ encrypted: false }) });
     equal(getSettingsErrors(renderSettings(insecure)), "");
   });
 
   it("fails validation until every placeholder is replaced", () => {
-    const secured = cluster({ acls: true, members: [member("one", { tls: true })] });
+    const secured = cluster({
+      acls: true,
+      config: nodeConfig({ rpcTls: true, https: { port: 8501, exposed: true, verifyIncoming: false } }),
+    });
     const errors = getSettingsErrors(renderSettings(secured)).split("\n");
     deepEqual(errors.map((line) => line.split(":")[0]).sort(), [
       "servers.caCertificate",
@@ -153,12 +167,28 @@ describe("renderStackFile", () => {
     );
   });
 
+  it("asks only for the CA and its key to take over servers with TLS", () => {
+    const tls = cluster({ config: nodeConfig({ rpcTls: true, verifyIncoming: true }) });
+    const errors = getSettingsErrors(renderSettings(tls, planTakeover)).match(/^migration[\w.]*/gm);
+    deepEqual(errors, ["migration.legacyTls.caCertificate", "migration.legacyTls.caKey"]);
+  });
+
+  it("ignores the CA of a proxy in front of servers without TLS", () => {
+    equal("caCertificate" in (renderSettings(cluster(), planAgentsOnly, "a CA").servers as object), false);
+  });
+
+  it("leaves a placeholder for a TLS setting that it could not read", () => {
+    const blind = cluster({ config: undefined, members: [member("one", { tls: true })] });
+    match(getSettingsErrors(renderSettings(blind)), /^servers\.autoEncrypt: /m);
+    match(getSettingsErrors(renderSettings(blind, planTakeover)), /^migration\.legacyTls\.verifyIncoming: /m);
+  });
+
   it("copies the legacy servers' ACL policy, so that the new ones are not stricter", () => {
     const renderAcl = (overrides: Partial<Cluster>) =>
       (renderSettings(cluster(overrides), planTakeover).migration as { acl: string }).acl;
-    const policy = (defaultPolicy: string) => ({ acls: true, config: { ...cluster().config, defaultPolicy } });
+    const policy = (defaultPolicy: string) => ({ acls: true, config: nodeConfig({ defaultPolicy }) });
     equal(renderAcl({ acls: false }), "none");
-    for (const known of ["allow", "deny"]) equal(renderAcl(policy(known) as Partial<Cluster>), known);
+    for (const known of ["allow", "deny"]) equal(renderAcl(policy(known)), known);
     match(renderAcl({ acls: undefined, config: undefined }), /^<default_policy of the legacy servers, or none/);
   });
 

@@ -1,0 +1,81 @@
+import { z } from "zod";
+import { groupBy } from "../../../lib/collections";
+import { Progress, ProgressCounter } from "../../tools/progress";
+import { ApiReader, mapConcurrently, nullableList } from "./api-reader";
+import { Cluster, Member, Session, topics } from "./cluster";
+
+/** These requests all go to one server, which accepts 200 connections per client by default. */
+const concurrency = 8;
+
+const nodeSchema = z
+  .object({
+    Services: z.record(z.string(), z.object({ Service: z.string(), Kind: z.string().default("") })).nullish(),
+  })
+  .nullable();
+const checksSchema = nullableList(
+  z.object({ CheckID: z.string(), ServiceName: z.string().default(""), Type: z.string().optional() }),
+);
+const sessionsSchema = nullableList(
+  z.object({ ID: z.string(), Name: z.string().default(""), Node: z.string(), Behavior: z.string().default("release") }),
+);
+const keysSchema = nullableList(z.object({ Key: z.string(), Session: z.string().optional() }));
+
+/**
+ * Finds the proxies and script checks of all members. Reads one node at a time, because a single response with the
+ * output of every check has no size limit.
+ */
+export async function inspectRegistrations(
+  api: ApiReader,
+  members: readonly Member[],
+  progress: Progress,
+): Promise<Pick<Cluster, "proxies" | "scriptChecks">> {
+  const counter = new ProgressCounter(members.length, "catalog nodes read", progress);
+  let consecutiveFailures = 0;
+
+  const nodes = await mapConcurrently(members, concurrency, async ({ name: node }) => {
+    // If the server stops responding, do not wait for a timeout on every remaining node.
+    if (consecutiveFailures >= 2 * concurrency) return { proxies: [], scriptChecks: [] };
+
+    const path = `node/${encodeURIComponent(node)}?stale`;
+    const registration = await api.read(topics.registrations, `catalog/${path}`, nodeSchema);
+    const checks = await api.read(topics.registrations, `health/${path}`, checksSchema);
+    consecutiveFailures = checks === undefined ? consecutiveFailures + 1 : 0;
+    counter.increment();
+
+    if (checks?.some(({ Type }) => Type === undefined)) {
+      api.addGap(topics.registrations, "this Consul version does not report the type of a check");
+    }
+
+    const proxies = Object.values(registration?.Services ?? {}).filter(({ Kind }) => Kind !== "");
+    const scripts = (checks ?? []).filter(({ Type }) => Type === "script" || Type === "docker");
+    return {
+      proxies: proxies.map(({ Service }) => ({ node, name: Service })),
+      scriptChecks: scripts.map(({ CheckID, ServiceName, Type = "" }) => ({
+        node,
+        name: `${Type} check ${CheckID}${ServiceName === "" ? "" : ` of service ${ServiceName}`}`,
+      })),
+    };
+  });
+
+  return {
+    proxies: nodes.flatMap(({ proxies }) => proxies),
+    scriptChecks: nodes.flatMap(({ scriptChecks }) => scriptChecks),
+  };
+}
+
+export async function inspectSessions(api: ApiReader): Promise<Session[]> {
+  const sessions = (await api.read(topics.sessions, "session/list", sessionsSchema)) ?? [];
+  if (sessions.length === 0) return [];
+
+  // Consul has no index of locks, so this reads all keys. Their values are discarded.
+  const keys = await api.read(topics.locks, "kv/?recurse&stale", keysSchema);
+  const keysBySession = groupBy(keys ?? [], ({ Session }) => Session);
+
+  // Anyone who knows a session's full ID can release its locks.
+  return sessions.map(({ ID, Name, Node, Behavior }) => ({
+    node: Node,
+    name: Name || ID.slice(0, 8),
+    behavior: Behavior,
+    locks: keys && (keysBySession.get(ID) ?? []).map(({ Key }) => Key),
+  }));
+}

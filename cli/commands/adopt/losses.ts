@@ -1,0 +1,161 @@
+import { ports } from "../../../lib/consul/config";
+import { Cluster, NodeConfig, NodeItem, Session, topics } from "./cluster";
+
+/** Something that a plan does not preserve. Printed by `adopt --json`. */
+export interface Loss {
+  readonly kind: LossKind;
+  readonly what: string;
+  readonly fix: string;
+  readonly items: readonly string[];
+  /** False if part of the cluster could not be inspected, so that there may be more items. */
+  readonly complete: boolean;
+}
+
+type LossKind =
+  | "sessions"
+  | "configServices"
+  | "configChecks"
+  | "scriptChecks"
+  | "watches"
+  | "defaultTokens"
+  | "agentSettings"
+  | "remainingAgents"
+  | "servicesWithoutToken"
+  | "servicesWithUnprovenToken";
+
+interface Finding extends Omit<Loss, "complete"> {
+  /** The gaps that make the list incomplete. */
+  readonly sources: readonly string[];
+}
+
+/**
+ * Lists what is lost on the nodes that get a new agent. Omits a list only if it is known to be empty.
+ * @param replacesServers whether the servers go too, and TLS and ACLs are enforced in the end
+ */
+export function findLosses(cluster: Cluster, replacesServers: boolean): Loss[] {
+  const keptNodes = new Set(cluster.members.filter(({ server }) => server && !replacesServers).map(({ name }) => name));
+  const findings = [
+    ...findNodeLosses(cluster, keptNodes, replacesServers),
+    ...(replacesServers ? findEnforcementLosses(cluster) : []),
+  ];
+
+  const gaps = new Set(cluster.unseen.map(({ what }) => what));
+  return findings
+    .map(({ sources, ...loss }) => ({ ...loss, complete: !sources.some((topic) => gaps.has(topic)) }))
+    .filter(({ items, complete }) => items.length > 0 || !complete);
+}
+
+function findNodeLosses(cluster: Cluster, keptNodes: ReadonlySet<string>, replacesServers: boolean): Finding[] {
+  const isAffected = ({ node }: NodeItem) => !keptNodes.has(node);
+  const agents = cluster.agents.filter(({ name }) => !keptNodes.has(name));
+  const agentSources = [topics.members, topics.agents];
+
+  const listConfigured = (select: (config: NodeConfig) => readonly string[]) =>
+    agents.flatMap(({ name, config }) => (config ? select(config) : []).map((item) => `${item} on ${name}`));
+
+  return [
+    {
+      kind: "sessions",
+      what: "Sessions end when their node is replaced, and lose their locks",
+      fix: "make sure that their owners create a new session and lock again, and copy the keys that would be deleted",
+      items: cluster.sessions.filter(isAffected).map(describeSession),
+      sources: cluster.sessions.length > 0 ? [topics.sessions, topics.locks] : [topics.sessions],
+    },
+    {
+      kind: "configServices",
+      what: "Services in configuration files are deregistered",
+      fix: "move each definition out of the configuration directory, run `consul reload`, then `consul services register FILE` on its client agent",
+      items: listConfigured(({ services }) => services),
+      sources: agentSources,
+    },
+    {
+      kind: "configChecks",
+      what: "Checks in configuration files are removed",
+      fix: "add them to consul:agents.extraConfig.checks, or register them through the API",
+      items: listConfigured(({ checks }) => checks),
+      sources: agentSources,
+    },
+    {
+      kind: "scriptChecks",
+      what: `Script and Docker checks do not run, so ${replacesServers ? "their instances become critical" : "a dead instance looks healthy"}`,
+      fix: "replace them with HTTP, TCP, gRPC or TTL checks first",
+      items: cluster.scriptChecks.filter(isAffected).map(({ node, name }) => `${name} on ${node}`),
+      sources: [topics.members, topics.registrations],
+    },
+    {
+      kind: "watches",
+      what: "Watches in configuration files stop",
+      fix: "run each with `consul watch` next to its application",
+      items: listConfigured(({ watches }) => (watches === 0 ? [] : [watches === 1 ? "1 watch" : `${watches} watches`])),
+      sources: agentSources,
+    },
+    {
+      kind: "defaultTokens",
+      what: "Requests without a token lose the permissions of the agent's default token",
+      fix: "give these clients their own token, or attach the default token's policies to the anonymous token",
+      items: agents.filter(({ defaultToken }) => defaultToken).map(({ name }) => name),
+      sources: cluster.acls === false ? [] : agentSources,
+    },
+    {
+      kind: "agentSettings",
+      what: "Clients that rely on these settings stop working",
+      fix:
+        `use HTTP on port ${ports.http} and DNS on port ${ports.dns}. ` +
+        "Set consul:agents.recursors for recursors, and consul:agents.extraConfig.alt_domain for one more domain",
+      items: listConfigured((config) => listChangedSettings(config, replacesServers ? undefined : cluster.config)),
+      sources: agentSources,
+    },
+  ];
+}
+
+/** @param servers the configuration of the servers, if they stay and the new agents take their domains */
+function listChangedSettings(config: NodeConfig, servers: NodeConfig | undefined): string[] {
+  const { http, https, dnsPort, recursors, domain, altDomain } = config;
+  const keptDomains = ["", "consul", servers?.domain, servers?.domain === "consul" ? servers.altDomain : undefined];
+  const settings = [domain, altDomain]
+    .filter((name) => !keptDomains.includes(name))
+    .map((name) => `DNS domain ${name}`);
+
+  if (http.port !== undefined && http.port !== ports.http) settings.push(`HTTP port ${http.port}`);
+  if (https.port !== undefined && !config.server) settings.push(`HTTPS port ${https.port}`);
+  if (dnsPort !== undefined && dnsPort !== ports.dns) settings.push(`DNS port ${dnsPort}`);
+  if (recursors.length > 0) settings.push("recursors");
+  return settings;
+}
+
+function describeSession({ name, node, behavior, locks }: Session): string {
+  const session = `${name} on ${node}`;
+  if (locks === undefined) return `${session} (locks unknown)`;
+  if (locks.length === 0) return session;
+  return `${session} (${behavior === "delete" ? "deletes" : "unlocks"} ${locks.join(", ")})`;
+}
+
+/** What stops working when the migration enforces TLS and ACLs. */
+function findEnforcementLosses({ members, open, withoutToken }: Cluster): Finding[] {
+  const withoutOwnToken = new Set(withoutToken ?? open);
+  const sources = [topics.services, topics.open];
+
+  return [
+    {
+      kind: "remainingAgents",
+      what: "Agents are cut off from the cluster unless they are replaced before consul:migration.tls is set",
+      fix: "replace those on Kubernetes nodes with consul:agents and the others with consul:machines, or run `consul leave` on them",
+      items: members.filter(({ server }) => !server).map(({ name, address }) => `${name} (${address})`),
+      sources: [topics.members],
+    },
+    {
+      kind: "servicesWithoutToken",
+      what: "Services that register without a token of their own are no longer discoverable once ACLs are enforced",
+      fix: "give each a token in consul:apps, and have it register with that token",
+      items: [...withoutOwnToken],
+      sources: withoutOwnToken.size > 0 ? [...sources, topics.tokens] : sources,
+    },
+    {
+      kind: "servicesWithUnprovenToken",
+      what: "These services have a token but can register without it, and Consul does not report whether they use it",
+      fix: "check that each sends its token when it registers",
+      items: (open ?? []).filter((name) => !withoutOwnToken.has(name)),
+      sources: [],
+    },
+  ];
+}

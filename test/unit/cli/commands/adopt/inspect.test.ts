@@ -1,0 +1,72 @@
+import { deepEqual, equal, match, ok } from "assert/strict";
+import { once } from "events";
+import { createServer, IncomingMessage, Server } from "http";
+import { setImmediate } from "timers/promises";
+import { withConnectionPool } from "../../../../../cli/commands/adopt/http-client";
+import { inspectCluster } from "../../../../../cli/commands/adopt/inspect";
+import { buildLegacySelf } from "../../../../support/adopt-fixtures";
+
+// 1,000 real agents do not fit on a test machine, so each member is an HTTP server on its own loopback address.
+
+describe("inspectCluster with 1,000 members", function () {
+  this.timeout(300_000);
+  const nodes = Array.from({ length: 1000 }, (_, i) => ({
+    name: `node-${i}`,
+    address: `127.51.${100 + Math.floor(i / 250)}.${(i % 250) + 1}`,
+  }));
+  const downCount = 100;
+  const servers: Server[] = [];
+  const requests = { active: 0, peak: 0, withPassword: new Set<string>() };
+
+  const members = nodes.map(({ name, address }, i) => {
+    const Tags = { role: i === 0 ? "consul" : "node", build: "1.10.12:abc" };
+    return { Name: name, Addr: address, Port: 8301, Status: 1, Tags };
+  });
+
+  function respond({ url = "" }: IncomingMessage, { name, address }: (typeof nodes)[0]): unknown {
+    if (url === "/v1/status/leader") return "127.51.100.1:8300";
+    if (url === "/v1/status/peers") return ["127.51.100.1:8300"];
+    if (url === "/v1/agent/self") return buildLegacySelf(name, address, { Services: [{ Name: "db" }] });
+    if (url === "/v1/agent/members") return members;
+    if (url.startsWith("/v1/catalog/node/")) return { Services: {} };
+    if (url.startsWith("/v1/health/node/")) return [{ CheckID: "ping", Type: "docker" }];
+    return [];
+  }
+
+  before(async () => {
+    for (const node of nodes.slice(0, -downCount)) {
+      const server = createServer((request, response) => {
+        requests.peak = Math.max(requests.peak, ++requests.active);
+        if (request.headers.authorization !== undefined) requests.withPassword.add(node.name);
+
+        void setImmediate().then(() => {
+          requests.active--;
+          response.end(JSON.stringify(respond(request, node)));
+        });
+      });
+      servers.push(server);
+      await once(server.listen(8500, node.address), "listening");
+    }
+  });
+  after(() => {
+    for (const server of servers) server.close();
+  });
+
+  it("reads every member with bounded concurrency, and reports the unreachable ones in one line", async () => {
+    const endpoint = { url: "http://127.51.100.1:8500", token: "", basicAuth: "me:secret", query: "" };
+    const cluster = await withConnectionPool(
+      { ...endpoint, serverNames: [], skipVerify: false, timeout: 120_000 },
+      (pooled) => inspectCluster(pooled, undefined, () => undefined),
+    );
+
+    equal(cluster.agents.filter(({ config }) => config?.services.includes("db")).length, nodes.length - downCount);
+    equal(cluster.scriptChecks.length, nodes.length);
+    ok(requests.peak <= 32, `${requests.peak} requests at once`);
+    deepEqual([...requests.withPassword], ["node-0"]);
+
+    const gaps = cluster.unseen.filter(({ what }) => what === "agent configuration");
+    equal(gaps.length, 2);
+    match(gaps[0]?.why ?? "", /^node-900, .* and 95 more: connection refused/);
+    match(gaps[1]?.why ?? "", /does not report changes made with `consul reload`/);
+  });
+});
