@@ -99,14 +99,10 @@ export function createFakePodTransport(count: number, version: string): Transpor
   };
 }
 
-let uploadKey: string | undefined;
-
-/** Returns what upload.sh prints: a public key. It is generated once, because that is slow. */
+/** Returns what upload.sh prints: a new public key. */
 export function fakeUploadKey(): string {
-  uploadKey ??= String(
-    generateKeyPairSync("rsa", { modulusLength: 2048 }).publicKey.export({ type: "spki", format: "pem" }),
-  );
-  return uploadKey;
+  const { publicKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
+  return String(publicKey.export({ type: "spki", format: "pem" }));
 }
 
 /** Returns what certificate.sh prints for a certificate that is valid for another year. */

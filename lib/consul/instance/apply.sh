@@ -1,18 +1,21 @@
 # shellcheck shell=sh
 # apply.sh DIGEST MODE: applies the user data with this DIGEST to this running instance. Takes the last part of the
-# upload as upload.sh does, and in KEY its passphrase, encrypted with the upload's public key. MODE is "restart", or
-# "reload", which changes nothing if Consul would have to restart. The last line of output is the result: reloaded,
-# restarted, unchanged or "restart needed".
+# upload as upload.sh does, the sender's public key in SENDER, and in KEY the upload's passphrase, encrypted with the
+# secret that both keys share. MODE is "restart", or "reload", which changes nothing if Consul would have to restart.
+# The last line of output is the result: reloaded, restarted, unchanged or "restart needed".
 # @include instance/upload-part.sh
 digest=$1 mode=$2 user_data=$upload/user-data
 state=/var/lib/consul-user-data
 trap 'rm -rf "$upload"' EXIT
 
-decrypt() {
-  printf %s "$KEY" | base64 -d |
-    openssl pkeyutl -decrypt -inkey "$upload/key" -pkeyopt rsa_padding_mode:oaep -out "$upload/passphrase" &&
-    cat "$upload"/part-* | base64 -d |
-    openssl enc -d -aes-256-cbc -pbkdf2 -md sha256 -pass "file:$upload/passphrase" | gunzip >"$user_data"
+# decrypt FILE: decrypts stdin with the passphrase in this file of the upload.
+decrypt() { base64 -d | openssl enc -d -aes-256-cbc -pbkdf2 -md sha256 -pass "file:$upload/$1"; }
+
+read_upload() {
+  printf %s "$SENDER" >"$upload/sender"
+  openssl pkeyutl -derive -inkey "$upload/key" -peerkey "$upload/sender" | base64 >"$upload/shared"
+  printf %s "$KEY" | decrypt shared >"$upload/passphrase" &&
+    cat "$upload"/part-* | decrypt passphrase | gunzip >"$user_data"
 }
 
 # ECS promises the new user data only after a restart, which need not include a reboot from inside the instance. If
@@ -44,7 +47,7 @@ END
 }
 
 # The line that holds the digest is not part of it. The ECS rollout matches on "upload is incomplete" to retry.
-if ! decrypt || [ "$(grep -v '^config=' "$user_data" | sha256sum | cut -c 1-16)" != "$digest" ]; then
+if ! read_upload || [ "$(grep -v '^config=' "$user_data" | sha256sum | cut -c 1-16)" != "$digest" ]; then
   echo "apply: the upload is incomplete, as after a reboot; nothing was changed" >&2
   exit 1
 fi

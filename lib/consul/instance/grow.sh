@@ -12,5 +12,8 @@ until [ "$(blockdev --getsize64 "$device")" -ge "$2" ]; do
   sleep 1
 done
 
-set -- grow "$1"
-# @include instance/disk.sh
+# Only the last line of a failed command is reported, and resize2fs prints several.
+if ! output=$(resize2fs "$device" 2>&1); then
+  echo "consul-disk: cannot resize the file system: $(echo "$output" | tr '\n' ' ')" >&2
+  exit 1
+fi

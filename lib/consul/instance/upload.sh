@@ -4,5 +4,5 @@
 # @include instance/upload-part.sh
 find /run -maxdepth 1 -name 'consul-upload.*' -mmin +60 -exec rm -rf {} + 2>/dev/null || :
 
-[ -s "$upload/key" ] || openssl genpkey -algorithm RSA -pkeyopt rsa_keygen_bits:3072 -out "$upload/key"
+[ -s "$upload/key" ] || openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out "$upload/key"
 openssl pkey -in "$upload/key" -pubout

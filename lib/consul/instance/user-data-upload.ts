@@ -1,7 +1,8 @@
 // Sends user data to a running instance. The metadata service cannot carry it, because ECS promises new user data only
 // after a restart. Cloud Assistant retains commands, so the user data is encrypted with a random passphrase, and the
-// passphrase with a key that the instance generates for this upload. This works whichever tokens the instance has.
-import { constants, publicEncrypt, randomBytes, randomUUID } from "crypto";
+// passphrase for a key that the instance generates for this upload. This works whichever tokens the instance has. The
+// passphrase lets the first part travel in the same command that asks for that key.
+import { createPublicKey, diffieHellman, generateKeyPairSync, randomBytes, randomUUID } from "crypto";
 import { gzipSync } from "zlib";
 import { chunk } from "../../collections";
 import type { CommandResult } from "../../transport/transport";
@@ -37,21 +38,30 @@ export async function applyUserData(
     publicKey = result.output;
   }
 
-  const key = encryptPassphrase(passphrase, publicKey);
-  if (key === undefined) {
+  const sealed = sealPassphrase(passphrase, publicKey);
+  if (sealed === undefined) {
     return { problem: `unexpected output from upload.sh: ${JSON.stringify(publicKey.slice(0, 200))}`, ran: true };
   }
 
-  const environment = { ...describePart(parts.length, encrypted.slice(split)), KEY: key };
+  const environment = { ...describePart(parts.length, encrypted.slice(split)), ...sealed };
   return run([{ script: "instance/apply.sh", args: [config, mode], environment }]);
 }
 
-/** @returns base64, or undefined if `publicKey` is not an RSA key in PEM format */
-function encryptPassphrase(passphrase: string, publicKey: string): string | undefined {
+/**
+ * Encrypts the passphrase with the secret of an ephemeral ECDH exchange.
+ * @returns the variables for apply.sh, or undefined if `instanceKey` is not a P-256 public key in PEM format
+ */
+function sealPassphrase(passphrase: string, instanceKey: string): { SENDER: string; KEY: string } | undefined {
+  const { privateKey, publicKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
+  let shared: Buffer;
   try {
-    const options = { key: publicKey, padding: constants.RSA_PKCS1_OAEP_PADDING };
-    return publicEncrypt(options, Buffer.from(passphrase)).toString("base64");
+    shared = diffieHellman({ privateKey, publicKey: createPublicKey(instanceKey) });
   } catch {
     return undefined;
   }
+
+  return {
+    SENDER: String(publicKey.export({ type: "spki", format: "pem" })),
+    KEY: encrypt(passphrase, shared.toString("base64")),
+  };
 }

@@ -11,9 +11,7 @@ import { applyUserData } from "../../../../../lib/consul/instance/user-data-uplo
 import { CommandResult } from "../../../../../lib/transport/transport";
 
 // Runs the real scripts and OpenSSL in a temporary root directory that has no management token and no metadata service.
-describe("applyUserData", function () {
-  // Generating an RSA key takes a random time.
-  this.timeout("2m");
+describe("applyUserData", () => {
   let root: string;
   let scripts: string[];
 
