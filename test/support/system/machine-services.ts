@@ -41,7 +41,7 @@ export interface ServedRequest {
  * Opens a listening socket inside a network namespace: a child process enters the namespace, binds, and passes the
  * handle back. This lets the services run as plain functions in the test process.
  */
-async function listenIn(netns: string, host: string, port: number): Promise<NetServer> {
+export async function listenIn(netns: string, host: string, port: number): Promise<NetServer> {
   const script = `require("net").createServer().listen(${port}, "${host}", function () { process.send("", this); })
     .on("error", (error) => process.send(error.message)); process.on("disconnect", () => process.exit())`;
   const child = spawn("nsenter", [`--net=${netns}`, process.execPath, "-e", script], {
