@@ -103,7 +103,7 @@ function getServerApi({ servers }: Settings, { caCertificate, datacenter }: Join
     if (servers?.platform === "existing") return resolveServerApi(servers, datacenter);
 
     const scheme = ca === "" ? "http" : "https";
-    return { scheme, port: ports[scheme], serverName: `server.${datacenter}.consul` };
+    return { scheme, port: ports[scheme], serverName: `server.${datacenter}.consul` } as const;
   });
 }
 

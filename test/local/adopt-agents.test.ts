@@ -24,8 +24,8 @@ import {
 import { PodRuntime, PodSpec } from "../support/local/pods";
 import { itInFullRun } from "../support/scope";
 
-// For each kind of manually configured server: runs `adopt`, fills in only the secrets of the stack file that it writes,
-// and runs the token Job and the agent pod that the program renders from that file.
+// For each kind of manually configured server: runs `adopt`, fills in only the secrets of the stack file that it
+// writes, and runs the token Job and the agent pod that the program renders from that file.
 
 const agentToken = "5eed0000-0000-4000-8000-000000000002";
 const autoEncrypt = "auto_encrypt { allow_tls = true }";

@@ -29,9 +29,11 @@ export function findAgentsOnlyBlockers(cluster: Cluster): string[] {
   const blockers = findCommonBlockers(cluster);
 
   if (config?.verifyIncoming && !config.autoEncrypt) {
+    const issuance = config.autoConfig ? "issue them only through auto_config" : "do not issue any";
     blockers.push(
-      `the servers require client certificates (verify_incoming) and ${config.autoConfig ? "issue them only through auto_config" : "do not issue any"}: ` +
-        "set `auto_encrypt { allow_tls = true }` on every server and restart them one at a time. Your agents need no change",
+      `the servers require client certificates (verify_incoming) and ${issuance}: ` +
+        "set `auto_encrypt { allow_tls = true }` on every server and restart them one at a time. " +
+        "Your agents need no change",
     );
   }
   if (config && !dnsName.safeParse(config.domain).success) {
@@ -75,18 +77,21 @@ export function findMigrationBlockers(cluster: Cluster): string[] {
   }
   if (connectCaProvider !== "consul") {
     blockers.push(
-      `the Connect CA provider is ${connectCaProvider}, but the new agents need certificates from Consul's built-in CA: ` +
+      `the Connect CA provider is ${connectCaProvider}, ` +
+        "but the new agents need certificates from Consul's built-in CA: " +
         'run `consul connect ca set-config -config-file FILE` with {"Provider": "consul"}',
     );
   }
   if (config?.autoConfig) {
     blockers.push(
-      "the new servers do not support auto_config: switch the agents to `auto_encrypt`, and remove `auto_config` from the servers",
+      "the new servers do not support auto_config: switch the agents to `auto_encrypt`, " +
+        "and remove `auto_config` from the servers",
     );
   }
   if (config?.verifyServerHostname && config.domain !== "consul") {
     blockers.push(
-      `the servers accept only certificates for server.${config.datacenter}.${config.domain}, but the new ones use .consul: ` +
+      `the servers accept only certificates for server.${config.datacenter}.${config.domain}, ` +
+        "but the new ones use .consul: " +
         "set `verify_server_hostname = false` on every node, or keep your servers",
     );
   }
@@ -104,7 +109,8 @@ export function findMigrationBlockers(cluster: Cluster): string[] {
 
   for (const name of policies.filter((policy) => policy === "agents" || policy === "discovery")) {
     blockers.push(
-      `the stack would overwrite your ACL policy "${name}": rename it with \`consul acl policy update -id=ID -name=NEW\``,
+      `the stack would overwrite your ACL policy "${name}": ` +
+        "rename it with `consul acl policy update -id=ID -name=NEW`",
     );
   }
   return blockers;
@@ -177,13 +183,15 @@ function findGossipBlockers({ agents, config, gossipKeys }: Cluster): string[] {
   const someHaveKey = config?.encrypted === true || agents.some((agent) => agent.config?.encrypted);
   if (someHaveKey && plaintextSenders.length > 0) {
     blockers.push(
-      `gossip from ${summarizeNames(plaintextSenders.map(({ name }) => name))} is not encrypted, so new nodes would reject it: ` +
+      `gossip from ${summarizeNames(plaintextSenders.map(({ name }) => name))} is not encrypted, ` +
+        "so new nodes would reject it: " +
         "set `encrypt` and then `encrypt_verify_outgoing = true` on every node",
     );
   }
   if (gossipKeys && gossipKeys.primary > 1) {
     blockers.push(
-      `members encrypt gossip with ${gossipKeys.primary} different keys: finish the rotation with \`consul keyring -use KEY\``,
+      `members encrypt gossip with ${gossipKeys.primary} different keys: ` +
+        "finish the rotation with `consul keyring -use KEY`",
     );
   }
   return blockers;
@@ -195,7 +203,8 @@ function findCertificateBlockers({ certificates, config }: Cluster): string[] {
 
     if (rpc.expired) {
       return [
-        `the certificate of server ${address} expired on ${rpc.expires.slice(0, 10)}: renew it, then run \`consul reload\``,
+        `the certificate of server ${address} expired on ${rpc.expires.slice(0, 10)}: renew it, ` +
+          "then run `consul reload`",
       ];
     }
     if (rpc.trustError === "CERT_HAS_EXPIRED") {
@@ -203,7 +212,8 @@ function findCertificateBlockers({ certificates, config }: Cluster): string[] {
     }
     if (rpc.trustError) {
       return [
-        `the given CA does not verify the RPC certificate of server ${address} (${rpc.trustError}): include the servers' \`ca_file\` in --ca-file`,
+        `the given CA does not verify the RPC certificate of server ${address} (${rpc.trustError}): ` +
+          "include the servers' `ca_file` in --ca-file",
       ];
     }
 
@@ -211,8 +221,10 @@ function findCertificateBlockers({ certificates, config }: Cluster): string[] {
     const name = config && `server.${config.datacenter}.${config.domain}`;
     if (!config?.verifyServerHostname || name === undefined || coversName(rpc, name)) return [];
     return [
-      `the certificate of server ${address} lacks the name ${name}, which verify_server_hostname requires: reissue it with ` +
-        `\`consul tls cert create -server -dc ${config.datacenter} -domain ${config.domain}\`, then run \`consul reload\``,
+      `the certificate of server ${address} lacks the name ${name}, which verify_server_hostname requires: ` +
+        "reissue it with " +
+        `\`consul tls cert create -server -dc ${config.datacenter} -domain ${config.domain}\`, ` +
+        "then run `consul reload`",
     ];
   });
 }

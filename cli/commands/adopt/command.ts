@@ -6,19 +6,19 @@ import type { AgentApi } from "./inspect-agents";
 
 const description = `Inspect an existing Consul cluster and plan its migration. The cluster is not changed.
 
-Reports blockers and what would not be preserved. Writes two stack files to start from: one that replaces your servers \
-with new ones, and one that keeps your servers and adds agents. A plan with blockers gets no file, and an existing file \
-is never overwritten.
+Reports blockers and what would not be preserved. Writes two stack files to start from: one that replaces your \
+servers with new ones, and one that keeps your servers and adds agents. A plan with blockers gets no file, and an \
+existing file is never overwritten.
 
 Connects to every member to read its configuration. The token needs read access to agent, node, service, session, key, \
-keyring, acl and peering, and operator:write to read the Connect CA provider. What cannot be read is reported as unknown.
+keyring, acl, peering and operator (docs/adopt.md). What cannot be read is reported as unknown.
 
 Reads the same CONSUL_* environment variables as the consul CLI.`;
 
 const examples = formatExamples(
   [
     "consul-alicloud adopt http://10.16.190.28:8500",
-    "consul-alicloud adopt https://10.16.190.28:8501 --ca-file ca.pem --tls-server-name server.dc1.consul --token-file token",
+    "consul-alicloud adopt https://10.16.190.28:8501 --ca-file ca.pem --token-file token",
     "CONSUL_HTTP_ADDR=unix:///run/consul/http.sock consul-alicloud adopt --agent-api http:8500",
   ],
   "Exit code: 0 if the cluster was read, even if there are blockers; 2 if it could not be reached.",

@@ -48,6 +48,7 @@ export function findLosses(cluster: Cluster, replacesServers: boolean): Loss[] {
 function findNodeLosses(cluster: Cluster, keptNodes: ReadonlySet<string>, replacesServers: boolean): Finding[] {
   const isAffected = ({ node }: NodeItem) => !keptNodes.has(node);
   const agents = cluster.agents.filter(({ name }) => !keptNodes.has(name));
+  const scriptCheckEffect = replacesServers ? "their instances become critical" : "a dead instance looks healthy";
   const agentSources = [topics.members, topics.agents];
 
   const listConfigured = (select: (config: NodeConfig) => readonly string[]) =>
@@ -64,7 +65,9 @@ function findNodeLosses(cluster: Cluster, keptNodes: ReadonlySet<string>, replac
     {
       kind: "configServices",
       what: "Services in configuration files are deregistered",
-      fix: "move each definition out of the configuration directory, run `consul reload`, then `consul services register FILE` on its client agent",
+      fix:
+        "move each definition out of the configuration directory, run `consul reload`, " +
+        "then `consul services register FILE` on its client agent",
       items: listConfigured(({ services }) => services),
       sources: agentSources,
     },
@@ -77,7 +80,7 @@ function findNodeLosses(cluster: Cluster, keptNodes: ReadonlySet<string>, replac
     },
     {
       kind: "scriptChecks",
-      what: `Script and Docker checks do not run, so ${replacesServers ? "their instances become critical" : "a dead instance looks healthy"}`,
+      what: `Script and Docker checks do not run, so ${scriptCheckEffect}`,
       fix: "replace them with HTTP, TCP, gRPC or TTL checks first",
       items: cluster.scriptChecks.filter(isAffected).map(({ node, name }) => `${name} on ${node}`),
       sources: [topics.members, topics.registrations],
@@ -139,7 +142,9 @@ function findEnforcementLosses({ members, open, withoutToken }: Cluster): Findin
     {
       kind: "remainingAgents",
       what: "Agents are cut off from the cluster unless they are replaced before consul:migration.tls is set",
-      fix: "replace those on Kubernetes nodes with consul:agents and the others with consul:machines, or run `consul leave` on them",
+      fix:
+        "replace those on Kubernetes nodes with consul:agents and the others with consul:machines, " +
+        "or run `consul leave` on them",
       items: members.filter(({ server }) => !server).map(({ name, address }) => `${name} (${address})`),
       sources: [topics.members],
     },

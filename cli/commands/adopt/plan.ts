@@ -76,7 +76,8 @@ function planServerMigration(cluster: Cluster, stack: string): AdoptionPlan {
     {
       what:
         "Add the new servers to your agents' retry_join, and transfer leadership to a new server. Then disable " +
-        "automatic restarts and run `consul leave` on the legacy servers, one at a time, and empty consul:migration.servers",
+        "automatic restarts and run `consul leave` on the legacy servers, one at a time, " +
+        "and empty consul:migration.servers",
       applications: `clients that use a legacy server's address must switch to their local agent; ${electionImpact}`,
     },
     {
@@ -180,7 +181,9 @@ function planNetworkAccess(cluster: Cluster): Step {
     ...(api && "port" in api ? [api.port] : []),
   ];
   return {
-    what: `Allow traffic from the nodes to the servers on ports ${serverPorts.join(", ")}, and from all members to the nodes on port ${ports.gossip}`,
+    what:
+      `Allow traffic from the nodes to the servers on ports ${serverPorts.join(", ")}, ` +
+      `and from all members to the nodes on port ${ports.gossip}`,
     applications: noImpact,
   };
 }
@@ -201,7 +204,8 @@ function planAclPreparation({ acls, anonymousDiscovery }: Cluster, createsAgentT
     actions.push("Create a token for the agents, with the rules in docs/existing-servers.md#tokens");
   if (anonymousDiscovery !== true) {
     actions.push(
-      "Let the anonymous token read nodes and services (docs/existing-servers.md#tokens). Otherwise the new agents resolve no DNS names",
+      "Let the anonymous token read nodes and services (docs/existing-servers.md#tokens). " +
+        "Otherwise the new agents resolve no DNS names",
     );
   }
   return actions.map((what) => ({ what, applications: noImpact }));
@@ -223,7 +227,8 @@ function findAgentsOnlyLimits(cluster: Cluster): string[] {
   for (const domain of [config?.domain, config?.domain === "consul" ? config.altDomain : undefined]) {
     if (domain === undefined || domain === "" || domain === "consul") continue;
     limits.push(
-      `the stack's CoreDNS block forwards only .consul. To resolve .${domain} in pods too, forward it to the same address`,
+      `the stack's CoreDNS block forwards only .consul. To resolve .${domain} in pods too, ` +
+        "forward it to the same address",
     );
   }
   return limits;

@@ -160,7 +160,8 @@ function renderExistingServerTls(cluster: Cluster, ca: string | undefined): stri
   if (tls === false) return [];
   if (tls === undefined && ca === undefined) {
     return [
-      `    caCertificate: ${renderPlaceholder("PEM CA certificate from `ca_file`, or remove if the servers have no TLS")}`,
+      "    caCertificate: " +
+        `${renderPlaceholder("PEM CA certificate from `ca_file`, or remove if the servers have no TLS")}`,
     ];
   }
 

@@ -50,16 +50,25 @@ function findListenerProblem(configs: readonly NodeConfig[], scheme: "http" | "h
     return `the servers' ${name} port is closed. Set \`ports { ${scheme} = ${standardPort} }\` on every server`;
   }
   if (configs.some((config) => !config[scheme].exposed)) {
-    return `the servers do not serve ${name} on their cluster address. Set \`addresses { ${scheme} = "0.0.0.0" }\` on every server`;
+    return (
+      `the servers do not serve ${name} on their cluster address. ` +
+      `Set \`addresses { ${scheme} = "0.0.0.0" }\` on every server`
+    );
   }
   if (new Set(configs.map((config) => config[scheme].port)).size > 1) {
     return `the servers use different ${name} ports. Set the same \`ports.${scheme}\` on every server`;
   }
   if (scheme === "https" && configs.some(({ https }) => https.verifyIncoming)) {
-    return "the servers' HTTPS port requires client certificates. Set `tls { https { verify_incoming = false } }` on every server";
+    return (
+      "the servers' HTTPS port requires client certificates. " +
+      "Set `tls { https { verify_incoming = false } }` on every server"
+    );
   }
   if (configs.some(({ restrictsAclApi }) => restrictsAclApi)) {
-    return "the servers restrict their API. Allow the nodes in `http_config.allow_write_http_from`, and /v1/acl in `http_config.block_endpoints`";
+    return (
+      "the servers restrict their API. Allow the nodes in `http_config.allow_write_http_from`, " +
+      "and /v1/acl in `http_config.block_endpoints`"
+    );
   }
   return undefined;
 }
