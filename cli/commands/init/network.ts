@@ -19,7 +19,7 @@ export async function discoverNetwork(api: CloudApi, cluster: AckClusterDetail, 
 
   const vswitches = available.map((vswitch): VSwitch => {
     const { id, zone, cidr, freeAddressCount } = vswitch;
-    const usedBy = { nodes: nodeVswitchIds.includes(id), pods: (cluster.podVswitchIds ?? []).includes(id) };
+    const usedBy = { nodes: nodeVswitchIds.includes(id), pods: cluster.podVswitchIds.includes(id) };
     return { id, zone, cidr, freeAddressCount, usedBy, reachesInternet: reachesInternet(vswitch) };
   });
   const listCidrs = (user: "nodes" | "pods") => vswitches.filter(({ usedBy }) => usedBy[user]).map(({ cidr }) => cidr);
@@ -36,8 +36,7 @@ export async function discoverNetwork(api: CloudApi, cluster: AckClusterDetail, 
     vswitches,
     nodeCidrs: listCidrs("nodes"),
     // Terway takes pod addresses from vSwitches, and Flannel from a block outside the VPC.
-    podCidrs:
-      (cluster.podVswitchIds ?? []).length > 0 || cluster.podCidr === undefined ? listCidrs("pods") : [cluster.podCidr],
+    podCidrs: cluster.podVswitchIds.length > 0 || cluster.podCidr === undefined ? listCidrs("pods") : [cluster.podCidr],
     nodeSecurityGroupId: chooseSecurityGroup(cluster, pools, warn),
   };
 }

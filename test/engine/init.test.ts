@@ -1,0 +1,167 @@
+import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
+import { spawn } from "child_process";
+import { once } from "events";
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "fs";
+import { join } from "path";
+import { InitReport } from "../../cli/commands/init/report";
+import { findOnPath } from "../../cli/tools/consul-binary";
+import { createAccount, FakeCluster } from "../support/alicloud/account";
+import { FakeAlicloud, startFakeAlicloud } from "../support/alicloud/server";
+import { Project, requirePulumi } from "../support/engine/project";
+import { itInFullRun } from "../support/scope";
+import { skipFor } from "../support/tools";
+
+// Runs `init` in a copy of the repository, with the real Pulumi CLI and a fake account.
+
+const cli = "node --require ./lib/typescript-loader.js cli.js";
+const init = `${cli} init --region ap-southeast-5 --cluster platform`;
+
+describe("init, with the Pulumi CLI", function () {
+  this.timeout(600_000);
+  let fake: FakeAlicloud;
+  let project: Project;
+
+  before(async function () {
+    await requirePulumi(this);
+    fake = await startFakeAlicloud();
+  });
+  after(() => (fake as FakeAlicloud | undefined)?.stop());
+
+  beforeEach(() => {
+    fake.account = createAccount("ap-southeast-5");
+    project = new Project("trial", fake.env);
+    project.useFakeServers();
+    project.envVars.ACK_KUBECONFIG_FILE = join(project.workDir, "kubeconfig");
+    writeFileSync(project.envVars.ACK_KUBECONFIG_FILE, getCluster().kubeconfig);
+    // Not cli/bin.js, which would install the dependencies again.
+    writeFileSync(join(project.workDir, "cli.js"), 'require("./cli/main").main();');
+  });
+  afterEach(() => project.remove());
+
+  const getCluster = () => fake.account.clusters[0] as FakeCluster;
+  const readStackFile = (stack: string) => readFileSync(join(project.workDir, `Pulumi.${stack}.yaml`), "utf8");
+  const listTrialFiles = () => readdirSync(project.workDir).filter((name) => name.startsWith("Pulumi.trial"));
+
+  async function listStacks(): Promise<string[]> {
+    const stacks = JSON.parse(await project.expectSuccess("pulumi stack ls --json")) as { name: string }[];
+    return stacks.map(({ name }) => name);
+  }
+
+  /**
+   * Runs a command in a pseudo-terminal, without a passphrase in the environment.
+   * @param dialogue each prompt to wait for, and the keys to press
+   */
+  async function runInTerminal(context: Mocha.Context, command: string, dialogue: [RegExp, string][]) {
+    if (process.platform !== "linux" || findOnPath("script") === undefined) skipFor(context, "needs util-linux script");
+
+    const env = {
+      ...process.env,
+      ...project.envVars,
+      PULUMI_CONFIG_PASSPHRASE: undefined,
+      ALIBABA_CLOUD_REGION: undefined,
+    };
+    const args = ["--quiet", "--return", "--flush", "--command", `stty cols 200; ${command}`, "/dev/null"];
+    const child = spawn("script", args, { cwd: project.workDir, env });
+
+    let screen = "";
+    let answeredUpTo = 0;
+    child.stdout.on("data", (data: Buffer) => {
+      screen += data.toString();
+      if (!dialogue[0]?.[0].test(screen.slice(answeredUpTo))) return;
+      answeredUpTo = screen.length;
+      child.stdin.write(dialogue.shift()?.[1]);
+    });
+
+    const deadline = setTimeout(() => child.kill(), 300_000);
+    const [status] = (await once(child, "close")) as [number];
+    clearTimeout(deadline);
+    deepEqual(dialogue, [], screen);
+    return { status, screen };
+  }
+
+  it("creates and selects a stack that needs no further command, and never overwrites it", async () => {
+    match(await project.expectSuccess(`${init} trial`), /^Wrote Pulumi\.trial\.yaml\.$[^]*^ {2}pulumi up -s trial$/m);
+    const written = readStackFile("trial");
+    match(written, /^ +# Pinned, so that/m);
+
+    const again = await project.run(`${init} trial`);
+    deepEqual([again.status, readStackFile("trial")], [2, written]);
+
+    match(await project.expectSuccess("pulumi preview --non-interactive"), /DaemonSet/);
+  });
+
+  it("creates two stacks, and stores the kubeconfig of a private cluster encrypted", async () => {
+    const kubeconfig = "apiVersion: v1\nkind: Config\n# not for the stack file";
+    Object.assign(getCluster(), { publicEndpoint: undefined, kubeconfig });
+    const output = await project.expectSuccess(`${init} trial --two-stacks --json 2>/dev/null`);
+
+    match((JSON.parse(output) as InitReport).warnings.join(), /only a private endpoint/);
+    deepEqual(await listStacks(), ["trial-agents", "trial-servers"]);
+    match(readStackFile("trial-agents"), /^ {2}consul:serversStack: organization\/consul\/trial-servers$/m);
+    doesNotMatch(output + readStackFile("trial-agents"), /not for the stack file|ackClusterId/);
+
+    const stored = await project.expectSuccess("pulumi config get --path consul:cluster.kubeconfig -s trial-agents");
+    equal(stored.trim(), kubeconfig);
+    equal(fake.calls.at(-1)?.params.PrivateIpAddress, "true");
+  });
+
+  itInFullRun("creates two stacks that find each other, and a trial that can be destroyed", async () => {
+    await project.expectSuccess(`${init} trial --two-stacks`);
+    await project.expectSuccess("pulumi up -s trial-servers --yes --skip-preview --non-interactive");
+    match(await project.expectSuccess("pulumi preview -s trial-agents --non-interactive"), /DaemonSet/);
+    await project.expectSuccess("pulumi destroy -s trial-servers --yes --skip-preview --non-interactive");
+  });
+
+  it("leaves nothing behind if the second stack exists in the backend, and keeps that one", async () => {
+    await project.expectSuccess("pulumi stack init trial-agents");
+    rmSync(join(project.workDir, "Pulumi.trial-agents.yaml"));
+    const { status, text } = await project.run(`${init} trial --two-stacks`);
+
+    match(text, /the stack trial-agents already exists in the Pulumi backend/);
+    deepEqual([status, listTrialFiles(), await listStacks()], [2, [], ["trial-agents"]]);
+  });
+
+  it("leaves nothing behind if it is interrupted between the two stacks", async () => {
+    const wrapper = `#!/bin/sh
+[ "$1 $2 $3" != "stack init trial-agents" ] || kill -TERM $PPID
+exec '${findOnPath("pulumi")}' "$@"`;
+    writeFileSync(join(project.workDir, "pulumi"), wrapper, { mode: 0o755 });
+    const { status } = await project.run(`PATH="$PWD:$PATH" ${init} trial --two-stacks`);
+
+    deepEqual([status, listTrialFiles(), await listStacks()], [130, [], []]);
+  });
+
+  it("needs a passphrase without a terminal, unless it writes only the files", async () => {
+    match(await project.expectFailure(`env -u PULUMI_CONFIG_PASSPHRASE ${init} trial`), /Set PULUMI_CONFIG_PASSPHRASE/);
+    deepEqual(listTrialFiles(), []);
+
+    const output = await project.expectSuccess(`env -u PULUMI_CONFIG_PASSPHRASE ${init} trial --files-only`);
+    match(output, /pulumi stack init trial/);
+    deepEqual([listTrialFiles(), await listStacks()], [["Pulumi.trial.yaml"], []]);
+  });
+
+  it("asks for what is missing in a terminal, and again after an invalid answer", async function () {
+    fake.account = createAccount("cn-hongkong", ["b", "c", "d"]);
+    const { status, screen } = await runInTerminal(this, `${cli} init trial`, [
+      [/Passphrase that/, "correct horse\r"],
+      [/Repeat/, "correct horse\r"],
+      [/Region of the ACK cluster: /, "Hong Kong\r"],
+      [/not a region ID[^]*Region of the ACK cluster: /, "cn-hongkong\r"],
+      [/platform[^]*ACK cluster \(.*\[1\]: /, "\r"],
+      [/Environment .*\[dev\]: /, "prod\r"],
+      [/Use cn-hongkong-d .*\[no\]: /, "y\r"],
+    ]);
+
+    equal(status, 0, screen);
+    doesNotMatch(screen, /horse/);
+    match(readStackFile("trial"), /environment: prod$[^]*systemDiskEncrypted: false$/m);
+    await project.expectSuccess("PULUMI_CONFIG_PASSPHRASE='correct horse' pulumi config set --secret key value");
+  });
+
+  it("stops on Ctrl-C at a prompt", async function () {
+    const { status } = await runInTerminal(this, `${cli} init trial --files-only`, [[/Region of/, "\x03"]]);
+
+    equal(status, 130);
+    ok(!existsSync(project.stackFile));
+  });
+});
