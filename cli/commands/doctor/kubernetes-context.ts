@@ -1,0 +1,82 @@
+import { hasStatus, KubernetesApi } from "../../../lib/kubernetes/api";
+import { PlainSettings } from "../../../settings";
+import { Finding, unknown } from "./check";
+import { PlannedObject } from "./kubernetes-objects";
+
+/** What every Kubernetes check gets. */
+export interface KubernetesContext {
+  readonly api: KubernetesApi;
+  readonly settings: PlainSettings;
+  readonly cluster: NonNullable<PlainSettings["cluster"]>;
+  readonly objects: readonly PlannedObject[];
+}
+
+export interface ObjectMeta {
+  readonly name: string;
+  readonly namespace?: string;
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly deletionTimestamp?: string;
+  readonly ownerReferences?: readonly { readonly kind: string; readonly name: string }[];
+  readonly managedFields?: readonly { readonly manager?: string }[];
+}
+
+/** Returns undefined if the object does not exist. */
+export async function findObject<T = object>(
+  api: KubernetesApi,
+  path: string,
+): Promise<(T & { metadata: ObjectMeta }) | undefined> {
+  try {
+    return JSON.parse((await api("GET", path)).body) as T & { metadata: ObjectMeta };
+  } catch (error) {
+    if (hasStatus(error, 404)) return undefined;
+    throw error;
+  }
+}
+
+/** Holds one page at a time, because a large cluster's pods take gigabytes. */
+export async function* listObjects<T>(api: KubernetesApi, path: string): AsyncGenerator<T & { metadata: ObjectMeta }> {
+  let next = "";
+  do {
+    const { body } = await api("GET", `${path}?${new URLSearchParams({ limit: "500", continue: next }).toString()}`);
+    const page = JSON.parse(body) as { metadata: { continue?: string }; items: (T & { metadata: ObjectMeta })[] };
+    yield* page.items;
+    next = page.metadata.continue ?? "";
+  } while (next !== "");
+}
+
+/** Returns the plural name of each kind in an API version. Empty if the cluster does not serve that version. */
+export async function discoverKinds(api: KubernetesApi, apiVersion: string): Promise<Map<string, string>> {
+  const path = apiVersion.includes("/") ? `/apis/${apiVersion}` : `/api/${apiVersion}`;
+  const list = await findObject<{ resources: { name: string; kind: string }[] }>(api, path);
+
+  const resources = list?.resources.filter(({ name }) => !name.includes("/")) ?? [];
+  return new Map(resources.map(({ kind, name }) => [kind, name]));
+}
+
+/** The permission that RBAC denied, such as "list pods". Undefined for any other error, including admission's 403. */
+function findDeniedPermission(error: unknown): string | undefined {
+  if (!hasStatus(error, 403)) return undefined;
+
+  const [, verb, resource] = /cannot (\w+) resource "([^"]+)"/.exec(error.message) ?? [];
+  return verb === undefined ? undefined : `${verb} ${resource}`;
+}
+
+/** Runs a check or a part of one. If the API server does not answer it, the result is `unknown`. */
+export async function orUnknown(subject: string, check: () => Promise<Finding[]>): Promise<Finding[]> {
+  try {
+    return await check();
+  } catch (error) {
+    const permission = findDeniedPermission(error);
+    if (permission === undefined) {
+      const message = `cannot check ${subject}: ${(error as Error).message}`;
+      return [unknown(message, "Run `doctor` again once the API server responds")];
+    }
+
+    const message = `cannot check ${subject} without the Kubernetes permission to ${permission}`;
+    return [{ ...unknown(message, `Grant this identity the permission to ${permission}`), permission }];
+  }
+}
+
+export function unique<T>(items: readonly (T | undefined)[]): T[] {
+  return [...new Set(items)].filter((item) => item !== undefined);
+}

@@ -1,0 +1,53 @@
+import type { RegisteredResource } from "../../mocks/resource-recorder";
+
+export interface PodSpec {
+  readonly hostNetwork?: boolean;
+  readonly priorityClassName?: string;
+  readonly containers: readonly {
+    readonly ports?: readonly { readonly hostPort?: number; readonly protocol?: string }[];
+  }[];
+}
+
+export interface PodTemplate {
+  readonly metadata: { readonly labels: Readonly<Record<string, string>> };
+  readonly spec: PodSpec;
+}
+
+/** An object that `pulumi up` creates or patches. */
+export interface PlannedObject {
+  readonly apiVersion: string;
+  readonly kind: string;
+  /** Undefined if the object is cluster-wide. */
+  readonly namespace: string | undefined;
+  /** Undefined if Pulumi generates it. */
+  readonly name: string | undefined;
+  /** Whether the object belongs to someone else, and the stack only adds fields to it. */
+  readonly isPatch: boolean;
+  /** Whether the stack takes over the object if it exists. */
+  readonly isAdopted: boolean;
+  readonly podTemplate: PodTemplate | undefined;
+}
+
+/** The checks start from the program's resources, so that they cover a new object without a change. Drops all data. */
+export function listPlannedObjects(resources: readonly RegisteredResource[]): PlannedObject[] {
+  return resources.filter(({ type, custom }) => custom && type.startsWith("kubernetes:")).map(toPlannedObject);
+}
+
+function toPlannedObject({ type, inputs, options }: RegisteredResource): PlannedObject {
+  const { apiVersion, kind, metadata, spec } = inputs as {
+    apiVersion: string;
+    kind: string;
+    metadata?: { name?: string; namespace?: string };
+    spec?: { template?: PodTemplate; jobTemplate?: { spec: { template: PodTemplate } } };
+  };
+
+  return {
+    apiVersion,
+    kind,
+    namespace: metadata?.namespace,
+    name: metadata?.name,
+    isPatch: type.endsWith("Patch"),
+    isAdopted: options.retainOnDelete,
+    podTemplate: spec?.template ?? spec?.jobTemplate?.spec.template,
+  };
+}

@@ -1,0 +1,105 @@
+import { groupBy, mapConcurrently } from "../../../lib/collections";
+import { KubernetesApi } from "../../../lib/kubernetes/api";
+import { fail, Finding, ok } from "./check";
+import { discoverKinds, KubernetesContext, unique } from "./kubernetes-context";
+import { PlannedObject } from "./kubernetes-objects";
+
+/** The `resourceAttributes` of a SelfSubjectAccessReview. */
+interface Permission {
+  readonly verb: string;
+  readonly group: string;
+  readonly resource: string;
+  readonly subresource?: string;
+  /** Undefined for the whole cluster. */
+  readonly namespace?: string | undefined;
+  readonly name?: string | undefined;
+}
+
+/** Server-side apply needs `patch` even to create an object. */
+const ownerVerbs = ["get", "create", "patch", "delete"];
+
+export async function checkPermissions({ api, objects }: KubernetesContext): Promise<Finding[]> {
+  if (await isAllowed(api, { verb: "*", group: "*", resource: "*" })) return [ok("this identity is a cluster admin")];
+
+  const required = await listRequiredPermissions(api, objects);
+  const allowed = await mapConcurrently(required, 8, (permission) => isAllowed(api, permission));
+  const missing = required.filter((_, i) => !allowed[i]);
+  if (objects.some(({ kind }) => kind === "ClusterRoleBinding")) missing.push(...(await checkDelegation(api)));
+
+  if (missing.length === 0) return [ok("this identity has the permissions that `pulumi up` needs")];
+  return [...groupBy(missing, ({ namespace }) => namespace)].map(([namespace, permissions]) =>
+    fail(
+      `missing permissions ${namespace === undefined ? "in the cluster" : `in the namespace ${namespace}`}: ` +
+        formatPermissions(permissions),
+      'Grant them to the identity that runs `pulumi up`, or give it the administrator role (ACK console, "Authorizations")',
+    ),
+  );
+}
+
+export async function isAllowed(api: KubernetesApi, resourceAttributes: Permission): Promise<boolean> {
+  const review = {
+    apiVersion: "authorization.k8s.io/v1",
+    kind: "SelfSubjectAccessReview",
+    spec: { resourceAttributes },
+  };
+  const { body } = await api("POST", "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", review);
+  return (JSON.parse(body) as { status: { allowed: boolean } }).status.allowed;
+}
+
+async function listRequiredPermissions(api: KubernetesApi, objects: readonly PlannedObject[]): Promise<Permission[]> {
+  const permissions: Permission[] = [];
+
+  for (const [apiVersion, ofVersion] of groupBy(objects, (object) => object.apiVersion)) {
+    const plurals = await discoverKinds(api, apiVersion);
+    const group = apiVersion.includes("/") ? apiVersion.replace(/\/.*/, "") : "";
+
+    for (const object of ofVersion) {
+      // A missing CRD has its own check, and the permission will be needed once it is installed.
+      const resource = plurals.get(object.kind) ?? `${object.kind.toLowerCase()}s`;
+      permissions.push(...listPermissionsFor(object, group, resource));
+    }
+  }
+  return unique(permissions.map((permission) => JSON.stringify(permission))).map(
+    (key) => JSON.parse(key) as Permission,
+  );
+}
+
+function listPermissionsFor(object: PlannedObject, group: string, resource: string): Permission[] {
+  const { kind, namespace, name, isPatch } = object;
+  const allow = (verbs: readonly string[], group: string, resource: string, extra: Partial<Permission> = {}) =>
+    verbs.map((verb): Permission => ({ verb, group, resource, namespace, ...extra }));
+
+  if (isPatch) return allow(["get", "patch"], group, resource, { name });
+  const permissions = allow(ownerVerbs, group, resource);
+
+  // The provider waits for Jobs and StatefulSets, and the program rolls out agents and servers itself.
+  if (["DaemonSet", "StatefulSet", "Job"].includes(kind)) permissions.push(...allow(["list", "watch"], "", "pods"));
+  if (["StatefulSet", "Job"].includes(kind)) permissions.push(...allow(["list", "watch"], group, resource));
+  if (kind === "DaemonSet") {
+    permissions.push(...allow(["delete"], "", "pods"), ...allow(["list"], "apps", "controllerrevisions"));
+  }
+  if (kind === "StatefulSet") {
+    permissions.push(...allow(["get"], "", "pods"), ...allow(["create"], "", "pods", { subresource: "exec" }));
+  }
+  return permissions;
+}
+
+/** `consul:logins` binds system:auth-delegator. RBAC allows that with `bind`, or to one who has the role's permissions. */
+async function checkDelegation(api: KubernetesApi): Promise<Permission[]> {
+  const name = "system:auth-delegator";
+  const bind = { verb: "bind", group: "rbac.authorization.k8s.io", resource: "clusterroles", name };
+  if (await isAllowed(api, bind)) return [];
+
+  const holdsRole =
+    (await isAllowed(api, { verb: "create", group: "authentication.k8s.io", resource: "tokenreviews" })) &&
+    (await isAllowed(api, { verb: "create", group: "authorization.k8s.io", resource: "subjectaccessreviews" }));
+  return holdsRole ? [] : [bind];
+}
+
+/** For example "daemonsets.apps (create, patch); pods/exec (create)". */
+function formatPermissions(permissions: readonly Permission[]): string {
+  const byResource = groupBy(permissions, ({ group, resource, subresource, name }) =>
+    [group === "" ? resource : `${resource}.${group}`, subresource, name].filter(Boolean).join("/"),
+  );
+  return [...byResource].map(([name, all]) => `${name} (${all.map(({ verb }) => verb).join(", ")})`).join("; ");
+}

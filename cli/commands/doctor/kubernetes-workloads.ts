@@ -1,0 +1,97 @@
+import { groupBy } from "../../../lib/collections";
+import { fail, Finding, ok, warn } from "./check";
+import { discoverKinds, findObject, KubernetesContext, listObjects, ObjectMeta, unique } from "./kubernetes-context";
+import { PodSpec } from "./kubernetes-objects";
+
+interface Pod {
+  readonly spec: PodSpec & { readonly initContainers?: PodSpec["containers"] };
+  readonly status?: { readonly phase?: string };
+}
+
+/** For a pod on the host network, the API server copies each `containerPort` to `hostPort`. */
+function listHostPorts({ containers, initContainers = [] }: Pod["spec"]): string[] {
+  return [...initContainers, ...containers]
+    .flatMap(({ ports = [] }) => ports)
+    .flatMap(({ hostPort, protocol = "TCP" }) => (hostPort ? `${hostPort}/${protocol}` : []));
+}
+
+export async function checkHostPorts({ api, cluster, objects }: KubernetesContext): Promise<Finding[]> {
+  const agent = objects.find(({ kind }) => kind === "DaemonSet");
+  if (agent?.podTemplate === undefined) return [];
+
+  const agentPorts = listHostPorts(agent.podTemplate.spec);
+  const ownName = `DaemonSet ${cluster.namespace}/${agent.name}`;
+  const conflicts: { owner: string; ports: string[] }[] = [];
+
+  for await (const { metadata, spec, status } of listObjects<Pod>(api, "/api/v1/pods")) {
+    const ports = listHostPorts(spec).filter((port) => agentPorts.includes(port));
+    const hasEnded = status?.phase === "Succeeded" || status?.phase === "Failed";
+    const owner = describeOwner(metadata);
+    const isOwn = owner === ownName && metadata.labels?.["app.kubernetes.io/component"] === "agent";
+    if (ports.length > 0 && !hasEnded && !isOwn) conflicts.push({ owner, ports });
+  }
+
+  if (conflicts.length === 0) return [ok(`no other pod declares the host ports ${agentPorts.join(", ")}`)];
+  return [...groupBy(conflicts, ({ owner }) => owner)].map(([owner, pods]) =>
+    fail(
+      `${owner} uses the host ports ${unique(pods.flatMap(({ ports }) => ports)).join(", ")} in ${pods.length} ` +
+        `pod${pods.length === 1 ? "" : "s"}, so no agent can start on those nodes`,
+      "Move it to other ports or remove it. If it is a Consul agent, see docs/existing-servers.md",
+    ),
+  );
+}
+
+function describeOwner({ namespace, name, ownerReferences: [owner] = [] }: ObjectMeta): string {
+  return `${owner?.kind ?? "Pod"} ${namespace}/${owner?.name ?? name}`;
+}
+
+export async function checkPriorityClasses({ api, objects }: KubernetesContext): Promise<Finding[]> {
+  const names = unique(objects.map(({ podTemplate }) => podTemplate?.spec.priorityClassName));
+  const findings: Finding[] = [];
+
+  // Every cluster has the system classes.
+  for (const name of names.filter((candidate) => !/^system-(node|cluster)-critical$/.test(candidate))) {
+    const exists = await findObject(api, `/apis/scheduling.k8s.io/v1/priorityclasses/${encodeURIComponent(name)}`);
+    findings.push(
+      exists
+        ? ok(`the PriorityClass ${name} exists`)
+        : fail(`the PriorityClass ${name} does not exist`, "Create it, or remove priorityClassName from the settings"),
+    );
+  }
+  return findings;
+}
+
+export async function checkStorageClass({ api, settings: { servers } }: KubernetesContext): Promise<Finding[]> {
+  if (servers?.platform !== "kubernetes" || servers.storage.nfs !== undefined) return [];
+
+  const { class: name, accessMode } = servers.storage;
+  const path = `/apis/storage.k8s.io/v1/storageclasses/${encodeURIComponent(name)}`;
+  const storageClass = await findObject<{ volumeBindingMode?: string }>(api, path);
+
+  if (storageClass === undefined) {
+    const fix = "Set consul:servers.storage.class to one that `kubectl get storageclass` lists";
+    return [fail(`the StorageClass ${name} does not exist`, fix)];
+  }
+  if (storageClass.volumeBindingMode !== "WaitForFirstConsumer" && accessMode !== "ReadWriteMany") {
+    const message = `the StorageClass ${name} creates disks before their pods are placed, possibly all in one zone`;
+    return [warn(message, "Use a StorageClass with volumeBindingMode: WaitForFirstConsumer")];
+  }
+  return [ok(`the StorageClass ${name} exists`)];
+}
+
+export async function checkMonitoringCrds({ api, objects }: KubernetesContext): Promise<Finding[]> {
+  const apiVersion = "monitoring.coreos.com/v1";
+  const kinds = unique(objects.filter((object) => object.apiVersion === apiVersion).map(({ kind }) => kind));
+  if (kinds.length === 0) return [];
+
+  const served = await discoverKinds(api, apiVersion);
+  const missing = kinds.filter((kind) => !served.has(kind));
+  if (missing.length === 0) return [ok(`the cluster has the CRDs ${kinds.join(", ")}`)];
+
+  return [
+    fail(
+      `the cluster lacks the Prometheus Operator CRDs ${missing.join(", ")}`,
+      "Install the Prometheus Operator, or set consul:monitoring.scrape and consul:monitoring.rules to false",
+    ),
+  ];
+}

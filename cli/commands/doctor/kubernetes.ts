@@ -1,0 +1,89 @@
+import { escapeControlCharacters } from "../../../lib/escape";
+import { connectToApi, ConnectOptions, hasStatus, KubernetesApi } from "../../../lib/kubernetes/api";
+import { PlainSettings } from "../../../settings";
+import type { RegisteredResource } from "../../mocks/resource-recorder";
+import { Check, fail, Finding, ok, unknown } from "./check";
+import { KubernetesContext, orUnknown } from "./kubernetes-context";
+import { checkCorednsImport, checkDnsAddress } from "./kubernetes-dns";
+import { checkConsulNamespace, checkOtherNamespaces, checkPodSecurity } from "./kubernetes-namespaces";
+import { listPlannedObjects } from "./kubernetes-objects";
+import { checkPermissions, isAllowed } from "./kubernetes-permissions";
+import { checkHostPorts, checkMonitoringCrds, checkPriorityClasses, checkStorageClass } from "./kubernetes-workloads";
+
+/** A check returns nothing if it does not apply to the stack. */
+const checks: readonly [id: string, subject: string, run: (context: KubernetesContext) => Promise<Finding[]>][] = [
+  ["kubernetes-permissions", "the permissions", checkPermissions],
+  ["consul-namespace", "the namespace", checkConsulNamespace],
+  ["pod-security", "Pod Security admission", checkPodSecurity],
+  ["host-ports", "the host ports", checkHostPorts],
+  ["app-namespaces", "the other namespaces", checkOtherNamespaces],
+  ["priority-class", "the PriorityClass", checkPriorityClasses],
+  ["storage-class", "the StorageClass", checkStorageClass],
+  ["monitoring-crds", "the CRDs", checkMonitoringCrds],
+  ["coredns-import", "the CoreDNS configuration", checkCorednsImport],
+  ["dns-address", "the address of the DNS Service", checkDnsAddress],
+];
+
+const connectionCheckId = "kubernetes-api";
+
+export const kubernetesCheckIds: readonly string[] = [connectionCheckId, ...checks.map(([id]) => id)];
+
+/** Checks that a cluster can take the objects that `pulumi up` would create. Changes nothing. */
+export async function checkKubernetes(
+  { settings, resources }: { readonly settings: PlainSettings; readonly resources: readonly RegisteredResource[] },
+  access: ConnectOptions,
+  signal?: AbortSignal,
+): Promise<Check[]> {
+  const { cluster } = settings;
+  if (cluster === undefined) return [];
+
+  let api: KubernetesApi;
+  try {
+    api = await connect(access, signal);
+  } catch (error) {
+    signal?.throwIfAborted();
+    return describeNoConnection(error as Error);
+  }
+
+  const context = { api, settings, cluster, objects: listPlannedObjects(resources) };
+  const results = await Promise.all(
+    checks.map(async ([id, subject, run]) => {
+      const findings = await orUnknown(subject, () => run(context));
+      return findings.map((finding) => toCheck(id, finding));
+    }),
+  );
+
+  signal?.throwIfAborted();
+  return [toCheck(connectionCheckId, ok("the API server accepts the credentials")), ...results.flat()];
+}
+
+async function connect(access: ConnectOptions, signal: AbortSignal | undefined): Promise<KubernetesApi> {
+  const send = await connectToApi(access);
+  const api: KubernetesApi = async (...request) => {
+    signal?.throwIfAborted();
+    return send(...request);
+  };
+
+  // Every authenticated user may send a review. /version would answer an anonymous request too.
+  await isAllowed(api, { verb: "get", group: "", resource: "pods" });
+  return api;
+}
+
+function describeNoConnection(error: Error): Check[] {
+  const failure = hasStatus(error, 401, 403)
+    ? fail(`the API server rejects the credentials: ${error.message}`, "Renew the kubeconfig, and check consul:cluster")
+    : fail(
+        `cannot reach the API server: ${error.message}`,
+        "Check consul:cluster. For a private endpoint, run this from a network that reaches the cluster's VPC",
+      );
+
+  return [
+    toCheck(connectionCheckId, failure),
+    ...checks.map(([id, subject]) => toCheck(id, unknown(`cannot check ${subject}`, `Fix ${connectionCheckId} first`))),
+  ];
+}
+
+/** Messages quote the API server, and must stay on one line. */
+function toCheck(id: string, finding: Finding): Check {
+  return { id, ...finding, message: escapeControlCharacters(finding.message, "") };
+}

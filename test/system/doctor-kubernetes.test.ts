@@ -1,0 +1,216 @@
+import { deepEqual, equal, match, ok } from "assert/strict";
+import { readFileSync } from "fs";
+import { Check } from "../../cli/commands/doctor/check";
+import { checkKubernetes, kubernetesCheckIds } from "../../cli/commands/doctor/kubernetes";
+import { runFixture } from "../../cli/mocks/fixtures";
+import { connectToApi } from "../../lib/kubernetes/api";
+import { loadSettings } from "../../settings";
+import { editConfigBlock } from "../support/program/edit";
+import { Kube, startKubeOrSkip } from "../support/system/kube";
+import { Manifest } from "../support/system/kube-objects";
+
+type Target = Parameters<typeof checkKubernetes>[0];
+const rbac = "rbac.authorization.k8s.io";
+
+async function runStack(stack: string, blocks: Record<string, object> = {}): Promise<Target> {
+  const { resources } = await runFixture(stack, (config) => {
+    for (const [key, values] of Object.entries(blocks))
+      editConfigBlock(config, key, (block) => Object.assign(block, values));
+  });
+  return { settings: loadSettings(), resources };
+}
+
+function build(apiVersion: string, kind: string, path: string, fields: object = {}, labels = {}): Manifest {
+  const [name = "", namespace] = path.split("/").reverse();
+  return { apiVersion, kind, metadata: { name, namespace, labels }, ...fields };
+}
+
+function buildCrd(kind: string): Manifest {
+  const plural = `${kind.toLowerCase()}s`;
+  const versions = [{ name: "v1", served: true, storage: true, schema: { openAPIV3Schema: { type: "object" } } }];
+  const spec = { group: "monitoring.coreos.com", scope: "Namespaced", names: { kind, plural }, versions };
+  return build("apiextensions.k8s.io/v1", "CustomResourceDefinition", `${plural}.${spec.group}`, { spec });
+}
+
+/** On the host network. */
+function buildDaemonSet(path: string, ports: object[], labels: Record<string, string>): Manifest {
+  const spec = { hostNetwork: true, containers: [{ name: "main", image: "example:1", ports }] };
+  const template = { metadata: { labels }, spec };
+  return build("apps/v1", "DaemonSet", path, { spec: { selector: { matchLabels: labels }, template } });
+}
+
+const listProblems = (checks: readonly Check[]) =>
+  checks.filter(({ status }) => status !== "ok").map(({ id, status }) => `${status} ${id}`);
+const getMessages = (checks: readonly Check[], id: string) =>
+  checks.flatMap((check) => (check.id === id ? check.message : [])).join("\n");
+
+// The tests build on each other: the cluster starts empty, and is repaired step by step.
+describe("doctor's Kubernetes checks, on a real API server", function () {
+  this.timeout(300_000);
+  let kube: Kube;
+  let target: Target;
+
+  before(async function () {
+    kube = await startKubeOrSkip(this);
+    target = await runStack("prod-agents", { dns: { clusterIp: "172.21.10.53" } });
+  });
+  after(() => (kube as Kube | undefined)?.stop());
+
+  const check = (stack = target, kubeconfig = kube.kubeconfigFile) => checkKubernetes(stack, { kubeconfig });
+
+  /** Controllers and RBAC take a moment to see a change. */
+  function expectProblems(expected: readonly string[], stack = target, kubeconfig?: string): Promise<Check[]> {
+    const compare = async () => {
+      const checks = await check(stack, kubeconfig);
+      deepEqual(listProblems(checks), expected, JSON.stringify(checks));
+      return checks;
+    };
+    return kube.waitFor("the checks report the expected problems", compare, 120);
+  }
+
+  function editKubeconfig(edit: (config: { clusters: [{ cluster: object }]; users: [{ user: object }] }) => void) {
+    const config = JSON.parse(readFileSync(kube.kubeconfigFile, "utf8")) as Parameters<typeof edit>[0];
+    edit(config);
+    return JSON.stringify(config);
+  }
+
+  /** Returns the kubeconfig of a new service account with these cluster-wide rules. */
+  async function createIdentity(name: string, rules: object[]): Promise<string> {
+    const subjects = [{ kind: "ServiceAccount", name, namespace: "default" }];
+    await kube.apply([
+      build("v1", "ServiceAccount", `default/${name}`),
+      build(`${rbac}/v1`, "ClusterRole", name, { rules }),
+      build(`${rbac}/v1`, "ClusterRoleBinding", name, {
+        subjects,
+        roleRef: { apiGroup: rbac, kind: "ClusterRole", name },
+      }),
+    ]);
+
+    const api = await connectToApi({ kubeconfig: kube.kubeconfigFile });
+    const { body } = await api("POST", `/api/v1/namespaces/default/serviceaccounts/${name}/token`, { spec: {} });
+    const { token } = (JSON.parse(body) as { status: { token: string } }).status;
+    return editKubeconfig((config) => (config.users[0].user = { token }));
+  }
+
+  const conflicts = [
+    buildDaemonSet("default/old-consul", [{ containerPort: 8301, protocol: "UDP" }], { app: "old" }),
+    build("v1", "Service", "default/other", { spec: { clusterIP: "172.21.10.53", ports: [{ port: 80 }] } }),
+  ];
+
+  it("reports every problem in one run, each with a fix", async () => {
+    await kube.apply(conflicts);
+    await kube.objects.create(build("v1", "Namespace", "consul"), undefined, undefined, "kubectl-create");
+
+    const checks = await expectProblems([
+      "fail consul-namespace",
+      "fail host-ports",
+      ...Array<string>(3).fill("fail app-namespaces"),
+      "fail monitoring-crds",
+      "fail coredns-import",
+      "fail dns-address",
+    ]);
+    match(
+      getMessages(checks, "host-ports"),
+      /^DaemonSet default\/old-consul uses the host ports 8301\/UDP in \d+ pods?,/,
+    );
+    ok(checks.every(({ status, fix }) => status === "ok" || fix));
+  });
+
+  it("reports none once they are fixed, and ignores the stack's own objects and other protocols", async () => {
+    await kube.remove(conflicts, 240);
+    const agentLabels = { "app.kubernetes.io/name": "consul", "app.kubernetes.io/component": "agent" };
+    await kube.apply([
+      build("v1", "Namespace", "consul", {}, { "pod-security.kubernetes.io/enforce": "privileged" }),
+      ...["shop", "web", "monitoring"].map((name) => build("v1", "Namespace", name)),
+      ...["PodMonitor", "ServiceMonitor", "PrometheusRule"].map(buildCrd),
+      build("v1", "ConfigMap", "kube-system/coredns-custom"),
+      build("v1", "ConfigMap", "kube-system/coredns", { data: { Corefile: ".:53 {\n}\nimport custom/*.server\n" } }),
+      build("v1", "Service", "consul/consul-dns", { spec: { clusterIP: "172.21.10.53", ports: [{ port: 53 }] } }),
+      buildDaemonSet("consul/consul-agent", [{ containerPort: 8500 }], agentLabels),
+      buildDaemonSet("default/udp-only", [{ containerPort: 8500, protocol: "UDP" }], { app: "udp" }),
+    ]);
+
+    const pods = await kube.watchPods("consul", "app.kubernetes.io/component=agent");
+    await kube.waitFor("an agent runs", () => Promise.resolve(ok(pods.listReady().length > 0)), 240);
+    pods.stop();
+    await expectProblems([]);
+  });
+
+  it("checks the Pod Security level of a namespace that the stack does not create, and stores no pod", async () => {
+    const stack = await runStack("prod-agents", { cluster: { namespace: "shop", createNamespace: false } });
+    const getStatus = async () => (await check(stack)).find(({ id }) => id === "pod-security")?.status;
+
+    await kube.waitFor("the dry run succeeds", async () => equal(await getStatus(), "ok"));
+    deepEqual((await kube.objects.list("v1", "Pod", "shop")).items, []);
+
+    await kube.apply([build("v1", "Namespace", "shop", {}, { "pod-security.kubernetes.io/enforce": "baseline" })]);
+    equal(await getStatus(), "fail");
+  });
+
+  it("checks the StorageClass and the PriorityClass", async () => {
+    const stack = await runStack("dev", { agents: { priorityClassName: "high" } });
+    await expectProblems(["fail priority-class", "fail storage-class"], stack);
+
+    await kube.apply([
+      build("scheduling.k8s.io/v1", "PriorityClass", "high", { value: 1 }),
+      build("storage.k8s.io/v1", "StorageClass", "alicloud-disk-topology-alltype", { provisioner: "example.com/disk" }),
+    ]);
+    await expectProblems(["warn storage-class"], stack);
+  });
+
+  it("reports unknown, never ok, for what an identity may not read", async () => {
+    const checks = await check(target, await createIdentity("nobody", []));
+    const listIds = (status: string) => [...new Set(checks.flatMap((item) => (item.status === status ? item.id : [])))];
+
+    deepEqual(listIds("fail"), ["kubernetes-permissions"]);
+    deepEqual(listIds("unknown"), [
+      "consul-namespace",
+      "host-ports",
+      "app-namespaces",
+      "coredns-import",
+      "dns-address",
+    ]);
+    equal(checks.find(({ id }) => id === "host-ports")?.permission, "list pods");
+    match(
+      getMessages(checks, "kubernetes-permissions"),
+      /in the namespace shop: .*secrets \(get, create, patch, delete\)/,
+    );
+  });
+
+  it("names exactly the permissions that are missing", async () => {
+    const verbs = ["get", "list", "watch", "create", "patch", "delete"];
+    const kubeconfig = await createIdentity("deployer", [
+      { apiGroups: ["", "batch", rbac, "monitoring.coreos.com"], resources: ["*"], verbs },
+      { apiGroups: ["apps"], resources: ["*"], verbs: verbs.filter((verb) => verb !== "patch") },
+    ]);
+    const checks = await expectProblems(Array<string>(2).fill("fail kubernetes-permissions"), target, kubeconfig);
+
+    deepEqual(getMessages(checks, "kubernetes-permissions").split("\n"), [
+      "missing permissions in the namespace consul: daemonsets.apps (patch)",
+      `missing permissions in the cluster: clusterroles.${rbac}/system:auth-delegator (bind)`,
+    ]);
+  });
+
+  it("finds a Corefile that lacks the import or already has the zone", async () => {
+    for (const [Corefile, status] of [
+      [".:53 {\n  import custom/*.override\n}\n", "warn"],
+      ["consul:53 {\r\n}\r\nimport custom/*.server\r\n", "fail"],
+    ]) {
+      await kube.apply([build("v1", "ConfigMap", "kube-system/coredns", { data: { Corefile } })]);
+      await expectProblems([`${status} coredns-import`]);
+    }
+  });
+
+  it("reports rejected credentials, and everything else as unknown", async () => {
+    const checks = await check(
+      target,
+      editKubeconfig((config) => (config.users[0].user = { token: "expired" })),
+    );
+
+    match(getMessages(checks, "kubernetes-api"), /rejects the credentials/);
+    deepEqual(
+      listProblems(checks),
+      kubernetesCheckIds.map((id, i) => `${i === 0 ? "fail" : "unknown"} ${id}`),
+    );
+  });
+});
