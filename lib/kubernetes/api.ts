@@ -17,7 +17,21 @@ export interface ApiResponse {
 }
 
 /** Sends a request to the Kubernetes API server. Throws ApiError if the response is not a success. */
-export type KubernetesApi = (method: "GET" | "PATCH" | "DELETE", path: string, body?: object) => Promise<ApiResponse>;
+export type KubernetesApi = (
+  method: "GET" | "POST" | "PATCH" | "DELETE",
+  path: string,
+  body?: object,
+) => Promise<ApiResponse>;
+
+export type ConnectOptions = Pick<KubectlOptions, "kubeconfig" | "context">;
+
+/** The address of an API server, and the credentials for it. */
+export interface Endpoint {
+  /** The base URL, without a trailing slash. */
+  readonly server: string;
+  /** Adds the credentials, the CA and the proxy to a request. */
+  readonly authorize: (request: https.RequestOptions) => Promise<void>;
+}
 
 export class ApiError extends Error {
   constructor(
@@ -45,18 +59,11 @@ const idleTimeoutMs = 15_000;
  * Connects to the same cluster as Pulumi's provider. The client library only supplies the credentials: its generated
  * methods have no timeout and no compression, and do not return the server's clock.
  */
-export async function connectToApi(options: Pick<KubectlOptions, "kubeconfig" | "context">): Promise<KubernetesApi> {
-  const config = await loadKubeconfig(options.kubeconfig);
-  if (options.context !== undefined) config.setCurrentContext(options.context);
-
-  const cluster = config.getCurrentCluster();
-  if (!cluster) {
-    throw new Error(`the kubeconfig has no context "${config.getCurrentContext()}". Check consul:cluster.context`);
-  }
-  config.clusters = [{ ...cluster, proxyUrl: cluster.proxyUrl ?? findProxy(cluster.server) }];
+export async function connectToApi(options: ConnectOptions): Promise<KubernetesApi> {
+  const { server, authorize } = await loadEndpoint(options);
 
   return async (method, path, body) => {
-    const url = new URL(cluster.server.replace(/\/$/, "") + path);
+    const url = new URL(server + path);
     const payload = body === undefined ? "" : JSON.stringify(body);
     const headers = {
       "Accept-Encoding": "gzip",
@@ -65,9 +72,22 @@ export async function connectToApi(options: Pick<KubectlOptions, "kubeconfig" | 
     };
 
     const request = { method, headers, timeout: idleTimeoutMs, signal: AbortSignal.timeout(requestTimeoutMs) };
-    await config.applyToHTTPSOptions(request);
+    await authorize(request);
     return readResponse(await send(url, request, payload));
   };
+}
+
+export async function loadEndpoint({ kubeconfig, context }: ConnectOptions): Promise<Endpoint> {
+  const config = await loadKubeconfig(kubeconfig);
+  if (context !== undefined) config.setCurrentContext(context);
+
+  const cluster = config.getCurrentCluster();
+  if (!cluster) {
+    throw new Error(`the kubeconfig has no context "${config.getCurrentContext()}". Check consul:cluster.context`);
+  }
+  config.clusters = [{ ...cluster, proxyUrl: cluster.proxyUrl ?? findProxy(cluster.server) }];
+
+  return { server: cluster.server.replace(/\/$/, ""), authorize: (request) => config.applyToHTTPSOptions(request) };
 }
 
 /** @param kubeconfig the contents or the path of a kubeconfig. Defaults to the files that kubectl reads. */
@@ -136,7 +156,8 @@ function send(url: URL, options: https.RequestOptions, payload: string): Promise
   });
 }
 
-async function readResponse(response: http.IncomingMessage): Promise<ApiResponse> {
+/** @throws ApiError if the response is not a success */
+export async function readResponse(response: http.IncomingMessage): Promise<ApiResponse> {
   const { statusCode = 0, headers } = response;
   const bytes = await buffer(response);
   const body = (headers["content-encoding"] === "gzip" ? gunzipSync(bytes) : bytes).toString();

@@ -11,18 +11,17 @@ export interface ClientArgs extends ExchangeArgs {
 
 /** A Consul client that needs no network route: it runs curl on one of the nodes, and fails over to the next. */
 export function createRemoteClient(args: ClientArgs): ConsulClient {
-  const prelude = [stripComments(readScript("contents/requests.sh")), heredoc("cat >token", tokenHeader(args.token))];
   /** Tried first, so that a hung node costs one timeout and not one per call. */
   let lastWorkingNode: string | undefined;
 
-  async function run(commands: readonly string[]): Promise<string> {
+  async function run(script: string): Promise<string> {
     const nodes = (await args.transport.list()).filter(({ status }) => status === "Running");
     nodes.sort((a, b) => Number(b.id === lastWorkingNode) - Number(a.id === lastWorkingNode));
 
     let failure: unknown = new Error("no Consul server is running");
     for (const node of nodes) {
       try {
-        const output = await exchange(args, node, [...prelude, ...commands, ""].join("\n"));
+        const output = await exchange(args, node, script);
         lastWorkingNode = node.id;
         return output;
       } catch (error) {
@@ -31,6 +30,18 @@ export function createRemoteClient(args: ClientArgs): ConsulClient {
     }
     throw failure;
   }
+
+  return createShellClient(run, args.token);
+}
+
+/**
+ * A Consul client that runs curl in a shell where CONSUL_HTTP_ADDR is set.
+ * @param runShell runs a script with `sh -eu` in a private, temporary directory, and returns its output
+ * @param token as in `ClientArgs`
+ */
+export function createShellClient(runShell: (script: string) => Promise<string>, token: string): ConsulClient {
+  const prelude = [stripComments(readScript("contents/requests.sh")), heredoc("cat >token", tokenHeader(token))];
+  const run = (commands: readonly string[]): Promise<string> => runShell([...prelude, ...commands, ""].join("\n"));
 
   return {
     runScript: (script, words) => run([`set -- ${words.map(shellQuote).join(" ")}`, stripComments(readScript(script))]),
