@@ -1,10 +1,11 @@
 import { mapConcurrently } from "../../../lib/collections";
 import { kubectl, KubectlOptions } from "../../../lib/transport/kubectl";
+import { resolveClusterAccess } from "../../deployment/cluster-access";
 import type { Stack } from "../../deployment/stack";
 import type { BundleBuilder } from "./bundle-builder";
 
 /** The fields of `kubectl get pods -o json` that are used here. */
-export interface Pod {
+interface Pod {
   readonly metadata: {
     readonly name: string;
     readonly labels?: Readonly<Record<string, string>>;
@@ -42,14 +43,14 @@ const timeout = { seconds: 120 };
  */
 export async function collectFromKubernetes(
   bundle: BundleBuilder,
-  { settings: { cluster } }: Stack,
+  { settings: { cluster }, cloud }: Stack,
   folder: string,
   context: string | undefined,
 ): Promise<void> {
   if (!cluster) return;
 
   await bundle.runStep("Kubernetes resources", async () => {
-    const access = await Promise.resolve({ ...cluster, context: context ?? cluster.context });
+    const access = await resolveClusterAccess({ cluster, cloud }, context);
     // If this fails, the other requests would too.
     const { items } = JSON.parse(await kubectl(access, ["get", "pods", "-o", "json"], timeout)) as { items: Pod[] };
 
@@ -103,7 +104,7 @@ async function collectPods(
 }
 
 /** Selects the servers, then the unhealthy pods, then those that have restarted most. */
-export function selectPods(pods: readonly Pod[]): { selected: Pod[]; leftOut: Pod[] } {
+function selectPods(pods: readonly Pod[]): { selected: Pod[]; leftOut: Pod[] } {
   const ranked = [...pods].sort(
     (a, b) =>
       Number(isServer(b)) - Number(isServer(a)) ||

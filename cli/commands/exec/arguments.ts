@@ -17,7 +17,7 @@ const dataFlag = /^--?(?:rules|config|filter|filename|from-token|kubernetes-ca-c
  * @param server the value of --server
  */
 export function parseCommandLine(words: readonly string[], server: string | undefined): CommandLine {
-  const hasStack = words[1] === "--" ? words[2] === "consul" : words[0] !== "consul" && words[1] === "consul";
+  const hasStack = words[0] !== "consul";
   const [program, ...args] = hasStack ? words.slice(words[1] === "--" ? 2 : 1) : words;
 
   if (program !== "consul") {

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { escapeControlCharacters } from "../../../lib/escape";
 import { kubectl } from "../../../lib/transport/kubectl";
 import { Host, NonRetryableError, Transport } from "../../../lib/transport/transport";
+import { resolveClusterAccess } from "../../deployment/cluster-access";
 import { createServerShell, createUnknownServerError, findRunningHost } from "../../deployment/server-shell";
 import { createServerTransport, TransportOptions } from "../../deployment/server-transport";
 import { readServersStack } from "../../deployment/servers-stack";
@@ -89,7 +90,7 @@ async function createReader(
   }
 
   if (servers?.platform === "kubernetes" && cluster) {
-    const access = await Promise.resolve({ ...cluster, context: context ?? cluster.context });
+    const access = await resolveClusterAccess({ cluster, cloud: stack.cloud }, context);
     const args = ["logs", server, "--container=consul", ...(previous ? ["--previous"] : [])];
     return createPodLogReader(
       (flags) => kubectl(access, [...args, ...flags], { seconds: kubectlTimeoutSeconds }),

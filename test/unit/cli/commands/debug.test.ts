@@ -1,6 +1,6 @@
 import { deepEqual, equal, ok } from "assert/strict";
 import { randomBytes, randomUUID } from "crypto";
-import { redact } from "../../../../cli/commands/debug/redact";
+import { redact, redactLines } from "../../../../cli/commands/debug/redact";
 import { generatePrivateKey } from "../../../../cli/local-cluster/certificates";
 
 describe("redacting a debug bundle", () => {
@@ -60,5 +60,18 @@ describe("redacting a debug bundle", () => {
     // A known secret is removed even from an ID field.
     equal(redact(new Map([["a", JSON.stringify({ ID: token })]]), [token]).get("a"), '{"ID":"[secret]"}');
     deepEqual([...redacted.keys()], [...files.keys()]);
+  });
+
+  it("keeps the accessor ID of a denied request", () => {
+    const line = `Permission denied: token with AccessorID '${randomUUID()}' lacks permission 'key:read'`;
+    equal(redactText(line), line);
+  });
+
+  it("removes a private key from log lines, even if its first line is cut off", () => {
+    const key = String(generatePrivateKey({ algorithm: "ECDSA", ecdsaCurve: "P256" }).outputs.privateKeyPem);
+    const lines = key.trim().split("\n");
+
+    deepEqual(redactLines([...lines, "next"], []), [...lines.slice(1).map(() => "[secret]"), lines.at(-1), "next"]);
+    deepEqual(redactLines(lines.slice(1, 3), []), ["[secret]", "[secret]"]);
   });
 });

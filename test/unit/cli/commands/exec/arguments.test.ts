@@ -1,0 +1,39 @@
+import { deepEqual, equal, throws } from "assert/strict";
+import fc from "fast-check";
+import { findFileReferences, parseCommandLine, readsStandardInput } from "../../../../../cli/commands/exec/arguments";
+
+describe("the command line of exec", () => {
+  it("keeps every argument after consul, with or without a stack", () => {
+    const args = fc.array(fc.oneof(fc.string(), fc.constantFrom("--", "consul", "--json", "-")));
+    const property = fc.property(args, (args) => {
+      deepEqual(parseCommandLine(["consul", ...args], "a"), { stack: undefined, args });
+      deepEqual(parseCommandLine(["prod", "--", "consul", ...args], "a"), { stack: "prod", args });
+      deepEqual(parseCommandLine(["prod", "consul", ...args], "a"), { stack: "prod", args });
+    });
+    fc.assert(property, { seed: 1, numRuns: 500 });
+  });
+
+  it("rejects other programs, and leave without a server", () => {
+    throws(() => parseCommandLine(["sh", "-c", "id"], undefined), /must start with "consul"/);
+    throws(() => parseCommandLine(["consul", "leave"], undefined), /Choose that server with --server/);
+  });
+
+  const cases: [command: string, readsInput: boolean, files: string[]][] = [
+    ["members", false, []],
+    ["kv put a -", true, []],
+    ["kv put a @/dev/stdin", true, []],
+    ["kv put a b=-", false, []],
+    ["kv import @keys.json", false, ["keys.json"]],
+    ["kv get -keys -separator - @a", false, []],
+    ["acl policy create -name a -rules=-", true, []],
+    ["acl policy create -description - -rules=@a.hcl", false, ["a.hcl"]],
+    ["acl policy create -description @team -rules @a.hcl", false, ["a.hcl"]],
+  ];
+  for (const [command, ...expected] of cases) {
+    it(`finds the input of ${command}`, () => {
+      const args = command.split(" ");
+      equal(readsStandardInput(args), expected[0]);
+      deepEqual(findFileReferences(args), expected[1]);
+    });
+  }
+});
