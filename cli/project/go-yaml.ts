@@ -123,7 +123,7 @@ function decodeText(bytes: Uint8Array): string {
 }
 
 /** Detects UTF-16 by its byte order mark. */
-function detectEncoding([first, second]: Uint8Array): string {
+export function detectEncoding([first, second]: Uint8Array): string {
   if (first === 0xff && second === 0xfe) return "utf-16le";
   if (first === 0xfe && second === 0xff) return "utf-16be";
   return "utf-8";

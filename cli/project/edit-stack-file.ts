@@ -1,0 +1,106 @@
+import { existsSync, readFileSync, realpathSync, renameSync, statSync, writeFileSync } from "fs";
+import { join } from "path";
+import { isDeepStrictEqual } from "util";
+import { parse } from "yaml";
+import { detectEncoding } from "./go-yaml";
+import { programDir, projectDir } from "./paths";
+import { readProject } from "./stack-file";
+import { editYaml, formatInline, Path } from "./yaml-edit";
+
+/** A change to one `consul:` setting. */
+export interface Edit {
+  /** Such as `["apps", 0, "tokenGeneration"]`. */
+  readonly path: readonly [setting: string, ...Path];
+  /** Undefined removes the key or list item. */
+  readonly value: unknown;
+}
+
+type Tree = Record<string | number, unknown>;
+
+/** Such as `set apps[0].tokenGeneration to 2`. */
+export function formatEdit({ path, value }: Edit): string {
+  const name = path.map((key) => (typeof key === "number" ? `[${key}]` : `.${key}`)).join("");
+  return value === undefined ? `remove ${name.slice(1)}` : `set ${name.slice(1)} to ${formatInline(value)}`;
+}
+
+/**
+ * Applies edits to a stack file, all or none. Comments, layout, line endings and the encoding are kept.
+ * @throws with the edits to make manually, if an edit would have another effect as well, for example through a YAML anchor
+ */
+export function editStackFile(stack: string, edits: readonly Edit[], directory = projectDir): void {
+  const fileName = `Pulumi.${stack}.yaml`;
+  const file = join(directory, fileName);
+  // The npm package runs the local cluster from a bundled stack file until the project has its own.
+  const source = existsSync(file) ? realpathSync(file) : join(programDir, fileName);
+  const original = readFileSync(source);
+
+  let text = new TextDecoder(detectEncoding(original), { fatal: true }).decode(original);
+  for (const edit of edits) {
+    try {
+      text = applyEdit(text, edit, directory);
+    } catch (cause) {
+      const manualEdits = edits.map(formatEdit).join(", ");
+      const message = `cannot edit ${fileName}: ${(cause as Error).message}. Edit it yourself (${manualEdits})`;
+      throw new Error(`${message}, then run this command again`, { cause });
+    }
+  }
+
+  const destination = existsSync(file) ? source : file;
+  const temporary = `${destination}.${process.pid}.tmp`;
+  writeFileSync(temporary, encodeLike(original, text), { mode: statSync(source).mode });
+  renameSync(temporary, destination);
+}
+
+function applyEdit(text: string, { path: [setting, ...path], value }: Edit, directory: string): string {
+  const expected = parseTree(text);
+  const config = (expected.config ??= {}) as Tree;
+  const project = readProject(directory);
+
+  const spellings = [`consul:${setting}`, `consul:config:${setting}`, ...(project.name === "consul" ? [setting] : [])];
+  const key = spellings.find((spelling) => spelling in config) ?? `consul:${setting}`;
+  if (!(key in config) && key in project.config) throw new Error(`${key} is set in Pulumi.yaml`);
+
+  // `pulumi config set` without --path stores a structured setting as JSON text.
+  const current = config[key];
+  const isJsonText = path.length > 0 && typeof current === "string" && current !== "";
+  const [fullPath, newValue] = isJsonText
+    ? [["config", key], JSON.stringify(setIn(JSON.parse(current), path, value))]
+    : [["config", key, ...path], value];
+
+  const edited = editYaml(text, fullPath, newValue);
+  if (!isDeepStrictEqual(parseTree(edited), toTree(setIn(expected, fullPath, newValue)))) {
+    throw new Error(`${key} uses a YAML anchor, alias or merge key`);
+  }
+  return edited;
+}
+
+function parseTree(text: string): Tree {
+  return toTree(parse(text, { merge: true, logLevel: "error" }) ?? {});
+}
+
+/** Copies a value, so that aliases no longer share their anchor's object. */
+function toTree(value: unknown): Tree {
+  return JSON.parse(JSON.stringify(value)) as Tree;
+}
+
+/** Returns a copy in which the value at the path is replaced, or removed if `value` is undefined. */
+function setIn(tree: unknown, [key, ...rest]: Path, value: unknown): unknown {
+  if (key === undefined) return value;
+  if (value === undefined && (tree ?? undefined) === undefined) return tree;
+
+  const child = setIn((tree as Tree | undefined)?.[key], rest, value);
+  if (Array.isArray(tree)) {
+    const [items, index] = [tree as unknown[], Number(key)];
+    return [...items.slice(0, index), ...(child === undefined ? [] : [child]), ...items.slice(index + 1)];
+  }
+  return Object.fromEntries(Object.entries({ ...(tree as Tree), [key]: child }).filter(([, v]) => v !== undefined));
+}
+
+/** Encodes text with the encoding and the byte-order mark of another file's contents. */
+function encodeLike(original: Buffer, text: string): Buffer {
+  const encoding = detectEncoding(original);
+  if (encoding === "utf-8") return Buffer.from(original.toString().startsWith("\ufeff") ? `\ufeff${text}` : text);
+
+  const littleEndian = Buffer.from(`\ufeff${text}`, "utf16le");
+  return encoding === "utf-16le" ? littleEndian : littleEndian.swap16();
+}
