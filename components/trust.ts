@@ -91,7 +91,7 @@ export function createTrust(name: string, args: TrustArgs, opts: pulumi.Componen
   const otherCas = certificates.caAlsoTrusted.map((generation) => createCa(name, args, generation, parent));
   const trustedCas = [signingCa, ...otherCas].sort((a, b) => a.generation - b.generation);
 
-  const legacyCas = normalizeBundle(args.migration?.legacyTls?.caCertificate ?? "");
+  const legacyCas = normalizeBundle(args.migration?.legacyTls?.caBundle ?? "");
 
   const issuer = getLegacyIssuer(args) ?? { keyPem: signingCa.keyPem, certPem: signingCa.cert.certPem, chainPem: "" };
   const servers = args.servers.map((server) => createServerTrust(name, args, server, issuer, parent));
@@ -189,14 +189,14 @@ function createCa(name: string, args: TrustArgs, generation: number, parent: pul
 function getLegacyIssuer({ migration, certificates }: TrustArgs): Issuer | undefined {
   if (migration?.tls !== "offer" || migration.legacyTls?.caKey === undefined) return undefined;
 
-  const signer = findSigner(migration.legacyTls.caCertificate, migration.legacyTls.caKey);
+  const signer = findSigner(migration.legacyTls.caBundle, migration.legacyTls.caKey);
   if (!signer) throw new Error("consul:migration.legacyTls.caKey belongs to none of the legacy CAs");
 
   const daysLeft = (signer.expires.getTime() - Date.now()) / millisecondsPerDay;
   const date = signer.expires.toISOString().slice(0, 10);
   if (daysLeft <= 0) {
     throw new pulumi.RunError(
-      `consul:migration.legacyTls.caCertificate: the legacy CA expired on ${date}, so no node would accept a ` +
+      `consul:migration.legacyTls.caBundle: the legacy CA expired on ${date}, so no node would accept a ` +
         "certificate that it signs. Replace it first (docs/migration.md#expired-ca)",
     );
   }

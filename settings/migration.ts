@@ -5,7 +5,7 @@ import { flag, ipv4, list, oneOf, secret, text } from "./values";
 
 const legacyTls = z
   .strictObject({
-    caCertificate: text(
+    caBundle: text(
       "one or more complete certificates in PEM format",
       /-----BEGIN CERTIFICATE-----/,
       (bundle) => parseCertificates(bundle).length === 0,
@@ -27,11 +27,11 @@ const legacyTls = z
       ),
   })
   .check(
-    rule(({ caCertificate, caKey }, report) => {
-      if (caKey === undefined || findSigner(caCertificate, caKey)) return;
+    rule(({ caBundle, caKey }, report) => {
+      if (caKey === undefined || findSigner(caBundle, caKey)) return;
 
       const reason = parsePrivateKey(caKey)
-        ? "must be the key of a CA in migration.legacyTls.caCertificate: if it belongs to an intermediate CA, add that certificate"
+        ? "must be the key of a CA in migration.legacyTls.caBundle: if it belongs to an intermediate CA, add that certificate"
         : "must be an unencrypted private key in PEM format: `openssl pkey -in FILE` decrypts one";
       report(["caKey"], reason, "[secret]");
     }),

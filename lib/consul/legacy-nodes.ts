@@ -56,7 +56,7 @@ export function parseNodeInventory(output: string, serverNames: readonly string[
 
 /** Joins names for a message, and abbreviates a long list. */
 export function formatNames(names: readonly string[]): string {
-  const shown = names.slice(0, maxNamesInMessage).map(escapeControlCharacters).join(", ");
+  const shown = escapeControlCharacters(names.slice(0, maxNamesInMessage).join(", "));
   return names.length > maxNamesInMessage ? `${shown} and ${names.length - maxNamesInMessage} more` : shown;
 }
 

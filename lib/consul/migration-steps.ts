@@ -38,7 +38,7 @@ function fingerprintNetworks(cidrs: readonly string[]): string[] {
 /** Formats the state as a tag value: `<stage>.<legacy CAs>.<networks>`. */
 export function formatMigrationTag({ servers, tls, legacyTls }: Migration, cidrs: readonly string[]): string {
   const stage = servers.length > 0 ? "join" : tls;
-  const legacyCa = legacyTls ? fingerprint(normalizeBundle(legacyTls.caCertificate), 8) : "";
+  const legacyCa = legacyTls ? fingerprint(normalizeBundle(legacyTls.caBundle), 8) : "";
   return [stage, legacyCa, fingerprintNetworks(cidrs).slice(0, maxRecordedNetworks).join("")].join(".");
 }
 
@@ -75,7 +75,7 @@ export function validateMigrationChange(fromTag: string | undefined, toTag: stri
   }
   if (allowsLegacyNodes(from) && from.legacyCa !== "" && to.legacyCa === "") {
     return (
-      "the servers still present certificates signed by the legacy CA: keep consul:migration.legacyTls.caCertificate " +
+      "the servers still present certificates signed by the legacy CA: keep consul:migration.legacyTls.caBundle " +
       "until `pulumi up` has succeeded with consul:migration.tls set to use (docs/migration.md)"
     );
   }

@@ -9,7 +9,7 @@ export interface Migration {
 }
 
 interface LegacyTls {
-  readonly caCertificate: string;
+  readonly caBundle: string;
   readonly verifyIncoming: boolean;
   readonly verifyServerHostname: boolean;
 }

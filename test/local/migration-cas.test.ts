@@ -37,7 +37,7 @@ function useIntermediateCa(pki: string): Variant {
     server: buildTlsConfig(root.cert_file, issue("server")),
     client: buildTlsConfig(root.cert_file, issue("client")),
     legacyTls: {
-      caCertificate: toWindowsText(readCertificate(root) + readCertificate(issuer)),
+      caBundle: toWindowsText(readCertificate(root) + readCertificate(issuer)),
       caKey: toWindowsText(readKey(issuer)),
     },
   };
@@ -52,7 +52,7 @@ function verifyOnlyOutgoing(pki: string): Variant {
     server: { tls: { defaults: { ...defaults, ...server } } },
     client: { tls: { defaults } },
     legacyTls: {
-      caCertificate: readCertificate(ca),
+      caBundle: readCertificate(ca),
       caKey: readKey(ca),
       verifyIncoming: false,
       verifyServerHostname: false,
@@ -78,7 +78,7 @@ function addTemporaryCa(pki: string, consul: string): Variant {
     server: { ...buildTlsConfig(caFile, server), auto_encrypt: { allow_tls: true } },
     client: { ...buildTlsConfig(caFile), auto_encrypt: { tls: true } },
     legacyTls: {
-      caCertificate: readFileSync(caFile, "utf8") + temporaryCa,
+      caBundle: readFileSync(caFile, "utf8") + temporaryCa,
       caKey: readFileSync(join(directory, "consul-agent-ca-key.pem"), "utf8"),
     },
     prepare: async ({ legacy, cluster }) => {

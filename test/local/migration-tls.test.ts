@@ -27,17 +27,17 @@ describe("migrating a cluster with TLS, gossip encryption and ACLs", function ()
   this.timeout(900_000);
   const pki = mkdtempSync(join(tmpdir(), "consul-legacy-pki-"));
   let migration: Migration;
-  let legacyTls: { caCertificate: string; caKey: string };
+  let legacyTls: { caBundle: string; caKey: string };
 
   const waitFor = <T>(message: string, attempt: () => Promise<T>) => migration.cluster.waitFor(message, attempt);
   const agentApi = (n: number, token?: string) => new Api(`http://${prefix}.2${n}:8500`, token);
-  const ownCa = () => ({ "consul:migration": { tls: "use", legacyTls: { caCertificate: legacyTls.caCertificate } } });
+  const ownCa = () => ({ "consul:migration": { tls: "use", legacyTls: { caBundle: legacyTls.caBundle } } });
 
   function createMigration(consul: string): Migration {
     const caFile = join(pki, "consul-agent-ca.pem");
     runConsul(consul, pki, "tls ca create");
     legacyTls = {
-      caCertificate: readFileSync(caFile, "utf8"),
+      caBundle: readFileSync(caFile, "utf8"),
       caKey: readFileSync(join(pki, "consul-agent-ca-key.pem"), "utf8"),
     };
 
@@ -207,7 +207,7 @@ describe("migrating a cluster with TLS, gossip encryption and ACLs", function ()
     await migration.up({ "consul:migration": undefined });
     await migration.cluster.applyAcl();
 
-    ok(!migration.cluster.caCertificate.includes(legacyTls.caCertificate));
+    ok(!migration.cluster.caCertificate.includes(legacyTls.caBundle));
     await waitFor("anonymous registrations are still accepted", () =>
       rejects(migration.cluster.api("server-1", null).put("agent/service/register", { Name: "billing" }), /403/),
     );
@@ -234,7 +234,7 @@ describe("migrating a cluster with TLS, gossip encryption and ACLs", function ()
       await migration.assertRejected({ "consul:migration": { legacyTls } }, /no node trusts the legacy CA/);
       await migration.up(ownCa());
 
-      ok(migration.cluster.caCertificate.includes(legacyTls.caCertificate));
+      ok(migration.cluster.caCertificate.includes(legacyTls.caBundle));
     });
 
     it("step 4: the legacy CA signs the servers' certificates again", async () => {

@@ -306,7 +306,8 @@ describe("migrating a legacy cluster with ACLs and gossip encryption", function 
 
   it("7. TLS and tokens are enforced, and an agent with the legacy configuration is rejected", async () => {
     await stopApplications((name) => name === "returns");
-    await up({ "consul:migration": undefined });
+    await rejects(up({ "consul:migration": undefined }), /cannot tell whether these services use an ACL token/);
+    await up({ "consul:gate": JSON.stringify({ ignoreMissingTokens: true }) });
     await cluster.applyAcl(); // consul-acl.service does this whenever a server starts
 
     const [{ address: agent } = { address: "" }] = hosts;

@@ -10,11 +10,11 @@ import { editConfigBlock } from "../support/program/edit";
 describe("a stack that migrates a cluster with TLS", function () {
   this.timeout(120_000);
   let directory: string;
-  let legacyTls: { caCertificate: string; caKey: string };
+  let legacyTls: { caBundle: string; caKey: string };
 
   function createCa(name: string, days: number): typeof legacyTls {
     const ca = createCertificate(directory, name, { days });
-    return { caCertificate: readCertificate(ca), caKey: readKey(ca) };
+    return { caBundle: readCertificate(ca), caKey: readKey(ca) };
   }
 
   async function run(migration: object): Promise<readonly RegisteredResource[]> {
@@ -28,7 +28,7 @@ describe("a stack that migrates a cluster with TLS", function () {
   const filterByType = (resources: readonly RegisteredResource[], suffix: string) =>
     resources.filter(({ type }) => type.endsWith(suffix));
   const listIssuers = (resources: readonly RegisteredResource[]) =>
-    filterByType(resources, ":LocallySignedCert").map(({ inputs }) => inputs.caCertPem === legacyTls.caCertificate);
+    filterByType(resources, ":LocallySignedCert").map(({ inputs }) => inputs.caCertPem === legacyTls.caBundle);
 
   before(() => {
     directory = mkdtempSync(join(tmpdir(), "consul-legacy-ca-"));
@@ -72,11 +72,11 @@ describe("a stack that migrates a cluster with TLS", function () {
   });
 
   it("rejects a missing or wrong key without printing it", async () => {
-    const { caCertificate } = legacyTls;
-    await rejects(run({ legacyTls: { caCertificate } }), /caKey.*required until migration\.tls is "use"/);
+    const { caBundle } = legacyTls;
+    await rejects(run({ legacyTls: { caBundle } }), /caKey.*required until migration\.tls is "use"/);
 
     const { caKey } = createCa("other", 365);
-    const message = await run({ legacyTls: { caCertificate, caKey } }).then(() => "", String);
+    const message = await run({ legacyTls: { caBundle, caKey } }).then(() => "", String);
     match(message, /caKey.*must be the key of a CA in/);
     equal(message.includes("PRIVATE KEY"), false);
   });

@@ -12,7 +12,7 @@ const legacyAgent = "member\tvm-1\t10.2.0.1\t1\tnode\tother";
 
 function createSettings(input: object, networks: string[] = []): Settings {
   const settings = parseSettings({ environment: "local", servers: { platform: "local", nodes }, ...input });
-  return { ...settings, servers: { ...settings.servers, allowedCidrs: { nodes: networks } } } as Settings;
+  return { ...settings, servers: { ...settings.servers, allowedCidrs: { nodes: networks } } } as unknown as Settings;
 }
 
 const offer = createSettings({ migration: {} });
