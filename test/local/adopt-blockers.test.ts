@@ -93,7 +93,7 @@ describe("adopt", function () {
     const [takeover] = (await adopt(args)).ways;
     match(
       takeover.content,
-      /legacyTls:\n +caCertificate: "-----BEGIN.*\n +caKey: "<.*\n +verifyIncoming: true\n +verifyServerHostname: true/,
+      /legacyTls:\n +caBundle: "-----BEGIN.*\n +caKey: "<.*\n +verifyIncoming: true\n +verifyServerHostname: true/,
     );
 
     const otherCa = new ManualConsul(manual.binary);

@@ -88,12 +88,9 @@ export function findMigrationBlockers(cluster: Cluster): string[] {
         "and remove `auto_config` from the servers",
     );
   }
-  if (config?.verifyServerHostname && config.domain !== "consul") {
-    blockers.push(
-      `the servers accept only certificates for server.${config.datacenter}.${config.domain}, ` +
-        "but the new ones use .consul: " +
-        "set `verify_server_hostname = false` on every node, or keep your servers",
-    );
+  if (config?.rpcTls && config.domain !== "consul") {
+    const name = `server.${config.datacenter}.${config.domain}`;
+    blockers.push(`your nodes expect certificates for ${name}, but the new servers use .consul: ${otherPlans}`);
   }
 
   const customPorts = [

@@ -57,7 +57,7 @@ function findNodeLosses(cluster: Cluster, keptNodes: ReadonlySet<string>, replac
   return [
     {
       kind: "sessions",
-      what: "Sessions end when their node is replaced, and lose their locks",
+      what: "Sessions usually end when their node is replaced, and lose their locks",
       fix: "make sure that their owners create a new session and lock again, and copy the keys that would be deleted",
       items: cluster.sessions.filter(isAffected).map(describeSession),
       sources: cluster.sessions.length > 0 ? [topics.sessions, topics.locks] : [topics.sessions],
@@ -66,8 +66,8 @@ function findNodeLosses(cluster: Cluster, keptNodes: ReadonlySet<string>, replac
       kind: "configServices",
       what: "Services in configuration files are deregistered",
       fix:
-        "move each definition out of the configuration directory, run `consul reload`, " +
-        "then `consul services register FILE` on its client agent",
+        "right before you replace an agent, run `consul services register FILE` on its node for each definition. " +
+        "Move services on a server to an agent",
       items: listConfigured(({ services }) => services),
       sources: agentSources,
     },

@@ -69,7 +69,7 @@ function renderLegacyTls(cluster: Cluster, ca: string | undefined): string[] {
 
   return [
     "    legacyTls:",
-    `      caCertificate: ${renderCa(ca)}`,
+    `      caBundle: ${renderCa(ca)}`,
     `      caKey: ${renderPlaceholder(`the CA's private key, ${secretHint}`)}`,
     `      verifyIncoming: ${renderFlag(config?.verifyIncoming, "verify_incoming")}`,
     `      verifyServerHostname: ${renderFlag(config?.verifyServerHostname, "verify_server_hostname")}`,

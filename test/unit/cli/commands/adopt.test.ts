@@ -124,7 +124,7 @@ describe("planAdoption", () => {
   it("reports losses as unknown if their source could not be read", () => {
     const blind = cluster({ unseen: [{ what: "sessions", why: "403" }] });
     const plans = [{ ...planAgentsOnly(blind), file: "", content: "", written: true }];
-    match(formatAdoptionReport(blind, plans), /^ {2}- Sessions end .*: unknown$/m);
+    match(formatAdoptionReport(blind, plans), /^ {2}- Sessions usually end .*: unknown$/m);
     deepEqual(planAgentsOnly(cluster()).losses, []);
   });
 });
@@ -170,7 +170,7 @@ describe("renderStackFile", () => {
   it("asks only for the CA and its key to take over servers with TLS", () => {
     const tls = cluster({ config: nodeConfig({ rpcTls: true, verifyIncoming: true }) });
     const errors = getSettingsErrors(renderSettings(tls, planTakeover)).match(/^migration[\w.]*/gm);
-    deepEqual(errors, ["migration.legacyTls.caCertificate", "migration.legacyTls.caKey"]);
+    deepEqual(errors, ["migration.legacyTls.caBundle", "migration.legacyTls.caKey"]);
   });
 
   it("ignores the CA of a proxy in front of servers without TLS", () => {
