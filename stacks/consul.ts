@@ -10,6 +10,7 @@ import { buildMachineUserData } from "./agent-user-data";
 import { createAgents } from "./agents";
 import { buildAppOutputs, createAddOns, createTokens } from "./applications";
 import { createContents, loadContents } from "./contents";
+import { protectData } from "./data-protection";
 import { countDaysLeft, warnBeforeExpiry } from "./expiry";
 import { ConsulOutputs, outputsVersion } from "./outputs";
 import { createServers } from "./servers";
@@ -42,6 +43,7 @@ export function createConsulStack(
   const access = createTokens(stack, servers);
   if (contents) createContents(stack, contents, { servers, agents, access, retired });
   createAddOns(stack, servers, access);
+  const dataChecked = protectData(stack, servers, [retired, access?.tokens]);
 
   const { outputs } = servers;
   warnBeforeExpiry(outputs.expiry, settings.certificates.warnDays);
@@ -60,7 +62,7 @@ export function createConsulStack(
     agentToken: outputs.agentToken,
     managementToken: outputs.managementToken,
     // Other stacks must not see a new version until the rollout has finished.
-    consulVersion: retired.apply(() => settings.version),
+    consulVersion: pulumi.all([retired, dataChecked]).apply(() => settings.version),
     consulImage: retired.apply(() => pulumi.output(getJobImage(settings).name)),
     appEnvironment: pulumi.output(buildAppEnvironment()),
     ...buildAppOutputs(settings, access),

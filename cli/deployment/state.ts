@@ -1,4 +1,5 @@
 import { specialSecretSig, specialSigKey } from "@pulumi/pulumi/runtime/rpc";
+import { getClusterIdResourceName } from "../../components/snapshots/cluster-id";
 import { cloudKeys } from "../../settings/cloud";
 
 /** The fields of a resource in `pulumi stack export` that the commands use. */
@@ -41,6 +42,13 @@ function unwrapSecret(_key: string, value: unknown): unknown {
 
 export function getStackOutputs(state: State): Readonly<Record<string, unknown>> {
   return state.find(({ type }) => type === "pulumi:pulumi:Stack")?.outputs ?? {};
+}
+
+/** Returns the ID that `pulumi up` recorded for a cluster. @param name the prefix of the cluster's resource names */
+export function findClusterId(state: State, name: string): string | undefined {
+  const urnSuffix = `pulumi:index:Stash::${getClusterIdResourceName(name)}`;
+  const id = state.find(({ urn }) => urn.endsWith(urnSuffix))?.outputs?.output;
+  return typeof id === "string" ? id : undefined;
 }
 
 /** Returns the clusters sorted by name, because the state lists them in the order in which they became ready. */

@@ -5,14 +5,12 @@ import * as pulumi from "@pulumi/pulumi";
 import { ports } from "../../lib/consul/config";
 import { apiServiceName, podLayout } from "../../lib/consul/pod/pod";
 import { readScript, stripComments } from "../../lib/consul/scripts";
-import { buildSnapshotArgs, formatCronSchedule } from "../../lib/consul/snapshots/snapshots";
+import { buildSnapshotArgs, formatCronSchedule, snapshotCronJob } from "../../lib/consul/snapshots/snapshots";
 import { TokenReference } from "../kubernetes/app-access";
 import { ClusterAccess, getJobImage } from "../kubernetes/cluster";
 import { createComponent, createServiceAccount, skipAwait } from "../kubernetes/objects";
 import { buildPodMetadata, buildPodSpec, buildTmpMount, createConfigMount, Mount } from "../kubernetes/pod";
 import { BackupBucket, createBackupBucket, snapshotServiceAccount, stsAudience } from "./bucket";
-
-const snapshotDirectory = "/consul/snapshots";
 
 /** Where the Alibaba Cloud SDKs expect the RRSA token, and where ACK's own webhook mounts it. */
 const rrsaTokenDirectory = "/var/run/secrets/ack.alibabacloud.com/rrsa-tokens";
@@ -46,7 +44,7 @@ export function createSnapshotCronJob(
     `${name}-volume`,
     {
       // With a WaitForFirstConsumer storage class, the claim stays Pending until the first snapshot.
-      metadata: { name: "consul-snapshots", namespace, labels, annotations: skipAwait },
+      metadata: { name: snapshotCronJob.claim, namespace, labels, annotations: skipAwait },
       spec: {
         accessModes: ["ReadWriteOnce"],
         storageClassName: servers.storage.class,
@@ -64,7 +62,11 @@ export function createSnapshotCronJob(
   const podSpec = buildPodSpec({
     name: "snapshot",
     image: getJobImage(settings),
-    command: ["/bin/sh", `${podLayout.configDir}/snapshot.sh`, ...buildSnapshotArgs(snapshotDirectory, backups)],
+    command: [
+      "/bin/sh",
+      `${podLayout.configDir}/snapshot.sh`,
+      ...buildSnapshotArgs(snapshotCronJob.directory, backups),
+    ],
     env: [
       {
         name: "CONSUL_HTTP_ADDR",
@@ -92,7 +94,7 @@ export function createSnapshotCronJob(
   new CronJob(
     name,
     {
-      metadata: { name: snapshotServiceAccount, namespace, labels },
+      metadata: { name: snapshotCronJob.name, namespace, labels },
       spec: {
         schedule: formatCronSchedule(backups),
         timeZone: "Etc/UTC",
@@ -118,7 +120,7 @@ function buildAclTokenMount(token: pulumi.Output<TokenReference>): Mount {
 
 function buildSnapshotMount(claim: PersistentVolumeClaim): Mount {
   const volume = { persistentVolumeClaim: { claimName: claim.metadata.name } };
-  return { name: "snapshots", path: snapshotDirectory, writable: true, volume };
+  return { name: "snapshots", path: snapshotCronJob.directory, writable: true, volume };
 }
 
 /** The environment of oss-put.sh. All endpoints are inside the VPC, so the pod needs no internet access. */

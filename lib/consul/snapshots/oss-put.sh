@@ -1,11 +1,12 @@
 #!/bin/sh
-# oss-put.sh BUCKET PREFIX FILE NAME: uploads a file to an OSS bucket. On an instance it uses the instance's RAM role.
+# oss-put.sh BUCKET PREFIX FILE NAME [KEYS]: uploads a file to an OSS bucket, with its number of keys as metadata.
+# On an instance it uses the instance's RAM role.
 # In a pod it uses the service account's role (RRSA), configured by OSS_REGION and the variables that the Alibaba Cloud
 # SDKs read. Implements OSS signature version 4 itself, because the Consul image has no Python and may not have openssl,
 # and curl can sign requests only since 7.75. METADATA_URL and OSS_ENDPOINT are for tests.
 # @include scripts/json.sh
 set -eu
-bucket=$1 key=$2$4 file=$3
+bucket=$1 key=$2$4 file=$3 keys=${5:-}
 metadata=${METADATA_URL:-http://100.100.100.200}/latest
 
 # request HOST CURL_ARGUMENT...: prints the response body. On failure, reports only the parts that hold no credentials.
@@ -86,7 +87,8 @@ upload() {
   headers="content-md5:$md5
 content-type:application/octet-stream
 x-oss-content-sha256:UNSIGNED-PAYLOAD
-x-oss-date:$timestamp
+x-oss-date:$timestamp${keys:+
+x-oss-meta-keys:$keys}
 x-oss-security-token:$security_token"
 
   request_digest=$(printf 'PUT\n/%s\n\n%s\n\n\nUNSIGNED-PAYLOAD' "$bucket/$key" "$headers" | sha256sum)

@@ -38,8 +38,18 @@ list_snapshots() {
   for file in "$directory"/*.snap; do [ ! -e "$file" ] || echo "${file##*/}"; done | sort -r
 }
 
+# After all disks are lost, the servers form an empty cluster with a new ID. Its snapshots must not displace those of
+# the old cluster, which do not contain that ID. If the ID cannot be read, no snapshot is known to be this cluster's.
+cluster_id=$(curl -sS --max-time 30 ${CONSUL_CACERT:+--cacert "$CONSUL_CACERT"} \
+  "$CONSUL_HTTP_ADDR/v1/connect/ca/roots?consistent" | grep -o '"TrustDomain": *"[0-9a-f-]*' | sed 's/.*"//')
+is_from_other_cluster() {
+  gzip -t <"$1" 2>/dev/null && ! gzip -dc <"$1" | LC_ALL=C grep -qF "${cluster_id:-unknown cluster ID}"
+}
+
 # prune COUNT: reads file names from stdin and deletes all but the first COUNT.
-prune() { tail -n "+$(($1 + 1))" | while read -r old; do rm -f "$directory/$old"; done; }
+prune() {
+  tail -n "+$(($1 + 1))" | while read -r old; do is_from_other_cluster "$directory/$old" || rm -f "$directory/$old"; done
+}
 
 mkdir -p "$directory"
 name=$(date -u +%Y%m%dT%H%M%SZ)-$(uname -n).snap
@@ -69,12 +79,13 @@ done
 
 report=$(consul snapshot inspect "$directory/$name.partial")
 index=$(echo "$report" | awk '$1 == "Index" { print $2; exit }')
+keys=$(echo "$report" | awk '$1 == "KVS" { keys = $2 } END { print keys + 0 }')
 mv "$directory/$name.partial" "$directory/$name"
 
 # Always keep the new snapshot, even if a clock that was once ahead left files with later timestamps.
 list_snapshots | grep -vxF "$name" | prune "$((keep - 1))"
 
-[ -z "$bucket" ] || sh "$(dirname "$0")/oss-put.sh" "$bucket" "$prefix" "$directory/$name" "$name"
+[ -z "$bucket" ] || sh "$(dirname "$0")/oss-put.sh" "$bucket" "$prefix" "$directory/$name" "$name" "$keys"
 
 # print_gauge NAME VALUE HELP. Not a heredoc, because lines that start with # are stripped when the script is deployed.
 print_gauge() {

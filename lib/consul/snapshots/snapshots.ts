@@ -1,5 +1,6 @@
 import { dataMount, scriptDir, scriptFile, unitFile } from "../instance/layout";
 import { ConsulFile } from "../node";
+import { podLayout } from "../pod/pod";
 
 export interface SnapshotConfig {
   /** Must be a divisor of 24. */
@@ -9,6 +10,12 @@ export interface SnapshotConfig {
   /** Object key prefix in the bucket. Ends with a slash. */
   readonly prefix: string;
 }
+
+/** Where a server stores snapshots. Those that were taken on demand are in the subdirectory `on-demand`. */
+export const serverSnapshotDirs = { ecs: `${dataMount}/snapshots`, kubernetes: `${podLayout.dataDir}/snapshots` };
+
+/** The names of the CronJob and its PersistentVolumeClaim, and where its pod mounts the claim. */
+export const snapshotCronJob = { name: "consul-snapshot", claim: "consul-snapshots", directory: "/consul/snapshots" };
 
 /** Snapshots are taken at this minute to avoid the top of the hour, when most scheduled jobs run. */
 const minute = 17;
@@ -41,7 +48,7 @@ export function buildSnapshotFiles(snapshots: SnapshotConfig, server: { address:
 }
 
 function renderSnapshotService(snapshots: SnapshotConfig, server: { address: string }): string {
-  const command = [`${scriptDir}/snapshot.sh`, ...buildSnapshotArgs(`${dataMount}/snapshots`, snapshots)];
+  const command = [`${scriptDir}/snapshot.sh`, ...buildSnapshotArgs(serverSnapshotDirs.ecs, snapshots)];
 
   return `[Unit]
 Description=Snapshot of Consul, where this server leads

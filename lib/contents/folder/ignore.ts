@@ -4,13 +4,14 @@
 
 import ignore, { Ignore } from "ignore";
 import { snapshotMetricsKey } from "../../consul/application-acl";
+import { acceptedClusterKey, pendingRestoreKey } from "../../consul/snapshots/cluster";
 import { ledgerRoot } from "../ledger";
 import { directories, ItemRef } from "../model";
 
 export const ignoreFile = ".consulignore";
 
 /** Keys that this program writes for itself. They can never be declared or pulled. */
-export const reservedPrefixes = [ledgerRoot, snapshotMetricsKey];
+export const reservedPrefixes = [ledgerRoot, snapshotMetricsKey, acceptedClusterKey, pendingRestoreKey];
 
 export function isReserved({ kind, name }: ItemRef): boolean {
   return kind === "keys" && reservedPrefixes.some((prefix) => name.startsWith(prefix));

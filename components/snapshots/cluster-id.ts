@@ -1,0 +1,19 @@
+import * as pulumi from "@pulumi/pulumi";
+import { Scope } from "../scope";
+
+/** The name of the resource that holds a cluster's ID in the Pulumi state. */
+export function getClusterIdResourceName(scopeName: string): string {
+  return `${scopeName}-cluster-id`;
+}
+
+/**
+ * Stores the cluster ID in the Pulumi state, which outlives the servers' disks. Only the first update stores it.
+ * @returns the stored ID. Undefined under Pulumi's mocks.
+ */
+export function recordClusterId({ name, opts }: Scope, id: pulumi.Output<string>): pulumi.Output<string | undefined> {
+  // A promise carries no dependencies. With them, deleting a lost server from the state would delete the record too.
+  const input = (id as unknown as { promise(): Promise<string> }).promise();
+
+  const stash = new pulumi.Stash(getClusterIdResourceName(name), { input }, { ...opts, ignoreChanges: ["input"] });
+  return stash.output as pulumi.Output<string | undefined>;
+}

@@ -1,0 +1,67 @@
+# shellcheck shell=sh
+# Manages the snapshot files on a server, or on the CronJob's volume.
+#   files.sh list DIRECTORY            prints the size, key count and path of each snapshot
+#   files.sh save DIRECTORY LABEL NAME takes a snapshot, and prints it like `list`
+#   files.sh reserve FILE KIB          creates an empty file, if that much space is available
+#   files.sh read FILE NUMBER BYTES    prints one piece of a file in base64
+#   files.sh append FILE OFFSET INPUT  appends the base64 text in INPUT/piece, if the file ends at OFFSET
+#   files.sh upload FILE INPUT         sends a file to the URL in the curl config INPUT/request
+#   files.sh download FILE INPUT       the reverse
+#   files.sh remove FILE...
+# `read` and `append` carry secrets, so on ECS they must run inside exchange.sh.
+# @include snapshots/save.sh
+action=$1
+shift
+
+# describe FILE: counting keys reads the whole file, so the result is cached, and omitted when time runs out.
+describe() {
+  cache=${1%/*}/.keys/${1##*/}
+  if [ ! -s "$cache" ] && [ "$(date +%s)" -lt "$deadline" ] && report=$(consul snapshot inspect "$1" 2>/dev/null); then
+    keys=$(printf '%s\n' "$report" | awk '$1 == "KVS" { keys = $2 } END { print keys + 0 }')
+    { mkdir -p "${cache%/*}" && echo "$keys" >"$cache"; } 2>/dev/null || :
+  fi
+  printf '%s\t%s\t%s\n' "$(($(wc -c <"$1")))" "$(cat "$cache" 2>/dev/null)" "$1"
+}
+
+# transfer CURL_ARGUMENT...: the URL is signed, and so is secret. OSS is reached inside the VPC, without a proxy.
+transfer() {
+  status=$(curl -sS --noproxy '*' --connect-timeout 10 --retry 2 --speed-limit 1000 --speed-time 60 \
+    -w '%{http_code}' "$@")
+  [ "$status" = 200 ] || fail "OSS responded with status $status"
+}
+
+deadline=$(($(date +%s) + 30))
+case $action in
+  list)
+    for cache in "$1"/.keys/*.snap "$1"/on-demand/.keys/*.snap; do
+      [ -e "${cache%/.keys/*}/${cache##*/}" ] || rm -f "$cache"
+    done
+    printf '%s\n' "$1"/*.snap "$1"/on-demand/*.snap | sort -r | while read -r file; do
+      [ ! -e "$file" ] || describe "$file"
+    done
+    ;;
+  save)
+    file=$1/on-demand/$3
+    save_snapshot "$file"
+    [ "$2" = manual ] || prune_snapshots "${file%/*}" "$2"
+    deadline=$(($(date +%s) + 30))
+    describe "$file"
+    ;;
+  reserve)
+    mkdir -p "${1%/*}"
+    available=$(available_kib "${1%/*}")
+    [ "$available" -ge "$2" ] || fail "not enough disk space in ${1%/*}: $2 KiB needed, $available KiB available"
+    : >"$1"
+    ;;
+  read)
+    [ -r "$1" ] || fail "$1 does not exist any more"
+    dd if="$1" bs="$3" skip="$2" count=1 2>/dev/null | base64
+    ;;
+  append)
+    [ "$(wc -c <"$1")" -eq "$2" ] || fail "$1 was changed by another command"
+    base64 -d <"$3/piece" >>"$1"
+    ;;
+  upload) transfer -K "$2/request" -o /dev/null -T "$1" ;;
+  download) transfer -K "$2/request" -o "$1" ;;
+  remove) rm -rf "$@" ;;
+esac

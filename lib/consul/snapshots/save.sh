@@ -1,0 +1,55 @@
+# shellcheck shell=sh
+# Functions for taking a snapshot on demand. Run them on the leader: a request that another server forwards can fail
+# with a connection reset (docs/facts/consul.md).
+
+fail() { printf '%s\n' "$1" >&2 && exit 1; }
+
+# request_snapshot CURL_ARGUMENT...: calls /v1/snapshot. The token goes through stdin to stay out of `ps`.
+request_snapshot() {
+  printf 'header = "X-Consul-Token: %s"\n' "$(cat "$CONSUL_HTTP_TOKEN_FILE")" |
+    curl -K - -sS "$@" "$CONSUL_HTTP_ADDR/v1/snapshot"
+}
+
+# available_kib DIRECTORY: Raft may share this disk, so the same reserve as in snapshot.sh does not count.
+available_kib() {
+  df -Pk "$1" | awk '
+    NR == 2 { reserve = $2 / 10; if (reserve > 2097152) reserve = 2097152; free = int($4 - reserve) }
+    END { printf "%.0f\n", (free > 0 ? free : 0) }'
+}
+
+# is_intact FILE: Consul is not on PATH in a local cluster. gzip's checksum detects the same damage.
+is_intact() {
+  if command -v consul >/dev/null; then consul snapshot inspect "$1"; else gzip -t <"$1"; fi >/dev/null 2>&1
+}
+
+# save_snapshot FILE: the file exists only once it is complete and verified.
+save_snapshot() {
+  mkdir -p "${1%/*}"
+  find "${1%/*}" -name '*.partial' -mmin +60 -exec rm -f {} +
+  partial=$1.$$.partial
+  limit=$(($(available_kib "${1%/*}") * 1024))
+
+  for attempt in 1 2 3 4 5; do
+    request_snapshot | head -c "$limit" >"$partial"
+    if is_intact "$partial"; then
+      mv "$partial" "$1"
+      return
+    fi
+
+    size=$(wc -c <"$partial") reason=$(head -c 200 "$partial" | LC_ALL=C tr -cd ' -~')
+    rm "$partial"
+    [ "$size" -lt "$limit" ] || fail "not enough disk space in ${1%/*}: delete old snapshots, or enlarge the disk"
+    # Only a short response is an error message. A longer one is part of a snapshot.
+    [ "$size" -le 200 ] || reason="the response was cut off"
+
+    # After a leader or membership change, Raft cannot take a snapshot until the next write. This one changes nothing.
+    api_request DELETE kv/consul-snapshot/none >/dev/null || :
+    [ "$attempt" = 5 ] || sleep 1
+  done
+  fail "the leader did not return a snapshot: $reason"
+}
+
+# prune_snapshots DIRECTORY LABEL: keeps the newest five snapshots with this label.
+prune_snapshots() {
+  printf '%s\n' "$1"/*."$2".snap | sort -r | tail -n +6 | while read -r old; do rm -f "$old"; done
+}

@@ -1,0 +1,47 @@
+import * as pulumi from "@pulumi/pulumi";
+import { withRejectionHandlers } from "../components/error-reporting";
+import { recordClusterId } from "../components/snapshots/cluster-id";
+import { takeFirstSnapshot } from "../components/snapshots/first-snapshot";
+import { formatDataLoss, isForeignCluster, LiveCluster, readCluster } from "../lib/consul/snapshots/cluster";
+import { Transport } from "../lib/transport/transport";
+import { Servers } from "./server-types";
+import { Stack } from "./stack";
+
+/**
+ * Warns if the servers have lost their data. Otherwise takes the first scheduled snapshot, unless there has been one.
+ * @param after resolves when the rest of the deployment is updated
+ */
+export function protectData(stack: Stack, { transport, ready }: Servers, after: unknown): pulumi.Output<void> {
+  const { settings, scope, cluster } = stack;
+  const platform = settings.servers?.platform;
+  // During a migration the data belongs to the legacy cluster, which may not have an ID yet.
+  const ownsData = (platform === "ecs" || platform === "kubernetes") && settings.migration === undefined;
+  if (!ownsData || !transport) return pulumi.output(undefined);
+
+  if (pulumi.runtime.isDryRun()) {
+    recordClusterId(scope, pulumi.output(""));
+    return pulumi.output(undefined);
+  }
+
+  const live = ready.apply(() => queryCluster(transport, settings.gate.skip));
+  const recordedId = recordClusterId(scope, live.clusterId);
+
+  const checked = pulumi.all([live, recordedId, after]).apply(async ([live, recordedId]) => {
+    if (isForeignCluster(live, recordedId)) {
+      await pulumi.log.warn(formatDataLoss(pulumi.getStack()));
+    } else if (settings.backups && live.leader && !live.hasScheduledSnapshot) {
+      const getKubectlOptions = platform === "kubernetes" ? cluster?.getKubectlOptions : undefined;
+      await takeFirstSnapshot({ transport, leader: live.leader, getKubectlOptions });
+    }
+  });
+  return withRejectionHandlers({ checked: pulumi.unsecret(checked) }).checked;
+}
+
+async function queryCluster(transport: Pick<Transport, "list" | "run">, lost: readonly string[]): Promise<LiveCluster> {
+  try {
+    return await readCluster(transport, { waitSeconds: 60, avoid: lost });
+  } catch (error) {
+    const { message } = error as Error;
+    throw new pulumi.RunError(`cannot check that the servers have their data: ${message}. Run \`pulumi up\` again`);
+  }
+}

@@ -1,0 +1,34 @@
+import { doesNotMatch, equal, match } from "assert/strict";
+import { findClusterId, parseState } from "../../cli/deployment/state";
+import { Project, requirePulumi } from "../support/engine/project";
+import { updateRegion } from "../support/engine/region";
+
+describe("servers that have lost all their disks", function () {
+  this.timeout(900_000);
+  let project: Project;
+
+  before(async function () {
+    await requirePulumi(this);
+    project = new Project("prod-servers");
+  });
+
+  after(() => (project as Project | undefined)?.remove());
+
+  it("are reported by every update until the data is back", async () => {
+    const region = project.useFakeServers();
+    const setClusterId = (id: string) => updateRegion(region, (state) => void (state.clusterId = id));
+    await project.expectSuccess("pulumi stack init prod-servers");
+    setClusterId("first");
+    doesNotMatch(await project.expectSuccess(project.up), /data is gone/);
+
+    setClusterId("empty");
+    const warning = /warning: Consul's data is gone.*snapshot -- restore latest --stack prod-servers/;
+    match(await project.expectSuccess(`${project.up} --refresh`), warning);
+    const state = await project.expectSuccess("pulumi stack export -s prod-servers --show-secrets 2>/dev/null");
+    equal(findClusterId(parseState(state), "consul"), "first");
+
+    setClusterId("first");
+    doesNotMatch(await project.expectSuccess(`${project.up} --expect-no-changes`), /data is gone/);
+    await project.expectSuccess("pulumi preview -s prod-servers --expect-no-changes --non-interactive");
+  });
+});
