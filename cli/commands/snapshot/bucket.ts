@@ -1,0 +1,149 @@
+import type Oss from "ali-oss";
+import { createWriteStream } from "fs";
+import { isIP } from "net";
+import { Readable } from "stream";
+import { pipeline } from "stream/promises";
+import { CloudConfig } from "../../../lib/alicloud/config";
+import { resolveCredentials } from "../../../lib/alicloud/credentials";
+
+export interface BucketArgs {
+  readonly name: string;
+  /** Ends with a slash. */
+  readonly prefix: string;
+  readonly cloud: CloudConfig;
+  /** The URL at which this machine reaches OSS. Defaults to the region's public endpoint. */
+  readonly endpoint: string | undefined;
+  /** The URL at which the servers reach OSS. Defaults to the region's internal endpoint. */
+  readonly serverEndpoint: string | undefined;
+}
+
+/** A signed URL only has to last until its request starts, or is retried. */
+const signedUrlSeconds = 1800;
+
+const transferTimeoutMs = 30 * 60_000;
+
+/** The backup bucket, accessed with the stack's cloud credentials. Object names are relative to the prefix. */
+export class Bucket {
+  readonly url: string;
+  private client: Promise<Oss> | undefined;
+
+  constructor(private readonly args: BucketArgs) {
+    this.url = `oss://${args.name}/${args.prefix}`;
+  }
+
+  /** Lists the objects directly under the prefix. */
+  list(): Promise<{ name: string; bytes: number }[]> {
+    const { prefix } = this.args;
+    return this.call("list", "", "oss:ListObjects", async (client) => {
+      const objects: { name: string; bytes: number }[] = [];
+      let token: string | undefined;
+      do {
+        const query = { prefix, delimiter: "/", "max-keys": 1000, ...(token ? { "continuation-token": token } : {}) };
+        const page = await client.listV2(query, {});
+        objects.push(...page.objects.map(({ name, size }) => ({ name: name.slice(prefix.length), bytes: size })));
+        token = page.isTruncated ? page.nextContinuationToken : undefined;
+      } while (token);
+      return objects;
+    });
+  }
+
+  /** @returns undefined for a snapshot that was uploaded without its key count */
+  readKeyCount(name: string): Promise<number | undefined> {
+    return this.call("read", name, "oss:GetObject", async (client, key) => {
+      const keys = getHeader(await client.head(key), "x-oss-meta-keys");
+      return keys !== undefined && /^\d+$/.test(keys) ? Number(keys) : undefined;
+    });
+  }
+
+  download(name: string, file: string): Promise<void> {
+    return this.call("read", name, "oss:GetObject", async (client, key) => {
+      const result = await client.getStream(key, { timeout: transferTimeoutMs });
+      await pipeline(result.stream as Readable, createWriteStream(file, { mode: 0o600 }));
+    });
+  }
+
+  upload(name: string, file: string): Promise<void> {
+    return this.call("write", name, "oss:PutObject", async (client, key) => {
+      await client.put(key, file, { timeout: transferTimeoutMs });
+    });
+  }
+
+  /** Deletes the object's current version. A plain delete would only hide it, because the bucket is versioned. */
+  remove(name: string): Promise<void> {
+    return this.call("delete", name, "oss:DeleteObjectVersion", async (client, key) => {
+      const versionId = getHeader(await client.head(key), "x-oss-version-id");
+      await client.delete(key, (versionId === undefined ? {} : { versionId }) as Oss.RequestOptions);
+    });
+  }
+
+  /** Returns a curl config with which a server can read or write one object. Secret. */
+  async signForServer(method: "GET" | "PUT", name: string, keys?: number): Promise<string> {
+    const { cloud, prefix, serverEndpoint = `https://oss-${cloud.region}-internal.aliyuncs.com` } = this.args;
+    const client = await this.createClient(serverEndpoint);
+    const headers = keys === undefined ? {} : { "x-oss-meta-keys": String(keys) };
+    const url = await client.signatureUrlV4(method, signedUrlSeconds, { headers }, prefix + name);
+
+    const headerLines = Object.entries(headers).map(([header, value]) => `header = "${header}: ${value}"`);
+    return [`url = "${url}"`, ...headerLines, ""].join("\n");
+  }
+
+  private async call<T>(
+    verb: string,
+    name: string,
+    permission: string,
+    request: (client: Oss, key: string) => Promise<T>,
+  ): Promise<T> {
+    const { cloud, prefix, endpoint = `https://oss-${cloud.region}.aliyuncs.com` } = this.args;
+    try {
+      return await request(await (this.client ??= this.createClient(endpoint)), prefix + name);
+    } catch (cause) {
+      const { code = "", message } = cause as { code?: string; message: string };
+      const reason = `${code} ${message.split("\n")[0] ?? ""}`.trim();
+      throw new Error(`cannot ${verb} ${this.url}${name}: ${reason}${getHint(code, permission, cloud.region)}`, {
+        cause,
+      });
+    }
+  }
+
+  private async createClient(endpoint: string): Promise<Oss> {
+    // Imported lazily, because only stacks with a bucket need this package.
+    const { default: Client } = await import("ali-oss");
+    const credential = resolveCredentials(this.args.cloud);
+    const getKeys = async () => {
+      const { accessKeyId = "", accessKeySecret = "", securityToken = "" } = await credential.getCredential();
+      return { accessKeyId, accessKeySecret, stsToken: securityToken };
+    };
+
+    const keys = await getKeys();
+    const { hostname } = new URL(endpoint);
+    return new Client({
+      ...keys,
+      ...(keys.stsToken === "" ? {} : { refreshSTSToken: getKeys, refreshSTSTokenInterval: 60_000 }),
+      bucket: this.args.name,
+      region: `oss-${this.args.cloud.region}`,
+      endpoint,
+      // A custom domain already names the bucket.
+      cname: !hostname.endsWith(".aliyuncs.com") && isIP(hostname) === 0,
+      authorizationV4: true,
+      timeout: "20s",
+      retryMax: 2,
+    } as Oss.Options);
+  }
+}
+
+function getHeader({ res }: { readonly res: { readonly headers: object } }, name: string): string | undefined {
+  return (res.headers as Record<string, string | undefined>)[name];
+}
+
+function getHint(errorCode: string, permission: string, region: string): string {
+  // Affects buckets in mainland China for accounts that activated OSS on or after 20 March 2025 (docs/facts/cloud.md).
+  if (errorCode.startsWith("PublicEndpointForbidden")) {
+    return (
+      ". Pass --oss-endpoint with the bucket's custom domain, or, on an instance in the region, " +
+      `https://oss-${region}-internal.aliyuncs.com`
+    );
+  }
+  return /AccessDenied|Forbidden/.test(errorCode)
+    ? `. Check that the credentials have the ${permission} permission`
+    : "";
+}

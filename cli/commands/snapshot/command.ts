@@ -1,0 +1,67 @@
+import { Argument, Command } from "@commander-js/extra-typings";
+import { defineCommand, formatExamples, Subcommand } from "../../framework/command";
+import { withPlanOptions } from "../../framework/confirm";
+import { withDeploymentOptions } from "../../framework/options";
+import { adaptInvocations, showProgress } from "../../framework/output";
+import { waitForInterrupt } from "../../framework/signals";
+import type { SessionOptions } from "./session";
+
+const actions = ["save", "list", "restore", "verify", "accept-loss"] as const;
+export type Action = (typeof actions)[number];
+
+const description = `Save, list, restore and verify snapshots. See docs/restore.md.
+
+  save [FILE]        take a snapshot into FILE, or onto the leader and into the bucket
+  list               list the snapshots on all servers and in the bucket
+  restore SNAPSHOT   show what will be lost, take a safety snapshot, restore and verify
+  verify [SNAPSHOT]  restore into a throwaway local Consul, and report what it holds
+  accept-loss        keep the empty cluster that formed after all disks were lost
+
+A SNAPSHOT is an ID from \`list\`, a file, or \`latest\`. \`latest\` is never a safety snapshot, or one of a cluster that \
+had lost its data. A restore keeps the current tokens, and resumes if it is run again after an interruption.`;
+
+const examples = formatExamples(
+  [
+    "consul-alicloud snapshot save before.snap",
+    "consul-alicloud snapshot list --stack prod",
+    "consul-alicloud snapshot restore latest --dry-run",
+    "consul-alicloud snapshot restore 20270601T061700Z-consul-1 --kv-prefix config/orders/",
+    "consul-alicloud snapshot verify --json",
+  ],
+  "Exit code: 0 on success, 1 if the action failed, is incomplete or was cancelled, 2 on a usage error, 130 after Ctrl-C.",
+);
+
+/** @param overrides replace the ECS API and the servers' OSS endpoint in tests */
+export function createSnapshotCommand(overrides: Pick<SessionOptions, "cloud" | "serverOssEndpoint"> = {}): Subcommand {
+  return defineCommand(
+    () =>
+      withPlanOptions(withDeploymentOptions(new Command("snapshot")))
+        .summary("save, list, restore and verify snapshots")
+        .description(description)
+        .usage(`[options] ${actions.join("|")} [snapshot]`)
+        .addArgument(new Argument("<action>").choices(actions))
+        .argument("[snapshot]")
+        .option("--kv-prefix <prefix>", "restore: only the keys with this prefix; keys created since are kept")
+        .option("--restore-deleted-acls", "restore: also bring back the tokens, policies and roles deleted since")
+        .option("--oss-endpoint <url>", "where this machine reaches the bucket (default: the public endpoint)")
+        .option("--json", "print JSON")
+        .addHelpText("after", examples),
+
+    async ({ args: [action, operand], options, write }) => {
+      const { runAction } = await import("./run");
+      const { Workspace } = await import("./workspace");
+
+      const workspace = new Workspace();
+      const running = runAction(action, operand, { ...options, ...overrides }, workspace);
+      const report = await Promise.race([waitForInterrupt(), running]).finally(() => workspace.close());
+      showProgress("", true);
+      if (typeof report === "string") {
+        showProgress(`${action} was interrupted. Run the same command again to resume`);
+        return 130;
+      }
+
+      write(`${adaptInvocations(options.json ? JSON.stringify(report.json, null, 2) : report.lines.join("\n"))}\n`);
+      return report.exitCode;
+    },
+  );
+}

@@ -1,0 +1,127 @@
+import { existsSync, readdirSync, statSync } from "fs";
+import { copyFile } from "fs/promises";
+import { basename, join } from "path";
+import { groupBy, mapConcurrently } from "../../../lib/collections";
+import { parseSnapshotFiles, parseSnapshotTime } from "../../../lib/consul/snapshots/files";
+import { summarizeSnapshot } from "../../../lib/consul/snapshots/summary";
+import { snapshotCronJob } from "../../../lib/consul/snapshots/snapshots";
+import { Host, runOnAnyHost } from "../../../lib/transport/transport";
+import { Bucket } from "./bucket";
+import { Session } from "./session";
+import { downloadFile } from "./transfer";
+import { startVolumeReader } from "./volume";
+
+/** One copy of a snapshot. */
+interface Copy {
+  readonly id: string;
+  /** A server's name, `volume`, `bucket` or `local`. */
+  readonly location: string;
+  readonly bytes: number;
+  readonly countKeys: () => Promise<number | undefined>;
+  readonly download: (file: string) => Promise<void>;
+}
+
+export interface StoredSnapshot {
+  readonly id: string;
+  /** Undefined if someone stored the file under a name without a timestamp. */
+  readonly taken: Date | undefined;
+  /** The fastest to download first. */
+  readonly copies: readonly Copy[];
+}
+
+export interface Inventory {
+  /** Newest first. */
+  readonly snapshots: readonly StoredSnapshot[];
+  /** Why some locations could not be listed. */
+  readonly warnings: readonly string[];
+}
+
+const listTimeoutSeconds = 120;
+
+/** Lists the snapshots in the bucket, on the servers and on the CronJob's volume. Needs no quorum. */
+export async function listSnapshots(session: Session): Promise<Inventory> {
+  const warnings: string[] = [];
+  const orWarn = (location: string, listing: Promise<Copy[]>) =>
+    listing.catch((error: unknown) => {
+      warnings.push(`the snapshots ${location} are not listed: ${(error as Error).message}`);
+      return [];
+    });
+
+  const listServers = async (): Promise<Copy[]> => {
+    const hosts = await session.transport.list();
+    const listings = hosts.map((host) => orWarn(`on ${host.name}`, listHost(session, host, session.directory)));
+    return (await Promise.all(listings)).flat();
+  };
+  const listVolume = async (): Promise<Copy[]> => {
+    const reader = await startVolumeReader(session);
+    return reader ? listHost(session, reader, snapshotCronJob.directory) : [];
+  };
+
+  const copies = await Promise.all([
+    session.bucket ? orWarn("in the bucket", listBucket(session.bucket)) : [],
+    session.stack.directory === undefined ? orWarn("on the servers", listServers()) : listLocal(session.directory),
+    orWarn(`on the volume ${snapshotCronJob.claim}`, listVolume()),
+  ]);
+
+  const snapshots = [...groupBy(copies.flat(), ({ id }) => id)].map(([id, copies]): StoredSnapshot => ({
+    id,
+    taken: parseSnapshotTime(id),
+    copies,
+  }));
+  snapshots.sort((a, b) => Number(b.taken ?? 0) - Number(a.taken ?? 0) || b.id.localeCompare(a.id));
+  return { snapshots, warnings: warnings.sort() };
+}
+
+/** Returns the key count of each snapshot, if any of its copies has one. */
+export function countKeys(snapshots: readonly StoredSnapshot[]): Promise<(number | undefined)[]> {
+  return mapConcurrently(snapshots, 8, async ({ copies }) => {
+    // The bucket is last, because it needs a request for each snapshot.
+    for (const copy of copies.toReversed()) {
+      const keys = await copy.countKeys().catch(() => undefined);
+      if (keys !== undefined) return keys;
+    }
+    return undefined;
+  });
+}
+
+async function listHost(session: Session, host: Host, directory: string): Promise<Copy[]> {
+  if (host.status !== "Running") throw new Error(`it is not running (${host.status})`);
+
+  const command = [{ script: "snapshots/files.sh", args: ["list", directory] }] as const;
+  const output = await runOnAnyHost(session.transport, [host], command, listTimeoutSeconds);
+  return parseSnapshotFiles(output).map(({ id, path, bytes, keys }) => ({
+    id,
+    location: host.name,
+    bytes,
+    countKeys: () => Promise.resolve(keys),
+    download: (file) => downloadFile(session, { host, path }, bytes, file),
+  }));
+}
+
+async function listBucket(bucket: Bucket): Promise<Copy[]> {
+  const objects = (await bucket.list()).filter(({ name }) => /^[\w.-]+\.snap$/.test(name));
+  return objects.map(({ name, bytes }) => ({
+    id: name.replace(/\.snap$/, ""),
+    location: "bucket",
+    bytes,
+    countKeys: () => bucket.readKeyCount(name),
+    download: (file) => bucket.download(name, file),
+  }));
+}
+
+/** Reads the directory itself, so that it works while the cluster is stopped. */
+function listLocal(directory: string): Copy[] {
+  const paths = [directory, join(directory, "on-demand")]
+    .filter((parent) => existsSync(parent))
+    .flatMap((parent) => readdirSync(parent).map((name) => join(parent, name)));
+
+  return paths
+    .filter((path) => path.endsWith(".snap"))
+    .map((path) => ({
+      id: basename(path, ".snap"),
+      location: "local",
+      bytes: statSync(path).size,
+      countKeys: async () => (await summarizeSnapshot(path)).counts.keys,
+      download: (file) => copyFile(path, file),
+    }));
+}

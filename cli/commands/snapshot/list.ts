@@ -1,0 +1,33 @@
+import { formatTable } from "../../framework/output";
+import { formatAge, formatBytes } from "./format";
+import { countKeys, listSnapshots } from "./inventory";
+import { Report, Session } from "./session";
+
+export async function list(session: Session): Promise<Report> {
+  const { snapshots, warnings } = await listSnapshots(session);
+  const keyCounts = await countKeys(snapshots);
+  const now = new Date();
+
+  const entries = snapshots.map(({ id, taken, copies }, i) => ({
+    id,
+    taken: taken ?? null,
+    ageSeconds: taken ? Math.round((now.getTime() - taken.getTime()) / 1000) : null,
+    bytes: copies[0]?.bytes ?? 0,
+    keys: keyCounts[i] ?? null,
+    locations: copies.map(({ location }) => location),
+  }));
+  const rows = entries.map(({ id, taken, bytes, keys, locations }) => [
+    id,
+    taken ? formatAge(taken, now) : "?",
+    formatBytes(bytes),
+    String(keys ?? "?"),
+    locations.join(", "),
+  ]);
+
+  const table = rows.length === 0 ? ["No snapshots."] : formatTable([["ID", "AGE", "SIZE", "KEYS", "STORED"], ...rows]);
+  return {
+    exitCode: warnings.length === 0 ? 0 : 1,
+    lines: [...table, ...warnings.map((warning) => `Warning: ${warning}`)],
+    json: { ok: warnings.length === 0, snapshots: entries, warnings },
+  };
+}

@@ -1,0 +1,96 @@
+import { accessSync, constants, existsSync } from "fs";
+import { rename, rm } from "fs/promises";
+import { dirname } from "path";
+import { formatDataLoss, isForeignCluster } from "../../../lib/consul/snapshots/cluster";
+import { saveOnServer, SnapshotFile, SnapshotLabel } from "../../../lib/consul/snapshots/files";
+import { summarizeSnapshot } from "../../../lib/consul/snapshots/summary";
+import { Host } from "../../../lib/transport/transport";
+import { UsageError } from "../../framework/command";
+import { showProgress } from "../../framework/output";
+import { prepareLocalSnapshots, readRecordedClusterId } from "./data-loss";
+import { formatBytes, formatCount } from "./format";
+import { Report, Session, waitForCluster } from "./session";
+import { downloadFile, removeRemoteFile, uploadFromServer } from "./transfer";
+
+/** Takes a snapshot, and stores it in `file`, or else on the leader and in the bucket. */
+export async function save(session: Session, file: string | undefined): Promise<Report> {
+  if (file !== undefined) checkDestination(file);
+
+  const cluster = await waitForCluster(session);
+  prepareLocalSnapshots(session.stack, cluster.clusterId);
+  const hasLostData = isForeignCluster(cluster, readRecordedClusterId(session.stack));
+  const warnings = hasLostData ? [formatDataLoss(session.stack.name)] : [];
+
+  const saved = await takeSnapshot(session, cluster.leader, "manual");
+  const { keys, locations, uploadError } =
+    file === undefined
+      ? await keepOnServer(session, cluster.leader, saved)
+      : await moveToFile(session, cluster.leader, saved, file);
+  if (uploadError !== undefined) warnings.push(`the snapshot is not in the bucket: ${uploadError}`);
+
+  const { bytes } = saved;
+  const id = file ?? saved.id;
+  const size = keys === undefined ? formatBytes(bytes) : `${formatCount(keys, "key")}, ${formatBytes(bytes)}`;
+  const where = file === undefined ? ` (${locations.join(", ")})` : "";
+  return {
+    exitCode: uploadError === undefined ? 0 : 1,
+    lines: [`Saved and verified ${id}${where}: ${size}`, ...warnings.map((warning) => `Warning: ${warning}`)],
+    json: { ok: uploadError === undefined, id, bytes, keys: keys ?? null, locations, warnings },
+  };
+}
+
+/** Takes a snapshot and leaves it on the leader. */
+export async function takeSnapshot(session: Session, leader: Host, label: SnapshotLabel): Promise<SnapshotFile> {
+  showProgress(`taking a ${label === "safety" ? "safety " : ""}snapshot on ${leader.name}`);
+  const saved = await saveOnServer(session.transport, leader, session.directory, label);
+  if (saved === undefined) throw new Error(`${leader.name} did not report the snapshot's file`);
+  return saved;
+}
+
+interface Destination {
+  readonly keys: number | undefined;
+  readonly locations: readonly string[];
+  readonly uploadError?: string;
+}
+
+async function keepOnServer(session: Session, host: Host, { id, path, keys }: SnapshotFile): Promise<Destination> {
+  const { bucket, stack } = session;
+  if (stack.directory !== undefined) return { keys: (await summarizeSnapshot(path)).counts.keys, locations: ["local"] };
+  if (bucket === undefined) return { keys, locations: [host.name] };
+
+  try {
+    showProgress(`uploading to ${bucket.url}`);
+    await uploadFromServer(session, bucket, { host, path }, `${id}.snap`, keys);
+    return { keys, locations: ["bucket", host.name] };
+  } catch (error) {
+    return { keys, locations: [host.name], uploadError: (error as Error).message };
+  }
+}
+
+/** The file exists only once it is complete and verified. */
+async function moveToFile(
+  session: Session,
+  host: Host,
+  { path, bytes }: SnapshotFile,
+  file: string,
+): Promise<Destination> {
+  const partial = `${file}.partial`;
+  session.workspace.onClose(() => rm(partial, { force: true }));
+  session.workspace.onClose(() => removeRemoteFile(session, { host, path }));
+
+  // An existing file would keep its mode.
+  await rm(partial, { force: true });
+  await downloadFile(session, { host, path }, bytes, partial);
+  const { counts } = await summarizeSnapshot(partial);
+  await rename(partial, file);
+  return { keys: counts.keys, locations: ["file"] };
+}
+
+function checkDestination(file: string): void {
+  if (existsSync(file)) throw new UsageError(`${file} already exists. Choose another name, or delete it first`);
+  try {
+    accessSync(dirname(file), constants.W_OK);
+  } catch {
+    throw new UsageError(`cannot write ${file}: ${dirname(file)} does not exist or is not writable`);
+  }
+}

@@ -1,0 +1,112 @@
+import { existsSync } from "fs";
+import { CorruptSnapshotError } from "../../../lib/consul/snapshots/archive";
+import { isForeignCluster } from "../../../lib/consul/snapshots/cluster";
+import { SnapshotSummary, summarizeSnapshot } from "../../../lib/consul/snapshots/summary";
+import { UsageError } from "../../framework/command";
+import { showProgress } from "../../framework/output";
+import { readRecordedClusterId } from "./data-loss";
+import { Inventory, listSnapshots, StoredSnapshot } from "./inventory";
+import { Session } from "./session";
+
+/** A verified snapshot on this machine. */
+export interface Snapshot {
+  /** Its ID, or the path that the user gave. */
+  readonly id: string;
+  readonly taken: Date | undefined;
+  readonly file: string;
+  readonly summary: SnapshotSummary;
+  /** Why `latest` may have missed a newer snapshot. */
+  readonly warnings: readonly string[];
+}
+
+/** Whether an operand names a file. A file in the working directory wins over an ID, but not over `latest`. */
+export function isFileOperand(operand: string): boolean {
+  return operand !== "latest" && (operand.includes("/") || existsSync(operand));
+}
+
+/** @throws if the file is missing, corrupt or truncated */
+export async function openSnapshotFile(file: string): Promise<Snapshot> {
+  if (!existsSync(file)) throw new UsageError(`${file} does not exist`);
+
+  showProgress(`checking ${file}`);
+  const summary = await summarizeSnapshot(file).catch((error: unknown) => {
+    throw new Error(describeReadError(file, error), { cause: error });
+  });
+  return { id: file, taken: undefined, file, summary, warnings: [] };
+}
+
+/**
+ * Finds a snapshot, copies it to this machine and verifies it.
+ * @param operand an ID, a unique prefix of one, a file, or `latest`
+ */
+export async function fetchSnapshot(session: Session, operand: string): Promise<Snapshot> {
+  if (isFileOperand(operand)) return openSnapshotFile(operand);
+
+  showProgress("listing the snapshots");
+  const inventory = await listSnapshots(session);
+  return operand === "latest" ? fetchLatest(session, inventory) : download(session, findById(inventory, operand));
+}
+
+/** Skips safety snapshots, which hold what a restore was meant to undo, and those of a cluster that lost its data. */
+async function fetchLatest(session: Session, inventory: Inventory): Promise<Snapshot> {
+  const recordedId = readRecordedClusterId(session.stack);
+  const candidates = inventory.snapshots.filter(({ id, taken }) => taken !== undefined && !id.endsWith(".safety"));
+
+  const skipped: string[] = [];
+  for (const candidate of candidates) {
+    const snapshot = await download(session, candidate);
+    if (isForeignCluster(snapshot.summary, recordedId)) {
+      skipped.push(snapshot.id);
+      continue;
+    }
+
+    const skipWarning = `skipped ${skipped.length} newer, up to ${skipped[0]}: taken of a cluster without this stack's data`;
+    return { ...snapshot, warnings: [...inventory.warnings, ...(skipped.length > 0 ? [skipWarning] : [])] };
+  }
+
+  const reason =
+    skipped.length > 0
+      ? `every snapshot is of a cluster without this stack's data. To use one anyway, pass its ID, such as ${skipped[0]}`
+      : "no snapshot found. Pass a file, or take one with `npm run snapshot -- save`";
+  throw new Error([reason, ...inventory.warnings].join("\n"));
+}
+
+function findById({ snapshots, warnings }: Inventory, operand: string): StoredSnapshot {
+  const wanted = operand.replace(/\.snap$/, "");
+  const exact = snapshots.find(({ id }) => id === wanted);
+  const [match, ...others] = exact ? [exact] : snapshots.filter(({ id }) => wanted !== "" && id.startsWith(wanted));
+
+  if (match === undefined) {
+    const message = `${operand} is neither a file nor the ID of a snapshot: run \`npm run snapshot -- list\``;
+    throw new UsageError([message, ...warnings].join("\n"));
+  }
+  if (others.length > 0) {
+    throw new UsageError(`${others.length + 1} IDs start with ${operand}. Pass a whole ID, such as ${match.id}`);
+  }
+  return match;
+}
+
+/** Tries each copy in turn. Never falls back to an older snapshot, which would lose more than the user expects. */
+async function download({ workspace }: Session, { id, taken, copies }: StoredSnapshot): Promise<Snapshot> {
+  const file = workspace.path("saved.snap");
+  const failures: string[] = [];
+
+  for (const copy of copies) {
+    showProgress(`reading ${id} (${copy.location})`);
+    try {
+      await copy.download(file);
+      const summary = await summarizeSnapshot(file);
+      for (const failure of failures) showProgress(`warning: ${failure}`);
+      return { id, taken, file, summary, warnings: [] };
+    } catch (error) {
+      failures.push(describeReadError(`${id} (${copy.location})`, error));
+    }
+  }
+  throw new Error(`${failures.join("\n")}\nChoose another snapshot from \`npm run snapshot -- list\``);
+}
+
+function describeReadError(name: string, error: unknown): string {
+  const { message } = error as Error;
+  if (error instanceof CorruptSnapshotError) return `${name} is corrupt, truncated or not a snapshot: ${message}`;
+  return `cannot read ${name}: ${message}`;
+}

@@ -1,0 +1,90 @@
+import { resolve } from "path";
+import { ConsulClient } from "../../../lib/consul/client";
+import { LiveCluster, readCluster } from "../../../lib/consul/snapshots/cluster";
+import { serverSnapshotDirs } from "../../../lib/consul/snapshots/snapshots";
+import { cloudAssistantLimits, execLimits } from "../../../lib/transport/batch-requests";
+import { createRemoteClient } from "../../../lib/transport/consul-client";
+import { Host, Transport } from "../../../lib/transport/transport";
+import { createServerTransport, TransportOptions } from "../../deployment/server-transport";
+import type { Stack } from "../../deployment/stack";
+import { Bucket } from "./bucket";
+import { getLocalSnapshotDir } from "./data-loss";
+import { Workspace } from "./workspace";
+
+export interface SessionOptions extends TransportOptions {
+  readonly ossEndpoint?: string | undefined;
+  /** Replaces the internal OSS endpoint in tests. */
+  readonly serverOssEndpoint?: string | undefined;
+}
+
+/** Access to the servers and snapshots of one stack. */
+export interface Session {
+  readonly stack: Stack;
+  readonly options: SessionOptions;
+  readonly workspace: Workspace;
+  readonly transport: Transport;
+  readonly client: ConsulClient;
+  /** Where each server stores snapshots. */
+  readonly directory: string;
+  readonly bucket: Bucket | undefined;
+}
+
+export interface LeaderCluster extends LiveCluster {
+  readonly leader: Host;
+}
+
+/** What an action prints. */
+export interface Report {
+  readonly exitCode: number;
+  readonly lines: readonly string[];
+  readonly json: object;
+}
+
+const leaderWaitSeconds = 60;
+
+/** @param stack the stack that manages the servers */
+export function openSession(stack: Stack, options: SessionOptions, workspace: Workspace): Session {
+  const { settings, outputs, cloud } = stack;
+  const { backups, servers } = settings;
+  if (servers?.platform === "existing") {
+    throw new Error("this stack uses existing servers and does not manage them: run `consul snapshot` on one of them");
+  }
+
+  const transport = createServerTransport(stack, options);
+  const isEcs = servers?.platform === "ecs";
+  const token = outputs.managementToken;
+  const limits = isEcs ? cloudAssistantLimits : execLimits;
+  const client = createRemoteClient({ transport, limits, token, managementToken: token });
+
+  const remoteDirectory = isEcs ? serverSnapshotDirs.ecs : serverSnapshotDirs.kubernetes;
+  const directory = stack.directory === undefined ? remoteDirectory : resolve(getLocalSnapshotDir(stack.directory));
+
+  const endpoints = { endpoint: options.ossEndpoint, serverEndpoint: options.serverOssEndpoint };
+  const bucket =
+    backups?.bucket === undefined
+      ? undefined
+      : new Bucket({ name: backups.bucket, prefix: backups.prefix, cloud, ...endpoints });
+
+  return { stack, options, workspace, transport, client, directory, bucket };
+}
+
+/** Waits for a leader that has finished initializing, including its CA. */
+export async function waitForCluster({ transport, stack }: Session): Promise<LeaderCluster> {
+  // An error here is not about the leader: the credentials are invalid, or the local cluster is not running.
+  await transport.list();
+
+  const options = { waitSeconds: leaderWaitSeconds, avoid: stack.settings.gate.skip };
+  const { leader, ...cluster } = await readCluster(transport, options).catch((cause: unknown) => {
+    const hint = "Repair the cluster first: run `npm run status`";
+    throw new Error(`cannot reach the leader: ${(cause as Error).message}. ${hint}`, { cause });
+  });
+  if (leader === undefined) throw new Error("the leader is not a running server of this stack: run `npm run status`");
+
+  return { ...cluster, leader };
+}
+
+/** Lists the running servers. Local ones share their snapshot directory, so one stands for all. */
+export async function listSnapshotHosts({ transport, stack }: Session): Promise<Host[]> {
+  const running = (await transport.list()).filter(({ status }) => status === "Running");
+  return stack.directory === undefined ? running : running.slice(0, 1);
+}

@@ -1,0 +1,71 @@
+import { randomBytes } from "crypto";
+import { snapshotCronJob } from "../../../lib/consul/snapshots/snapshots";
+import { kubectl } from "../../../lib/transport/kubectl";
+import { Host } from "../../../lib/transport/transport";
+import { resolveClusterAccess } from "../../deployment/cluster-access";
+import { showProgress } from "../../framework/output";
+import { Session } from "./session";
+
+/** The fields of the CronJob's pod template that the reader pod changes. */
+interface PodSpec {
+  readonly containers: readonly { readonly volumeMounts: readonly { readonly name: string }[] }[];
+  readonly volumes: readonly { readonly name: string; readonly persistentVolumeClaim?: object }[];
+}
+
+interface CronJob {
+  readonly spec: {
+    readonly jobTemplate: {
+      readonly spec: { readonly template: { readonly metadata?: object; readonly spec: PodSpec } };
+    };
+  };
+}
+
+/** If the command is killed, the pod ends by itself and releases the volume. */
+const podLifetimeSeconds = 1800;
+const startTimeoutSeconds = 120;
+
+/**
+ * Starts a pod that mounts the CronJob's volume, which no running pod does. It is deleted when the command ends.
+ * @returns undefined if the stack has no such volume, or no snapshot was ever written to it
+ */
+export async function startVolumeReader({ stack, options, workspace }: Session): Promise<Host | undefined> {
+  const { servers, backups, cluster } = stack.settings;
+  if (servers?.platform !== "kubernetes" || !backups || !cluster) return undefined;
+
+  const access = await resolveClusterAccess({ cluster, cloud: stack.cloud }, options.context);
+  const phase = await kubectl(access, ["get", "pvc", snapshotCronJob.claim, "-o", "jsonpath={.status.phase}"]);
+  if (phase !== "Bound") return undefined;
+
+  const name = `${snapshotCronJob.name}-reader-${randomBytes(3).toString("hex")}`;
+  const cronJob = JSON.parse(await kubectl(access, ["get", "cronjob", snapshotCronJob.name, "-o", "json"])) as CronJob;
+  showProgress(`starting pod ${name} to read the volume ${snapshotCronJob.claim}`);
+
+  workspace.onClose(() => kubectl(access, ["delete", "pod", name, "--ignore-not-found", "--wait=false"]));
+  await kubectl(access, ["create", "-f", "-"], { input: JSON.stringify(buildReaderPod(name, cronJob)) });
+
+  const wait = ["wait", `pod/${name}`, "--for=condition=Ready", `--timeout=${startTimeoutSeconds}s`];
+  await kubectl(access, wait, { seconds: startTimeoutSeconds + 10 });
+  return { id: name, name: "volume", status: "Running" };
+}
+
+/** Has the CronJob's image, security context and metadata, so that the same admission rules pass, but no credentials. */
+function buildReaderPod(name: string, cronJob: CronJob): object {
+  const { metadata, spec } = cronJob.spec.jobTemplate.spec.template;
+  const [container] = spec.containers;
+  const volumes = spec.volumes.filter((volume) => volume.persistentVolumeClaim !== undefined || volume.name === "tmp");
+  const volumeMounts = container?.volumeMounts.filter((mount) => volumes.some((volume) => volume.name === mount.name));
+  const command = ["sleep", String(podLifetimeSeconds)];
+
+  return {
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { ...metadata, name },
+    spec: {
+      ...spec,
+      volumes,
+      terminationGracePeriodSeconds: 0,
+      // The transport runs commands in the container with this name.
+      containers: [{ ...container, name: "consul", command, env: [], volumeMounts }],
+    },
+  };
+}

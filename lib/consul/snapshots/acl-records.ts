@@ -1,0 +1,108 @@
+import { decodeRecord, readRecords, recordTypes, StateRecord } from "./archive";
+import { toText } from "./msgpack";
+
+/** A token, policy, role, auth method or binding rule in a snapshot. */
+export interface AclRecord extends StateRecord {
+  readonly id: string;
+  /** What else must be unique among the objects of its type: a token's secret, or a name. May be secret. */
+  readonly name: string;
+  readonly description: string;
+}
+
+/** The ACL objects that a cluster has after a restore, and how they came about. */
+export interface AclMerge {
+  readonly records: readonly AclRecord[];
+  /** The snapshot's objects that the cluster does not have, and gets back. */
+  readonly restored: readonly AclRecord[];
+  /** The snapshot's objects that the cluster does not have, and does not get back. */
+  readonly revoked: readonly AclRecord[];
+  /** The cluster's objects that the snapshot does not have. */
+  readonly created: readonly AclRecord[];
+}
+
+/** The fields that hold `id` and `name`, by record type. */
+const identityFields = new Map<number, readonly [string, string]>([
+  [recordTypes.token, ["AccessorID", "SecretID"]],
+  [recordTypes.policy, ["ID", "Name"]],
+  [recordTypes.role, ["ID", "Name"]],
+  [recordTypes.authMethod, ["Name", "Name"]],
+  [recordTypes.bindingRule, ["ID", "ID"]],
+]);
+
+/** Consul's description of the token in `acl.tokens.initial_management`. Older versions use the second. */
+const managementTokenDescriptions = ["Initial Management Token", "Master Token"];
+
+export function isAclRecord({ type }: StateRecord): boolean {
+  return identityFields.has(type);
+}
+
+export async function readAclRecords(file: string): Promise<AclRecord[]> {
+  const records: AclRecord[] = [];
+  for await (const record of readRecords(file)) {
+    const [idField, nameField] = identityFields.get(record.type) ?? [];
+    if (idField === undefined || nameField === undefined) continue;
+
+    const fields = decodeRecord(record);
+    records.push({
+      type: record.type,
+      // A copy, so that the rest of the chunk can be freed.
+      bytes: Buffer.from(record.bytes),
+      id: toText(fields[idField]),
+      name: toText(fields[nameField]),
+      description: toText(fields.Description),
+    });
+  }
+  return records;
+}
+
+/**
+ * Decides which ACL objects a restored cluster has. It always keeps its own, as they are now.
+ * @param restoreMissing whether it also gets back those that only the snapshot has. If the cluster once had them, they
+ *   were revoked. A new cluster cannot tell, except for the objects that this program has already created there.
+ */
+export function mergeAclRecords(
+  saved: readonly AclRecord[],
+  live: readonly AclRecord[],
+  restoreMissing: boolean,
+): AclMerge {
+  const missing = subtract(saved, live);
+  const liveOwners = new Set(live.flatMap((record) => getOwner(record) ?? []));
+  const isRestored = (record: AclRecord) => restoreMissing && !liveOwners.has(getOwner(record) ?? "");
+
+  const restored = missing.filter(isRestored);
+  return {
+    records: [...live, ...relink(restored, saved, live)],
+    restored,
+    revoked: missing.filter((record) => !isRestored(record)),
+    created: subtract(live, saved),
+  };
+}
+
+/** Returns the records that share neither ID nor name with any of `others`. */
+function subtract(records: readonly AclRecord[], others: readonly AclRecord[]): AclRecord[] {
+  const listKeys = ({ type, id, name }: AclRecord) => [`${type} id ${id}`, `${type} name ${name}`];
+  const taken = new Set(others.flatMap(listKeys));
+  return records.filter((record) => !listKeys(record).some((key) => taken.has(key)));
+}
+
+/** Returns what creates and revokes an object as one of a set: an owner label (lib/consul/acl.ts), or Consul itself. */
+function getOwner({ type, description }: AclRecord): string | undefined {
+  if (type === recordTypes.token && managementTokenDescriptions.includes(description)) return "consul";
+  return /\[(consul-alicloud:[^\]]+)\]$/.exec(description)?.[1];
+}
+
+/** Tokens and roles link to policies and roles by ID. One that was created again under its name has a new ID. */
+function relink(records: readonly AclRecord[], saved: readonly AclRecord[], live: readonly AclRecord[]): AclRecord[] {
+  const linkable = ({ type }: AclRecord) => type === recordTypes.policy || type === recordTypes.role;
+  const liveIds = new Map(live.filter(linkable).map(({ type, name, id }) => [`${type} ${name}`, id]));
+  const newIds = new Map(saved.filter(linkable).map(({ type, name, id }) => [id, liveIds.get(`${type} ${name}`)]));
+
+  return records.map((record) => {
+    if (record.type !== recordTypes.token && record.type !== recordTypes.role) return record;
+
+    // Both IDs are UUIDs, so replacing one with the other leaves the encoded lengths valid.
+    const uuid = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/g;
+    const text = record.bytes.toString("latin1").replace(uuid, (id) => newIds.get(id) ?? id);
+    return { ...record, bytes: Buffer.from(text, "latin1") };
+  });
+}

@@ -1,0 +1,8 @@
+# shellcheck shell=sh
+# health.sh: prints what one server holds after a restore, from its own copy of the data. verify-restore.ts parses it.
+# @include scripts/json.sh
+self=$(api_rows agent/self . Config.NodeName Config.NodeID)
+restore=$(api_body GET 'kv/consul-snapshot/restore?raw&stale')
+registered=$(api_rows "catalog/node/$(printf '%s\n' "$self" | cut -f 1)?stale" . Node.ID)
+
+printf '%s\n' "restore $restore" "node $(printf '%s\n' "$self" | cut -f 2)" "registered $registered"
