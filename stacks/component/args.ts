@@ -139,6 +139,10 @@ export interface ConsulClusterArgs {
      * Names of failed servers. The quorum gate does not wait for them, and an update repairs them. Clear the list afterwards.
      */
     skip?: string[];
+    /**
+     * Lets an update remove `migration` although some services have no ACL token, or may have none. Remove it afterwards.
+     */
+    ignoreMissingTokens?: boolean;
   };
   /**
    * Set only while migrating an existing cluster to this stack. See docs/migration.md.
@@ -153,9 +157,30 @@ export interface ConsulClusterArgs {
      */
     acl?: "none" | "allow" | "deny";
     /**
-     * TLS mode of the new servers. `offer` accepts incoming TLS connections. `use` also uses TLS for outgoing connections. TLS is required after the migration. Default: "offer".
+     * TLS mode of the new servers. `offer` accepts incoming TLS connections, and otherwise matches the legacy cluster. `use` switches to this stack's CA for all connections, and requires that no legacy node remains. Default: "offer".
      */
     tls?: "offer" | "use";
+    /**
+     * Set if the legacy servers use TLS for RPC.
+     */
+    legacyTls?: {
+      /**
+       * The CAs that the legacy nodes trust (their `ca_file`) and any intermediate CAs, in PEM format. The new nodes trust them until the migration ends.
+       */
+      caBundle: string;
+      /**
+       * Private key of one of those CAs. It signs the new servers' certificates until `migration.tls` is `use`, and is not sent to any node. Set it with `--secret`.
+       */
+      caKey?: string;
+      /**
+       * The legacy servers' `verify_incoming` for RPC. If false, the new servers also accept plaintext RPC. Default: true.
+       */
+      verifyIncoming?: boolean;
+      /**
+       * The legacy servers' `verify_server_hostname`. If false, their certificates need not have the name `server.<datacenter>.consul`. Default: true.
+       */
+      verifyServerHostname?: boolean;
+    };
   };
   /**
    * The Kubernetes cluster that hosts agents, server pods and application Secrets.
@@ -509,9 +534,42 @@ export interface ConsulClusterArgs {
          */
         platform: "existing";
         /**
-         * IP addresses of all servers. Agents join them on port 8301.
+         * IP addresses of all servers. Agents join them on `servers.gossipPort`.
          */
         addresses: string[];
+        /**
+         * The servers' `ports.serf_lan`. Agents always listen on 8301. Default: 8301.
+         */
+        gossipPort?: number;
+        /**
+         * The servers' `ports.server`. Default: 8300.
+         */
+        rpcPort?: number;
+        /**
+         * How the token Job, Prometheus and `ui` reach the servers' HTTP API. Agents do not use it.
+         */
+        api?: {
+          /**
+           * Defaults to `https` if `servers.caCertificate` is set. `http` sends tokens in plain text.
+           */
+          scheme?: "https" | "http";
+          /**
+           * Defaults to 8501 for HTTPS and 8500 for HTTP.
+           */
+          port?: number;
+          /**
+           * A name in every server's HTTPS certificate, or `ip` to verify each server's IP address. Defaults to server.<datacenter>.<domain>.
+           */
+          serverName?: string;
+        };
+        /**
+         * The servers' `domain`. Agents answer DNS queries for both this domain and `.consul`. Default: "consul".
+         */
+        domain?: string;
+        /**
+         * The servers' `primary_datacenter`, if they belong to a secondary datacenter.
+         */
+        primaryDatacenter?: string;
         /**
          * Gossip encryption key of the servers (`encrypt`). If not set, gossip is not encrypted.
          */
@@ -521,7 +579,7 @@ export interface ConsulClusterArgs {
          */
         otherGossipKey?: pulumi.Input<string>;
         /**
-         * PEM certificate of the CA that signed the server certificates. If set, agents connect over TLS and the API uses HTTPS on port 8501. Otherwise the API uses HTTP on port 8500.
+         * PEM certificate of the CA that signed the server certificates. If set, agents connect over TLS.
          */
         caCertificate?: pulumi.Input<string>;
         /**
@@ -529,7 +587,7 @@ export interface ConsulClusterArgs {
          */
         autoEncrypt?: boolean;
         /**
-         * Requires server certificates to be valid for server.<datacenter>.consul, like those from `consul tls cert create`. Default: true.
+         * Requires server certificates to be valid for server.<datacenter>.<domain>, like those from `consul tls cert create`. Default: true.
          */
         verifyServerHostname?: boolean;
         /**
