@@ -1,0 +1,149 @@
+// What an application does: it reaches its node's agent, registers, finds a service on another node, and uses KV.
+
+import { randomUUID } from "crypto";
+import { ConsulError, parseResponse, Request } from "../../../lib/consul/client";
+import { ports } from "../../../lib/consul/config";
+import { Context, retryCheck, sendOne } from "./context";
+import { findServiceAddress } from "./kubernetes";
+import type { TestPod } from "./pods";
+import { probePorts } from "./ports";
+import { Check, fail, formatNames, Hop, pass, warn } from "./report";
+import type { Credentials } from "./token";
+
+/** The pod that registers and writes, and the pod that reads. They are the same if only one node can be used. */
+export interface Pair extends Credentials {
+  readonly writer: TestPod;
+  readonly reader: TestPod;
+}
+
+const agentServiceName = "consul-agent";
+
+/** Tests both addresses that applications use for the agent on their node: the host IP and the node-local Service. */
+export function checkPodToAgent(context: Context, pods: readonly TestPod[]): Promise<Check> {
+  const hop = "pod-to-agent";
+
+  const attempt = async (): Promise<Check> => {
+    const serviceAddress = await findServiceAddress(context, agentServiceName);
+    if (serviceAddress === undefined) {
+      return fail(hop, `the Service ${agentServiceName} does not exist`, "Run `pulumi up --refresh`");
+    }
+
+    const results = await Promise.all(
+      pods.map(async ({ name, agent }) => {
+        const destination = { name: agent.node, protocol: "http" as const, port: ports.http };
+        const destinations = [agent.address, serviceAddress].map((host) => ({ ...destination, host }));
+        return probePorts(context.connectFromPod(name, ""), destinations);
+      }),
+    );
+    const closed = results.flat().filter(({ state }) => state !== "open");
+    const closedOnHost = closed.filter(({ host }) => host !== serviceAddress);
+
+    if (closedOnHost.length > 0) {
+      const message = `a pod on ${formatNames(closedOnHost.map(({ name }) => name))} cannot reach its agent on TCP ${ports.http} of the host IP`;
+      const fix = `Allow pods to reach their node on TCP ${ports.http}. Check NetworkPolicies, the pods' security group and the node's firewall`;
+      return fail(hop, message, fix);
+    }
+    if (closed.length > 0) {
+      const message = `a pod on ${formatNames(closed.map(({ name }) => name))} reaches its agent on the host IP, but not through the Service ${agentServiceName}`;
+      return fail(hop, message, "Check kube-proxy on the node. It must support `internalTrafficPolicy: Local`");
+    }
+    return pass(hop, `TCP ${ports.http} is open, on the host IP and through the Service ${agentServiceName}`);
+  };
+
+  const fix = "Check that the API server can reach the kubelets on TCP 10250";
+  return retryCheck(context, attempt, (reason) => fail(hop, `cannot run a command in the pod: ${reason}`, fix));
+}
+
+export function checkRegistration(context: Context, { writer, token }: Pair): Promise<Check> {
+  const { node } = writer.agent;
+  const service = {
+    Name: context.runName,
+    Address: writer.address,
+    // Nothing renews the TTL, so the agent removes the service if `verify` is killed.
+    Check: { TTL: "5m", Status: "passing", DeregisterCriticalServiceAfter: "1m" },
+  };
+
+  const attempt = async (): Promise<Check> => {
+    await call(context, writer, token, {
+      method: "PUT",
+      path: "agent/service/register",
+      body: JSON.stringify(service),
+    });
+    return pass("register", `the pod on ${node} registered a service`);
+  };
+  return retryCheck(context, attempt, describeFailure(context, "register", writer, "register a service"));
+}
+
+export function checkHttpLookup(context: Context, { writer, reader, token }: Pair): Promise<Check> {
+  const hop = "http-lookup";
+
+  const attempt = async (): Promise<Check> => {
+    const path = `health/service/${context.runName}?passing`;
+    const entries = (await call(context, reader, token, { method: "GET", path })) as { Service: { Address: string } }[];
+    if (entries.some(({ Service }) => Service.Address === writer.address)) {
+      return pass(
+        hop,
+        `the pod on ${reader.agent.node} found it${reader === writer ? " (only one node was tested)" : ""}`,
+      );
+    }
+
+    const message = `the service on ${writer.agent.node} is not in the catalog, or its node is unhealthy`;
+    return fail(hop, message, `Look for "blocked by ACLs" or RPC errors in ${formatLogsCommand(context, writer)}`);
+  };
+  return retryCheck(context, attempt, describeFailure(context, hop, reader, "query the catalog"));
+}
+
+export async function checkKv(context: Context, { writer, reader, token, session }: Pair): Promise<Check> {
+  const path = `kv/${context.runName}/value`;
+  const value = randomUUID();
+
+  const write = async (): Promise<Check> => {
+    await call(context, writer, token, { method: "PUT", path: `${path}?acquire=${session}`, body: Buffer.from(value) });
+    return pass("kv", "written");
+  };
+  const written = await retryCheck(context, write, describeFailure(context, "kv", writer, "write a key"));
+  if (written.status === "failed") return written;
+
+  const read = async (): Promise<Check> => {
+    const [entry] = (await call(context, reader, token, { method: "GET", path })) as { Value: string }[];
+    if (Buffer.from(entry?.Value ?? "", "base64").toString() !== value) throw new Error("it has a different value");
+    return pass("kv", `a key written on ${writer.agent.node} was read on ${reader.agent.node}`);
+  };
+  return retryCheck(context, read, describeFailure(context, "kv", reader, "read the key"));
+}
+
+export function checkAnonymousWrite(context: Context, { reader }: Pair): Promise<Check> {
+  // Consul checks permissions first. The index never matches, so nothing is stored even if the write is allowed.
+  const request: Request = { method: "PUT", path: `kv/${context.runName}/anonymous?cas=1`, body: Buffer.from("x") };
+
+  const attempt = async (): Promise<Check> => {
+    const response = await sendOne(context.connectFromPod(reader.name, ""), request);
+    if (response.status === 403) return pass("acl", "a write without a token was denied");
+    if (response.status !== 200) throw new ConsulError(response);
+
+    const message = "a write without a token is allowed";
+    if (context.allowsAnonymousWrites) {
+      return warn("acl", `${message}, as the settings say`, "Move to ACLs that deny by default (docs/migration.md)");
+    }
+    return fail(
+      "acl",
+      message,
+      "Remove write permissions from the anonymous token, and from the agents' default token",
+    );
+  };
+  return retryCheck(context, attempt, describeFailure(context, "acl", reader, "send a write without a token"));
+}
+
+/** @throws ConsulError unless the request succeeds */
+async function call(context: Context, pod: TestPod, token: string, request: Request): Promise<unknown> {
+  return parseResponse(await sendOne(context.connectFromPod(pod.name, token), request));
+}
+
+function describeFailure(context: Context, hop: Hop, pod: TestPod, action: string): (reason: string) => Check {
+  const fix = `Read ${formatLogsCommand(context, pod)}, and look up the error in docs/troubleshooting.md`;
+  return (reason) => fail(hop, `the pod on ${pod.agent.node} cannot ${action}: ${reason}`, fix);
+}
+
+function formatLogsCommand({ namespace }: Context, { agent }: TestPod): string {
+  return `\`kubectl -n ${namespace} logs ${agent.pod.metadata.name}\``;
+}

@@ -1,0 +1,78 @@
+import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import { constants } from "os";
+import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
+import { collectValues, componentOption, resolveStack, stackOption } from "../../framework/options";
+import { adaptInvocations, showProgress, stdoutHasColours } from "../../framework/output";
+import { waitForInterrupt } from "../../framework/signals";
+
+const description = `Test a deployment from inside its Kubernetes cluster, as an application sees it. A temporary pod \
+registers a service with its node's agent, and a pod on another node finds it over HTTP and DNS. A key is written and \
+read back, and a write without a token must be denied. The ports between agents and servers are probed too. Each broken \
+hop is reported with its fix.
+
+The pods use a token that can write only their own service and key. Everything is removed afterwards, also on Ctrl-C. \
+Neither kubectl nor a route into the VPC is needed.`;
+
+const examples = formatExamples(
+  [
+    "consul-alicloud verify staging",
+    "consul-alicloud verify --stack prod --json",
+    "consul-alicloud verify prod --node cn-hangzhou.10.16.1.7 --node cn-hangzhou.10.16.2.9",
+  ],
+  "Exit code: 0 if no hop is broken, 1 if one is, 2 if the deployment could not be tested, 130 after Ctrl-C.",
+);
+
+/** With this, every step can time out before the run's pods and token expire. */
+const maxTimeoutSeconds = 90;
+
+function parseTimeout(text: string): number {
+  if (!/^[1-9]\d*$/.test(text) || Number(text) > maxTimeoutSeconds) {
+    throw new InvalidArgumentError(`Expected a number of seconds, 1 to ${maxTimeoutSeconds}.`);
+  }
+  return Number(text);
+}
+
+export function createVerifyCommand(): Subcommand {
+  return defineCommand(
+    () =>
+      new Command("verify")
+        .summary("test a deployment from inside the cluster")
+        .description(description)
+        .argument("[stack]", "same as --stack. Either stack of a pair")
+        .addOption(stackOption())
+        .addOption(componentOption())
+        .option("--context <name>", "kubeconfig context of the Kubernetes cluster")
+        .option("--node <name>", "probe this node; repeatable. The pods run on the first two", collectValues)
+        .option("--timeout <seconds>", "how long to retry a failing hop", parseTimeout, 20)
+        .option("--json", "print JSON")
+        .addHelpText("after", examples),
+
+    async ({ args: [argument], options, write }) => {
+      const stack = await resolveStack(argument, options.stack);
+      const { openTarget } = await import("./target");
+      const { verify } = await import("./verify");
+      const { formatReport } = await import("./report");
+
+      showProgress(`reading ${stack}`, true);
+      const target = await openTarget(stack, options).catch(throwAsUsageError);
+
+      // Until here nothing has been created, and Ctrl-C ends the process at once.
+      const interruption = new AbortController();
+      void waitForInterrupt().then((signal) => {
+        showProgress("interrupted: finishing the current step, then cleaning up");
+        interruption.abort(signal);
+      });
+
+      const { signal } = interruption;
+      const nodes = [...new Set(options.node)];
+      const verifyOptions = { nodes, timeoutSeconds: options.timeout, signal, progress: showProgress };
+      const report = await verify(target, verifyOptions).catch(throwAsUsageError);
+
+      const text = options.json ? `${JSON.stringify(report, null, 2)}\n` : formatReport(report, stdoutHasColours());
+      write(adaptInvocations(text));
+
+      if (report.interrupted) return 128 + constants.signals[signal.reason as NodeJS.Signals];
+      return report.ok ? 0 : 1;
+    },
+  );
+}

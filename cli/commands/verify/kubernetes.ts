@@ -1,0 +1,59 @@
+import { Condition, findCondition, Pod as RolloutPod } from "../../../lib/agent-rollout/pod-status";
+import { formatLabelSelector, hasStatus } from "../../../lib/kubernetes/api";
+import { KubernetesObject, ObjectCache } from "../../../lib/kubernetes/object-cache";
+import type { Target } from "./context";
+
+type Cluster = Pick<Target, "api" | "namespace">;
+
+export type Pod = RolloutPod & {
+  readonly spec: {
+    readonly containers: readonly { readonly image: string }[];
+    readonly imagePullSecrets?: readonly { readonly name: string }[];
+  };
+  readonly status: { readonly hostIP?: string; readonly podIP?: string };
+};
+
+export interface Node extends KubernetesObject {
+  readonly metadata: KubernetesObject["metadata"] & { readonly labels?: Readonly<Record<string, string>> };
+  readonly spec: { readonly unschedulable?: boolean; readonly taints?: readonly { readonly key: string }[] };
+  readonly status: { readonly conditions?: readonly Condition[] };
+}
+
+export function buildLabels(component: string): Record<string, string> {
+  return { "app.kubernetes.io/name": "consul", "app.kubernetes.io/component": component };
+}
+
+export function listPods({ api, namespace }: Cluster, component: string, labels = {}): Promise<Pod[]> {
+  const selector = formatLabelSelector({ ...buildLabels(component), ...labels });
+  return new ObjectCache<Pod>(api, `/api/v1/namespaces/${namespace}/pods`, selector).poll();
+}
+
+/** @returns undefined if the user may not list nodes */
+export async function listNodes({ api }: Cluster): Promise<Node[] | undefined> {
+  try {
+    return await new ObjectCache<Node>(api, "/api/v1/nodes").poll();
+  } catch (error) {
+    if (hasStatus(error, 403)) return undefined;
+    throw error;
+  }
+}
+
+export function isPodReady({ metadata, status }: Pod): boolean {
+  return metadata.deletionTimestamp === undefined && findCondition(status.conditions, "Ready")?.status === "True";
+}
+
+/** @returns undefined if the Service does not exist */
+export async function findServiceAddress({ api, namespace }: Cluster, name: string): Promise<string | undefined> {
+  try {
+    const { body } = await api("GET", `/api/v1/namespaces/${namespace}/services/${name}`);
+    return (JSON.parse(body) as { spec: { clusterIP: string } }).spec.clusterIP;
+  } catch (error) {
+    if (hasStatus(error, 404)) return undefined;
+    throw error;
+  }
+}
+
+/** Reads the API server's clock. As the first request of a run, it also shows whether the cluster can be reached. */
+export async function readClusterTime({ api, namespace }: Cluster): Promise<number> {
+  return (await api("GET", `/api/v1/namespaces/${namespace}/pods?limit=1`)).time;
+}

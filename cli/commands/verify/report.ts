@@ -1,0 +1,102 @@
+import { styleText } from "util";
+import { escapeControlCharacters } from "../../../lib/escape";
+import { formatTable } from "../../framework/output";
+
+/** The hops, in the order in which they are reported. docs/verify.md describes each. */
+export const hops = [
+  "servers",
+  "agents",
+  "agent-to-servers",
+  "gossip",
+  "pods",
+  "pod-to-agent",
+  "register",
+  "http-lookup",
+  "agent-dns",
+  "cluster-dns",
+  "kv",
+  "acl",
+  "cleanup",
+] as const;
+
+export type Hop = (typeof hops)[number];
+
+/** A result for one hop. A hop can have several. */
+export interface Check {
+  readonly hop: Hop;
+  readonly status: "ok" | "warning" | "failed" | "skipped";
+  readonly message: string;
+  /** Set for failures and warnings. */
+  readonly fix?: string;
+}
+
+/** The output of `verify --json`. */
+export interface Report {
+  /** True if no check failed and the run was not interrupted. */
+  readonly ok: boolean;
+  readonly interrupted: boolean;
+  readonly stack: string;
+  readonly component?: string | undefined;
+  readonly datacenter: string;
+  readonly checks: readonly Check[];
+}
+
+export const pass = (hop: Hop, message: string): Check => ({ hop, status: "ok", message });
+export const skip = (hop: Hop, message: string): Check => ({ hop, status: "skipped", message });
+export const warn = (hop: Hop, message: string, fix: string): Check => ({ hop, status: "warning", message, fix });
+export const fail = (hop: Hop, message: string, fix: string): Check => ({ hop, status: "failed", message, fix });
+
+export function hasFailure(checks: readonly Check[]): boolean {
+  return checks.some(({ status }) => status === "failed");
+}
+
+/** Sorts the checks by hop, and adds a skipped one for each hop that was not reached. */
+export function completeChecks(checks: readonly Check[], reason: string): Check[] {
+  return hops.flatMap((hop) => {
+    const ofHop = checks.filter((check) => check.hop === hop);
+    return ofHop.length > 0 ? ofHop : [skip(hop, reason)];
+  });
+}
+
+const maxListedNames = 5;
+
+/** Lists distinct names. One fault can affect hundreds of nodes. */
+export function formatNames(names: readonly string[]): string {
+  const distinct = [...new Set(names)];
+  const listed = distinct.slice(0, maxListedNames).join(", ");
+  return distinct.length > maxListedNames ? `${listed} and ${distinct.length - maxListedNames} more` : listed;
+}
+
+export function formatCount(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? "" : "s"}`;
+}
+
+const colors = { ok: "green", warning: "yellow", failed: "red", skipped: "dim" } as const;
+
+export function formatReport(report: Report, useColor = false): string {
+  const paint = (status: Check["status"], text: string): string =>
+    useColor ? styleText(colors[status], text, { validateStream: false }) : text;
+
+  // Messages quote text from the cluster.
+  const toLine = (text: string): string => escapeControlCharacters(text.replace(/\s+/g, " ").trim());
+  const rows = report.checks.flatMap(({ hop, status, message, fix }) => [
+    [status, hop, toLine(message)],
+    ...(fix === undefined ? [] : [["", "", `Fix: ${toLine(fix)}`]]),
+  ]);
+  const lines = formatTable(rows, 2).map((line) =>
+    line.replace(/^\w+/, (status) => paint(status as Check["status"], status)),
+  );
+
+  return [...lines, "", paint(report.ok ? "ok" : "failed", formatSummary(report)), ""].join("\n");
+}
+
+function formatSummary({ ok, interrupted, stack, component, datacenter, checks }: Report): string {
+  const name = `${component === undefined ? stack : `${stack}, ${component}`} (datacenter ${datacenter})`;
+  if (interrupted) return `${name}: interrupted`;
+
+  const brokenHops = new Set(checks.filter(({ status }) => status === "failed").map(({ hop }) => hop));
+  if (!ok) return `${name}: FAILED at ${[...brokenHops].join(", ")}`;
+
+  const warnings = checks.filter(({ status }) => status === "warning").length;
+  return warnings === 0 ? `${name}: verified` : `${name}: verified, with ${formatCount(warnings, "warning")}`;
+}

@@ -1,0 +1,101 @@
+import { ConsulError, parseResponse } from "../../../lib/consul/client";
+import { ports } from "../../../lib/consul/config";
+import { NonRetryableError } from "../../../lib/transport/transport";
+import { explain, Target } from "./context";
+import { Check, fail, formatCount, formatNames, pass } from "./report";
+
+/** An entry of `/v1/agent/members`. */
+export interface Member {
+  readonly Name: string;
+  readonly Addr: string;
+  readonly Port: number;
+  readonly Status: number;
+  readonly Tags: { readonly role?: string; readonly port?: string };
+}
+
+export const memberStatus = { alive: 1, failed: 4 } as const;
+
+export interface ServerAddress {
+  readonly name: string;
+  readonly host: string;
+  readonly rpcPort: number;
+  /** Undefined if the servers could not be queried. */
+  readonly gossipPort?: number;
+}
+
+export interface ServerSurvey {
+  readonly check: Check;
+  /** The servers that agents should be able to reach. */
+  readonly servers: readonly ServerAddress[];
+  /** Undefined if the servers could not be queried. */
+  readonly members: readonly Member[] | undefined;
+  readonly hasLeader: boolean;
+}
+
+/** Queries the servers' own view of the cluster, so that a server that is down is not mistaken for a blocked port. */
+export async function surveyServers(target: Target): Promise<ServerSurvey> {
+  const fix = formatServersFix(target);
+
+  try {
+    const { members, leader } = await queryMembers(target);
+    return { ...evaluateServers(target, members, leader, fix), members, hasLeader: leader !== "" };
+  } catch (error) {
+    const route = target.adminRunsOnServer ? "" : " through an agent";
+    const check = fail("servers", `cannot query the servers${route}: ${explain(error)}`, fix);
+    const { servers: settings } = target.settings;
+    const rpcPort = settings?.platform === "existing" ? settings.rpcPort : ports.rpc;
+    const servers = target.serverAddresses.map((address) => {
+      const host = address.replace(/:\d+$/, "");
+      return { name: host, host, rpcPort };
+    });
+    return { check, servers, members: undefined, hasLeader: false };
+  }
+}
+
+async function queryMembers({ admin }: Target): Promise<{ members: Member[]; leader: string }> {
+  const responses = await admin.send([
+    { method: "GET", path: "agent/members" },
+    { method: "GET", path: "status/leader" },
+  ]);
+
+  const denied = responses.find(({ status }) => status === 403);
+  if (denied) throw new NonRetryableError(`the management token was rejected: ${new ConsulError(denied).message}`);
+
+  const [members, leader] = responses.map(parseResponse) as [Member[], string];
+  return { members, leader };
+}
+
+function evaluateServers(
+  { serverNames }: Target,
+  members: readonly Member[],
+  leader: string,
+  fix: string,
+): Pick<ServerSurvey, "check" | "servers"> {
+  // During a migration there are legacy servers too, which may not accept this deployment's gossip key.
+  const isManaged = ({ Name }: Member): boolean => serverNames.length === 0 || serverNames.includes(Name);
+  const all = members.filter((member) => member.Tags.role === "consul" && isManaged(member));
+  const alive = all.filter(({ Status }) => Status === memberStatus.alive);
+  const servers = alive.map(({ Name, Addr, Port, Tags }) => ({
+    name: Name,
+    host: Addr,
+    rpcPort: Number(Tags.port ?? ports.rpc),
+    gossipPort: Port,
+  }));
+
+  const failed = all.filter(({ Status }) => Status === memberStatus.failed).map(({ Name }) => Name);
+  const down = [...serverNames, ...failed].filter((name) => !alive.some(({ Name }) => Name === name));
+
+  const problems = [
+    ...(leader === "" ? ["the servers have no leader"] : []),
+    ...(down.length > 0 ? [`not alive: ${formatNames(down)}`] : []),
+  ];
+  if (problems.length > 0) return { servers, check: fail("servers", problems.join("; "), fix) };
+  return { servers, check: pass("servers", `${formatCount(alive.length, "server")} alive, with a leader`) };
+}
+
+function formatServersFix({ stack, settings }: Target): string {
+  if (settings.servers?.platform === "existing") {
+    return "If agent-to-servers failed too, start there. Otherwise run `consul operator raft list-peers` on a server";
+  }
+  return `Run \`npm run status -- ${settings.serversStack ?? stack}\`, and see docs/repair.md`;
+}

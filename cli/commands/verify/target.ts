@@ -1,0 +1,129 @@
+import type { ConsulClient } from "../../../lib/consul/client";
+import { connectToApi } from "../../../lib/kubernetes/api";
+import { connectToPods, PodShell } from "../../../lib/kubernetes/exec";
+import { cloudAssistantLimits } from "../../../lib/transport/batch-requests";
+import { createRemoteClient, createShellClient } from "../../../lib/transport/consul-client";
+import { getAgentExtraConfig } from "../../../stacks/existing-servers";
+import { resolveClusterAccess } from "../../deployment/cluster-access";
+import { createServerTransport, TransportOptions } from "../../deployment/server-transport";
+import { readServersStack } from "../../deployment/servers-stack";
+import { readStack, Stack, StackOptions, StackOutputs } from "../../deployment/stack";
+import { readAgentsStack } from "./agents-stack";
+import { explain, Target } from "./context";
+import { isPodReady, listPods } from "./kubernetes";
+
+export type TargetOptions = Pick<StackOptions, "component"> & TransportOptions;
+
+interface Outputs extends StackOutputs {
+  readonly serverNames: readonly string[];
+  readonly retryJoin: readonly string[];
+}
+
+/** The keys of the agents' Consul configuration that change what `verify` expects. */
+interface AgentOverrides {
+  readonly acl?: { readonly enabled?: boolean; readonly default_policy?: string };
+}
+
+/** How many pods a request tries, one after another. */
+const maxPodsToTry = 3;
+
+/**
+ * Reads a stack, and the other stack if it is one of a pair, and connects to their Kubernetes cluster and servers.
+ * @throws if the stack cannot be read, or has no agents in Kubernetes
+ */
+export async function openTarget(stackName: string, options: TargetOptions): Promise<Target> {
+  const named = await readStack(stackName, options);
+  const stack = await readAgentsStack(named);
+  const { settings, cloud } = stack;
+  if (settings.cluster === undefined) throw new Error(`${stack.name} has no consul:cluster`);
+
+  // An agent stack's user may have no access to the server stack. Its outputs are enough to go through an agent.
+  const serversStack = stack === named ? await readServersStack(stack).catch(() => stack) : named;
+
+  const access = await resolveClusterAccess({ cluster: settings.cluster, cloud }, options.context);
+  const cluster = { namespace: access.namespace, api: await connectToApi(access) };
+  const shell = await connectToPods(access);
+
+  const { serverNames, retryJoin, gossipKeys } = stack.outputs as Outputs;
+  const { acl } = getAgentExtraConfig(settings) as AgentOverrides;
+  const aclsEnabled = acl?.enabled !== false;
+  const token = aclsEnabled ? getManagementToken(serversStack) : "";
+
+  return {
+    ...cluster,
+    ...connectAsAdmin(stack, serversStack, { ...cluster, shell, token }, options),
+    stack: stack.name,
+    component: stack.component,
+    settings,
+    connectFromPod: (pod, podToken) =>
+      createShellClient(
+        (script) => shell({ namespace: cluster.namespace, pod, container: "consul" }, script),
+        podToken,
+      ),
+    serverNames,
+    serverAddresses: retryJoin,
+    gossipKey: gossipKeys.at(0),
+    aclsEnabled,
+    allowsAnonymousWrites:
+      !aclsEnabled || acl?.default_policy === "allow" || serversStack.settings.migration !== undefined,
+  };
+}
+
+function getManagementToken({ outputs }: Stack): string {
+  const token = outputs.managementToken === "" ? (process.env.CONSUL_HTTP_TOKEN ?? "") : outputs.managementToken;
+  if (token !== "") return token;
+
+  throw new Error(
+    "cannot create a temporary ACL token, because the stack has no management token. " +
+      "Set consul:servers.managementToken, or set CONSUL_HTTP_TOKEN for this command",
+  );
+}
+
+interface PodAccess extends Pick<Target, "api" | "namespace"> {
+  readonly shell: PodShell;
+  readonly token: string;
+}
+
+/** Prefers a server, which has the management token already and does not depend on the hops that are being tested. */
+function connectAsAdmin(
+  agentsStack: Stack,
+  serversStack: Stack,
+  pods: PodAccess,
+  options: TransportOptions,
+): Pick<Target, "admin" | "adminRunsOnServer"> {
+  const { token } = pods;
+
+  if (serversStack.settings.servers?.platform === "ecs") {
+    const transport = createServerTransport(serversStack, options);
+    const managementToken = serversStack.outputs.managementToken;
+    const admin = createRemoteClient({ transport, limits: cloudAssistantLimits, token, managementToken });
+    return { admin, adminRunsOnServer: true };
+  }
+
+  const adminRunsOnServer = agentsStack.settings.servers?.platform === "kubernetes";
+  return { admin: connectFromAnyPod(pods, adminRunsOnServer ? "server" : "agent"), adminRunsOnServer };
+}
+
+function connectFromAnyPod({ shell, token, ...cluster }: PodAccess, component: "server" | "agent"): ConsulClient {
+  const { namespace } = cluster;
+  /** Tried first, so that a hung pod costs one timeout and not one per call. */
+  let lastWorkingPod: string | undefined;
+
+  return createShellClient(async (script) => {
+    const pods = await listPods(cluster, component);
+    const readyPods = pods.filter(isPodReady).map(({ metadata }) => metadata.name);
+    readyPods.sort((a, b) => Number(b === lastWorkingPod) - Number(a === lastWorkingPod));
+
+    let failure = `no ${component} pod in the namespace ${namespace} is ready`;
+    for (const pod of readyPods.slice(0, maxPodsToTry)) {
+      try {
+        const output = await shell({ namespace, pod, container: "consul" }, script);
+        lastWorkingPod = pod;
+        return output;
+      } catch (error) {
+        failure = `${pod}: ${explain(error)}`;
+      }
+    }
+    throw new Error(failure);
+  }, token);
+}

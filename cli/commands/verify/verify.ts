@@ -1,0 +1,110 @@
+import { hasStatus } from "../../../lib/kubernetes/api";
+import type { Progress } from "../../tools/progress";
+import type { Agent } from "./agents";
+import { checkAnonymousWrite, checkHttpLookup, checkKv, checkPodToAgent, checkRegistration, Pair } from "./application";
+import { cleanUp } from "./cleanup";
+import { Context, retryUntil, Target } from "./context";
+import { checkAgentDns, checkClusterDns } from "./dns";
+import { readClusterTime } from "./kubernetes";
+import { checkNetwork } from "./network";
+import { startPods } from "./pods";
+import { Check, completeChecks, fail, hasFailure, Report } from "./report";
+import { createRunName } from "./run-name";
+import { createCredentials } from "./token";
+
+export interface VerifyOptions {
+  /** The nodes to test. If empty, they are chosen automatically. */
+  readonly nodes: readonly string[];
+  readonly timeoutSeconds: number;
+  /** Stops the checks. The cleanup still runs. */
+  readonly signal: AbortSignal;
+  readonly progress: Progress;
+}
+
+/**
+ * Tests every hop that an application depends on, then removes what it created.
+ * @throws if the Kubernetes API cannot be reached, or a permission is missing
+ */
+export async function verify(target: Target, options: VerifyOptions): Promise<Report> {
+  try {
+    const { timeoutSeconds, signal } = options;
+    const context = { ...target, timeoutSeconds, signal, runName: createRunName(await readClusterTime(target)) };
+    const checks = await runChecks(context, options);
+
+    const interrupted = signal.aborted;
+    // A hop that was still being retried has not failed.
+    const finished = interrupted ? checks.filter(({ status }) => status !== "failed") : checks;
+    return {
+      ok: !interrupted && !hasFailure(checks),
+      interrupted,
+      stack: target.stack,
+      component: target.component,
+      datacenter: target.settings.datacenter,
+      checks: completeChecks(finished, interrupted ? "interrupted" : "depends on a hop that did not pass"),
+    };
+  } catch (error) {
+    if (!hasStatus(error, 401, 403)) throw error;
+    throw new Error(`${error.message}. docs/verify.md lists the Kubernetes permissions that are needed`, {
+      cause: error,
+    });
+  }
+}
+
+async function runChecks(context: Context, { nodes, progress }: VerifyOptions): Promise<Check[]> {
+  progress("probing the servers, the agents and the ports between them", true);
+  const network = await retryUntil(
+    context,
+    () => checkNetwork(context, nodes),
+    ({ checks }) => !hasFailure(checks),
+  );
+
+  const checks = [...network.checks];
+  const agents = network.usableAgents.slice(0, 2);
+  try {
+    if (agents.length > 0 && !context.signal.aborted) checks.push(...(await checkFromPods(context, agents, progress)));
+  } finally {
+    progress("cleaning up", true);
+    checks.push(await cleanUp(context, agents.length > 0));
+    progress("", true);
+  }
+  return checks;
+}
+
+async function checkFromPods(context: Context, agents: readonly Agent[], progress: Progress): Promise<Check[]> {
+  const checks: Check[] = [];
+  const canContinueAfter = (check: Check): boolean => {
+    checks.push(check);
+    return check.status === "ok" && !context.signal.aborted;
+  };
+
+  progress(`starting pods on ${agents.map(({ node }) => node).join(" and ")}`, true);
+  const { check: started, pods } = await startPods(context, agents);
+  const [writer, reader = writer] = pods;
+  if (!canContinueAfter(started) || writer === undefined || reader === undefined) return checks;
+  if (!canContinueAfter(await checkPodToAgent(context, pods))) return checks;
+
+  progress("registering a service", true);
+  const credentials = await createCredentials(context, writer.agent.node);
+  if (typeof credentials === "string") {
+    const fix = "Check that the servers have a stable leader, and that their disks are not full (docs/repair.md)";
+    return [...checks, fail("register", `cannot create a temporary token and session: ${credentials}`, fix)];
+  }
+
+  const pair: Pair = { ...credentials, writer, reader };
+  const isRegistered = canContinueAfter(await checkRegistration(context, pair));
+  if (context.signal.aborted) return checks;
+
+  const checkDiscovery = async (): Promise<void> => {
+    if (!isRegistered || !canContinueAfter(await checkHttpLookup(context, pair))) return;
+    if (canContinueAfter(await checkAgentDns(context, pair))) checks.push(await checkClusterDns(context, pair));
+  };
+
+  progress("testing discovery, KV and ACLs", true);
+  const results = await Promise.allSettled([
+    checkDiscovery(),
+    checkKv(context, pair).then((check) => checks.push(check)),
+    checkAnonymousWrite(context, pair).then((check) => checks.push(check)),
+  ]);
+  for (const result of results) if (result.status === "rejected") throw result.reason;
+  return checks;
+}

@@ -1,0 +1,52 @@
+# shellcheck shell=sh
+# ports.sh PING TARGET...: probes all targets at once, and prints "TARGET STATE" for each.
+#   PING     a gossip ping in base64. Consul ignores any other UDP packet
+#   TARGET   tcp/HOST/PORT, udp/HOST/PORT or http/HOST/PORT
+#   STATE    open, closed, or unknown if there is no tool for the protocol
+ping=$1
+shift
+
+# The invalid telnet option makes curl disconnect without sending anything, so Consul logs no error.
+probe_tcp() {
+  code=0
+  curl -s --noproxy '*' --connect-timeout 3 --max-time 4 -t invalid=1 "telnet://$1:$2" >/dev/null || code=$?
+  case $code in
+    1) echo unknown ;;
+    6 | 7 | 28) echo closed ;;
+    *) echo open ;;
+  esac
+}
+
+# Unlike probe_tcp, this fails for a process that is hung.
+probe_http() {
+  if curl -s --noproxy '*' --max-time 4 -o /dev/null "http://$1:$2/"; then echo open; else echo closed; fi
+}
+
+# Sends several, because a single datagram may be lost.
+send_pings() {
+  for _ in 1 2 3; do
+    printf %s "$ping" | base64 -d
+    sleep 0.3
+  done
+}
+
+# The Consul image has netcat, and an instance has bash.
+probe_udp() {
+  if nc -h 2>&1 | grep -q 'UDP mode'; then
+    bytes=$(send_pings | nc -n -u -w 1 "$1" "$2" | wc -c)
+  elif command -v bash >/dev/null; then
+    # shellcheck disable=SC2016
+    bytes=$(send_pings | bash -c 'exec 3<>"/dev/udp/$0/$1" && cat >&3 && timeout 2 head -c 1 <&3' "$1" "$2" | wc -c)
+  else
+    echo unknown
+    return
+  fi
+
+  if [ "$bytes" -gt 0 ]; then echo open; else echo closed; fi
+}
+
+for target in "$@"; do
+  address=${target#*/}
+  echo "$target $("probe_${target%%/*}" "${address%/*}" "${address#*/}" 2>/dev/null)" &
+done
+wait
