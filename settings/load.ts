@@ -13,14 +13,7 @@ const namespace = "consul:";
  */
 export function loadSettings(): PlainSettings {
   const config = pulumi.runtime.allConfig();
-  rejectProjectNamespace(Object.keys(config));
-
-  const input: Record<string, unknown> = {};
-  for (const [key, value] of Object.entries(config)) {
-    if (!key.startsWith(namespace)) continue;
-    const name = key.slice(namespace.length);
-    input[name] = decodeValue(name, value);
-  }
+  const input = decodeSettings(config, pulumi.getProject());
 
   // This variable is the only way for a program to list all secret config keys.
   const secretKeys = new Set(JSON.parse(process.env.PULUMI_CONFIG_SECRET_KEYS ?? "[]") as string[]);
@@ -31,9 +24,25 @@ export function loadSettings(): PlainSettings {
   return settings;
 }
 
+/**
+ * Extracts the unvalidated settings from a stack's configuration.
+ * @throws RunError if a setting is in the wrong config namespace
+ */
+export function decodeSettings(config: Readonly<Record<string, string>>, project: string): Record<string, unknown> {
+  rejectProjectNamespace(Object.keys(config), project);
+
+  const input: Record<string, unknown> = {};
+  for (const [key, value] of Object.entries(config)) {
+    if (!key.startsWith(namespace)) continue;
+    const name = key.slice(namespace.length);
+    input[name] = decodeValue(name, value);
+  }
+  return input;
+}
+
 /** Pulumi puts a key without a namespace under the project name. In a renamed project it would be silently ignored. */
-function rejectProjectNamespace(keys: readonly string[]): void {
-  const projectNamespace = `${pulumi.getProject()}:`;
+function rejectProjectNamespace(keys: readonly string[], project: string): void {
+  const projectNamespace = `${project}:`;
   if (projectNamespace === namespace) return;
 
   const misplacedKey = keys.find(

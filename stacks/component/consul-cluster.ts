@@ -7,6 +7,7 @@ import { createConsulStack } from "../consul";
 import type { ConsulOutputs } from "../outputs";
 import type { ConsulClusterArgs } from "./args";
 import { createCloudClient } from "./cloud-client";
+import { notifyClusterObserver } from "./observer";
 import { getFakeTransports, Transports } from "./transports";
 import { parseWithOutputs } from "./with-outputs";
 
@@ -37,6 +38,7 @@ export class ConsulCluster extends pulumi.ComponentResource {
     const region = pulumi.runtime.allConfig()["alicloud:region"];
     const settings = parseWithOutputs({ ...args }, (plainArgs) => parseSettings(plainArgs, undefined, region));
     for (const warning of collectWarnings(settings, region)) void pulumi.log.warn(warning, this);
+    notifyClusterObserver({ name, settings, component: this });
 
     const { cloud, pods } = { ...getFakeTransports(settings), ...(transports as Transports) };
     // The alias matches the standalone program, which creates the same resources at the root of the stack.

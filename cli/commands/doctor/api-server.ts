@@ -1,0 +1,73 @@
+import { AccessDeniedError, ApiError, CredentialsError } from "../../../lib/alicloud/errors";
+import type { PlainSettings } from "../../../settings";
+import { createConsulStack } from "../../../stacks/consul";
+import { resolveClusterAccess } from "../../deployment/cluster-access";
+import { createFakePodTransport } from "../../mocks/fake-cloud";
+import { FixtureProviders, prodServersOutputs } from "../../mocks/fixtures";
+import type { RegisteredResource } from "../../mocks/resource-recorder";
+import { createHealthyCloud, runProgram } from "../../mocks/run-program";
+import { Check } from "./check";
+import { requireSettings } from "./context";
+import { BlockedError, createBlockedError, reportBlocked } from "./findings";
+import { checkKubernetes, kubernetesCheckIds } from "./kubernetes";
+import type { Target } from "./target";
+
+/**
+ * Obtains access to the cluster, and runs the checks in kubernetes.ts.
+ * @param context the value of `--context`
+ */
+export async function checkApiServer(
+  stack: string,
+  target: Target,
+  context: string | undefined,
+  skip: readonly string[],
+): Promise<Check[]> {
+  if (kubernetesCheckIds.every((id) => skip.includes(id))) return [];
+
+  const { settings, cloud } = target;
+  try {
+    if (settings === undefined) throw createBlockedError("settings");
+    requireSettings(target, "cluster");
+    const { cluster } = settings;
+    if (cluster === undefined) return [];
+
+    requireSettings(target, "agents.platform", "servers.platform", "apps", "logins", "monitoring", "dns");
+    if (cloud === undefined && cluster.ackClusterId !== undefined && context === undefined) {
+      throw createBlockedError("settings", "the configuration of the alicloud provider could not be read");
+    }
+
+    const access = await resolveClusterAccess({ cluster, cloud: cloud ?? { region: "" } }, context).catch(
+      explainNoAccess,
+    );
+    return await checkKubernetes({ settings, resources: await listResources(stack, settings) }, access);
+  } catch (error) {
+    return reportBlocked(kubernetesCheckIds, error);
+  }
+}
+
+/** The cloud checks report the cause, unless it is the permission to get a kubeconfig. */
+function explainNoAccess(error: unknown): never {
+  const { cause } = error as Error;
+  if (cause instanceof AccessDeniedError) throw cause;
+  if (cause instanceof CredentialsError) throw createBlockedError("identity");
+
+  const reason = cause instanceof ApiError ? ` (${cause.code})` : "";
+  const fix = "Fix what the cluster check reports, or select a context of your own kubeconfig with --context.";
+  throw new BlockedError(`ACK did not supply a kubeconfig${reason}`, fix);
+}
+
+/** Runs the program against mock providers. The contents folders are left out, because they need no object. */
+async function listResources(stack: string, settings: PlainSettings): Promise<readonly RegisteredResource[]> {
+  const apps = settings.apps?.map((app) => ({ ...app, contents: undefined }));
+  const infrastructure = { ...settings, apps, contents: undefined };
+  const createPodTransport = (count: number) => createFakePodTransport(count, settings.version);
+  const program = () => createConsulStack(infrastructure, createHealthyCloud(settings), createPodTransport);
+
+  try {
+    const name = stack.split("/").at(-1) ?? "";
+    return (await runProgram(name, {}, new FixtureProviders(prodServersOutputs), program)).resources;
+  } catch (error) {
+    const [reason] = (error as Error).message.split("\n");
+    throw new BlockedError(`the program fails: ${reason}`, "Run `npm run preview` for the details.");
+  }
+}

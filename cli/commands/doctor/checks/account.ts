@@ -1,0 +1,84 @@
+import { getAccountLimits, getBalance, getCallerArn } from "../../../../lib/alicloud/account-queries";
+import { CloudApi } from "../../../../lib/alicloud/api";
+import { describeInstanceTypes } from "../../../../lib/alicloud/ecs-queries";
+import { CredentialsError } from "../../../../lib/alicloud/errors";
+import { isMainlandChina } from "../../../../lib/alicloud/regions";
+import { fail, Finding, ok, unknown, warn } from "../check";
+import { CloudCheck, requireSettings } from "../context";
+import { createBlockedError } from "../findings";
+import { defineServersCheck, findInstance, Server, ServersContext } from "./servers";
+
+/** aliyun.com requires this much for a new pay-as-you-go instance. Vouchers count too, but are not in the balance. */
+const minBalanceCny = 100;
+
+export async function checkIdentity(api: CloudApi): Promise<Finding> {
+  try {
+    return ok(`${await getCallerArn(api)} in ${api.region}`);
+  } catch (error) {
+    if (!(error instanceof CredentialsError)) throw error;
+    return fail(
+      `no valid Alibaba Cloud credentials: ${error.reason}`,
+      "Set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, or ALIBABA_CLOUD_PROFILE.",
+    );
+  }
+}
+
+export const accountChecks: readonly CloudCheck[] = [
+  defineServersCheck("balance", checkBalance),
+  defineServersCheck("real-name", checkRealName, (_, { region = "" }) => isMainlandChina(region)),
+  defineServersCheck("vcpu-quota", checkQuota),
+];
+
+async function checkBalance({ api }: ServersContext): Promise<Finding> {
+  const { amount, currency } = await getBalance(api);
+  const balance = `${amount.toFixed(2)} ${currency}`;
+  const fix = "Add funds in the Expenses and Costs console.";
+
+  if (amount < 0)
+    return fail(`the account is overdue (${balance}): ECS creates no instances and stops running ones`, fix);
+  if (currency === "CNY" && amount < minBalanceCny) {
+    return warn(`the balance is ${balance}, and pay-as-you-go needs ${minBalanceCny} CNY, including vouchers`, fix);
+  }
+  if (amount === 0) {
+    return warn(`the balance is ${balance}`, "Make sure that the account has a valid payment method, or add funds.");
+  }
+  return ok(`${balance} available`);
+}
+
+async function checkRealName({ api }: ServersContext): Promise<Finding> {
+  const { isVerified } = await getAccountLimits(api);
+  const fix = "Complete real-name registration in the Account Center.";
+
+  if (isVerified === undefined) return unknown("the API does not report the account's real-name registration", fix);
+  if (!isVerified) return fail(`the account lacks the real-name registration that ${api.region} requires`, fix);
+  return ok("the account is registered");
+}
+
+async function checkQuota(context: ServersContext): Promise<Finding> {
+  const { api, servers } = context;
+  const needed = (await Promise.all(servers.map((server) => countNewVcpus(context, server)))).reduce((a, b) => a + b);
+  if (needed <= 0) return ok("the servers need no additional vCPUs");
+
+  const { maxVcpus, usedVcpus } = await getAccountLimits(api);
+  if (maxVcpus === undefined || usedVcpus === undefined) {
+    const fix = `Check in the Quota Center console that ${needed} pay-as-you-go vCPUs are free.`;
+    return unknown("the API does not report the vCPU quota", fix);
+  }
+
+  const free = Math.max(0, maxVcpus - usedVcpus);
+  const message = `the servers need ${needed} more vCPUs, and ${free} of ${maxVcpus} are free in ${api.region}`;
+  if (needed <= free) return ok(message);
+  return fail(message, "Request more pay-as-you-go vCPUs in the Quota Center console, or release other instances.");
+}
+
+/** The vCPUs of a deployed server already count as used. */
+async function countNewVcpus(context: ServersContext, server: Server): Promise<number> {
+  requireSettings(context, server.sources.instanceType);
+  const instance = await findInstance(context, server);
+  if (instance?.instanceType === server.instanceType) return 0;
+
+  const types = await describeInstanceTypes(context.api, [server.instanceType]);
+  const type = types.find(({ id }) => id === server.instanceType);
+  if (type === undefined) throw createBlockedError("instance-type", `${server.instanceType} does not exist`);
+  return type.vcpus - (instance?.vcpus ?? 0);
+}

@@ -1,0 +1,32 @@
+import { getHourlyPrice, Money } from "../../../../lib/alicloud/account-queries";
+import { ok } from "../check";
+import { CloudCheck, Context, requireSettings } from "../context";
+import { defineServersCheck, EcsServers, getDisks, withServers } from "./servers";
+
+const hoursPerMonth = 730;
+
+export const costCheck: CloudCheck = {
+  ...defineServersCheck("cost", async (context) => {
+    const { amount, currency } = await estimateMonthlyCost(context);
+    const what = `${context.servers.length} pay-as-you-go instances and their disks`;
+    return ok(`about ${amount.toFixed(2)} ${currency} a month for ${what}`);
+  }),
+  after: ["instance-type"],
+};
+
+/** For a stack with ECS servers. */
+export async function estimateMonthlyCost(context: Context): Promise<Money> {
+  const { api, shared, servers } = withServers(context, context.settings.servers as EcsServers);
+
+  const prices = await Promise.all(
+    servers.map(async (server) => {
+      const { zone, instanceType, sources } = server;
+      requireSettings(context, sources.instanceType, sources.systemDiskCategory);
+      requireSettings(context, "servers.systemDisk", "servers.dataDisk");
+      return getHourlyPrice(api, { zone, instanceType, ...getDisks(shared, server) });
+    }),
+  );
+
+  const hourly = prices.reduce((sum, { amount }) => sum + amount, 0);
+  return { amount: Math.round(hourly * hoursPerMonth * 100) / 100, currency: prices[0]?.currency ?? "" };
+}

@@ -1,0 +1,62 @@
+import type { PlainSettings } from "../../../../settings";
+import { collectWarnings } from "../../../../settings/warnings";
+import { fail, Finding, ok, warn } from "../check";
+import { listStrings } from "../setting-paths";
+import type { Target } from "../target";
+
+/** For each setting that the example stack files fill with an example, what that looks like. */
+const examples: readonly (readonly [path: RegExp, value: RegExp])[] = [
+  [/\.(vpcId|vswitchId|nodeSecurityGroupId)$/, /example/],
+  [/^cluster\.ackClusterId$/, /^c((\d)\2+|(0123456789abcdef)+)$/],
+  [/^downloadMirror$|^backups\.bucket$/, /(^|\/\/)example-consul-/],
+  [/^downloadSha256$/, /^(0123456789abcdef)+$/],
+  [/^imageRegistry$/, /\/example$/],
+  [/^backups\.rrsa\./, /[-/]c(\d)\1+$/],
+  [/^servers\.ui\.ingress\.host$/, /\.example\.com$/],
+];
+
+/** Settings that hold a user's own data, in which anything can occur. */
+const freeFormSettings = /^(secretKeys|contentsSecrets)\b|\.(extraConfig|tags|\w*[aA]nnotations)\b/;
+
+export function checkSettings({ settings, findings }: Target): Finding[] {
+  if (settings === undefined) return [...findings];
+
+  // The disk-encryption check knows whether a server exists, so it reports unsupported zones itself.
+  const warnings = collectWarnings(settings, settings.region).filter((line) => !/^consul:servers\S*\.zone /.test(line));
+  return [...findings, ...warnings.map(toFinding), ...checkRegistryLogin(settings)];
+}
+
+/** A warning is a statement, followed by its fix. */
+function toFinding(warning: string): Finding {
+  const [, message = warning, fix = "See docs/settings.md"] = /^(.*?)(?:\. |: (?=upgrade))(.*)$/.exec(warning) ?? [];
+  return warn(message, `${fix.charAt(0).toUpperCase()}${fix.slice(1)}.`);
+}
+
+function checkRegistryLogin({
+  cluster,
+  imageRegistry,
+  imagePullSecrets,
+  registryCredentials,
+}: PlainSettings): Finding[] {
+  const needsLogin = /^crpi-[^/]*\.personal\.cr\.aliyuncs\.com\//.test(imageRegistry);
+  if (!cluster || !needsLogin || registryCredentials !== undefined || imagePullSecrets.length > 0) return [];
+
+  const fix = "Unless the repository is public, set consul:registryCredentials. See docs/mainland.md.";
+  return [warn(`consul:imageRegistry ${imageRegistry} has no login`, fix)];
+}
+
+/** The settings that still have an example value, or a `<placeholder>` from `adopt`, by path. */
+export function findPlaceholders(settings: PlainSettings | undefined): Map<string, string> {
+  const isPlaceholder = (path: string, value: string) =>
+    /^<[^<>\n]+>$/.test(value) || examples.some(([paths, values]) => paths.test(path) && values.test(value));
+
+  const strings = [...listStrings(settings)];
+  return new Map(strings.filter(([path, value]) => !freeFormSettings.test(path) && isPlaceholder(path, value)));
+}
+
+export function checkPlaceholders(placeholders: ReadonlyMap<string, string>): Finding[] {
+  if (placeholders.size === 0) return [ok("no example values")];
+
+  const fix = "Replace it with your own value, or generate a stack file with `npm run init`.";
+  return [...placeholders].map(([path, value]) => fail(`consul:${path} is still the example ${value}`, fix));
+}

@@ -1,0 +1,83 @@
+import type { Money } from "../../../lib/alicloud/account-queries";
+import { CloudApi } from "../../../lib/alicloud/api";
+import { Check } from "./check";
+import { accountChecks, checkIdentity } from "./checks/account";
+import { clusterChecks } from "./checks/cluster";
+import { costCheck, estimateMonthlyCost } from "./checks/cost";
+import { dryRunCheck } from "./checks/dry-run";
+import { instanceChecks } from "./checks/instances";
+import { networkChecks } from "./checks/network";
+import { securityGroupCheck } from "./checks/security-group";
+import { cacheCalls, CloudCheck, Context, createUnusableError } from "./context";
+import { attempt, createBlockedError, hasFailed, reportBlocked, withId } from "./findings";
+import type { Target } from "./target";
+
+/** In the order of the report. A check comes after those that its `after` names. */
+const checks: readonly CloudCheck[] = [
+  ...accountChecks,
+  ...instanceChecks,
+  ...networkChecks,
+  ...clusterChecks,
+  securityGroupCheck,
+  dryRunCheck,
+  costCheck,
+];
+
+export const cloudCheckIds: readonly string[] = ["identity", ...checks.map(({ id }) => id)];
+
+export interface CloudResults {
+  readonly checks: readonly Check[];
+  readonly monthlyCost?: Money | undefined;
+}
+
+/**
+ * Runs the checks that apply to the stack, concurrently.
+ * @param uncachedApi undefined if the provider's configuration could not be read
+ */
+export async function checkCloud(
+  { settings, unusable }: Pick<Target, "settings" | "unusable">,
+  uncachedApi: CloudApi | undefined,
+  skip: readonly string[],
+): Promise<CloudResults> {
+  const selected = checks.filter(({ id }) => !skip.includes(id));
+  const allIds = cloudCheckIds.filter((id) => !skip.includes(id));
+  if (settings === undefined) return { checks: reportBlocked(allIds, createBlockedError("settings")) };
+
+  // A block that was left out because it is invalid might have made a check apply.
+  const findMissingBlock = ({ blocks }: CloudCheck) => [...unusable].find(([path]) => blocks.includes(path));
+  const applicable = selected.filter((check) => check.applies(settings) || findMissingBlock(check));
+  if (applicable.length === 0 && settings.backups?.bucket === undefined) return { checks: [] };
+
+  const ids = applicable.map(({ id }) => id);
+  if (uncachedApi === undefined) {
+    const error = createBlockedError("settings", "the configuration of the alicloud provider could not be read");
+    return { checks: reportBlocked(allIds.includes("identity") ? ["identity", ...ids] : ids, error) };
+  }
+
+  const context: Context = { settings, unusable, api: cacheCalls(uncachedApi) };
+  const identity = skip.includes("identity") ? [] : withId("identity", await attempt(() => checkIdentity(context.api)));
+  if (hasFailed(identity)) {
+    return { checks: [...identity, ...reportBlocked(ids, createBlockedError("identity"))] };
+  }
+
+  const running = new Map<string, Promise<Check[]>>();
+  for (const check of applicable) {
+    const findings = attempt(async () => {
+      const missingBlock = findMissingBlock(check);
+      if (missingBlock && !check.applies(settings)) throw createUnusableError(...missingBlock);
+
+      for (const id of check.after ?? []) {
+        if (hasFailed((await running.get(id)) ?? [])) throw createBlockedError(id);
+      }
+      return check.run(context);
+    });
+    running.set(
+      check.id,
+      findings.then((results) => withId(check.id, results)),
+    );
+  }
+
+  const results = (await Promise.all(running.values())).flat();
+  const hasCost = results.some(({ id, status }) => id === costCheck.id && status === "ok");
+  return { checks: [...identity, ...results], monthlyCost: hasCost ? await estimateMonthlyCost(context) : undefined };
+}

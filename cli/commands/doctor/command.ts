@@ -1,0 +1,53 @@
+import { Command } from "@commander-js/extra-typings";
+import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
+import { collectValues, componentOption, resolveStack, stackOption } from "../../framework/options";
+import { showProgress, stdoutHasColours } from "../../framework/output";
+
+const description = `Check a stack's settings, Alibaba Cloud account and Kubernetes cluster before \`pulumi up\`, and \
+estimate the monthly cost. Reports every problem in one run, each with its fix. Read-only.
+
+A check that lacks a permission, or that depends on a failed check, is reported as unknown. The stack need not be \
+deployed. See docs/doctor.md.`;
+
+const examples = formatExamples(
+  [
+    "consul-alicloud doctor prod",
+    "consul-alicloud doctor prod --json",
+    "consul-alicloud doctor prod --skip dry-run --skip kubernetes-permissions   # with read-only credentials",
+  ],
+  "Exit code: 0 if no check failed or is unknown, 1 if one failed, 2 if the stack file could not be read, " +
+    "3 if none failed but one is unknown.",
+);
+
+export function createDoctorCommand(): Subcommand {
+  return defineCommand(
+    () =>
+      new Command("doctor")
+        .summary("check the account and the cluster before deploying")
+        .description(description)
+        .argument("[stack]", "same as --stack")
+        .addOption(stackOption())
+        .addOption(componentOption())
+        .option("--context <name>", "kubectl context of the Kubernetes cluster")
+        .option("--skip <check>", "leave out a check; repeatable", collectValues)
+        .option("--allow-unknown", "exit with 0 instead of 3 if checks are unknown")
+        .option("--json", "print JSON")
+        .addHelpText("after", examples),
+
+    async ({ args: [argument], options, write }) => {
+      const stack = await resolveStack(argument, options.stack);
+      const { runDoctor, validateCheckIds } = await import("./doctor");
+      const { formatReport, getExitCode } = await import("./report");
+      const { readTarget } = await import("./target");
+      validateCheckIds(options.skip ?? []);
+
+      showProgress(`Checking ${stack}...`, true);
+      const report = await readTarget(stack, options.component)
+        .then((target) => runDoctor(stack, target, options), throwAsUsageError)
+        .finally(() => showProgress("", true));
+
+      write(options.json ? `${JSON.stringify(report, null, 2)}\n` : formatReport(report, stdoutHasColours()));
+      return getExitCode(report);
+    },
+  );
+}

@@ -1,0 +1,53 @@
+import { createCloudApi } from "../../../lib/alicloud/api";
+import { UsageError } from "../../framework/command";
+import { checkPlaceholders, checkSettings, findPlaceholders } from "./checks/settings";
+import { checkCloud, cloudCheckIds } from "./cloud";
+import { checkApiServer } from "./api-server";
+import { createBlockedError, reportBlocked, withId } from "./findings";
+import { kubernetesCheckIds } from "./kubernetes";
+import { createReport, Report } from "./report";
+import type { Target } from "./target";
+
+export interface DoctorOptions {
+  /** IDs of checks to leave out. */
+  readonly skip?: readonly string[] | undefined;
+  readonly allowUnknown?: boolean | undefined;
+  /** The value of `--context`. */
+  readonly context?: string | undefined;
+}
+
+export const checkIds: readonly string[] = ["settings", "placeholders", ...cloudCheckIds, ...kubernetesCheckIds];
+
+export function validateCheckIds(ids: readonly string[]): void {
+  const unknownId = ids.find((id) => !checkIds.includes(id));
+  if (unknownId !== undefined)
+    throw new UsageError(`no check named ${unknownId}. The checks are: ${checkIds.join(", ")}`);
+}
+
+/** Runs every check that applies to the stack. It changes nothing. */
+export async function runDoctor(stack: string, original: Target, options: DoctorOptions = {}): Promise<Report> {
+  const { skip = [], allowUnknown = false, context } = options;
+
+  const placeholders = findPlaceholders(skip.includes("placeholders") ? undefined : original.settings);
+  const unusable = new Map(original.unusable);
+  // The stand-in for an encrypted value may look like an example.
+  for (const path of unusable.keys()) placeholders.delete(path);
+  for (const path of placeholders.keys()) unusable.set(path, "placeholder");
+  const target = { ...original, unusable };
+
+  const [cloud, kubernetes] = await Promise.all([
+    checkCloud(target, target.cloud && createCloudApi(target.cloud), skip),
+    checkApiServer(stack, target, context, skip),
+  ]);
+
+  const checks = [
+    ...withId("settings", checkSettings(target)),
+    ...(target.settings
+      ? withId("placeholders", checkPlaceholders(placeholders))
+      : reportBlocked(["placeholders"], createBlockedError("settings"))),
+    ...cloud.checks,
+    ...kubernetes,
+  ].filter(({ id }) => !skip.includes(id));
+
+  return createReport({ stack, checks, skip, allowUnknown, monthlyCost: cloud.monthlyCost, secrets: target.secrets });
+}

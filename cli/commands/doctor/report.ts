@@ -1,0 +1,97 @@
+import { styleText } from "util";
+import type { Money } from "../../../lib/alicloud/account-queries";
+import { escapeControlCharacters } from "../../../lib/escape";
+import { adaptInvocations } from "../../framework/output";
+import { Check, CheckStatus } from "./check";
+
+/** The output of `--json`. */
+export interface Report {
+  /** Whether the exit code is 0. */
+  readonly ok: boolean;
+  readonly stack: string;
+  readonly checks: readonly (Check & { readonly docs: string })[];
+  /** The number of results with each status. */
+  readonly summary: Readonly<Record<CheckStatus, number>>;
+  readonly skipped: readonly string[];
+  /** Of the ECS servers. Null if the stack has none, or if the price is unknown. */
+  readonly monthlyCost: Money | null;
+}
+
+interface Results {
+  readonly stack: string;
+  readonly checks: readonly Check[];
+  readonly skip: readonly string[];
+  readonly allowUnknown: boolean;
+  readonly monthlyCost: Money | undefined;
+  /** Masked wherever they occur. */
+  readonly secrets: readonly string[];
+}
+
+/** A shorter secret would also match parts of ordinary words. */
+const minSecretLength = 4;
+
+export function createReport({ stack, checks, skip, allowUnknown, monthlyCost, secrets }: Results): Report {
+  const masked = secrets.filter(({ length }) => length >= minSecretLength).sort((a, b) => b.length - a.length);
+  const clean = (text: string) =>
+    adaptInvocations(masked.reduce((result, secret) => result.replaceAll(secret, "[secret]"), text));
+
+  const count = (wanted: CheckStatus) => checks.filter(({ status }) => status === wanted).length;
+  const summary = { ok: count("ok"), warn: count("warn"), fail: count("fail"), unknown: count("unknown") };
+
+  return {
+    ok: summary.fail === 0 && (summary.unknown === 0 || allowUnknown),
+    stack,
+    checks: checks.map(({ id, status, message, fix, permission }) => ({
+      id,
+      status,
+      message: clean(message),
+      ...(fix === undefined ? {} : { fix: clean(fix) }),
+      ...(permission === undefined ? {} : { permission }),
+      docs: `docs/doctor.md#${id}`,
+    })),
+    summary,
+    skipped: skip,
+    monthlyCost: monthlyCost ?? null,
+  };
+}
+
+export function getExitCode({ ok, summary }: Report): number {
+  if (ok) return 0;
+  return summary.fail > 0 ? 1 : 3;
+}
+
+const statusColours = { ok: "green", warn: "yellow", fail: "red", unknown: "cyan" } as const;
+const statusWidth = "unknown  ".length;
+
+export function formatReport(report: Report, colours = false): string {
+  const idWidth = Math.max(...report.checks.map(({ id }) => id.length), 0) + 2;
+  const indent = " ".repeat(statusWidth + idWidth);
+
+  const lines = report.checks.flatMap(({ id, status, message, fix, docs }, i) => {
+    const label = status.padEnd(statusWidth);
+    const result = `${colours ? styleText(statusColours[status], label) : label}${id.padEnd(idWidth)}${escape(message)}`;
+
+    // One cause often blocks several checks in a row. Its fix is printed once.
+    const next = report.checks[i + 1];
+    const isRepeated = status === "unknown" && next?.status === status && next.fix === fix;
+    if (fix === undefined || isRepeated) return [result];
+    return [result, `${indent}Fix: ${escape(fix)}`, `${indent}See ${docs}`];
+  });
+
+  return `${[...lines, "", formatSummary(report)].join("\n")}\n`;
+}
+
+/** Names and messages come from the cloud and the cluster. */
+function escape(text: string): string {
+  return escapeControlCharacters(text, "");
+}
+
+function formatSummary({ stack, summary, skipped }: Report): string {
+  const counts = `${summary.ok} ok, ${summary.fail} failed, ${summary.warn} with warnings, ${summary.unknown} unknown`;
+  const skippedNote = skipped.length > 0 ? `, skipped ${skipped.join(", ")}` : "";
+
+  let advice = `Next: pulumi up --stack ${stack}`;
+  if (summary.fail > 0) advice = "Fix the failures before you run `pulumi up`.";
+  else if (summary.unknown > 0) advice = "Nothing failed, but not everything could be checked.";
+  return `${stack}: ${counts}${skippedNote}. ${advice}`;
+}

@@ -1,0 +1,71 @@
+import { deepEqual, equal, match, ok } from "assert/strict";
+import { createDoctorCommand } from "../../../../../cli/commands/doctor/command";
+import { checkIds } from "../../../../../cli/commands/doctor/doctor";
+import { Report } from "../../../../../cli/commands/doctor/report";
+import { createAccount } from "../../../../support/alicloud/account";
+import { useFakeAlicloud } from "../../../../support/alicloud/hooks";
+import { runCommand } from "../../../../support/run-command";
+
+// These use the committed stack files, whose IDs are examples.
+describe("the doctor command", function () {
+  this.timeout(120_000);
+  const getFake = useFakeAlicloud();
+
+  beforeEach(() => {
+    getFake().account = createAccount("cn-hangzhou", ["h", "i", "j"]);
+  });
+
+  async function doctor(...args: string[]) {
+    let [stdout, stderr] = ["", ""];
+    const code = await runCommand(
+      createDoctorCommand(),
+      args,
+      (text) => (stdout += text),
+      (text) => (stderr += text),
+    );
+    return { code, stdout, stderr };
+  }
+
+  it("prints each problem with its fix and its section, and exits with 1", async () => {
+    const { code, stdout } = await doctor("prod");
+
+    equal(code, 1);
+    match(
+      stdout,
+      /^fail +placeholders +consul:servers\.vpcId .*\n +Fix: Replace .*\n +See docs\/doctor\.md#placeholders$/m,
+    );
+    match(stdout, /^ok +balance +12500\.00 USD available$/m);
+    match(stdout, /^unknown +host-ports +not checked: consul:cluster\.ackClusterId is a placeholder$/m);
+    match(stdout, /\nprod: \d+ ok, \d+ failed, 0 with warnings, \d+ unknown\. Fix the failures/);
+  });
+
+  it("prints JSON, and leaves out skipped checks", async () => {
+    const { stdout } = await doctor("--stack", "organization/consul/prod", "--json", "--skip", "balance");
+    const report = JSON.parse(stdout) as Report;
+
+    deepEqual([report.ok, report.skipped, report.monthlyCost?.currency], [false, ["balance"], "USD"]);
+    ok(!report.checks.some(({ id }) => id === "balance"));
+  });
+
+  it("exits with 3 if a check is unknown, and with 0 if that is allowed", async () => {
+    getFake().account.denied = ["bss:QueryAccountBalance"];
+    const others = checkIds.filter((id) => id !== "balance").flatMap((id) => ["--skip", id]);
+
+    equal((await doctor("prod", ...others)).code, 3);
+    equal((await doctor("prod", ...others, "--allow-unknown")).code, 0);
+  });
+
+  it("exits with 0 for the local stack, without any request", async () => {
+    getFake().calls.length = 0;
+    deepEqual([(await doctor("local")).code, getFake().calls], [0, []]);
+  });
+
+  it("exits with 2 for an unknown stack or check", async () => {
+    const missing = await doctor("nowhere", "--json");
+    deepEqual([missing.code, (JSON.parse(missing.stdout) as Report).ok], [2, false]);
+
+    const misspelled = await doctor("prod", "--skip", "dryrun");
+    equal(misspelled.code, 2);
+    match(misspelled.stderr, /no check named dryrun\. The checks are: settings, /);
+  });
+});

@@ -1,0 +1,371 @@
+import { deepEqual, equal, match, ok } from "assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "fs";
+import { tmpdir } from "os";
+import { join } from "path";
+import { checkIds, runDoctor } from "../../../../../cli/commands/doctor/doctor";
+import { kubernetesCheckIds } from "../../../../../cli/commands/doctor/kubernetes";
+import { getExitCode, Report } from "../../../../../cli/commands/doctor/report";
+import { readTarget } from "../../../../../cli/commands/doctor/target";
+import { Action, getPermission } from "../../../../../lib/alicloud/actions";
+import { Account, createAccount } from "../../../../support/alicloud/account";
+import { createRule, independentDefects, otherDefects } from "../../../../support/alicloud/defects";
+import { useFakeAlicloud } from "../../../../support/alicloud/hooks";
+import {
+  createHealthyAccount,
+  createStackSettings,
+  deployServers,
+  renderStackFile,
+  StackSettings,
+} from "../../../../support/alicloud/stack";
+import { readProjectFile } from "../../../../support/project-files";
+
+// The checks that use the API server are tested against a real one, in test/system.
+describe("doctor", function () {
+  this.timeout(120_000);
+  const getFake = useFakeAlicloud();
+  let directory: string;
+  let account: Account;
+  let settings: StackSettings;
+
+  function useAccount(newAccount: Account): void {
+    getFake().account = account = newAccount;
+    settings = createStackSettings(account);
+  }
+
+  beforeEach(() => {
+    directory = mkdtempSync(join(tmpdir(), "consul-doctor-"));
+    writeFileSync(join(directory, "Pulumi.yaml"), "name: consul\nruntime: nodejs\n");
+    useAccount(createHealthyAccount());
+    getFake().calls.length = 0;
+  });
+  afterEach(() => rmSync(directory, { recursive: true }));
+
+  async function doctor(stackSettings: Record<string, unknown> = settings): Promise<Report> {
+    writeFileSync(join(directory, "Pulumi.trial.yaml"), renderStackFile(account.region, stackSettings));
+    const report = await runDoctor("trial", await readTarget("trial", undefined, directory), {
+      skip: kubernetesCheckIds,
+    });
+
+    for (const { id, status, fix } of report.checks) equal(fix === undefined, status === "ok", `the fix of ${id}`);
+    return report;
+  }
+
+  const list = ({ checks }: Report, ...statuses: string[]) =>
+    checks
+      .filter(({ status }) => statuses.includes(status))
+      .map(({ id, status, message }) => `${status} ${id}: ${message}`);
+  const listProblems = (report: Report) => list(report, "fail", "warn");
+  const listAllButOk = (report: Report) => list(report, "fail", "warn", "unknown");
+  const listIds = ({ checks }: Report, wanted?: string) => [
+    ...new Set(checks.filter(({ status }) => status === (wanted ?? status)).map(({ id }) => id)),
+  ];
+
+  describe("on a healthy account", () => {
+    it("reports nothing, and estimates the cost", async () => {
+      const report = await doctor();
+
+      deepEqual(listAllButOk(report), []);
+      equal(getExitCode(report), 0);
+      deepEqual(
+        checkIds.filter((id) => !listIds(report).includes(id)),
+        ["real-name", ...kubernetesCheckIds],
+      );
+      // Three servers at 0.1 an hour, each with 140 GiB at 0.0002, for 730 hours.
+      deepEqual(report.monthlyCost, { amount: 280.32, currency: "USD" });
+    });
+
+    it("only reads, repeats no request, and sends no user data", async () => {
+      await doctor({ ...settings, gossip: { existingKey: Buffer.alloc(32, 7).toString("base64") } });
+      const { calls } = getFake();
+
+      const writes = calls.filter(({ action }) => !/:(Describe|List|Get|Query|Check)/.test(action));
+      deepEqual(
+        writes.map(({ action, params }) => [action, params.DryRun, params.UserData]),
+        Array(3).fill(["ecs:RunInstances", "true", undefined]),
+      );
+      equal(new Set(calls.map((call) => JSON.stringify(call))).size, calls.length);
+    });
+
+    it("reports nothing with pages of one item and throttling of every action", async () => {
+      await doctor();
+      account.maxPageSize = 1;
+      account.throttled = Object.fromEntries(getFake().calls.map(({ action }) => [action, 1]));
+
+      deepEqual(listAllButOk(await doctor()), []);
+      ok(Object.values(account.throttled).every((remaining) => remaining === 0));
+    });
+
+    const variants: Record<string, () => unknown> = {
+      "an internal mirror and no NAT gateway": () => {
+        account.snatEntries = [];
+        settings.downloadMirror = "https://mirror.oss-eu-central-1-internal.aliyuncs.com/consul";
+        settings.downloadSha256 = "a".repeat(64);
+      },
+      "one SNAT entry for the whole VPC": () => {
+        account.snatEntries.splice(1);
+        Object.assign(account.snatEntries[0] ?? {}, { vswitchId: undefined, cidr: "10.16.0.0/16" });
+      },
+      "exactly enough vCPUs": () => (account.maxVcpus = account.otherVcpus + 6),
+      "an old image and optional metadata tokens": () =>
+        Object.assign(settings.servers, { imageId: account.images[3]?.id, metadataTokens: "optional" }),
+      "an advanced security group that admits the VPC": () => {
+        delete settings.servers.nodeSecurityGroupId;
+        const ingressRules = [createRule({ priority: 5 }), createRule({ policy: "Drop", priority: 6 })];
+        Object.assign(account.securityGroups[0] ?? {}, { allowsMembers: false, ingressRules });
+      },
+      "allowed CIDR blocks that cover a vSwitch only together": () =>
+        (settings.servers.allowedCidrs = { nodes: ["10.16.2.128/25", "10.16.0.0/23", "10.16.2.0/25"] }),
+      "a cluster in a peered VPC": () => {
+        Object.assign(account.clusters[0] ?? {}, { vpcId: "vpc-bp1peer" });
+        account.otherRoutes.push({ destination: "10.16.0.0/22", nextHop: { type: "VpcPeer", id: "pcc-1" } });
+      },
+      "managed CoreDNS and a pinned address": () => {
+        account.clusters[0]?.addons.push({ name: "managed-coredns", version: "v1.11.3.2" });
+        settings.dns = { clusterIp: "172.21.0.53" };
+      },
+    };
+    for (const [name, apply] of Object.entries(variants)) {
+      it(`reports nothing with ${name}`, async () => {
+        apply();
+        deepEqual(listAllButOk(await doctor()), []);
+      });
+    }
+  });
+
+  describe("with defects", () => {
+    const defects = Object.values(independentDefects);
+
+    it(`reports all ${defects.length} in one run, and nothing else`, async () => {
+      for (const { apply } of defects) apply(account, settings);
+      const report = await doctor();
+      const problems = listProblems(report);
+
+      for (const { expected } of defects) {
+        equal(problems.filter((line) => expected.test(line)).length, 1, `${expected} in:\n${problems.join("\n")}`);
+      }
+      equal(problems.length, defects.length, problems.join("\n"));
+      deepEqual(listIds(report, "unknown"), ["dry-run", "cost"]);
+      equal(getExitCode(report), 1);
+    });
+
+    for (const [name, { apply, expected }] of Object.entries({ ...independentDefects, ...otherDefects })) {
+      it(`reports ${name}, and nothing else`, async () => {
+        apply(account, settings);
+        const problems = listProblems(await doctor());
+
+        ok(problems.length > 0);
+        for (const problem of problems) match(problem, expected);
+      });
+    }
+
+    it("reports a zone that cannot encrypt a system disk, unless the server opts out", async () => {
+      useAccount(createAccount("ap-southeast-1"));
+      match(listProblems(await doctor()).join("\n"), /^fail disk-encryption: ap-southeast-1a .*\(consul-1\)$/);
+
+      settings.servers.nodes[0].systemDiskEncrypted = false;
+      deepEqual(listAllButOk(await doctor()), []);
+    });
+
+    it("reports the real-name registration and the mirrors that mainland China needs", async () => {
+      useAccount(createAccount("cn-hangzhou", ["h", "i", "j"]));
+      account.isVerified = false;
+
+      const problems = listProblems(await doctor()).join("\n");
+      match(
+        problems,
+        /^warn settings: consul:downloadMirror.*\nwarn settings: consul:imageRegistry.*\nfail real-name:.*$/,
+      );
+    });
+
+    it("finds the placeholders of every example stack file, and looks up none of them", async () => {
+      for (const name of ["dev", "staging", "prod", "prod-servers", "prod-agents"]) {
+        const text = readProjectFile(`Pulumi.${name}.yaml`);
+        account.region = /alicloud:region: (.*)/.exec(text)?.[1] ?? "";
+        writeFileSync(join(directory, "Pulumi.trial.yaml"), text);
+
+        const target = await readTarget("trial", undefined, directory);
+        const { checks } = await runDoctor("trial", target, { skip: kubernetesCheckIds });
+        const examples = text.split("\n").filter((line) => /^[^#]*(example|c(\d)\2{20}|0123456789abcdef)/.test(line));
+        equal(checks.filter(({ id }) => id === "placeholders").length, examples.length, name);
+      }
+      ok(!/example|c0123|c1111/.test(JSON.stringify(getFake().calls)));
+    });
+
+    it("still checks the cluster if the servers block is invalid", async () => {
+      settings.servers.nodes.pop();
+      otherDefects["a failed cluster"]?.apply(account, settings);
+      const report = await doctor();
+
+      deepEqual(listIds(report, "fail"), ["settings", "cluster"]);
+      deepEqual(listIds(report, "ok"), ["placeholders", "identity", "coredns"]);
+    });
+  });
+
+  describe("without a permission", () => {
+    /** The checks that need each action. */
+    const dependents: Partial<Record<Action, string[]>> = {
+      "bss:QueryAccountBalance": ["balance"],
+      "ecs:DescribeAccountAttributes": ["vcpu-quota"],
+      "ecs:DescribeAvailableResource": ["stock"],
+      "ecs:DescribeCloudAssistantSettings": ["session-manager"],
+      "ecs:DescribeImages": ["image", "instance-type"],
+      "ecs:DescribeImageSupportInstanceTypes": ["instance-type"],
+      "ecs:DescribeInstances": ["vcpu-quota", "dry-run"],
+      "ecs:DescribeInstanceTypes": ["vcpu-quota", "instance-type"],
+      "ecs:DescribeKeyPairs": ["key-pair"],
+      "ecs:DescribePrice": ["cost"],
+      "ecs:DescribeSecurityGroupAttribute": ["node-security-group"],
+      "ecs:DescribeSecurityGroups": ["dry-run"],
+      "ecs:RunInstances": ["dry-run"],
+      "vpc:CheckCanAllocateVpcPrivateIpAddress": ["address"],
+      "vpc:DescribeNatGateways": ["download"],
+      "vpc:DescribeRouteEntryList": ["download"],
+      "vpc:DescribeSnatTableEntries": ["download"],
+      "vpc:DescribeVpcs": ["vpc"],
+      "vpc:DescribeVSwitchAttributes": ["vswitch", "address", "download", "allowed-cidrs"],
+      "cs:DescribeClusterDetail": ["cluster", "cluster-vpc", "allowed-cidrs", "coredns", "node-security-group"],
+      "cs:DescribeClusterNodePools": ["allowed-cidrs", "node-security-group"],
+      "cs:ListClusterAddonInstances": ["coredns"],
+    };
+
+    it("covers every action that a run calls", async () => {
+      await doctor();
+      const called = new Set(getFake().calls.map(({ action }) => action));
+      deepEqual([...called].filter(getPermission).sort(), Object.keys(dependents).sort());
+    });
+
+    for (const [action, ids] of Object.entries(dependents) as [Action, string[]][]) {
+      it(`reports ${ids.join(", ")} as unknown without ${action}`, async () => {
+        account.denied = [action];
+        const report = await doctor();
+
+        deepEqual(
+          report.checks
+            .filter(({ status }) => status !== "ok")
+            .map(({ id, status, permission }) => [id, status, permission]),
+          ids.map((id) => [id, "unknown", getPermission(action)]),
+        );
+        ok(ids.every((id) => !listIds(report, "ok").includes(id)));
+        equal(getExitCode(report), 3);
+      });
+    }
+
+    it("does not call a taken address a defect if it cannot see whose it is", async () => {
+      deployServers(account, settings);
+      account.denied = ["ecs:DescribeInstances"];
+      const report = await doctor();
+
+      deepEqual(listProblems(report), []);
+      ok(listIds(report, "unknown").includes("address"));
+    });
+
+    it("stops after invalid credentials", async () => {
+      account.errors["sts:GetCallerIdentity"] = { status: 400, code: "InvalidSecurityToken.Expired" };
+      const report = await doctor();
+
+      deepEqual(listIds(report, "fail"), ["identity"]);
+      deepEqual(listIds(report, "ok"), ["settings", "placeholders"]);
+      equal(getFake().calls.length, 1);
+    });
+  });
+
+  describe("if the API leaves a question open", () => {
+    const cases: Record<string, () => unknown> = {
+      "vcpu-quota": () => (account.maxVcpus = undefined),
+      image: () => account.images.map((image) => (image.supportsMetadataTokens = undefined)),
+      download: () => {
+        for (const id of Object.keys(account.defaultRoutes))
+          account.defaultRoutes[id] = { type: "Attachment", id: "tr" };
+      },
+      "node-security-group": () => {
+        delete settings.servers.nodeSecurityGroupId;
+        account.securityGroups[0]?.ingressRules.push(createRule({ sourceCidr: "" }));
+      },
+      stock: () => (account.errors["ecs:DescribeAvailableResource"] = { status: 403, code: "Forbidden.RiskControl" }),
+    };
+    for (const [id, apply] of Object.entries(cases)) {
+      it(`reports ${id} as unknown`, async () => {
+        apply();
+        const report = await doctor();
+        deepEqual([listProblems(report), listIds(report, "unknown")], [[], [id]]);
+      });
+    }
+  });
+
+  describe("on a deployed stack", () => {
+    beforeEach(() => {
+      deployServers(account, settings);
+      account.maxVcpus = account.otherVcpus + 6;
+    });
+
+    it("does not count its own addresses and vCPUs, and needs no dry run", async () => {
+      account.denied = ["ecs:RunInstances"];
+      deepEqual(listAllButOk(await doctor()), []);
+    });
+
+    it("only warns about what a running server no longer needs", async () => {
+      account.images = [];
+      account.stock = {};
+      account.snatEntries = [];
+      const report = await doctor();
+
+      deepEqual([listIds(report, "fail"), listIds(report, "warn")], [[], ["image", "stock", "download"]]);
+    });
+
+    it("checks a lost server like a new one", async () => {
+      account.instances.pop();
+      account.images = [];
+      deepEqual(listIds(await doctor(), "fail"), ["image"]);
+    });
+
+    it("counts only the additional vCPUs of a larger type", async () => {
+      settings.servers.instanceType = "ecs.g7.xlarge";
+      match(
+        listProblems(await doctor()).join("\n"),
+        /^fail vcpu-quota: the servers need 6 more vCPUs, and 0 of 18 .*$/,
+      );
+    });
+  });
+
+  describe("on other kinds of stack", () => {
+    const always = ["settings", "placeholders"];
+    const ackAgents = [...always, "identity", "cluster", "coredns", "node-security-group"];
+
+    async function expectChecks(stackSettings: Record<string, unknown>, ids: readonly string[]): Promise<void> {
+      const report = await doctor({ environment: "staging", ...stackSettings });
+      deepEqual([listAllButOk(report), listIds(report), report.monthlyCost], [[], ids, null]);
+    }
+
+    it("checks no cluster for a servers stack", async () => {
+      account.securityGroups[0]?.ingressRules.push(createRule());
+      const report = await doctor({ environment: "staging", servers: settings.servers });
+
+      deepEqual(listAllButOk(report), []);
+      ok(listIds(report).includes("dry-run") && !getFake().calls.some(({ action }) => action.startsWith("cs:")));
+    });
+
+    it("checks only the cluster for an agents stack", () =>
+      expectChecks({ serversStack: "organization/consul/servers", cluster: settings.cluster, agents: {} }, ackAgents));
+
+    it("checks only the cluster for servers in pods", () =>
+      expectChecks({ servers: { platform: "kubernetes" }, cluster: settings.cluster, agents: {} }, ackAgents));
+
+    it("checks only the cluster for existing servers", () => {
+      const servers = { platform: "existing", addresses: ["10.16.0.5"] };
+      return expectChecks({ servers, cluster: settings.cluster, agents: {} }, ackAgents);
+    });
+
+    it("does not call Alibaba Cloud for a stack that does not use it", async () => {
+      await expectChecks({ servers: { platform: "kubernetes" }, cluster: { context: "dev" }, agents: {} }, always);
+      deepEqual(getFake().calls, []);
+    });
+  });
+
+  it("has a section in the manual for every check", () => {
+    const manual = readProjectFile("docs/doctor.md");
+    deepEqual(
+      checkIds.filter((id) => !manual.includes(`\n### ${id}\n`)),
+      [],
+    );
+  });
+});
