@@ -33,6 +33,12 @@ const clientFiles: Readonly<Record<Product, string>> = {
   cs: require.resolve("@alicloud/cs20151215"),
 };
 
+/** Every action of a product, such as `ecs:RunInstances`. */
+export function listVendorActions(product: Product): string[] {
+  const names = readFileSync(clientFiles[product], "utf8").match(/(?<=\baction: ")\w+/g) ?? [];
+  return names.map((name) => `${product}:${name}`);
+}
+
 const operations = new Map<Action, Operation>();
 
 export function getOperation(action: Action): Operation {

@@ -2,21 +2,37 @@ import { deepEqual, ok } from "assert/strict";
 import { readdirSync, readFileSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../../cli/project/paths";
+import { Action, actions, getPermission } from "../../../lib/alicloud/actions";
 import { requiredPermissions } from "../../../lib/alicloud/ecs-client";
+import { listVendorActions } from "../../support/alicloud/metadata";
 import { extractCodeSpans, extractSection, parseTableRows } from "../../support/documents";
 
 const read = (path: string) => readFileSync(join(programDir, path), "utf8");
-const { Statement } = JSON.parse(read("docs/ram-policy.json")) as {
-  Statement: { Effect: string; Action: string | string[]; Resource: string | string[] }[];
-};
-/** Whether the policy has a right at all; or, given a resource, to that resource. */
-const allowed = (right: string, resource?: string) =>
+
+interface Statement {
+  readonly Action: string | string[];
+  readonly Resource: string | string[];
+}
+
+const readPolicy = (path: string) => (JSON.parse(read(path)) as { Statement: Statement[] }).Statement;
+const Statement = readPolicy("docs/ram-policy.json");
+
+/** Whether the policy has a permission at all or, given a resource, for that resource. */
+const allowed = (permission: string, resource?: string) =>
   Statement.some(
     ({ Action, Resource }) =>
-      [Action].flat().includes(right) && (resource === undefined || [Resource].flat().includes(resource)),
+      [Action].flat().includes(permission) && (resource === undefined || [Resource].flat().includes(resource)),
   );
 
-/** The rights that each kind of resource needs, by its name in Pulumi: `ecs.Instance`. */
+const clientPermissions = (Object.keys(actions) as Action[]).flatMap((action) => getPermission(action) ?? []);
+
+function listFiles(directory: string, extension: string): string[] {
+  return readdirSync(join(programDir, directory), { recursive: true, encoding: "utf8" })
+    .filter((file) => file.endsWith(extension))
+    .map((file) => join(directory, file));
+}
+
+/** The permissions that each kind of resource needs, by its name in Pulumi: `ecs.Instance`. */
 const needs = new Map(
   parseTableRows(extractSection(read("docs/facts/cloud.md"), "## API actions that the provider calls")).map(
     ([resource, calls]) => {
@@ -55,6 +71,40 @@ describe("docs/ram-policy.json", () => {
     );
   });
 
+  it("allows every call of init and doctor", () => {
+    deepEqual(
+      clientPermissions.filter((permission) => !allowed(permission)),
+      [],
+    );
+  });
+
+  // Catches a call that bypasses the lists above, such as one through `createRpcClient`.
+  it("allows every ECS, VPC and ACK action that the source code names", () => {
+    const files = ["cli", "components", "lib", "stacks"].flatMap((directory) => listFiles(directory, ".ts"));
+    const literals = new Set(files.flatMap((file) => read(file).match(/(?<=")[A-Z][a-z]+[A-Z]\w+(?=")/g) ?? []));
+
+    const vendorActions = (["ecs", "vpc", "cs"] as const).flatMap(listVendorActions);
+    const named = vendorActions.filter((action) => literals.has(action.split(":")[1] ?? ""));
+    ok(named.includes("ecs:StartTerminalSession"));
+    deepEqual(
+      named.filter((action) => !allowed(action)),
+      [],
+    );
+  });
+
+  it("allows every `aliyun ecs` and `aliyun vpc` command in the manual", () => {
+    const commands = listFiles("docs", ".md").flatMap((file) => [
+      ...read(file).matchAll(/aliyun (ecs|vpc) ([A-Z]\w+)/g),
+    ]);
+    const permissions = new Set(commands.map(([, product = "", action = ""]) => `${product}:${action}`));
+
+    ok(permissions.size > 3);
+    deepEqual(
+      [...permissions].filter((permission) => !allowed(permission)),
+      [],
+    );
+  });
+
   it("leaves no administrator: no wildcard but in the bucket, and roles and policies of this program alone", () => {
     const wide = Statement.filter(({ Action }) => [Action].flat().some((action) => action.includes("*")));
     deepEqual(
@@ -66,5 +116,14 @@ describe("docs/ram-policy.json", () => {
         for (const resource of [Resource].flat()) ok(/:(role|policy)\/consul-\*$/.test(resource), resource);
       }
     }
+  });
+});
+
+describe("docs/ram-policy-read-only.json", () => {
+  it("allows exactly the calls of init and doctor, except the dry run", () => {
+    const permissions = readPolicy("docs/ram-policy-read-only.json").flatMap(({ Action }) => Action);
+
+    deepEqual(permissions.sort(), clientPermissions.filter((permission) => permission !== "ecs:RunInstances").sort());
+    for (const permission of permissions) ok(/:(Describe|List|Check)/.test(permission), permission);
   });
 });
