@@ -1,7 +1,8 @@
 # Equivalent to .github/workflows: previews each merge request, and offers a manual `pulumi up` job after the merge.
 #
 # Requires these masked variables in Settings > CI/CD > Variables, scoped per environment (<stack> and preview/<stack>):
-#   ALIBABA_CLOUD_ACCESS_KEY_ID, ALIBABA_CLOUD_ACCESS_KEY_SECRET: for preview/*, use a read-only user
+#   ALIBABA_CLOUD_ACCESS_KEY_ID, ALIBABA_CLOUD_ACCESS_KEY_SECRET: for preview/*, use a read-only user, whose policies
+#     include docs/ram-policy-read-only.json for `doctor`
 #   PULUMI_BACKEND_URL, and PULUMI_ACCESS_TOKEN or PULUMI_CONFIG_PASSPHRASE, depending on the backend
 #   GITLAB_TOKEN: a project access token with the api scope, for comments and labels; valid for at most a year
 #   KUBECONFIG, of type File, for a stack with `cluster.context`, such as dev, which needs ALIBABA_* only for
@@ -111,6 +112,8 @@ preview:
       pulumi preview --stack "$STACK" --non-interactive --json --policy-pack policy >preview.json || failed=1
       node --require sucrase/register/ts policy/check-preview.ts preview.json --stack "$STACK" --comment comment.md $allow || failed=1
       [ ! -f comment.md ] || node --require sucrase/register/ts policy/comment.ts comment.md
+      # The skipped checks need write access.
+      npm run --silent doctor -- "$STACK" --allow-unknown --skip dry-run --skip kubernetes-permissions || failed=1
       exit "$failed"
 
 pages:

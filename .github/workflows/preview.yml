@@ -1,4 +1,5 @@
-# Previews every pull request offline. Pull requests from this repository are also previewed against the real stacks.
+# Previews every pull request offline. Pull requests from this repository are also previewed against the real stacks,
+# and checked with `doctor`, whose permissions are in docs/ram-policy-read-only.json.
 #
 # Requires a GitHub environment `preview-<stack>` per stack, with:
 #   vars:    PULUMI_BACKEND_URL (empty for Pulumi Cloud), ALIBABA_ROLE_ARN (read-only), ALIBABA_OIDC_PROVIDER_ARN
@@ -112,3 +113,11 @@ jobs:
           GITHUB_TOKEN: ${{ github.token }}
           PULL_REQUEST: ${{ github.event.pull_request.number }}
         run: node --require sucrase/register/ts policy/comment.ts comment.md
+      - name: Check the account and the cluster
+        # Also runs after a failed preview, which it may explain. The skipped checks need write access.
+        if: ${{ !cancelled() }}
+        env:
+          PULUMI_BACKEND_URL: ${{ vars.PULUMI_BACKEND_URL }}
+          PULUMI_ACCESS_TOKEN: ${{ secrets.PULUMI_ACCESS_TOKEN }}
+          PULUMI_CONFIG_PASSPHRASE: ${{ secrets.PULUMI_CONFIG_PASSPHRASE }}
+        run: npm run --silent doctor -- "$STACK" --allow-unknown --skip dry-run --skip kubernetes-permissions

@@ -55,6 +55,7 @@ describe("CI pipeline scripts", () => {
       "pulumi",
       'echo "pulumi $*" >>"$CALLS"; [ "$1" = up ] || cat "$PREVIEW"; exit "${PULUMI_CODE:-0}"',
     );
+    writeFakeCommand("npm", 'echo "npm $*" >>"$CALLS"; exit "${DOCTOR_CODE:-0}"');
     writeFakeCommand("gh", 'printf "%s\\n" $LABELS');
     writeFakeCommand("curl", 'printf \'[{"labels":["%s"]}]\' "$LABELS"');
   });
@@ -140,6 +141,16 @@ describe("CI pipeline scripts", () => {
     equal(run(script, "delete", { CI_MERGE_REQUEST_LABELS: "a,allow-replacement" }).code, 0);
     equal(run(script, "delete", { CI_MERGE_REQUEST_LABELS: "disallow-replacement" }).code, 1);
     equal(run(script, "update", { PULUMI_CODE: "255" }).code, 1);
+  });
+
+  it("fail both previews if doctor finds a problem", () => {
+    const scripts = [getJobScript("preview.yml", "preview"), (gitlab.preview?.script ?? []).join("\n")];
+
+    for (const script of scripts.map((text) => text.replace(/^.*comment\.ts.*$/m, ""))) {
+      const { code, calls } = run(script, "update", { DOCTOR_CODE: "1" });
+      equal(code, 1);
+      match(calls, /^npm run --silent doctor -- prod --allow-unknown --skip dry-run --skip kubernetes-permissions$/m);
+    }
   });
 
   it("run `pulumi up` on GitLab only if nothing stateful is destroyed or the merge request had the label", () => {
