@@ -2,6 +2,9 @@ import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
+import { runDoctor } from "../../../../../cli/commands/doctor/doctor";
+import { kubernetesCheckIds } from "../../../../../cli/commands/doctor/kubernetes";
+import { readTarget } from "../../../../../cli/commands/doctor/target";
 import { createInitCommand } from "../../../../../cli/commands/init/command";
 import { InitReport } from "../../../../../cli/commands/init/report";
 import { preview } from "../../../../../cli/commands/preview/preview";
@@ -56,8 +59,15 @@ describe("init", function () {
     equal(result.exitCode, exitCode);
   }
 
-  /** Runs the program with a stack file, which validates it, and checks the resources with the policy pack. */
+  /** Checks a stack file with `doctor`, the program and the policy pack, and returns its resources. */
   async function previewStack(stack: string) {
+    const target = await readTarget(stack, undefined, directory);
+    const { checks } = await runDoctor(stack, target, { skip: kubernetesCheckIds });
+    deepEqual(
+      checks.filter(({ status }) => status === "fail" || status === "unknown"),
+      [],
+    );
+
     const { resources, violations } = await preview(stack, undefined, directory);
     deepEqual(violations, []);
     return resources;
