@@ -8,7 +8,7 @@ import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/s
 import { programDir } from "../../cli/project/paths";
 import { stackConfig } from "../../cli/project/stack-file";
 import { logToStderr } from "../../cli/tools/progress";
-import { waitUntilHealthy } from "../../hack/harness/health";
+import { eventually, waitUntilHealthy } from "../../hack/harness/health";
 import { supportsLeadershipTransfer } from "../../lib/consul/releases";
 import { testedVersion } from "../support/consul-binary";
 import { documents } from "../support/documents";
@@ -22,6 +22,8 @@ interface Case {
   readonly before?: () => Promise<unknown>;
   readonly placeholders?: () => Promise<Record<string, string>>;
   readonly expected: RegExp;
+  /** Repeat the command if it fails, which a known fault of Consul can cause. */
+  readonly retry?: boolean;
 }
 
 describe("documented commands on a local cluster", function () {
@@ -89,13 +91,14 @@ describe("documented commands on a local cluster", function () {
       placeholders: async () => ({ "ID-OF-A-NEW-SERVER": await findFollowerId() }),
       expected: /Success/,
     },
-    "consul snapshot save before.snap": { expected: /Saved and verified snapshot/ },
+    // A follower's connection to the leader can be reset (docs/facts/consul.md).
+    "consul snapshot save before.snap": { expected: /Saved and verified snapshot/, retry: true },
     "consul snapshot inspect FILE": { placeholders: () => Promise.resolve({ FILE: "before.snap" }), expected: /KVS/ },
     "consul snapshot restore FILE": {
       placeholders: () => Promise.resolve({ FILE: "before.snap" }),
       expected: /Restored snapshot/,
     },
-    [findCommand("docs/restore.md", "Restore a snapshot", "catalog/deregister").command]: {
+    [findCommand("docs/restore.md", "Restore a snapshot manually", "catalog/deregister").command]: {
       placeholders: () => Promise.resolve({ $server: "server-3" }),
       expected: /^true$/,
     },
@@ -132,6 +135,10 @@ describe("documented commands on a local cluster", function () {
       placeholders: () => Promise.resolve({ "<name>": "agent-3" }),
       expected: /^$/,
     },
+    [findCommand("docs/migration.md", "Rejected steps", "catalog/deregister").command]: {
+      placeholders: () => Promise.resolve({ "<name>": "agent-3" }),
+      expected: /^true$/,
+    },
     "ls /etc/systemd/system/consul.service.d/leave.conf && consul leave": { expected: /Graceful leave complete/ },
     "consul operator raft remove-peer -id=…": {
       server: "server-2",
@@ -144,7 +151,7 @@ describe("documented commands on a local cluster", function () {
 
   /** Command names that are mentioned in prose and are not meant to be pasted. */
   const mention =
-    /^consul (exec|join|lock|login|kv export|services register|snapshot save|tls cert create|acl token delete)$/;
+    /^consul (exec|join|lock|login|kv export|services register|snapshot save|tls ca create|tls cert create|acl token delete)$/;
 
   /** Commands that the table above does not cover. */
   const coveredElsewhere = [
@@ -235,7 +242,9 @@ describe("documented commands on a local cluster", function () {
     ok(documented === tested, `documented:\n${documented}\n\ntested:\n${tested}`);
   });
 
-  for (const [command, { server = "server-1", before: prepare, placeholders, expected }] of Object.entries(cases)) {
+  for (const [command, { server = "server-1", before: prepare, placeholders, expected, retry }] of Object.entries(
+    cases,
+  )) {
     it(command, async function () {
       if (command.includes("transfer-leader") && !supportsLeadershipTransfer(testedVersion)) {
         console.error(`skipped: Consul ${testedVersion} does not support leadership transfer`);
@@ -258,8 +267,11 @@ describe("documented commands on a local cluster", function () {
         command: supportsLeadershipTransfer(testedVersion) ? replaced : toLegacyFlags(replaced),
       });
 
-      const output = await shell(script, server);
-      ok(expected.test(output), `${replaced} printed:\n${output}`);
+      const check = async () => {
+        const output = await shell(script, server);
+        ok(expected.test(output), `${replaced} printed:\n${output}`);
+      };
+      await (retry ? eventually(`${replaced} fails`, check) : check());
     });
   }
 });

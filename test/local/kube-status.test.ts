@@ -9,12 +9,13 @@ import { Subcommand } from "../../cli/framework/command";
 import { readConfigWithTestedVersion } from "../support/consul-binary";
 import { fakePulumi } from "../support/fake-pulumi";
 import { FakeKubectl } from "../support/local/fake-kubectl";
-import { DevCluster, eventually, skipWithoutPods } from "../support/local/kube-cluster";
+import { DevCluster, eventually, KvWriter, skipWithoutPods } from "../support/local/kube-cluster";
 import { runCommand } from "../support/run-command";
+import { itRunsConsulCommands, runConsul } from "../support/server-commands";
 
 // Runs the pods of Pulumi.dev.yaml the way a kubelet does. A fake kubectl executes commands in their containers.
 
-describe("`status` and `debug` with servers on Kubernetes", function () {
+describe("`status`, `debug` and `exec` with servers on Kubernetes", function () {
   this.timeout(600_000);
   let dev: DevCluster;
   const directory = mkdtempSync(join(tmpdir(), "consul-kubectl-"));
@@ -87,6 +88,16 @@ describe("`status` and `debug` with servers on Kubernetes", function () {
     }
   });
 
+  const target = { options: ["--stack", "dev"] };
+
+  describe("under write load", () => {
+    let writer: KvWriter | undefined;
+    before(async () => (writer = await dev.startWriter()));
+    after(() => writer?.stop());
+
+    itRunsConsulCommands(() => target);
+  });
+
   it("`status` reports a missing server, and that no other is safe to stop", async () => {
     const { servers } = dev;
     const { address } = servers.get(2);
@@ -97,6 +108,7 @@ describe("`status` and `debug` with servers on Kubernetes", function () {
     assert.equal(code, 1, out);
     assert.match(out, /^- consul-server-2 has no host: the pod does not exist in StatefulSet consul-server$/m);
     for (const n of [0, 1]) assert.match(out, new RegExp(`^consul-server-${n} .* no$`, "m"));
+    await runConsul(target, ["kv", "put", "exec/down", "written"]);
 
     await servers.start(2, address);
     await servers.waitUntilReady([2]);

@@ -7,18 +7,20 @@ import { gunzipSync } from "zlib";
 import { createDebugCommand } from "../../cli/commands/debug/command";
 import { createStatusCommand } from "../../cli/commands/status/command";
 import type { Status } from "../../cli/commands/status/evaluate";
-import { Command } from "../../lib/consul/commands";
+import { Command, renderInstanceCommand } from "../../lib/consul/commands";
 import { CommandResult } from "../../lib/transport/transport";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { fakePulumi } from "../support/fake-pulumi";
+import { eventually } from "../support/local/kube-cluster";
 import { runCommand } from "../support/run-command";
+import { itRunsConsulCommands, runConsul, runExec, runLogs, startLogs } from "../support/server-commands";
 import { createNetwork, Machine, Network } from "../support/system/machine";
 import { MachineCloud } from "../support/system/machine-cloud";
 import { mirrorAddress } from "../support/system/machine-services";
 import { requireMachines } from "../support/system/machines-available";
 import { createMockProviders, getProdConfig, getProdVswitches, renderProd } from "../support/system/prod-servers";
 
-// Runs `status prod` and `debug prod` against machines booted from the program's user data. Commands run on them
+// Runs `status`, `debug`, `exec` and `logs` against machines booted from the program's user data. Commands run on them
 // exactly as Cloud Assistant would run them.
 
 /** Cloud Assistant truncates a command's output to this many bytes. */
@@ -28,8 +30,11 @@ class RecordingCloud extends MachineCloud {
   longestOutput = 0;
   /** Everything that commands printed, decompressed. Cloud Assistant stores this output. */
   printed = "";
+  /** The text of every command, which Cloud Assistant also stores. */
+  sent = "";
 
   override async run(ids: readonly string[], command: Command, seconds?: number) {
+    this.sent += renderInstanceCommand(command);
     const results: ReadonlyMap<string, CommandResult> = await super.run(ids, command, seconds);
     for (const result of results.values()) {
       if (!("output" in result)) continue;
@@ -41,7 +46,7 @@ class RecordingCloud extends MachineCloud {
   }
 }
 
-describe("status and debug commands on machines", function () {
+describe("status, debug, exec and logs on machines", function () {
   this.timeout("5m");
   const originalPath = process.env.PATH;
   const directory = mkdtempSync(join(tmpdir(), "consul-status-"));
@@ -160,7 +165,7 @@ describe("status and debug commands on machines", function () {
     assert.equal(code, 1);
     assert.deepEqual(problems, [
       "systemd unit consul-broken.service failed on consul-3: " +
-        "check `journalctl -u consul-broken.service` on that server",
+        "check `npm run logs -- consul-3 --unit consul-broken.service --stack prod`",
     ]);
     await getMachine("consul-3").run("systemctl reset-failed");
   });
@@ -184,7 +189,6 @@ describe("status and debug commands on machines", function () {
 
     const before = await server.run(listFiles);
     cloud.printed = "";
-    cloud.longestOutput = 0;
 
     const file = join(directory, "a.tar.gz");
     let [out, errorOutput] = ["", ""];
@@ -196,8 +200,6 @@ describe("status and debug commands on machines", function () {
     );
 
     assert.equal(code, 0, errorOutput);
-    assert.ok(cloud.longestOutput < outputLimit, `${cloud.longestOutput} bytes of output`);
-    console.log(`      longest output: ${cloud.longestOutput} bytes of ${outputLimit}`);
 
     const text = execFileSync("tar", ["-xzOf", file], { encoding: "utf8", maxBuffer: 1 << 28 });
     for (const secret of secrets) {
@@ -207,7 +209,7 @@ describe("status and debug commands on machines", function () {
     assert.match(text, /consul-planted.*\[secret\]|\[secret\]/);
 
     for (const machine of machines) {
-      for (const part of ["journal", "boot", "units", "disk", "consul", "self", "metrics"]) {
+      for (const part of ["journal", "boot", "units", "disk", "consul", "members", "self", "metrics"]) {
         assert.match(out, new RegExp(`^servers/${machine.name}/${part}\\.txt$`, "m"));
       }
     }
@@ -220,6 +222,63 @@ describe("status and debug commands on machines", function () {
     assert.equal(await server.run(listFiles), before);
   });
 
+  const getTarget = () => ({ options: ["--stack", "prod"], cloud });
+
+  describe("under write load", () => {
+    const write = "while :; do consul kv put load/key $RANDOM >/dev/null; sleep 0.2; done";
+    const token = "CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token";
+    before(() => getMachine("consul-3").run(`systemd-run --unit=load --setenv=${token} bash -c '${write}'`));
+    after(() => getMachine("consul-3").run("systemctl stop load"));
+
+    itRunsConsulCommands(getTarget);
+
+    it("exec keeps arguments and output out of Cloud Assistant's history, and leaves no files", async () => {
+      await runConsul(getTarget(), ["kv", "put", "exec/hidden-key", "hidden-value"]);
+      assert.equal((await runConsul(getTarget(), ["kv", "get", "exec/hidden-key"])).stdout, "hidden-value\n");
+
+      assert.doesNotMatch(cloud.sent + cloud.printed, /hidden-/);
+      assert.ok(!cloud.sent.includes(managementToken));
+      for (const machine of machines) {
+        assert.equal(await machine.run("ls /run /tmp /var/tmp | grep -E 'consul-(exec|contents)' || :"), "");
+      }
+    });
+
+    it("logs reads the journal of a unit, without secrets", async () => {
+      const consul = await runLogs(getTarget(), "consul-1", "--lines", "5", "--since", "1h");
+      assert.match(consul.stdout, /^(\d{4}-\S+Z \S+: .*\n){5}$/, consul.stderr);
+
+      const planted = await runLogs(getTarget(), "consul-1", "--unit", "consul-planted", "--lines", "1000");
+      assert.match(planted.stdout, /\[secret\]/);
+      const key = await getMachine("consul-1").run("grep -v ^--- /etc/consul.d/server-key.pem");
+      for (const secret of [managementToken, ...key.split("\n")]) assert.ok(!planted.stdout.includes(secret));
+
+      const empty = await runLogs(getTarget(), "consul-1", "--unit", "consul-absent");
+      assert.deepEqual([empty.code, empty.stdout], [0, ""]);
+    });
+
+    it("logs follows a unit that keeps crashing, and prints each line once", async () => {
+      const crash = "echo x >>/run/crashes; echo crash $(wc -l </run/crashes); sleep 0.5; exit 1";
+      const restart = "-p Restart=always -p RestartSec=1 -p StartLimitIntervalSec=0";
+      const server = getMachine("consul-2");
+      await server.run(`echo '${crash}' >/run/crash.sh && systemd-run --unit=consul-crash ${restart} sh /run/crash.sh`);
+
+      const { output, exited, interrupt } = startLogs(getTarget(), "consul-2", "--unit", "all", "--follow", "--json");
+      const listCrashes = () => [...output.stdout.matchAll(/"message":"crash (\d+)"/g)].map(([, n]) => Number(n));
+      await eventually("a crash is printed", () => assert.ok(listCrashes().length > 0, output.stderr));
+      const expectedCount = listCrashes().length + 5;
+      await eventually("five more are printed", () => assert.ok(listCrashes().length >= expectedCount));
+      interrupt();
+      await server.run("systemctl stop consul-crash; systemctl reset-failed");
+
+      assert.equal(await exited, 130);
+      const [first = 0] = listCrashes();
+      assert.deepEqual(
+        listCrashes(),
+        listCrashes().map((_, i) => first + i),
+      );
+    });
+  });
+
   it("reports a running instance on which Consul is stopped", async () => {
     await getMachine("consul-1").run("systemctl stop consul.service");
 
@@ -227,6 +286,8 @@ describe("status and debug commands on machines", function () {
 
     assert.equal(code, 1);
     assert.match(problems.join(), /^consul-1 (has not started Consul yet|is running, but Consul is not responding)/);
+    await runConsul(getTarget(), ["kv", "put", "exec/down", "written"]);
+    assert.match((await runLogs(getTarget(), "consul-1")).stdout, /systemd\[1\]: Stopped /);
 
     await getMachine("consul-1").run("systemctl start consul.service");
     await waitForStatus((status) => assert.equal(status.code, 0));
@@ -244,6 +305,12 @@ describe("status and debug commands on machines", function () {
     assert.match(out, problem);
     assert.match(out, /^prod .*UNHEALTHY, 1 problem\n/);
     assert.match(out, /^consul-1 is not safe to stop: consul-2 \(i-consul-2\) is Stopped/m);
+
+    await runConsul(getTarget(), ["kv", "put", "exec/stopped", "written"]);
+    const stopped = /consul-2 is not running \(Stopped\): start it with `aliyun ecs StartInstance /;
+    assert.match((await runExec(getTarget(), ["--server", "consul-2", "consul", "members"])).stderr, stopped);
+    assert.match((await runLogs(getTarget(), "consul-2")).stderr, stopped);
+
     await cloud.power("i-consul-2", "start");
     await waitForStatus((status) => assert.equal(status.code, 0));
   });

@@ -77,9 +77,6 @@ async function handleCommand(servers: ServerPods, args: readonly string[], input
     const items = [...pods.keys()].map((name) => ({ metadata: { name }, status: { phase: "Running" } }));
     return { code: 0, output: JSON.stringify({ items }) };
   }
-  if (verb === "get" && resource === "pods" && args.includes("name")) {
-    return { code: 0, output: [...pods.keys()].map((name) => `pod/${name}\n`).join("") };
-  }
   return ["get", "describe"].includes(verb) ? { code: 0, output: "" } : rejectCommand(args);
 }
 
