@@ -5,7 +5,7 @@ import { flag, gossipKey, integer, ipv4, list, oneOf, secret, text } from "./val
 
 const token = secret(text("an ACL token with no whitespace", /^[\x21-\x7e]+$/));
 
-export const caCertificatePem = text(
+const caCertificatePem = text(
   "one or more PEM certificates, starting with -----BEGIN CERTIFICATE-----, with no private key",
   /^\s*-----BEGIN CERTIFICATE-----[\s\S]+-----END CERTIFICATE-----\s*$/,
   (pem) => pem.includes("PRIVATE KEY"),

@@ -225,7 +225,7 @@ describe("adopt", function () {
       "adopt lists the losses",
       async () => {
         const { ways, cluster, stdout } = await adopt();
-        deepEqual(cluster.unseen, []);
+        deepEqual([cluster.unseen, cluster.anonymousDiscovery], [[], true]);
         deepEqual(listLosses(ways[1]), onAgents);
         deepEqual(listLosses(ways[0]), {
           ...onAgents,

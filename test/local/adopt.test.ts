@@ -1,4 +1,4 @@
-import { deepEqual, equal, match } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, match } from "assert/strict";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { createServer, RequestListener } from "http";
 import { AddressInfo } from "net";
@@ -36,8 +36,15 @@ describe("npm run adopt", function () {
     );
     return { status, ...output };
   }
+  /** Repeats the command until no leader election or slow gossip query affects its report. */
+  const adoptWhenStable = (args: readonly string[], unwanted: RegExp, environment?: Record<string, string>) =>
+    eventually("the cluster is stable", async () => {
+      const result = await adopt(args, environment);
+      doesNotMatch(result.stdout, unwanted);
+      return result;
+    });
   const inspect = async (address: string, environment?: Record<string, string>) => {
-    const { stdout } = await adopt([address, "--json", "--stack", "json"], environment);
+    const { stdout } = await adoptWhenStable([address, "--json", "--stack", "json"], /"why"/, environment);
     return (JSON.parse(stdout) as { cluster: Cluster }).cluster;
   };
 
@@ -96,24 +103,29 @@ describe("npm run adopt", function () {
   });
 
   it("reports an insecure cluster, and writes stack files without overwriting them", async () => {
-    const { status, stdout } = await adopt([`http://${insecure[0] ?? ""}:8500`]);
+    const { status, stdout } = await adoptWhenStable(
+      [`http://${insecure[0] ?? ""}:8500`],
+      /Blocker|Could not be inspected/,
+    );
     equal(status, 0);
     match(stdout, new RegExp(`^Versions +${testedVersion.replaceAll(".", "\\.")} on 3 servers$`, "m"));
     match(stdout, /^Gossip encryption +disabled/m);
     match(stdout, /^TLS +disabled on all nodes$/m);
     match(stdout, /^ACLs +disabled/m);
     match(stdout, /^Anonymous writes +2 of 2 services can register without a token: bill\\u001b\[31ming, orders$/m);
-    equal(stdout.includes("Could not be inspected"), false, stdout);
 
     const file = join(directory, "Pulumi.dc1.yaml");
     match(readFileSync(file, "utf8"), new RegExp(`servers: \\["${insecure.join('", "')}"\\]`));
     writeFileSync(file, "mine\n");
-    match((await adopt([insecure[0] ?? ""])).stdout, /Pulumi\.dc1\.yaml: already exists and was not overwritten/);
+    match(
+      (await adoptWhenStable([insecure[0] ?? ""], /Blocker/)).stdout,
+      /Pulumi\.dc1\.yaml: already exists and was not overwritten/,
+    );
     equal(readFileSync(file, "utf8"), "mine\n");
   });
 
   it("lists what it cannot inspect without a token if ACLs are enabled", async () => {
-    const { status, stdout } = await adopt([secured[1] ?? "", "--stack", "blind"]);
+    const { status, stdout } = await adoptWhenStable([secured[1] ?? "", "--stack", "blind"], /Blocker/);
     equal(status, 0);
     match(stdout, /^Servers +3: 127\.51\.1\.1, 127\.51\.1\.2, 127\.51\.1\.3$/m);
     match(stdout, /^ACLs +enabled$/m);

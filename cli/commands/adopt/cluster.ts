@@ -17,7 +17,7 @@ export interface Member {
 }
 
 /** The security settings of a server. */
-export interface ServerConfig {
+interface ServerConfig {
   /** Whether gossip encryption is enabled. */
   readonly encrypted: boolean;
   readonly verifyIncoming: boolean;

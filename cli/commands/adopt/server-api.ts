@@ -4,7 +4,7 @@ import { dnsName } from "../../../settings/existing-servers";
 import { Certificate, Cluster, coversName, listServerConfigs, NodeConfig } from "./cluster";
 
 /** How a stack can reach the HTTP API of servers that stay. */
-export type ServerApiChoice =
+type ServerApiChoice =
   | { readonly scheme: "http" | "https"; readonly port: number; readonly serverName?: string }
   /** The cause, and the fix on the servers. */
   | { readonly problem: string };

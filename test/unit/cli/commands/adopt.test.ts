@@ -169,8 +169,12 @@ describe("renderStackFile", () => {
 
   it("asks only for the CA and its key to take over servers with TLS", () => {
     const tls = cluster({ config: nodeConfig({ rpcTls: true, verifyIncoming: true }) });
-    const errors = getSettingsErrors(renderSettings(tls, planTakeover)).match(/^migration[\w.]*/gm);
-    deepEqual(errors, ["migration.legacyTls.caBundle", "migration.legacyTls.caKey"]);
+    const settings = renderSettings(tls, planTakeover);
+    const { legacyTls } = settings.migration as { legacyTls: Record<string, unknown> };
+
+    deepEqual(getSettingsErrors(settings).match(/^migration[\w.]*/gm), ["migration.legacyTls.caBundle"]);
+    match(String(legacyTls.caKey), /^<the CA's private key/);
+    deepEqual([legacyTls.verifyIncoming, legacyTls.verifyServerHostname], [true, false]);
   });
 
   it("ignores the CA of a proxy in front of servers without TLS", () => {
