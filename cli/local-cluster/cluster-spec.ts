@@ -1,5 +1,6 @@
 import { LocalNode } from "../../components/local/nodes";
 import type { AclObject } from "../../lib/consul/acl";
+import type { GossipKeys } from "../../lib/consul/gossip";
 import type { ConsulNode } from "../../lib/consul/node";
 import { runProgram } from "../mocks/run-program";
 import type { LocalProviders } from "./providers";
@@ -16,6 +17,9 @@ export interface ClusterSpec {
   readonly agentToken: string;
   /** PEM-encoded. */
   readonly caCertificate: string;
+  /** The primary key first. */
+  readonly gossipKeys: GossipKeys;
+  readonly resourceNames: readonly string[];
 }
 
 interface LocalNodeInputs {
@@ -52,5 +56,7 @@ export async function buildClusterSpec(
     managementToken: getOutput("managementToken"),
     agentToken: getOutput("agentToken"),
     caCertificate: getOutput("caCertificate"),
+    gossipKeys: outputs.gossipKeys?.value as GossipKeys,
+    resourceNames: resources.map(({ name }) => name),
   };
 }

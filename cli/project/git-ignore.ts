@@ -33,7 +33,7 @@ function isDedicated(directory: string): boolean {
 /** Ignores the files of a local cluster, including the directory of every node that has run there. */
 export function ignoreClusterFiles(directory: string): void {
   const nodes = readdirSync(directory).filter((name) => isNodeDirectory(join(directory, name)));
-  const files = ["management-token", "ca.pem", "acl-objects/", "run.json", "contents.json"];
+  const files = ["management-token", "ca.pem", "acl-objects/", "run.json", "control.json", "contents.json"];
 
   ignoreInGit(directory, [...stateFiles, ...files, ...nodes.map((name) => `${name}/`)]);
 }

@@ -3,6 +3,8 @@ import { adaptInvocations } from "../../framework/output";
 import { runUntilInterrupted } from "../../framework/signals";
 import { ClusterDirectory } from "../../local-cluster/cluster-directory";
 import { createContentsSteps } from "../../local-cluster/contents";
+import { serveDeployer } from "../../local-cluster/control";
+import { prepareLocalDeployer } from "../../local-cluster/deployer";
 import { Cluster } from "../../local-cluster/supervisor";
 import { projectDir } from "../../project/paths";
 import { loadPlaintextConfig } from "../../project/stack-file";
@@ -44,6 +46,7 @@ export async function start(options: StartOptions): Promise<number> {
     await runSteps(steps, { json, stopOnFailure: true });
     if (check) return runSmokeTests(cluster, json);
 
+    await serveDeployer(cluster.dir, prepareLocalDeployer(cluster));
     const overview = await getOverview(cluster);
     console.log(json ? JSON.stringify(overview, null, 2) : adaptInvocations(await formatWelcome(cluster, overview)));
     exitCodeOnInterrupt = 0;

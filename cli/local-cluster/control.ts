@@ -1,0 +1,94 @@
+// Lets commands such as `rotate` deploy changed settings to a running local cluster. Only its supervisor can do that,
+// because the nodes are its child processes.
+
+import { randomUUID } from "crypto";
+import { once } from "events";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "fs";
+import { createServer, IncomingMessage, request, ServerResponse } from "http";
+import { AddressInfo } from "net";
+import { join } from "path";
+import { createInterface } from "readline";
+import type { Deployer } from "../operation/deployer";
+import { readRunState } from "./cluster-directory";
+
+/** The contents of control.json, which only the owner can read. */
+interface ControlFile {
+  readonly port: number;
+  readonly secret: string;
+}
+
+/** A line of a response: any number with progress, then one with the result or the error. */
+interface Message {
+  readonly progress?: string;
+  readonly result?: unknown;
+  readonly error?: string;
+}
+
+const operations: readonly (keyof Deployer)[] = ["up", "hasChanges", "listResourceNames"];
+
+function getControlFile(directory: string): string {
+  return join(directory, "control.json");
+}
+
+/**
+ * Serves a deployer on loopback until this process exits. Requests run one at a time, and run to the end even if the
+ * command that sent them is killed.
+ */
+export async function serveDeployer(
+  directory: string,
+  createDeployer: (onProgress: (line: string) => void) => Deployer,
+): Promise<void> {
+  const secret = randomUUID();
+  let queue = Promise.resolve();
+
+  const run = async (operation: keyof Deployer, response: ServerResponse): Promise<void> => {
+    const send = (message: Message) => void response.write(`${JSON.stringify(message)}\n`);
+    try {
+      send({ result: (await createDeployer((progress) => send({ progress }))[operation]()) ?? null });
+    } catch (error) {
+      send({ error: (error as Error).message });
+    }
+    response.end();
+  };
+
+  const server = createServer(({ url, headers }, response) => {
+    const operation = operations.find((name) => url === `/${name}`);
+    if (operation === undefined || headers.authorization !== `Bearer ${secret}`) response.writeHead(403).end();
+    else queue = queue.then(() => run(operation, response));
+  });
+  await once(server.listen(0, "127.0.0.1").unref(), "listening");
+
+  const file = getControlFile(directory);
+  const content: ControlFile = { port: (server.address() as AddressInfo).port, secret };
+  writeFileSync(file, JSON.stringify(content), { mode: 0o600 });
+  process.once("exit", () => rmSync(file, { force: true }));
+}
+
+/** @throws if no supervisor is ready in the directory */
+export function connectToSupervisor(directory: string, onProgress: (line: string) => void): Deployer {
+  const file = getControlFile(directory);
+  if (!readRunState(directory) || !existsSync(file)) {
+    throw new Error(`no local cluster is running in ${directory}: start it with npm start, and wait until it is ready`);
+  }
+  const { port, secret } = JSON.parse(readFileSync(file, "utf8")) as ControlFile;
+
+  const call = async (operation: keyof Deployer): Promise<unknown> => {
+    const headers = { authorization: `Bearer ${secret}` };
+    const sent = request({ host: "127.0.0.1", port, method: "POST", path: `/${operation}`, headers, agent: false });
+    const [response] = (await once(sent.end(), "response")) as [IncomingMessage];
+
+    for await (const line of createInterface({ input: response })) {
+      const { progress, result, error } = JSON.parse(line) as Message;
+      if (error !== undefined) throw new Error(error);
+      if (progress === undefined) return result;
+      onProgress(progress);
+    }
+    throw new Error(`the local cluster in ${directory} has stopped: start it with npm start`);
+  };
+
+  return {
+    up: () => call("up").then(() => undefined),
+    hasChanges: () => call("hasChanges") as Promise<boolean>,
+    listResourceNames: () => call("listResourceNames") as Promise<string[]>,
+  };
+}

@@ -1,0 +1,119 @@
+// The equivalent of `pulumi up` for a running local cluster.
+
+import { aclOwners } from "../../lib/consul/acl";
+import { applyAclObjects, Command, removeOtherKeys, useGossipKeys } from "../../lib/consul/commands";
+import { ConfigTree } from "../../lib/consul/config-tree";
+import { ConsulNode, stableJson } from "../../lib/consul/node";
+import { checkQuorum, formatBlocker } from "../../lib/consul/quorum";
+import { selectRestartConfig } from "../../lib/consul/reload";
+import { Host, probeServers, runOnAnyHost, Transport } from "../../lib/transport/transport";
+import type { Deployer } from "../operation/deployer";
+import { loadPlaintextConfig } from "../project/stack-file";
+import { createLocalRunner } from "./local-runner";
+import type { Cluster } from "./supervisor";
+
+type OnProgress = (line: string) => void;
+
+/** What the cluster runs. Like Pulumi's state, it changes only when a step of an update has succeeded. */
+interface Deployed {
+  readonly nodes: Map<string, ConsulNode>;
+  stackFile: string;
+  resourceNames: readonly string[];
+}
+
+/** Records what a cluster that has just started runs. @returns a function that creates a deployer for one request */
+export function prepareLocalDeployer(cluster: Cluster): (onProgress: OnProgress) => Deployer {
+  const readStackFile = (): string => stableJson(loadPlaintextConfig(cluster.stack));
+  const deployed: Deployed = {
+    nodes: new Map(cluster.nodes.map((node) => [node.name, node])),
+    stackFile: readStackFile(),
+    resourceNames: cluster.spec.resourceNames,
+  };
+
+  return (onProgress) => ({
+    up: async () => {
+      const stackFile = readStackFile();
+      await deploy(cluster, deployed.nodes, onProgress);
+      Object.assign(deployed, { stackFile, resourceNames: cluster.spec.resourceNames });
+    },
+    hasChanges: () => Promise.resolve(readStackFile() !== deployed.stackFile),
+    listResourceNames: () => Promise.resolve(deployed.resourceNames),
+  });
+}
+
+async function deploy(cluster: Cluster, deployedNodes: Deployed["nodes"], onProgress: OnProgress): Promise<void> {
+  await cluster.update({});
+  const { gossipKeys, managementToken, acl } = cluster.spec;
+
+  await cluster.applyAcl();
+  await runOnServer(cluster, "cannot install the gossip keys", useGossipKeys(gossipKeys, managementToken));
+
+  for (const node of cluster.nodes) {
+    const previous = deployedNodes.get(node.name);
+    if (stableJson(previous ?? {}) === stableJson(node)) continue;
+
+    onProgress(`${node.name}: ${await updateNode(cluster, node, previous)}`);
+    deployedNodes.set(node.name, node);
+  }
+
+  const cleanUp = [...applyAclObjects(aclOwners.agents, acl), ...removeOtherKeys(gossipKeys)];
+  await runOnServer(cluster, "cannot remove old keys and tokens", cleanUp);
+}
+
+/** Updates a node as a deployment would: servers reload if they can, and agents restart. @returns what was done */
+async function updateNode(cluster: Cluster, node: ConsulNode, previous: ConsulNode | undefined): Promise<string> {
+  const { name, role } = node;
+  const isRunning = cluster.pid(name) !== undefined;
+  if (previous !== undefined && !isRunning) return "not running, so it gets its new configuration at the next start";
+
+  if (role === "server" && previous !== undefined) {
+    if (getRestartConfig(previous) === getRestartConfig(node)) {
+      cluster.writeNodeFiles(name);
+      await cluster.waitFor(`${name} did not reload`, () => cluster.api(name).put("agent/reload"));
+      return "reloaded";
+    }
+    await waitUntilSafeToStop(cluster, name);
+  }
+
+  await cluster.restart(name);
+  await cluster.waitUntilReady();
+  return isRunning ? "restarted" : "started";
+}
+
+function getRestartConfig({ files }: ConsulNode): string {
+  const config = files.find(({ path }) => path.endsWith("/consul.json"))?.content ?? "{}";
+  return stableJson(selectRestartConfig(JSON.parse(config) as ConfigTree));
+}
+
+function waitUntilSafeToStop(cluster: Cluster, candidate: string): Promise<void> {
+  const transport = createTransport(cluster);
+
+  return cluster.waitFor(`${candidate} is not safe to stop`, async () => {
+    const result = checkQuorum(await probeServers(transport, await transport.list(), { candidate }), { candidate });
+    if (!result.ok) throw new Error(result.reasons.map(formatBlocker).join("; "));
+  });
+}
+
+async function runOnServer(cluster: Cluster, failure: string, command: Command): Promise<void> {
+  const transport = createTransport(cluster);
+
+  await cluster.waitFor(failure, async () => {
+    const running = (await transport.list()).filter(({ status }) => status === "Running");
+    await runOnAnyHost(transport, running, command);
+  });
+}
+
+function createTransport(cluster: Cluster): Transport {
+  const servers = cluster.nodes.filter(({ role }) => role === "server");
+  const toHost = ({ name }: ConsulNode): Host => ({
+    id: name,
+    name,
+    status: cluster.pid(name) === undefined ? "Stopped" : "Running",
+  });
+
+  return {
+    names: servers.map(({ name }) => name),
+    list: () => Promise.resolve(servers.map(toHost)),
+    run: createLocalRunner(servers, cluster.tokenFile),
+  };
+}

@@ -1,0 +1,93 @@
+import { ConcurrentUpdateError, LocalWorkspace, Stack, Workspace } from "@pulumi/pulumi/automation";
+import { hostname } from "os";
+import { getProcessIdentity } from "../local-cluster/processes";
+import { projectDir } from "../project/paths";
+import type { Deployer } from "./deployer";
+
+/** How a self-managed backend names the holder of a lock (docs/facts/pulumi.md). */
+const lockHolderPattern = /created by .*@(\S+) \(pid (\d+)\)/g;
+
+/**
+ * Runs a stack of this project through the Automation API.
+ * @param reference a stack name, which may be fully qualified
+ */
+export async function createPulumiDeployer(reference: string, onOutput: (line: string) => void): Promise<Deployer> {
+  const stack = await openStack(reference);
+
+  return {
+    up: () => runOperation(stack, "up", onOutput, (options) => stack.up(options)).then(() => undefined),
+    hasChanges: async () => {
+      const { changeSummary } = await runOperation(stack, "preview", undefined, (options) => stack.preview(options));
+      return Object.keys(changeSummary).some((operation) => operation !== "same" && operation !== "read");
+    },
+    listResourceNames: async () => {
+      const { deployment } = (await stack.exportStack()) as { deployment?: { resources?: { urn: string }[] } };
+      return (deployment?.resources ?? []).map(({ urn }) => urn.split("::").at(-1) ?? "");
+    },
+  };
+}
+
+/** `Stack.select` runs `pulumi stack select`, which would redirect the user's next `pulumi up` to this stack. */
+async function openStack(reference: string): Promise<Stack> {
+  const workspace = await LocalWorkspace.create({ workDir: projectDir, envVars: { PULUMI_SKIP_UPDATE_CHECK: "true" } });
+  const withoutSelection = Object.create(workspace, { selectStack: { value: () => Promise.resolve() } }) as Workspace;
+
+  return Stack.select(reference, withoutSelection);
+}
+
+interface OperationOptions {
+  readonly color: "never";
+  readonly suppressOutputs: true;
+  readonly suppressProgress: true;
+  readonly onOutput: (text: string) => void;
+}
+
+/** Runs an update or a preview, and turns a failure into an error that has only Pulumi's diagnostics. */
+async function runOperation<T>(
+  stack: Stack,
+  name: "up" | "preview",
+  onLine: ((line: string) => void) | undefined,
+  operation: (options: OperationOptions) => Promise<T>,
+): Promise<T> {
+  let output = "";
+  const onOutput = (text: string): void => {
+    const lines = (output.slice(output.lastIndexOf("\n") + 1) + text).split("\n").slice(0, -1);
+    output += text;
+    for (const line of lines) if (line.trim() !== "") onLine?.(line.trim());
+  };
+  const run = () => operation({ color: "never", suppressOutputs: true, suppressProgress: true, onOutput });
+
+  try {
+    return await run().catch(async (error: unknown) => {
+      if (!isLockOfKilledProcess(error)) throw error;
+      await stack.cancel();
+      return run();
+    });
+  } catch (cause) {
+    throw new Error(`\`pulumi ${name} -s ${stack.name}\` failed: ${explainFailure(stack, cause, output)}`, { cause });
+  }
+}
+
+/** Whether every lock on the stack belongs to a process on this host that no longer exists. */
+function isLockOfKilledProcess(error: unknown): boolean {
+  if (!(error instanceof ConcurrentUpdateError)) return false;
+
+  const holders = [...error.message.matchAll(lockHolderPattern)];
+  const isGone = ([, host, pid]: RegExpExecArray) => host === hostname() && !getProcessIdentity(Number(pid));
+  return holders.length > 0 && holders.every(isGone);
+}
+
+function explainFailure(stack: Stack, error: unknown, output: string): string {
+  if (error instanceof ConcurrentUpdateError) {
+    return (
+      "another update holds the stack's lock. Wait for it to finish. " +
+      `If it was killed, run \`pulumi cancel -s ${stack.name}\``
+    );
+  }
+
+  const diagnostics = output.split("\nDiagnostics:\n")[1]?.split(/\n(?:Outputs|Resources):\n/)[0];
+  if (diagnostics !== undefined) return `\n${diagnostics.trimEnd()}`;
+
+  const { message } = error as Error;
+  return /^error: (.*)/m.exec(message)?.[1] ?? message;
+}
