@@ -1,4 +1,5 @@
-import { readStack, Stack } from "./stack";
+import { listStackNames, readStackFile } from "../project/stack-file";
+import { readStack, runPulumi, Stack } from "./stack";
 
 /**
  * Returns the stack that manages the servers: the given stack, or the one in its `consul:serversStack`.
@@ -23,4 +24,21 @@ export async function readServersStack(stack: Stack): Promise<Stack> {
     const { message } = cause as Error;
     throw new Error(`cannot read ${serversStack}, which manages the servers of ${stack.name}: ${message}`, { cause });
   }
+}
+
+/** Returns the deployed stacks of this project whose stack file names `servers` in `consul:serversStack`. */
+export async function readAgentStacks(servers: Stack): Promise<Stack[]> {
+  const suffix = `/${servers.project}/${servers.name}`;
+  const names = listStackNames().filter((name) => readStackFile(name).config["consul:serversStack"]?.endsWith(suffix));
+  if (names.length === 0) return [];
+
+  const listed = JSON.parse(await runPulumi("stack", "ls", "--json")) as { name: string; resourceCount?: number }[];
+  const deployed = listed.filter(({ resourceCount = 0 }) => resourceCount > 0).map(({ name }) => name);
+
+  // One at a time, because reading a stack sets this process's Pulumi config.
+  const stacks: Stack[] = [];
+  for (const reference of deployed) {
+    if (names.includes(reference.split("/").at(-1) ?? "")) stacks.push(await readStack(reference));
+  }
+  return stacks;
 }

@@ -19,11 +19,13 @@ import {
   stackConfig,
   withoutContents,
 } from "../project/stack-file";
-import { ClusterComponent, findClusterComponents, getStackOutputs, parseState } from "./state";
+import { ClusterComponent, findClusterComponents, findClusterId, getStackOutputs, parseState } from "./state";
 
 /** A stack's settings, and the outputs of its last `pulumi up`. */
 export interface Stack {
   readonly name: string;
+  /** The name as it was given, which may be fully qualified. Undefined for a local cluster. */
+  readonly reference?: string;
   /** The name of the Pulumi project. */
   readonly project: string;
   readonly settings: PlainSettings;
@@ -33,6 +35,8 @@ export interface Stack {
   readonly directory: string | undefined;
   /** Name of the `ConsulCluster`, if the stack runs a user's own Pulumi program. */
   readonly component?: string;
+  /** The ID of the cluster that the first `pulumi up` created. It differs from the servers' if they lost their data. */
+  readonly clusterId?: string | undefined;
 }
 
 /** The outputs that the commands use. The gossip keys and tokens are secret. */
@@ -54,7 +58,7 @@ export interface StackOptions {
 }
 
 /** A deployed cluster with all outputs defined in stacks/outputs.ts. Contains secrets. */
-export interface Deployment extends Pick<Stack, "project" | "settings" | "cloud" | "component"> {
+export interface Deployment extends Pick<Stack, "project" | "settings" | "cloud" | "component" | "clusterId"> {
   readonly outputs: Readonly<Record<string, unknown>>;
 }
 
@@ -76,7 +80,13 @@ export async function readStack(stackRef: string, options: StackOptions = {}): P
   if (servers?.platform === "local") return readLocalStack(name, options);
 
   const { outputs, ...deployment } = await readDeployment(stackRef, options.component);
-  return { name, ...deployment, outputs: outputs as unknown as StackOutputs, directory: undefined };
+  return {
+    name,
+    reference: stackRef,
+    ...deployment,
+    outputs: outputs as unknown as StackOutputs,
+    directory: undefined,
+  };
 }
 
 /**
@@ -91,7 +101,8 @@ export async function readDeployment(stackRef: string, componentName?: string): 
 
   const components = findClusterComponents(state);
   if (components.length > 0) {
-    return { project, ...readComponent(stackRef, selectComponent(stackRef, components, componentName)) };
+    const component = selectComponent(stackRef, components, componentName);
+    return { project, ...readComponent(stackRef, component), clusterId: findClusterId(state, component.name) };
   }
 
   const outputs = getStackOutputs(state);
@@ -103,7 +114,8 @@ export async function readDeployment(stackRef: string, componentName?: string): 
   if (componentName !== undefined) throw new Error(`${stackRef} has no ConsulCluster resource: omit --component`);
 
   checkOutputsVersion(stackRef, outputs);
-  return { project, settings: loadSettings(), cloud: loadCloudConfig(), outputs };
+  const clusterId = findClusterId(state, "consul");
+  return { project, settings: loadSettings(), cloud: loadCloudConfig(), outputs, clusterId };
 }
 
 /** Sets the Pulumi config of this process to that of the stack. */

@@ -1,0 +1,55 @@
+import { Argument, Command } from "@commander-js/extra-typings";
+import type { TransportOptions } from "../../deployment/server-transport";
+import { defineCommand, formatExamples, Subcommand, throwAsUsageError, UsageError } from "../../framework/command";
+import { withPlanOptions } from "../../framework/confirm";
+import { resolveStack, withDeploymentOptions } from "../../framework/options";
+import { runPlan } from "../../operation/steps";
+import { credentials } from "./phases";
+
+const description = `Replace a credential without downtime. Edits the stack file and runs \`pulumi up\` for each phase, on \
+the stack of the servers and on the stacks of their agents. If it is interrupted, run it again to resume.
+
+  gossip           the gossip encryption key
+  ca               the CA, and with it the servers' certificates
+  agent-token      the ACL token of the agents
+  app-token NAME   the ACL token of an entry in consul:apps. Restarts the workloads that use its Secret`;
+
+const examples = formatExamples(
+  [
+    "consul-alicloud rotate gossip --stack prod",
+    "consul-alicloud rotate app-token orders --stack prod --yes",
+    "consul-alicloud rotate ca --stack prod --step",
+  ],
+  "Exit code: 0 on success, 1 if a step failed or you declined, 2 if the rotation could not start, 130 if interrupted.",
+);
+
+/** @param cloud replaces the ECS API in tests */
+export function createRotateCommand(cloud?: TransportOptions["cloud"]): Subcommand {
+  return defineCommand(
+    () =>
+      withPlanOptions(withDeploymentOptions(new Command("rotate")))
+        .summary("rotate the gossip key, the CA or an ACL token")
+        .description(description)
+        .addArgument(new Argument("<credential>", "what to rotate").choices(credentials))
+        .argument("[name]", "for app-token: the name of the application")
+        .option("--step", "make only the next edit and deploy nothing, for a pull request")
+        .option("--json", "print JSON")
+        .addHelpText("after", examples),
+
+    async ({ args: [credential, name], options, write }) => {
+      if (credential === "app-token" && name === undefined) {
+        throw new UsageError("app-token needs the name of an application in consul:apps");
+      }
+      if (credential !== "app-token" && name !== undefined) {
+        throw new UsageError(`unexpected argument ${name}. To select a stack, pass --stack ${name}`);
+      }
+
+      const stack = await resolveStack(undefined, options.stack);
+      const { planRotation } = await import("./plan");
+      const plan = await planRotation(stack, credential, name ?? "", { ...options, cloud }).catch(throwAsUsageError);
+
+      // --step changes only a file, which the user reviews anyway.
+      return runPlan(plan, { ...options, yes: options.yes ?? options.step ?? false }, write);
+    },
+  );
+}

@@ -1,0 +1,123 @@
+// The phases of each rotation, as edits of the settings (docs/rotate.md). The settings show which phase is the current
+// one, so a rotation keeps no state of its own.
+
+import type { PlainSettings } from "../../../settings";
+import type { Edit } from "../../project/edit-stack-file";
+
+export const credentials = ["gossip", "ca", "agent-token", "app-token"] as const;
+export type Credential = (typeof credentials)[number];
+
+export interface Phase {
+  readonly title: string;
+  /** Empty if the settings already describe this phase, so that it only has to be deployed. */
+  readonly edits: readonly Edit[];
+}
+
+export interface Rotation {
+  /** The generation that is in use afterwards. */
+  readonly generation: number;
+  /** The phases that remain. The first has no edits if the rotation has already started. */
+  readonly phases: readonly Phase[];
+}
+
+/** A credential of which nodes accept several generations while they switch from one to the next. */
+interface OverlappingCredential {
+  readonly noun: string;
+  readonly setting: string;
+  readonly primaryKey: string;
+  readonly othersKey: string;
+  readonly primary: number;
+  readonly others: readonly number[];
+  /** Edits that go with removing the old generation. */
+  readonly cleanUp?: readonly Edit[];
+}
+
+type App = NonNullable<PlainSettings["apps"]>[number];
+
+/** @param isLastPhasePending the settings describe a finished rotation, but the old generation is still deployed */
+export function planGossipRotation({ gossip }: Pick<PlainSettings, "gossip">, isLastPhasePending: boolean): Rotation {
+  const credential: OverlappingCredential = {
+    noun: "gossip key",
+    setting: "gossip",
+    primaryKey: "generation",
+    othersKey: "alsoAccepted",
+    primary: gossip.generation,
+    others: gossip.alsoAccepted,
+    cleanUp: gossip.existingKey === undefined ? [] : [{ path: ["gossip", "existingKey"], value: undefined }],
+  };
+  return planOverlappingRotation(credential, isLastPhasePending);
+}
+
+export function planCaRotation(
+  { certificates }: Pick<PlainSettings, "certificates">,
+  isLastPhasePending: boolean,
+): Rotation {
+  const credential: OverlappingCredential = {
+    noun: "CA",
+    setting: "certificates",
+    primaryKey: "caGeneration",
+    othersKey: "caAlsoTrusted",
+    primary: certificates.caGeneration,
+    others: certificates.caAlsoTrusted,
+  };
+  return planOverlappingRotation(credential, isLastPhasePending);
+}
+
+function planOverlappingRotation(credential: OverlappingCredential, isLastPhasePending: boolean): Rotation {
+  const { noun, setting, primaryKey, othersKey, primary, others, cleanUp = [] } = credential;
+  const isNew = others.length === 0 && !isLastPhasePending;
+  const generation = isNew ? primary + 1 : Math.max(primary, ...others);
+  const oldGenerations = [primary, ...others].filter((other) => other !== generation);
+
+  const phases: Phase[] = [
+    { title: `Distribute the new ${noun}`, edits: [{ path: [setting, othersKey], value: [generation] }] },
+    {
+      title: `Switch to the new ${noun}`,
+      edits: [
+        { path: [setting, primaryKey], value: generation },
+        { path: [setting, othersKey], value: oldGenerations },
+      ],
+    },
+    { title: `Remove the old ${noun}`, edits: [{ path: [setting, othersKey], value: undefined }, ...cleanUp] },
+  ];
+
+  if (isNew) return { generation, phases };
+  if (others.length === 0) return { generation, phases: resumeAt(2, phases) };
+  return { generation, phases: resumeAt(primary === generation ? 1 : 0, phases) };
+}
+
+export function planAgentTokenRotation({ tokens }: Pick<PlainSettings, "tokens">, isPending: boolean): Rotation {
+  const generation = tokens.agentGeneration + (isPending ? 0 : 1);
+  const phases: Phase[] = [
+    { title: "Switch to a new agent token", edits: [{ path: ["tokens", "agentGeneration"], value: generation }] },
+  ];
+  return { generation, phases: isPending ? resumeAt(0, phases) : phases };
+}
+
+/** @param index the application's position in `consul:apps` */
+export function planAppTokenRotation(
+  { tokenGeneration, revokeOldToken }: Pick<App, "tokenGeneration" | "revokeOldToken">,
+  index: number,
+  isLastPhasePending: boolean,
+): Rotation {
+  const isOldTokenValid = tokenGeneration > 1 && !revokeOldToken;
+  const isNew = !isOldTokenValid && !isLastPhasePending;
+  const generation = tokenGeneration + (isNew ? 1 : 0);
+
+  const revokePath = ["apps", index, "revokeOldToken"] as const;
+  const phases: Phase[] = [
+    {
+      title: "Issue a new token",
+      edits: [
+        { path: ["apps", index, "tokenGeneration"], value: generation },
+        ...(revokeOldToken ? [{ path: revokePath, value: undefined }] : []),
+      ],
+    },
+    { title: "Revoke the old token", edits: [{ path: revokePath, value: true }] },
+  ];
+  return { generation, phases: isNew ? phases : resumeAt(isOldTokenValid ? 0 : 1, phases) };
+}
+
+function resumeAt(index: number, phases: readonly Phase[]): Phase[] {
+  return phases.slice(index).map((phase, position) => (position === 0 ? { ...phase, edits: [] } : phase));
+}

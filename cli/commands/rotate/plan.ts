@@ -1,0 +1,144 @@
+import { readAgentStacks, readServersStack } from "../../deployment/servers-stack";
+import { readStack, Stack } from "../../deployment/stack";
+import { showProgress } from "../../framework/output";
+import { createDeployer } from "../../operation/deployer";
+import type { Plan, Step } from "../../operation/steps";
+import { editStackFile, formatEdit } from "../../project/edit-stack-file";
+import { inspectAppToken } from "./app-token";
+import type { Credential, Phase } from "./phases";
+import { inspectClusterCredential, RotateOptions, Subject, Target } from "./subject";
+
+/**
+ * Works out the steps that remain of a rotation. Changes nothing.
+ * @param appName only for `app-token`
+ */
+export async function planRotation(
+  stackName: string,
+  credential: Credential,
+  appName: string,
+  options: RotateOptions,
+): Promise<Plan> {
+  const subject = await inspect(await readStack(stackName, options), credential, appName, options);
+  const isNew = subject.rotation.phases[0]?.edits.length !== 0;
+  const title = `${isNew ? "Rotate" : "Resume the rotation of"} ${subject.name}, to generation ${subject.rotation.generation}`;
+
+  const [{ stack }] = subject.targets;
+  if (stack.component !== undefined) return { title, steps: [], conclusion: describeProgramEdits(subject) };
+  if (options.step === true) return { title, ...(await planNextEdit(subject)) };
+
+  // Every phase deploys the whole stack, which must not carry along a change that nobody has reviewed.
+  if (isNew) await assertDeployed(subject.targets);
+  return { title, ...planAllPhases(subject, isNew) };
+}
+
+async function inspect(stack: Stack, credential: Credential, name: string, options: RotateOptions): Promise<Subject> {
+  const hasApp = stack.settings.apps?.some((app) => app.name === name) === true;
+  if (credential === "app-token" && hasApp) return inspectAppToken(name, [await toTarget(stack)], options);
+
+  const servers = await readServersStack(stack);
+  const agents = servers.directory === undefined ? await readAgentStacks(servers) : [];
+  // A program of the user's own has no stack file in which to find it.
+  if (stack !== servers && !agents.some(({ name }) => name === stack.name)) agents.push(stack);
+
+  const targets = [await toTarget(servers), ...(await Promise.all(agents.map(toTarget)))] as const;
+  if (credential === "app-token") return inspectAppToken(name, targets, options);
+  return inspectClusterCredential(credential, targets, options);
+}
+
+async function toTarget(stack: Stack): Promise<Target> {
+  return { stack, deployer: await createDeployer(stack, (line) => showProgress(`  ${stack.name}: ${line}`, true)) };
+}
+
+async function assertDeployed(targets: Subject["targets"]): Promise<void> {
+  for (const { stack, deployer } of targets) {
+    showProgress(`previewing ${stack.name}`, true);
+    if (!(await deployer.hasChanges())) continue;
+
+    const fix = stack.directory === undefined ? `Run \`pulumi up -s ${stack.name}\`` : "Restart the local cluster";
+    throw new Error(`${stack.name} has changes that are not deployed. ${fix}, or revert them. Then try again`);
+  }
+  showProgress("", true);
+}
+
+function planAllPhases(subject: Subject, isNew: boolean): Omit<Plan, "title"> {
+  const { name, rotation, targets, switchClients, finish } = subject;
+  const steps = rotation.phases.map((phase) => createPhaseStep(phase, targets));
+
+  if (switchClients !== undefined && steps.length > 1) {
+    if ("run" in switchClients) steps.splice(-1, 0, switchClients);
+    else if (isNew) {
+      const conclusion = `Both tokens are valid now. ${switchClients.instruction}, then run this command again.`;
+      return { steps: steps.slice(0, -1), conclusion };
+    }
+  }
+  if (finish !== undefined) steps.push(finish);
+
+  const conclusion = `Rotated ${name} to generation ${rotation.generation}. Commit ${getFileName(targets)}.`;
+  return { steps, conclusion };
+}
+
+function createPhaseStep({ title, edits }: Phase, targets: Subject["targets"]): Step {
+  const [{ stack }] = targets;
+
+  return {
+    title,
+    actions: [...edits.map((edit) => `${getFileName(targets)}: ${formatEdit(edit)}`), `deploy ${listNames(targets)}`],
+    run: async () => {
+      if (edits.length > 0) editStackFile(stack.name, edits);
+      for (const { deployer } of targets) await deployer.up();
+    },
+  };
+}
+
+/** For --step. The previous edit must have been deployed to every stack. */
+async function planNextEdit(subject: Subject): Promise<Omit<Plan, "title">> {
+  const { rotation, targets } = subject;
+  const [{ stack }] = targets;
+  const phase = rotation.phases.find(({ edits }) => edits.length > 0);
+  if (phase === undefined) return { steps: [], conclusion: `No edit remains. ${describeDeployment(subject, true)}` };
+
+  await assertDeployed(targets);
+
+  const step: Step = {
+    title: phase.title,
+    actions: phase.edits.map((edit) => `${getFileName(targets)}: ${formatEdit(edit)}`),
+    run: () => Promise.resolve(editStackFile(stack.name, phase.edits)),
+  };
+  const isLast = phase === rotation.phases.at(-1);
+  const next = isLast ? "That completes the rotation." : "Then run this command again.";
+  return {
+    steps: [step],
+    conclusion: `Edited ${getFileName(targets)}. ${describeDeployment(subject, isLast)} ${next}`,
+  };
+}
+
+/** The settings of a `ConsulCluster` are code, which only its author can edit. */
+function describeProgramEdits(subject: Subject): string {
+  const { rotation, targets } = subject;
+  const lines = rotation.phases.flatMap((phase, index) => [
+    `  ${index + 1}. ${phase.title}`,
+    ...phase.edits.map((edit) => `       ${formatEdit(edit)}`),
+    `       ${describeDeployment(subject, phase === rotation.phases.at(-1))}`,
+  ]);
+
+  const header = `Nothing was changed: the settings are arguments of the ConsulCluster ${targets[0].stack.component}.`;
+  return [`${header} Edit your program:`, ...lines].join("\n");
+}
+
+function describeDeployment({ targets, switchClients, finish }: Subject, isLastPhase: boolean): string {
+  const [first, ...others] = targets;
+  const order = isLastPhase && finish !== undefined && others.length > 0 ? [...targets, first] : targets;
+
+  const deploy = `Deploy ${listNames(order)}.`;
+  return !isLastPhase && switchClients !== undefined && "instruction" in switchClients
+    ? `${deploy} ${switchClients.instruction}.`
+    : deploy;
+}
+
+function listNames(targets: readonly Target[]): string {
+  return targets.map(({ stack }) => stack.name).join(", then ");
+}
+
+function getFileName([{ stack }]: Subject["targets"]): string {
+  return `Pulumi.${stack.name}.yaml`;
+}

@@ -1,0 +1,112 @@
+// What a rotation acts on, and how far it has come.
+
+import { findStaleCredentials } from "../../../lib/consul/commands";
+import { runOnAnyHost } from "../../../lib/transport/transport";
+import { createServerTransport, TransportOptions } from "../../deployment/server-transport";
+import { readStack, Stack, StackOptions } from "../../deployment/stack";
+import type { Deployer } from "../../operation/deployer";
+import type { Step } from "../../operation/steps";
+import { Credential, planAgentTokenRotation, planCaRotation, planGossipRotation, Rotation } from "./phases";
+
+export type RotateOptions = StackOptions & TransportOptions & { readonly step?: boolean };
+
+export interface Target {
+  readonly stack: Stack;
+  readonly deployer: Deployer;
+}
+
+export interface Subject {
+  /** Such as "the gossip key of prod". */
+  readonly name: string;
+  readonly rotation: Rotation;
+  /** The stacks that every phase updates, in order. The first one has the settings. */
+  readonly targets: readonly [Target, ...Target[]];
+  /** Moves the credential's users to the new one, before the last phase. */
+  readonly switchClients?: Step | { readonly instruction: string };
+  /** Runs after the last phase. */
+  readonly finish?: Step;
+}
+
+type ClusterCredential = Exclude<Credential, "app-token">;
+
+const clusterCredentials = {
+  gossip: { noun: "gossip key", plan: planGossipRotation, resource: "gossip-key", output: "gossipKeys", stale: "key" },
+  ca: { noun: "CA", plan: planCaRotation, resource: "ca-key", output: "caCertificate", stale: undefined },
+  "agent-token": {
+    noun: "agent token",
+    plan: planAgentTokenRotation,
+    resource: "agent-token",
+    output: "agentToken",
+    stale: "token",
+  },
+} as const;
+
+/** Listing gossip keys waits for every member. */
+const queryTimeoutSeconds = 180;
+
+/** Describes the rotation of a credential that the servers' stack generates and all nodes share. */
+export async function inspectClusterCredential(
+  credential: ClusterCredential,
+  targets: Subject["targets"],
+  options: RotateOptions,
+): Promise<Subject> {
+  const { noun, plan, resource, output, stale } = clusterCredentials[credential];
+  const [servers, ...agents] = targets;
+  const { settings, outputs, name } = servers.stack;
+  if (settings.servers?.platform === "existing") {
+    throw new Error(`${name} uses existing servers, whose credentials it does not manage`);
+  }
+
+  // Pulumi deletes the old generation at the end of an update, and Consul keeps it until no agent needs it.
+  const inUse = [plan(settings, true).generation];
+  const deployed = await listDeployedGenerations(servers, `trust-${resource}`);
+  const isPending =
+    deployed.some((generation) => !inUse.includes(generation)) ||
+    agents.some(({ stack }) => JSON.stringify(stack.outputs[output]) !== JSON.stringify(outputs[output])) ||
+    (stale !== undefined && (await queryStaleCredentials(servers.stack, options)).includes(stale));
+
+  const subject = { name: `the ${noun} of ${name}`, rotation: plan(settings, isPending), targets };
+  return stale === undefined ? subject : { ...subject, finish: createFinishStep(noun, stale, targets, options) };
+}
+
+/** @param resource the name of the Pulumi resources, without the component's name and the generation */
+export async function listDeployedGenerations({ stack, deployer }: Target, resource: string): Promise<number[]> {
+  const prefix = `${stack.component ?? "consul"}-${resource}-`;
+  const names = await deployer.listResourceNames();
+
+  return names
+    .filter((name) => name.startsWith(prefix) && /^\d+$/.test(name.slice(prefix.length)))
+    .map((name) => Number(name.slice(prefix.length)));
+}
+
+/** @returns the words that stale-credentials.sh prints */
+async function queryStaleCredentials(stack: Stack, options: RotateOptions): Promise<string[]> {
+  const transport = createServerTransport(stack, options);
+  const hosts = await transport.list();
+  const active = hosts.filter(({ name, status }) => status === "Running" && !stack.settings.gate.skip.includes(name));
+
+  const command = findStaleCredentials(stack.outputs.gossipKeys, stack.outputs.agentToken);
+  return (await runOnAnyHost(transport, active, command, queryTimeoutSeconds)).split("\n");
+}
+
+/** An update keeps the old credential while any agent needs it, and only warns. This step makes that a failure. */
+function createFinishStep(noun: string, stale: string, targets: Subject["targets"], options: RotateOptions): Step {
+  const [{ stack, deployer }, ...agents] = targets;
+
+  return {
+    title: `Verify that the old ${noun} no longer works`,
+    actions: agents.length > 0 ? [`deploy ${stack.name}`] : [],
+    run: async () => {
+      if (agents.length > 0) await deployer.up();
+
+      const updated = await readStack(stack.reference ?? stack.name, { ...options, component: stack.component });
+      if (!(await queryStaleCredentials(updated, options)).includes(stale)) return;
+
+      throw new Error(
+        `the old ${noun} still works, because some agents have not switched to the new one. ` +
+          `\`npm run status -- ${stack.name}\` names them. Repair them if they are down. Otherwise update the ` +
+          "stack or the VM that they belong to.",
+      );
+    },
+  };
+}

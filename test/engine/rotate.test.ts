@@ -1,0 +1,111 @@
+import { deepEqual, equal, match, ok } from "assert/strict";
+import { readFileSync, writeFileSync } from "fs";
+import { join } from "path";
+import { parseDocument } from "yaml";
+import { formatFakeTransports, Project, requirePulumi } from "../support/engine/project";
+import { CliResult, RunningCli, startCli } from "../support/local/local-project";
+import { itInFullRun } from "../support/scope";
+
+// The real engine and Automation API, with fake instances. test/e2e/rotate.test.ts has real ones.
+
+describe("rotate, with separate stacks for servers and agents", function () {
+  this.timeout(1_200_000);
+  let project: Project;
+
+  const start = (...args: string[]): RunningCli => startCli(project, "rotate", ...args);
+  const readOutput = (name: string, stack: string): Promise<string> =>
+    project.expectSuccess(`pulumi stack output ${name} --show-secrets -s ${stack}`);
+
+  async function rotate(...args: string[]): Promise<CliResult> {
+    const result = await start(...args).result;
+    equal(result.status, 0, result.stdout + result.stderr);
+    return result;
+  }
+
+  function editStackFile(stack: string, changes: Readonly<Record<string, unknown>>): void {
+    const file = join(project.workDir, `Pulumi.${stack}.yaml`);
+    const document = parseDocument(readFileSync(file, "utf8"));
+    for (const [key, value] of Object.entries(changes)) {
+      if (value === undefined) document.deleteIn(["config", key]);
+      else document.setIn(["config", key], value);
+    }
+    writeFileSync(file, document.toString());
+  }
+
+  function useFakeServersInCli(): void {
+    const file = join(project.workDir, "cli/main.ts");
+    const original = readFileSync(file, "utf8");
+    ok(original.includes("createRotateCommand()"), "the CLI would call the real ECS API");
+    writeFileSync(file, original.replace("createRotateCommand()", `createRotateCommand(${formatFakeTransports()}[0])`));
+  }
+
+  before(async function () {
+    await requirePulumi(this);
+    project = new Project("prod-servers");
+    project.useFakeServers();
+    useFakeServersInCli();
+
+    editStackFile("prod-servers", { "consul:backups": undefined });
+    editStackFile("prod-agents", {
+      "consul:cluster": { context: "fake" },
+      "consul:apps": [{ name: "billing" }],
+      "consul:logins": undefined,
+      "consul:monitoring": undefined,
+    });
+    for (const stack of ["prod-servers", "prod-agents"]) {
+      await project.expectSuccess(`pulumi stack init ${stack} && pulumi up --yes --skip-preview --non-interactive`);
+    }
+  });
+
+  after(() => (project as Project | undefined)?.remove());
+
+  it("resumes after it is killed while Pulumi holds the lock, and updates both stacks", async () => {
+    const [before, oldToken] = [readFileSync(project.stackFile, "utf8"), await readOutput("agentToken", "prod-agents")];
+
+    const killed = start("agent-token", "--yes");
+    await killed.waitForOutput(/prod-servers: .*consul-1: /);
+    process.kill(-(killed.child.pid ?? NaN), "SIGKILL");
+    await killed.result;
+    await project.expectSuccess(`find '${project.backend}' -name '*.attrs' -empty -delete`);
+    const { stdout } = await rotate("agent-token", "--yes");
+
+    match(stdout, /^Resume the rotation of the agent token of prod-servers, to generation 2/);
+    const newToken = await readOutput("agentToken", "prod-agents");
+    ok(newToken !== oldToken && newToken === (await readOutput("agentToken", "prod-servers")));
+    equal(readFileSync(project.stackFile, "utf8"), `${before}  consul:tokens: { agentGeneration: 2 }\n`);
+
+    equal((await project.expectSuccess("pulumi stack --show-name")).trim(), "prod-agents");
+    await project.expectSuccess("pulumi preview -s prod-servers --expect-no-changes --non-interactive");
+  });
+
+  itInFullRun("pauses until an application outside Kubernetes has its new token", async () => {
+    const first = await rotate("app-token", "billing", "--yes", "--stack", "prod-servers");
+    const second = await rotate("app-token", "billing", "--yes", "--json");
+
+    match(first.stdout, /Both tokens are valid now\. Give billing its new token from .* -s prod-agents/);
+    const { steps } = JSON.parse(second.stdout) as { steps: { actions: string[] }[] };
+    deepEqual(steps.at(-1)?.actions, [
+      "Pulumi.prod-agents.yaml: set apps[0].revokeOldToken to true",
+      "deploy prod-agents",
+    ]);
+  });
+
+  itInFullRun("makes one edit with --step, and the next only after both stacks have deployed it", async () => {
+    const first = await rotate("ca", "--step");
+    await project.expectSuccess(project.up);
+    const second = await start("ca", "--step").result;
+
+    match(first.stdout, /set certificates.caAlsoTrusted to \[2\][^]*Deploy prod-servers, then prod-agents\./);
+    equal(second.status, 2);
+    match(second.stderr, /prod-agents has changes that are not deployed/);
+  });
+
+  itInFullRun("reports the diagnostics of a failed update", async () => {
+    editStackFile("prod-servers", { "consul:version": "1.15.0" });
+
+    const { status, stderr } = await start("ca", "--yes").result;
+
+    equal(status, 1);
+    match(stderr, /rotate: `pulumi up -s prod-servers` failed: [^]*cannot downgrade Consul[^]*again to resume/);
+  });
+});

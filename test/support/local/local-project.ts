@@ -1,0 +1,125 @@
+// A copy of the program whose local cluster runs under `start`, for commands that edit the stack file.
+
+import { equal } from "assert/strict";
+import { ChildProcess, spawn } from "child_process";
+import { once } from "events";
+import { readFileSync, writeFileSync } from "fs";
+import { join } from "path";
+import { Api } from "../../../cli/local-cluster/api";
+import { eventually } from "../../../hack/harness/health";
+import { ports } from "../../../lib/consul/config";
+import { Project } from "../engine/project";
+
+export interface CliResult {
+  /** Null if a signal ended the command. */
+  readonly status: number | null;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+export interface RunningCli {
+  readonly child: ChildProcess;
+  readonly result: Promise<CliResult>;
+  /** Resolves once standard output or standard error matches. Rejects if the command ends first. */
+  waitForOutput(pattern: RegExp): Promise<string>;
+}
+
+/** Starts the CLI of a project's copy of the program, as the leader of a new process group. */
+export function startCli({ workDir, envVars }: Pick<Project, "workDir" | "envVars">, ...args: string[]): RunningCli {
+  // cli/bin.js would run `npm ci` in the copy, whose node_modules is a link to this checkout's.
+  const main = ["--require", "./lib/typescript-loader.js", "--eval", "require('./cli/main').main()", "--", "cli"];
+  const env = { ...process.env, ...envVars };
+  const child = spawn(process.execPath, [...main, ...args], { cwd: workDir, env, detached: true, stdio: "pipe" });
+
+  const output = { stdout: "", stderr: "" };
+  child.stdout.on("data", (data: Buffer) => (output.stdout += data.toString()));
+  child.stderr.on("data", (data: Buffer) => (output.stderr += data.toString()));
+  const result = once(child, "close").then(([status]) => ({ ...output, status: status as number | null }));
+
+  const waitForOutput = (pattern: RegExp): Promise<string> =>
+    new Promise((resolve, reject) => {
+      const check = (): void => {
+        if (pattern.test(output.stdout) || pattern.test(output.stderr)) resolve(output.stdout);
+      };
+      for (const stream of [child.stdout, child.stderr]) stream.on("data", check);
+      check();
+      void result.then(() => reject(new Error(`${args.join(" ")} ended:\n${output.stdout}${output.stderr}`)));
+    });
+  return { child, result, waitForOutput };
+}
+
+export interface LocalProject {
+  readonly project: Project;
+  /** The addresses of the nodes, by name. */
+  readonly addresses: Readonly<Record<string, string>>;
+  /** Runs a command that must succeed. @returns its standard output */
+  run(...args: string[]): Promise<string>;
+  /** A client with the current management token. */
+  api(node: string): Api;
+  /** Reads a file in the cluster's directory. */
+  readFile(path: string): string;
+  stop(): Promise<void>;
+}
+
+/** @param prefix the first three octets of the nodes' addresses */
+export async function startLocalProject(prefix: string): Promise<LocalProject> {
+  const project = new Project("local");
+  writeFileSync(project.stackFile, readFileSync(project.stackFile, "utf8").replaceAll("127.22.0", prefix));
+
+  const supervisor = startCli(project, "start", "--json");
+  const stop = async (): Promise<void> => {
+    supervisor.child.kill("SIGTERM");
+    await supervisor.result;
+    project.remove();
+  };
+  const overview = await supervisor.waitForOutput(/^}$/m).catch(async (error: unknown) => {
+    await stop();
+    throw error;
+  });
+
+  const { members } = JSON.parse(overview) as { members: { name: string; address: string }[] };
+  const addresses = Object.fromEntries(members.map(({ name, address }) => [name, address]));
+  const readFile = (path: string): string => readFileSync(join(project.workDir, ".local/cluster-local", path), "utf8");
+
+  return {
+    project,
+    addresses,
+    run: async (...args) => {
+      const { status, stdout, stderr } = await startCli(project, ...args).result;
+      equal(status, 0, `${args.join(" ")}\n${stdout}${stderr}`);
+      return stdout;
+    },
+    api: (node) => new Api(`http://${addresses[node]}:${ports.http}`, readFile("management-token")),
+    readFile,
+    stop,
+  };
+}
+
+/**
+ * Writes keys through the given nodes in turn while `work` runs, then checks that every acknowledged write is stored.
+ * @returns the number of acknowledged writes
+ */
+export async function underWriteLoad(
+  { api }: Pick<LocalProject, "api">,
+  nodes: readonly string[],
+  work: () => Promise<unknown>,
+): Promise<number> {
+  const prefix = `load/${process.hrtime.bigint()}/`;
+  const state = { attempts: 0, acknowledged: 0, isDone: false };
+  const nextApi = (): Api => api(nodes[state.attempts++ % nodes.length] ?? "");
+
+  const write = async (): Promise<void> => {
+    while (!state.isDone) {
+      await eventually("a write is not acknowledged", () => nextApi().put(`kv/${prefix}${state.acknowledged}`, "x"));
+      state.acknowledged += 1;
+      await new Promise((resolve) => setTimeout(resolve, 50));
+    }
+  };
+  await Promise.all([write(), work().finally(() => (state.isDone = true))]);
+
+  const keys = await eventually("the keys cannot be read", () =>
+    nextApi().get<string[]>(`kv/${prefix}?keys&consistent`),
+  );
+  equal(keys.length, state.acknowledged, "acknowledged writes are lost");
+  return state.acknowledged;
+}
