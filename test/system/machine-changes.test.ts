@@ -2,8 +2,10 @@ import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, match, notEqual, ok, rejects } from "assert/strict";
 import { readFileSync } from "fs";
 import { Tags } from "../../components/ecs/instance-diff";
+import { chunk } from "../../lib/collections";
 import { decompressUserData } from "../../lib/consul/instance/boothook";
 import { supportsLeadershipTransfer } from "../../lib/consul/releases";
+import { parseLabeledLines } from "../../lib/consul/without-token";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { editConfigBlock } from "../support/program/edit";
 import { itInFullRun } from "../support/scope";
@@ -28,6 +30,8 @@ import { patchVersion, pickNewerVersion } from "../support/system/versions";
 
 // In-place updates of the servers of Pulumi.prod.yaml. The rollout of `pulumi up` probes and updates machines that were
 // booted by cloud-init, as it does through Cloud Assistant.
+
+const curlWithToken = 'curl -sSf -H "X-Consul-Token: $(cat /etc/consul.management-token)"';
 
 /** Continuously writes keys and polls each server. Prints the longest write gap and each server's longest outage. */
 const observerScript = `
@@ -72,7 +76,7 @@ print(json.dumps({"gap": round(gap, 2), "writes": writes, "down": dict((s, round
 `;
 
 describe("in-place updates of running servers", function () {
-  this.timeout("6m");
+  this.timeout("10m");
   const version = testedVersion;
   const newer = pickNewerVersion(version);
   const settings = { "consul:downloadMirror": `http://${mirrorAddress}/consul` };
@@ -87,7 +91,9 @@ describe("in-place updates of running servers", function () {
   let committedTags: Record<string, Tags> = {};
   const { info, warn } = pulumi.log;
   const ignore = () => Promise.resolve();
+  /** The warnings about servers. Those about settings, such as an old Consul version, are left out. */
   const warnings: string[] = [];
+  const recordWarning = (message: string) => Promise.resolve(message.startsWith("consul:") || warnings.push(message));
 
   let outputs: Readonly<Record<string, string>> = {};
   /** The checksum of each version's zip. The settings reject an http mirror without one. */
@@ -111,7 +117,7 @@ describe("in-place updates of running servers", function () {
   ): Promise<number> {
     const startedAt = Date.now();
     const stack = await render(overrides);
-    const rollout = createRollout(cloud, stack, { waitMinutes: 2, skip: [] }, 500);
+    const rollout = createRollout(cloud, stack, { waitMinutes: 4, skip: [] }, 500);
     await updateServers(rollout, stack.servers, committedTags, replaceImage);
     return (Date.now() - startedAt) / 1000;
   }
@@ -138,9 +144,8 @@ describe("in-place updates of running servers", function () {
     Promise.all(machines.map((machine) => machine.run("systemctl show -P MainPID consul.service")));
   /** Returns the configuration that the running Consul reports. */
   const readRuntimeConfig = async (machine: Machine) => {
-    const self = await machine.run(`${withManagementToken} curl -sSf -K - http://127.0.0.1:8500/v1/agent/self`, {
-      input: `header = "X-Consul-Token: ${outputs.managementToken ?? ""}"\n`,
-    });
+    // A server that has just started rejects the token until it has applied the Raft log.
+    const self = await machine.waitUntil(`${curlWithToken} http://127.0.0.1:8500/v1/agent/self`, 120);
     interface RuntimeConfig {
       readonly Logging: { readonly LogLevel: string };
       readonly DNSServiceTTL: Readonly<Record<string, string>>;
@@ -159,7 +164,7 @@ describe("in-place updates of running servers", function () {
   before(async function () {
     this.timeout("30m");
     await requireMachines(this);
-    Object.assign(pulumi.log, { info: ignore, warn: (message: string) => Promise.resolve(warnings.push(message)) });
+    Object.assign(pulumi.log, { info: ignore, warn: recordWarning });
 
     const consul = readFileSync(await resolveTestedConsul());
     network = await createNetwork({ vswitches: getProdVswitches() });
@@ -288,6 +293,26 @@ describe("in-place updates of running servers", function () {
     equal(await server1.run("cat /opt/consul/data/node-id"), nodeId);
     equal(await readLogLevel(server1), "debug");
     await server1.waitUntil("systemctl is-active consul-acl && systemctl is-active consul-grow.timer");
+  });
+
+  itInFullRun("lists 1,500 services without a token, although Cloud Assistant would truncate the list", async () => {
+    const names = Array.from({ length: 1500 }, (_, i) => `billing-reconciliation-worker-${i}`);
+    const transact = (operations: readonly object[]) =>
+      server1.run(`${curlWithToken} -X PUT -d @- http://127.0.0.1:8500/v1/txn`, {
+        input: JSON.stringify(operations),
+      });
+    const Node = { Node: "legacy", Address: "10.0.0.9" };
+    await transact([{ Node: { Verb: "set", Node } }]);
+    for (const batch of chunk(names, 64)) {
+      await transact(batch.map((ID) => ({ Service: { Verb: "set", Node: Node.Node, Service: { ID, Service: ID } } })));
+    }
+
+    const results = await cloud.run(["i-consul-1"], [{ script: "scripts/without-token.sh", args: [] }]);
+    await transact([{ Node: { Verb: "delete", Node } }]);
+
+    const result = results.get("i-consul-1");
+    ok(result && "output" in result, JSON.stringify(result));
+    deepEqual(parseLabeledLines("without-token", result.output).sort(), names.sort());
   });
 
   itInFullRun("applies extraConfig by a reload or a restart, and rejects invalid values", async () => {

@@ -19,15 +19,17 @@ read_upload() {
 }
 
 # ECS promises the new user data only after a restart, which need not include a reboot from inside the instance. If
-# cloud-init runs the same user data as at this boot again, this unit runs the applied one before Consul starts. It is
-# not part of the user data, because the outdated user data would remove it.
+# cloud-init runs user data that this instance has run before, this unit runs the applied one before Consul starts. It
+# is not part of the user data, because the outdated user data would remove it.
 keep_for_next_boot() {
   booted=/var/lib/cloud/instance/user-data.txt
-  is_outdated="[ ! -s $booted ] || cmp -s $booted $state/superseded"
+  is_outdated="[ ! -s $booted ] || sha256sum <$booted | grep -qxFf $state/superseded"
 
   mkdir -p "$state"
   cp "$user_data" "$state/applied.new"
-  cat "$booted" >"$state/superseded" 2>/dev/null || :
+  for file in "$booted" "$state/applied"; do
+    [ ! -e "$file" ] || sha256sum <"$file"
+  done >>"$state/superseded"
   sync "$state/applied.new" "$state/superseded"
   mv -f "$state/applied.new" "$state/applied"
 

@@ -53,8 +53,8 @@ export function encodeUserData({ text }: UserData): string {
 }
 
 /**
- * Encodes user data that must take effect at the next boot. A random comment makes it differ from the user data of the
- * last boot, which an instance would take for outdated (apply.sh).
+ * Encodes user data that must take effect at the next boot. A random comment makes it differ from any user data that
+ * the instance has run before, which it would take for outdated (apply.sh).
  */
 export function encodeUserDataForBoot(userData: UserData): string {
   return encodeUserData({ ...userData, text: `${userData.text}# ${randomBytes(4).toString("hex")}\n` });
