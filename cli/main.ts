@@ -5,12 +5,19 @@ import { createCompletionCommand } from "./commands/completion/command";
 import { composeCommand } from "./commands/compose/command";
 import { createContentsCommand } from "./commands/contents/command";
 import { createDebugCommand } from "./commands/debug/command";
+import { createDoctorCommand } from "./commands/doctor/command";
 import { dueCommand } from "./commands/due/command";
+import { createExecCommand } from "./commands/exec/command";
+import { createInitCommand } from "./commands/init/command";
+import { createLogsCommand } from "./commands/logs/command";
 import { mirrorCommand } from "./commands/mirror/command";
 import { previewCommand } from "./commands/preview/command";
+import { createRotateCommand } from "./commands/rotate/command";
+import { createSnapshotCommand } from "./commands/snapshot/command";
 import { startCommand } from "./commands/start/command";
 import { createStatusCommand } from "./commands/status/command";
 import { createUiCommand } from "./commands/ui/command";
+import { createVerifyCommand } from "./commands/verify/command";
 import { formatExamples, runCliAndExit, Subcommand } from "./framework/command";
 import { ignoreExistingState } from "./project/git-ignore";
 import { packaged } from "./project/paths";
@@ -20,8 +27,15 @@ import { packaged } from "./project/paths";
 
 export const subcommands: readonly Subcommand[] = [
   startCommand,
+  createInitCommand(),
+  createDoctorCommand(),
   previewCommand,
+  createVerifyCommand(),
   createStatusCommand(),
+  createExecCommand(),
+  createLogsCommand(),
+  createSnapshotCommand(),
+  createRotateCommand(),
   createDebugCommand(),
   createUiCommand(),
   createContentsCommand(),

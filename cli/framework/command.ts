@@ -1,4 +1,4 @@
-import { Command, CommanderError, OptionValues } from "@commander-js/extra-typings";
+import { Command, CommanderError, CommandUnknownOpts, OptionValues } from "@commander-js/extra-typings";
 import { adaptInvocations } from "./output";
 
 /** Where a command writes. Results go to `write` (stdout); errors and progress go to stderr. */
@@ -99,10 +99,19 @@ function reportError(error: unknown, program: Command, argv: readonly string[], 
   streams.writeError(adaptInvocations(`${(command ?? program).name()}: ${message}\n`));
 
   // A script that parses the output must get JSON on failure too.
-  const supportsJson = command?.options.some(({ long }) => long === "--json") === true;
-  if (supportsJson && argv.includes("--json")) streams.write(`${JSON.stringify({ ok: false, error: message })}\n`);
+  if (command !== undefined && isJsonRequested(command, argv, error)) {
+    streams.write(`${JSON.stringify({ ok: false, error: message })}\n`);
+  }
 
   return error instanceof UsageError || error instanceof CommanderError ? 2 : 1;
+}
+
+/** `--json` may also be an argument of the command that `exec` runs, so the parsed option decides if there is one. */
+function isJsonRequested(command: CommandUnknownOpts, argv: readonly string[], error: unknown): boolean {
+  if (!(error instanceof CommanderError)) return command.getOptionValue("json") === true;
+
+  const ownArguments = argv.includes("--") ? argv.slice(0, argv.indexOf("--")) : argv;
+  return command.options.some(({ long }) => long === "--json") && ownArguments.includes("--json");
 }
 
 function formatHelpCommand(program: Command, name: string): string {

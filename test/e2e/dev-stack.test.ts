@@ -28,6 +28,8 @@ function buildDevConfig(): StackConfig {
     "consul:cluster": { context: "e2e" },
     "consul:dns": { coredns: "patch" },
     "consul:apps": apps,
+    // The first update would upload a snapshot to OSS.
+    "consul:backups": undefined,
   };
 }
 

@@ -122,8 +122,8 @@ describe("npm run ui", function () {
    * Starts the proxy for a stack with these settings, and checks the UI page and an endpoint that requires a token.
    * @returns the description of the route that the proxy used
    */
-  async function verifyProxy(settings: object, routeOptions: UiRouteOptions = {}, base = stack): Promise<string> {
-    const modified = { ...base, settings: { ...base.settings, ...settings } } as Stack;
+  async function verifyProxy(settings: object, routeOptions: UiRouteOptions = {}): Promise<string> {
+    const modified = { ...stack, settings: { ...stack.settings, ...settings } } as Stack;
     const [first, ...others] = await findUiRoutes(modified, routeOptions, () => undefined);
     ok(first);
 
@@ -194,10 +194,10 @@ describe("npm run ui", function () {
   });
 
   it("connects directly to existing servers, and verifies the server name in their certificates", async () => {
-    const settings = { servers: { platform: "existing", addresses: ["127.67.0.98", server] } };
-    equal(await verifyProxy(settings), `${server}:8501`);
-    const plain = { ...stack, outputs: { ...stack.outputs, caCertificate: "" } };
-    equal(await verifyProxy(settings, {}, plain), `${server}:8500`);
+    const servers = { platform: "existing", addresses: ["127.67.0.98", server], api: {}, domain: "consul" };
+    const { caCertificate } = stack.outputs;
+    equal(await verifyProxy({ servers: { ...servers, caCertificate } }), `${server}:8501`);
+    equal(await verifyProxy({ servers }), `${server}:8500`);
   });
 
   it("reports usage errors, and exits with 2", async () => {

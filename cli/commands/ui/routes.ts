@@ -4,11 +4,13 @@ import { Duplex } from "stream";
 import { connect as tlsConnect } from "tls";
 import type { CloudConfig } from "../../../lib/alicloud/config";
 import { resolveCredentials } from "../../../lib/alicloud/credentials";
-import { getEcsEndpoint } from "../../../lib/alicloud/ecs-client";
+import { getEcsEndpoint } from "../../../lib/alicloud/endpoints";
 import { createRpcClient, RpcError } from "../../../lib/alicloud/rpc";
 import { ports } from "../../../lib/consul/config";
+import { resolveServerApi } from "../../../lib/consul/existing-servers";
 import { listServerPods } from "../../../lib/consul/pod/pod";
 import { KubectlOptions, prepareKubectl } from "../../../lib/transport/kubectl";
+import { resolveClusterAccess } from "../../deployment/cluster-access";
 import { createServerTransport, TransportOptions } from "../../deployment/server-transport";
 import type { Stack } from "../../deployment/stack";
 import { openSession } from "./cloud-assistant-session";
@@ -50,16 +52,17 @@ export async function findUiRoutes(
   const { caCertificate: ca } = stack.outputs;
 
   if (servers?.platform === "existing") {
-    if (ca === "") return servers.addresses.map((address) => createDirectRoute(address, ports.http));
-    const tls = { serverName: `server.${datacenter}.consul`, ca };
-    return servers.addresses.map((address) => createDirectRoute(address, ports.https, tls));
+    const { scheme, port, serverName } = resolveServerApi(servers, datacenter);
+    return servers.addresses.map((address) =>
+      createDirectRoute(address, port, scheme === "https" ? { serverName: serverName ?? address, ca } : undefined),
+    );
   }
 
   // Created for every platform, because it throws a helpful error if the servers belong to another stack.
   const transport = createServerTransport(stack, options);
 
   if (servers?.platform === "kubernetes" && cluster) {
-    const kubectlOptions = { ...cluster, context: options.context ?? cluster.context };
+    const kubectlOptions = await resolveClusterAccess({ cluster, cloud: stack.cloud }, options.context);
     return listServerPods(servers.count, cluster.namespace).map(
       ({ name }) => new PortForwardRoute(name, kubectlOptions),
     );
