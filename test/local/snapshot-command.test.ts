@@ -329,7 +329,9 @@ describe("the snapshot command on a local cluster", function () {
     const runSchedule = async () => {
       await sleep(1000);
       await takeSnapshot(cluster, await cluster.waitForLeader(), scheduled, { keep: 1, env: { SNAPSHOT_SERVER: "" } });
-      return readdirSync(scheduled).sort();
+      return readdirSync(scheduled)
+        .filter((name) => name.endsWith(".snap"))
+        .sort();
     };
     const [good = ""] = await runSchedule();
     const id = await saveSnapshot();

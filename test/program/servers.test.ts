@@ -43,7 +43,7 @@ describe("servers in the whole program", () => {
     // stale-credentials.sh reports whether an interrupted rotation left old credentials behind.
     deepEqual(
       cloud.commands.map(([call]) => call?.script),
-      ["instance/certificate.sh", "scripts/stale-credentials.sh", "instance/quorum.sh"],
+      ["instance/certificate.sh", "scripts/stale-credentials.sh", "instance/quorum.sh", "snapshots/cluster.sh"],
     );
     equal(outputs.consulVersion?.value, pinnedVersion);
 
@@ -111,8 +111,10 @@ describe("servers in the whole program", () => {
       providers,
     );
 
-    equal(cloud.commands.length, 4);
-    const [findOutdated = [], revoke = []] = cloud.commands.slice(2);
+    // The check for data loss runs concurrently with the cleanup.
+    const commands = cloud.commands.filter(([call]) => call?.script !== "snapshots/cluster.sh");
+    equal(commands.length, 4);
+    const [findOutdated = [], revoke = []] = commands.slice(2);
     match(
       summarizeCommand(findOutdated),
       /^scripts\/outdated-nodes.sh [0-9a-f]{8}\[\+\][0-9a-f]{8}\[\.\][0-9a-f]{8}\[\.\][0-9a-f]{8}$/,

@@ -226,11 +226,13 @@ describe("disaster recovery runbook (docs/restore.md)", function () {
     notEqual((await getMachine("consul-1").exec(`${withManagementToken} consul kv get old`)).code, 0);
 
     await getMachine("consul-2").run(`base64 -d >${snapshotFile}`, { input: file });
-    await runSection("Restore a snapshot", [], "consul-2");
+    await runSection("Restore a snapshot manually", [], "consul-2");
 
     await assertKeysExist("old", "without-2", "last");
     equal(
-      await getMachine("consul-2").run(toScript(findCommand("docs/restore.md", "Restore a snapshot", "wc -l"))),
+      await getMachine("consul-2").run(
+        toScript(findCommand("docs/restore.md", "Restore a snapshot manually", "wc -l")),
+      ),
       "3\n",
     );
     notEqual((await getMachine("consul-1").exec(`${withManagementToken} consul kv get too-late`)).code, 0);

@@ -50,7 +50,9 @@ export async function finishRestore(
   const { id, safetyId, keys } = pending;
   const warnings = [
     ...earlierWarnings,
-    ...unreachable.map((name) => `${name} is down. It gets the restored data from the leader when it returns`),
+    ...unreachable.map(
+      (name) => `${name} is down or has no leader. It gets the restored data from the leader when it returns`,
+    ),
     ...(clusterId === "" ? ["the cluster has no CA, so agents cannot get certificates"] : []),
   ];
   return {

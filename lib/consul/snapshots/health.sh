@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# health.sh: prints what one server holds after a restore, from its own copy of the data. verify-restore.ts parses it.
+# health.sh: prints the pending restore and a server's node ID, as they are in that server's own copy of the data.
 # @include scripts/json.sh
 self=$(api_rows agent/self . Config.NodeName Config.NodeID)
 restore=$(api_body GET 'kv/consul-snapshot/restore?raw&stale')

@@ -41,9 +41,13 @@ export async function writeMergedSnapshot(file: string, args: MergeArgs): Promis
     if (isKept) kept.push({ ...record, bytes: Buffer.from(record.bytes) });
   }
 
+  // A new cluster has no metrics yet, and would report that no snapshot was ever taken.
+  const hasMetrics = kept.some(({ type }) => type === recordTypes.key);
+  const replacedKeys = bookkeepingKeys.filter((key) => hasMetrics || key !== snapshotMetricsKey);
+
   await writeSnapshot(file, savedMeta, async function* () {
     for await (const record of readRecords(savedFile)) {
-      const isReplaced = isAclRecord(record) || describesServers(record) || bookkeepingKeys.includes(getKey(record));
+      const isReplaced = isAclRecord(record) || describesServers(record) || replacedKeys.includes(getKey(record));
       if (!isReplaced) yield record;
     }
     yield* [...kept, ...acl];

@@ -48,7 +48,7 @@ case $1 in
   apply)
     work=$2
     # Continue if the command that started this is killed.
-    trap '' HUP PIPE
+    trap '' HUP INT PIPE
     echo "$$" >"$work/pid"
     trap 'rm -f "$work/pid"' EXIT
 

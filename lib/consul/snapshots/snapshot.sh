@@ -38,17 +38,26 @@ list_snapshots() {
   for file in "$directory"/*.snap; do [ ! -e "$file" ] || echo "${file##*/}"; done | sort -r
 }
 
-# After all disks are lost, the servers form an empty cluster with a new ID. Its snapshots must not displace those of
-# the old cluster, which do not contain that ID. If the ID cannot be read, no snapshot is known to be this cluster's.
+# After all disks are lost, the servers form an empty cluster with a new ID, and a restore brings the old ID back. The
+# snapshots of one must not displace those of the other. A snapshot contains its cluster's ID.
 cluster_id=$(curl -sS --max-time 30 ${CONSUL_CACERT:+--cacert "$CONSUL_CACERT"} \
   "$CONSUL_HTTP_ADDR/v1/connect/ca/roots?consistent" | grep -o '"TrustDomain": *"[0-9a-f-]*' | sed 's/.*"//')
 is_from_other_cluster() {
-  gzip -t <"$1" 2>/dev/null && ! gzip -dc <"$1" | LC_ALL=C grep -qF "${cluster_id:-unknown cluster ID}"
+  gzip -t 2>/dev/null <"$directory/$1" && ! gzip -dc <"$directory/$1" | LC_ALL=C grep -qF "${cluster_id:-unknown ID}"
 }
 
-# prune COUNT: reads file names from stdin and deletes all but the first COUNT.
+# Reading every snapshot is slow, so that is done only once the directory has held those of two clusters.
+mixed=
+if [ -e "$directory/.mixed" ] || is_from_other_cluster "$(list_snapshots | head -n 1)"; then
+  mixed=yes
+  [ -z "$cluster_id" ] || touch "$directory/.mixed" || :
+fi
+
+# prune COUNT: reads file names from stdin and deletes all but the first COUNT of this cluster.
 prune() {
-  tail -n "+$(($1 + 1))" | while read -r old; do is_from_other_cluster "$directory/$old" || rm -f "$directory/$old"; done
+  while read -r file; do
+    if [ -z "$mixed" ] || ! is_from_other_cluster "$file"; then echo "$file"; fi
+  done | tail -n "+$(($1 + 1))" | while read -r old; do rm -f "$directory/$old"; done
 }
 
 mkdir -p "$directory"

@@ -77,7 +77,7 @@ describe("oss-put.sh", () => {
       https_proxy: "http://127.0.0.1:1",
       ...overrides,
     };
-    const args = [join(directory, "oss-put.sh"), "ops-backups", prefix, join(directory, "a.snap"), name];
+    const args = [join(directory, "oss-put.sh"), "ops-backups", prefix, join(directory, "a.snap"), name, "12"];
     return new Promise((done) => {
       const child = execFile("sh", args, { env }, (_, __, error) => done({ code: child.exitCode ?? -1, error }));
     });

@@ -3,6 +3,7 @@ import { spawnSync } from "child_process";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
+import { gzipSync } from "zlib";
 import { buildServerAclObjects } from "../../../../../lib/consul/acl";
 import { buildServerNode } from "../../../../../lib/consul/config";
 import { decompressUserData, userDataLimit } from "../../../../../lib/consul/instance/boothook";
@@ -100,11 +101,15 @@ describe("the schedule of a CronJob", () => {
 // snapshot.sh against fake commands. For real servers, see test/local/restore.test.ts.
 describe("snapshot.sh", () => {
   /** @param commands fake programs by name, as shell text @param existing names of existing snapshots */
-  function run(commands: Readonly<Record<string, string>>, existing: readonly string[] = []) {
+  function run(
+    commands: Readonly<Record<string, string>>,
+    existing: readonly string[] = [],
+    getContent: (name: string) => string | Buffer = () => "before",
+  ) {
     const directory = mkdtempSync(join(tmpdir(), "consul-snapshot-"));
     try {
       for (const name of ["bin", "snapshots"]) mkdirSync(join(directory, name));
-      for (const name of existing) writeFileSync(join(directory, "snapshots", name), "before");
+      for (const name of existing) writeFileSync(join(directory, "snapshots", name), getContent(name));
       for (const [name, text] of Object.entries({ sleep: `echo slept >>${directory}/slept`, ...commands })) {
         writeFileSync(join(directory, "bin", name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
       }
@@ -136,6 +141,23 @@ describe("snapshot.sh", () => {
     equal(kept.length, 3);
     deepEqual(kept.slice(1), later.slice(1));
     ok(!later.includes(kept[0] ?? ""));
+  });
+
+  it("neither deletes nor counts the snapshots of another cluster", () => {
+    const commands = {
+      curl: `case $* in *roots*) echo '{"TrustDomain":"aaaa-1.consul"}' ;; *) echo '"10.0.0.1:8300"' ;; esac`,
+      consul: `case $2 in save) echo aaaa-1 | gzip >"$3" ;; inspect) echo "Index 5" ;; put) cat ;; esac`,
+    };
+    const own = ["19990101", "19990102", "19990103"].map((day) => `${day}T000000Z-aaaa-1.snap`);
+    const others = ["19980101", "19990104", "19990105", "19990106"].map((day) => `${day}T000000Z-bbbb-2.snap`);
+
+    const { status, stderr, kept } = run(commands, [...own, ...others], (name) => gzipSync(name));
+
+    equal(status, 0, stderr);
+    deepEqual(
+      [...own, ...others].filter((name) => !kept.includes(name)),
+      own.slice(0, 1),
+    );
   });
 
   it("keeps the HELP and TYPE lines of its metrics, although comments are stripped", () => {
