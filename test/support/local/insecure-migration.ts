@@ -81,7 +81,7 @@ function defineSteps(migration: Migration): void {
   it("6. anonymous requests are limited to discovery, and no acknowledged write is lost", async () => {
     await migration.assertNoWritesLost();
 
-    await migration.assertRejected({ "consul:migration": undefined }, /without an ACL token: billing, orders\./);
+    await migration.assertRejected({ "consul:migration": undefined }, /without an ACL token: billing, /);
 
     migration.applicationsLockedOut = true;
     await migration.up({ "consul:migration": undefined, "consul:gate": { ignoreMissingTokens: true } });

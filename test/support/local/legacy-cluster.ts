@@ -1,6 +1,7 @@
 import { execFile } from "child_process";
 import { writeFileSync } from "fs";
 import { join } from "path";
+import { setTimeout as sleep } from "timers/promises";
 import { promisify } from "util";
 import { Api } from "../../../cli/local-cluster/api";
 import { NodeProcess } from "../../../cli/local-cluster/processes";
@@ -103,10 +104,14 @@ export class LegacyCluster {
 
   /** Runs the equivalent of `consul leave` on a node. */
   async leave(name: string, token?: string): Promise<void> {
-    await this.api(name, token)
-      .leave()
-      .catch(() => undefined); // the node may exit before it responds
-    await this.running.get(name)?.exited;
+    const exited = this.running.get(name)?.exited;
+
+    // The node may exit before it responds. During an election it may also fail to resolve the token, and keep running.
+    do {
+      await this.api(name, token)
+        .leave()
+        .catch(() => undefined);
+    } while ((await Promise.race([exited, sleep(2000, "running")])) === "running");
     this.running.delete(name);
   }
 
