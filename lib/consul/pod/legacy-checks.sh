@@ -11,13 +11,15 @@ for file in "$1"/checks/*; do
   [ -f "$file" ] || continue
 
   # Consul skips a file that it cannot parse.
-  fields=$(json_rows . ChkType.ScriptArgs Check.CheckID Check.Name Check.ServiceID Token <"$file" 2>/dev/null) || continue
+  fields=$(json_rows . ChkType.ScriptArgs Check.CheckID Check.Name Check.ServiceID Token <"$file" 2>/dev/null) ||
+    continue
   case $fields in '["'*) ;; *) continue ;; esac
 
   # The file holds a token. The temporary file is outside checks/, where Consul would load it.
   (umask 077 && printf '%s\n' "$fields" | awk -F '\t' '{
     notes = "Was a script check, which this agent does not run. Replace it (docs/migration.md)"
-    printf "{\"Check\":{\"CheckID\":\"%s\",\"Name\":\"%s\",\"ServiceID\":\"%s\",\"Type\":\"ttl\",\"Notes\":\"%s\"},", $2, $3, $4, notes
+    printf "{\"Check\":{\"CheckID\":\"%s\",\"Name\":\"%s\",\"ServiceID\":\"%s\",", $2, $3, $4
+    printf "\"Type\":\"ttl\",\"Notes\":\"%s\"},", notes
     printf "\"ChkType\":{\"TTL\":\"60s\"},\"Token\":\"%s\",\"Source\":\"remote\"}\n", $5
   }' >"$1/check.new")
   sync "$1/check.new"

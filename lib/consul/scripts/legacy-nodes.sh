@@ -19,7 +19,8 @@ label() { sed -n "s/^./$1$(printf '\t')&/p"; }
 has_agent='%22consul-network-segment%22%20in%20Meta'
 agents=$(api_rows "catalog/nodes?consistent&filter=$has_agent" '*' Node Address)
 nodes=$(api_rows 'catalog/nodes?consistent' '*' Node Meta.trust)
-checks=$(api_rows 'health/state/any?filter=CheckID==serfHealth%20or%20Type==script%20or%20Type==docker' '*' Node CheckID)
+is_serf_or_script='CheckID==serfHealth%20or%20Type==script%20or%20Type==docker'
+checks=$(api_rows "health/state/any?filter=$is_serf_or_script" '*' Node CheckID)
 members=$(api_rows agent/members '*' Name Addr Status Tags.role)
 
 {

@@ -69,7 +69,7 @@ allows_by_default=false anonymous_writes=false services_per_request=62
 tokens=$(api_body GET acl/tokens) || give_up 'the server did not respond'
 case $tokens in
   '['*)
-    # No policy for applications grants these two, so they reveal the default policy of the leader, which evaluates them.
+    # No policy for applications grants these two, so they reveal the default policy.
     echo anonymous >anonymous
     authorize anonymous '{"Resource":"keyring","Access":"write"},{"Resource":"operator","Access":"write"}'
     [ -s decisions ] || give_up 'the server could not evaluate the anonymous token'
@@ -81,7 +81,8 @@ case $tokens in
 esac
 [ "$anonymous_writes" = false ] || echo 'anonymous-writes true'
 
-tokens=$(printf '%s' "$tokens" | json_rows '*' SecretID Policies Roles ServiceIdentities NodeIdentities TemplatedPolicies) ||
+tokens=$(printf '%s' "$tokens" |
+  json_rows '*' SecretID Policies Roles ServiceIdentities NodeIdentities TemplatedPolicies) ||
   give_up 'unexpected response from the server'
 
 # Of the tokens with the same permissions, one is enough. The anonymous token belongs to no service.

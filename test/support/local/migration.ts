@@ -63,7 +63,7 @@ export class Migration {
     return servers.map((name, i) => ({ name, address: `${prefix}.${i + 1}`, config: { ...nodes?.[name] } }));
   }
 
-  /** A pod reads the node ID from the data directory, but a local agent derives it. So both must have the derived one. */
+  /** A pod keeps the node ID of the data directory. A local agent derives its ID, so the legacy one gets the same. */
   private get legacyClients(): LegacyNode[] {
     const { clients, prefix, nodes } = this.options;
     return clients.map((name, i) => ({
@@ -186,8 +186,8 @@ export class Migration {
   describeWrites(since = 0): string {
     const times = this.applications.map(({ writeTimes }) => writeTimes.filter((time) => time >= since));
     const all = times.flat().sort((a, b) => a - b);
-    const longestForOne = Math.max(...times.map(findLongestGap));
-    return `${all.length} writes acknowledged; longest gap ${findLongestGap(all)} s, ${longestForOne} s for one application`;
+    const gaps = `${findLongestGap(all)} s, ${Math.max(...times.map(findLongestGap))} s for one application`;
+    return `${all.length} writes acknowledged; longest gap ${gaps}`;
   }
 
   /** Returns the requests that ACLs have denied since the last call. */
