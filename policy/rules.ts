@@ -211,7 +211,7 @@ function checkServiceExposure({ props }: ResourceView): string[] {
   return messages;
 }
 
-/** A server in one of these zones is unencrypted only if it sets consul:servers.nodes[].systemDiskEncrypted to false. */
+/** A server in these zones is unencrypted only if its `systemDiskEncrypted` setting is false. */
 const zonesWithoutSystemDiskEncryption = ["ap-southeast-1a", "cn-hongkong-d"];
 
 function checkDiskEncryption(resource: ResourceView): string[] {

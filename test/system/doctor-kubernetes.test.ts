@@ -34,7 +34,11 @@ function buildCrd(kind: string): Manifest {
 
 /** On the host network. */
 function buildDaemonSet(path: string, ports: object[], labels: Record<string, string>): Manifest {
-  const spec = { hostNetwork: true, containers: [{ name: "main", image: "example:1", ports }] };
+  const spec = {
+    hostNetwork: true,
+    tolerations: [{ operator: "Exists" }],
+    containers: [{ name: "main", image: "example:1", ports }],
+  };
   const template = { metadata: { labels }, spec };
   return build("apps/v1", "DaemonSet", path, { spec: { selector: { matchLabels: labels }, template } });
 }
@@ -130,9 +134,10 @@ describe("doctor's Kubernetes checks, on a real API server", function () {
       buildDaemonSet("default/udp-only", [{ containerPort: 8500, protocol: "UDP" }], { app: "udp" }),
     ]);
 
-    const pods = await kube.watchPods("consul", "app.kubernetes.io/component=agent");
-    await kube.waitFor("an agent runs", () => Promise.resolve(ok(pods.listReady().length > 0)), 240);
-    pods.stop();
+    for (const namespace of ["consul", "default"]) {
+      const hasPods = async () => ok((await kube.objects.list("v1", "Pod", namespace)).items.length > 0);
+      await kube.waitFor(`the DaemonSet in ${namespace} has pods`, hasPods, 120);
+    }
     await expectProblems([]);
   });
 

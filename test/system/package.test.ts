@@ -16,6 +16,7 @@ import { readClusterArgs } from "../support/cluster-args";
 import { runCommittedStack } from "../support/committed-run";
 import { Project, requirePulumi } from "../support/engine/project";
 import { fakePulumi } from "../support/fake-pulumi";
+import { itInFullRun } from "../support/scope";
 
 // Tests the npm package as users install it: from a tarball and from a git URL. Dependencies come from the registry.
 
@@ -197,27 +198,30 @@ new random.RandomPet("pet", { prefix: pulumi.secret(process.env.USER_SECRET) });
     });
   });
 
-  it("creates a project in an empty directory with `npx ... init`, which Pulumi can deploy", async function () {
-    await requirePulumi(this);
-    const empty = join(directory, "empty");
-    mkdirSync(empty);
-    const fake = await startFakeAlicloud(createAccount("ap-southeast-5"));
-    const backend = new Project("trial", { ...fake.env, ACK_KUBECONFIG_FILE: join(directory, "kubeconfig") });
-    writeFileSync(join(directory, "kubeconfig"), fake.account.clusters[0]?.kubeconfig ?? "");
-    const runInProject = (command: string) => backend.expectSuccess(`cd '${empty}' && ${command}`);
+  itInFullRun(
+    "creates a project in an empty directory with `npx ... init`, which Pulumi can deploy",
+    async function () {
+      await requirePulumi(this);
+      const empty = join(directory, "empty");
+      mkdirSync(empty);
+      const fake = await startFakeAlicloud(createAccount("ap-southeast-5"));
+      const backend = new Project("trial", { ...fake.env, ACK_KUBECONFIG_FILE: join(directory, "kubeconfig") });
+      writeFileSync(join(directory, "kubeconfig"), fake.account.clusters[0]?.kubeconfig ?? "");
+      const runInProject = (command: string) => backend.expectSuccess(`cd '${empty}' && ${command}`);
 
-    try {
-      const npx = `npx --yes --package "$(ls '${directory}'/*.tgz)" consul-alicloud`;
-      const output = await runInProject(`${npx} init trial --region ap-southeast-5 --cluster platform`);
-      match(output, /^ {2}npx consul-alicloud doctor trial$/m);
+      try {
+        const npx = `npx --yes --package "$(ls '${directory}'/*.tgz)" consul-alicloud`;
+        const output = await runInProject(`${npx} init trial --region ap-southeast-5 --cluster platform`);
+        match(output, /^ {2}npx consul-alicloud doctor trial$/m);
 
-      match(await runInProject("npx --no consul-alicloud preview trial"), /consul-consul-3/);
-      match(await runInProject("pulumi preview -s trial --non-interactive"), /DaemonSet/);
-    } finally {
-      backend.remove();
-      fake.stop();
-    }
-  });
+        match(await runInProject("npx --no consul-alicloud preview trial"), /consul-consul-3/);
+        match(await runInProject("pulumi preview -s trial --non-interactive"), /DaemonSet/);
+      } finally {
+        backend.remove();
+        fake.stop();
+      }
+    },
+  );
 
   it("passes start --check when installed from a git URL", async () => {
     const other = join(directory, "by-git");

@@ -28,7 +28,7 @@ export interface PlannedObject {
   readonly podTemplate: PodTemplate | undefined;
 }
 
-/** The checks start from the program's resources, so that they cover a new object without a change. Drops all data. */
+/** The checks start from the program's resources, so that they cover a new kind of object without a change. */
 export function listPlannedObjects(resources: readonly RegisteredResource[]): PlannedObject[] {
   return resources.filter(({ type, custom }) => custom && type.startsWith("kubernetes:")).map(toPlannedObject);
 }

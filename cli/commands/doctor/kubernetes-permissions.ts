@@ -84,7 +84,7 @@ function listPermissionsFor(object: PlannedObject, group: string, resource: stri
   return permissions;
 }
 
-/** `consul:logins` binds system:auth-delegator. RBAC allows that with `bind`, or to one who has the role's permissions. */
+/** `consul:logins` binds system:auth-delegator. That takes `bind`, or all the permissions of that role. */
 async function checkDelegation(api: KubernetesApi): Promise<Permission[]> {
   const name = "system:auth-delegator";
   const bind = { verb: "bind", group: "rbac.authorization.k8s.io", resource: "clusterroles", name };

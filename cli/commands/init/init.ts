@@ -93,7 +93,7 @@ function validatePlan(plan: Plan): void {
   parseSettings(input, undefined, plan.region);
 }
 
-/** With `ackClusterId`, the provider requests a kubeconfig for the public endpoint. Without one, the stack stores its own. */
+/** With `ackClusterId`, the provider requests a kubeconfig for the public endpoint, which a private cluster lacks. */
 async function getPrivateKubeconfig(
   api: CloudApi,
   { network, context }: Plan,

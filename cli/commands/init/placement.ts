@@ -68,7 +68,7 @@ function listZones(vswitches: readonly VSwitch[]): string[] {
   return [...new Set(vswitches.map(({ zone }) => zone))].sort();
 }
 
-/** Prefers three zones with encryption, then three with the user's consent, then as many with encryption as possible. */
+/** Prefers three zones with encryption, then three with the user's consent, then fewer with encryption. */
 async function chooseOffer(args: PlacementArgs, usableZones: readonly string[]): Promise<Choice | undefined> {
   const attainable = Math.min(3, usableZones.filter(canEncryptSystemDisk).length);
   let encrypted: Choice | undefined;
