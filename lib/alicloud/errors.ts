@@ -48,7 +48,6 @@ export function classifyError(action: Action, error: unknown): Error {
   if (error instanceof NonRetryableError) return error;
 
   const { code = "", statusCode } = error as RpcError;
-  // Only the code: the message of a signature error repeats the request, including the security token.
   if (credentialsErrorCodes.test(code)) return new CredentialsError(`the API returned ${code}`);
 
   const isDenied = deniedErrorCodes.test(code) || (action.startsWith("cs:") && statusCode === 403);

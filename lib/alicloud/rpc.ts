@@ -77,7 +77,8 @@ export function parseResponse(endpoint: string, { statusCode, body }: HttpsRespo
 
   const fields = (parsed ?? {}) as Partial<Record<string, string>>;
   const code = fields.Code ?? fields.code ?? "";
-  const message = fields.Message ?? fields.message ?? "";
+  // A signature error quotes the whole request, including user data and the security token.
+  const message = (fields.Message ?? fields.message ?? "").replace(/\s*server string to sign is[^]*/i, "");
   const requestId = fields.RequestId ?? fields.requestId ?? "none";
   throw Object.assign(new Error(`${message} (HTTP ${statusCode}, request ID ${requestId})`), { code, statusCode });
 }
