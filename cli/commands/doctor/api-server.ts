@@ -10,6 +10,7 @@ import { Check } from "./check";
 import { requireSettings } from "./context";
 import { BlockedError, createBlockedError, reportBlocked } from "./findings";
 import { checkKubernetes, kubernetesCheckIds } from "./kubernetes";
+import { runQuietly } from "./quiet";
 import type { Target } from "./target";
 
 /**
@@ -61,11 +62,14 @@ async function listResources(stack: string, settings: PlainSettings): Promise<re
   const apps = settings.apps?.map((app) => ({ ...app, contents: undefined }));
   const infrastructure = { ...settings, apps, contents: undefined };
   const createPodTransport = (count: number) => createFakePodTransport(count, settings.version);
-  const program = () => createConsulStack(infrastructure, createHealthyCloud(settings), createPodTransport);
+  const cloud = createHealthyCloud(settings);
+  const providers = Object.assign(new FixtureProviders(prodServersOutputs), { cloud });
+  const program = () => createConsulStack(infrastructure, cloud, createPodTransport);
 
   try {
     const name = stack.split("/").at(-1) ?? "";
-    return (await runProgram(name, {}, new FixtureProviders(prodServersOutputs), program)).resources;
+    const run = await runQuietly(() => runProgram(name, {}, providers, program));
+    return run.resources;
   } catch (error) {
     const [reason] = (error as Error).message.split("\n");
     throw new BlockedError(`the program fails: ${reason}`, "Run `npm run preview` for the details.");

@@ -7,6 +7,7 @@ import { observeClusters, ObservedCluster } from "../../../stacks/component/obse
 import { readDeployment } from "../../deployment/stack";
 import { findUserProgram, runUserProgram } from "../preview/user-program";
 import { ok, unknown } from "./check";
+import { runQuietly } from "./quiet";
 import { listStrings, mapLeaves } from "./setting-paths";
 import { getCloudConfig, StackConfig } from "./stack-config";
 import { describeIssues } from "./stack-file-target";
@@ -43,17 +44,6 @@ export async function readProgramTarget(program: Program, config: StackConfig, c
   const cloud = getCloudConfig(config) && (await resolveCloudConfig(cluster.component));
   const findings = [ok(`the arguments of the ConsulCluster ${cluster.name} are valid`), ...config.findings];
   return { ...(await resolveOutputs(cluster, config)), cloud, findings, secrets: config.secrets };
-}
-
-/** Sends what the program prints to stderr, because stdout may be JSON. */
-async function runQuietly<T>(run: () => Promise<T>): Promise<T> {
-  const write = process.stdout.write.bind(process.stdout);
-  process.stdout.write = process.stderr.write.bind(process.stderr);
-  try {
-    return await run();
-  } finally {
-    process.stdout.write = write;
-  }
 }
 
 function selectCluster(clusters: readonly ObservedCluster[], wanted: string | undefined): ObservedCluster {

@@ -72,7 +72,10 @@ export const independentDefects: Readonly<Record<string, Defect>> = {
     /^fail node-security-group: .*sg-bp1gone does not exist/,
     (_, s) => (s.servers.nodeSecurityGroupId = "sg-bp1gone"),
   ),
-  "a cluster in another VPC": defect(/^fail cluster-vpc: .* no route/, (a) => (cluster(a).vpcId = "vpc-bp1other")),
+  "a cluster in another VPC": defect(
+    /^fail cluster-vpc: .* no route/,
+    (a) => (cluster(a).vpcId = nodeGroup(a).vpcId = "vpc-bp1other"),
+  ),
   "nodes outside allowedCidrs": defect(
     /^fail allowed-cidrs: .*\(10\.16\.2\.0\/24\)/,
     (_, s) => (s.servers.allowedCidrs = { nodes: ["10.16.0.0/23"] }),
@@ -132,6 +135,10 @@ export const otherDefects: Readonly<Record<string, Defect>> = {
     a.securityGroups.push({ ...nodeGroup(a), id: "sg-bp1idle" });
     s.servers.nodeSecurityGroupId = "sg-bp1idle";
   }),
+  "a security group of another VPC": defect(
+    /^fail node-security-group: .* is in vpc-bp1other/,
+    (a) => (nodeGroup(a).vpcId = "vpc-bp1other"),
+  ),
   "no rule for the servers' gossip": defect(
     /^fail node-security-group: .* blocks gossip .* from the servers/,
     (_, s) => delete s.servers.nodeSecurityGroupId,

@@ -116,7 +116,7 @@ async function checkAllowedCidrs(context: ServersContext): Promise<Finding[]> {
 }
 
 /** Whether every address of a CIDR block is in one of the others. */
-export function isCovered(cidr: string, others: readonly string[]): boolean {
+function isCovered(cidr: string, others: readonly string[]): boolean {
   const [first, last] = getAddressRange(cidr);
 
   let next = first;

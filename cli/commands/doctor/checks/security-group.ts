@@ -38,7 +38,16 @@ async function checkNodeSecurityGroups(context: Context): Promise<Finding[]> {
   }
 
   if (hasAckAgents(settings)) return attempt(() => checkNodePools(context, group));
-  return group ? [checkServerGossip(context, "the nodes", [withStackRules(context, group)])] : [];
+  if (group === undefined) return [];
+
+  const findings = [checkServerGossip(context, "the nodes", [withStackRules(context, group)])];
+  if (settings.servers?.platform === "ecs") {
+    requireSettings(context, "servers.vpcId");
+    const { vpcId } = settings.servers;
+    const fix = "Correct nodeSecurityGroupId, or make sure that the two VPCs are connected.";
+    if (group.vpcId !== vpcId) findings.push(warn(`${group.id} is in ${group.vpcId}, not in ${vpcId}`, fix));
+  }
+  return findings;
 }
 
 /** @param managed the group to which the stack adds its rules */
@@ -54,6 +63,11 @@ async function checkNodePools(context: Context, managed: SecurityGroup | undefin
   if (managed && !usedIds.includes(managed.id)) {
     const fix = `Set nodeSecurityGroupId to ${usedIds.join(" or ")}.`;
     return [fail(`no node pool of ${cluster.name} uses the security group ${managed.id}`, fix)];
+  }
+
+  if (managed && managed.vpcId !== cluster.vpcId) {
+    const fix = `Set nodeSecurityGroupId to a security group of the node pools in ${cluster.vpcId}.`;
+    return [fail(`${managed.id} is in ${managed.vpcId}, and the cluster is in ${cluster.vpcId}`, fix)];
   }
 
   return attemptEach(pools, async ({ label, ids }) => {

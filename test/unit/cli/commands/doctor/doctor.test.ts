@@ -7,7 +7,7 @@ import { kubernetesCheckIds } from "../../../../../cli/commands/doctor/kubernete
 import { getExitCode, Report } from "../../../../../cli/commands/doctor/report";
 import { readTarget } from "../../../../../cli/commands/doctor/target";
 import { Action, getPermission } from "../../../../../lib/alicloud/actions";
-import { Account, createAccount } from "../../../../support/alicloud/account";
+import { Account, createAccount, vpcId } from "../../../../support/alicloud/account";
 import { createRule, independentDefects, otherDefects } from "../../../../support/alicloud/defects";
 import { useFakeAlicloud } from "../../../../support/alicloud/hooks";
 import {
@@ -116,7 +116,10 @@ describe("doctor", function () {
       "allowed CIDR blocks that cover a vSwitch only together": () =>
         (settings.servers.allowedCidrs = { nodes: ["10.16.2.128/25", "10.16.0.0/23", "10.16.2.0/25"] }),
       "a cluster in a peered VPC": () => {
-        Object.assign(account.clusters[0] ?? {}, { vpcId: "vpc-bp1peer" });
+        account.securityGroups.push({ id: "sg-bp1servers", vpcId, allowsMembers: true, ingressRules: [] });
+        for (const moved of [account.clusters[0], account.securityGroups[0]]) {
+          Object.assign(moved ?? {}, { vpcId: "vpc-bp1peer" });
+        }
         account.otherRoutes.push({ destination: "10.16.0.0/22", nextHop: { type: "VpcPeer", id: "pcc-1" } });
       },
       "managed CoreDNS and a pinned address": () => {
