@@ -7,7 +7,7 @@ import { randomBytes, randomUUID } from "crypto";
 import { ports } from "../../lib/consul/config";
 import { testedVersion } from "../../test/support/consul-binary";
 import { imageRegistry, images } from "../../test/support/e2e/images";
-import { dataDiskMiB } from "../../test/support/e2e/region-cloud";
+import { dataDiskMiB } from "../../test/support/e2e/region-api";
 import { consulNamespace, Deployment, Site } from "../../test/support/e2e/testbed";
 import { appNamespace, apps } from "../../test/support/e2e/workload";
 import { Machine } from "../../test/support/system/machine";

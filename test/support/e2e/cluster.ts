@@ -18,7 +18,7 @@ import { Kubectl } from "./kubectl";
 import { createNode, KubeNode } from "./node";
 
 export const vpcCidr = "10.18.0.0/16";
-const nodeCidr = "10.18.1.0/24";
+export const nodeCidr = "10.18.1.0/24";
 
 /** Where the three ECS servers are, one in each zone. */
 export const serverPlacements = [1, 2, 3].map((n) => ({

@@ -41,9 +41,12 @@ export function getNodeRootfs(): Promise<string> {
   return buildRootfs("containerd", "trixie", [...commonArgs, "--variant=minbase", `--include=${packages}`]);
 }
 
-/** Like the official Consul image, this has BusyBox, curl and jq, and neither bash nor Python. */
+/**
+ * Like the official Consul image, this has BusyBox, curl, jq and openssl, and neither bash nor Python. Alpine builds
+ * BusyBox with a port of netcat 1.10, which supports UDP. Debian does not, so this has the original.
+ */
 export function getImageRootfs(): Promise<string> {
-  const packages = "base-files,busybox,curl,jq,libstdc++6,netbase";
+  const packages = "base-files,busybox,curl,jq,libstdc++6,netbase,netcat-traditional,openssl";
   return buildRootfs("BusyBox", "trixie", [...commonArgs, "--variant=extract", `--include=${packages}`]);
 }
 
@@ -52,6 +55,7 @@ const baseLayerScript = `
   for applet in $(chroot "$1" /usr/bin/busybox --list); do
     [ -e "$1/usr/bin/$applet" ] || ln -s busybox "links/usr/bin/$applet"
   done
+  ln -sf nc.traditional links/usr/bin/nc
   tar -cf base.tar --exclude=./var/cache --exclude=./var/lib/apt --exclude=./usr/share/locale --exclude=./usr/share/doc \\
     --exclude='./dev/*' --exclude=./etc/resolv.conf --exclude=./etc/apt -C links usr/bin -C "$1" .`;
 

@@ -21,7 +21,7 @@ interface KubeObject {
 /** A resource's outputs: the live object, and the inputs that it was applied from. */
 type State = KubeObject & { readonly __inputs: KubeObject };
 
-const kubectl = new Kubectl("kubectl", process.env.KUBECONFIG ?? "");
+const kubectl = new Kubectl(process.env.KUBECTL ?? "", process.env.KUBECONFIG ?? "");
 const fake = new FakeProvider();
 
 const isPatch = (urn: string): boolean => urn.split("::")[2]?.endsWith("Patch") ?? false;

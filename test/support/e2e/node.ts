@@ -6,7 +6,7 @@ import { join } from "path";
 import { execute, findChild, SandboxContext } from "../system/machine";
 import { getNodeRootfs, images } from "./images";
 
-const podCidr = "10.244.0.0/16";
+export const podCidr = "10.244.0.0/16";
 
 export interface NodeOptions {
   readonly name: string;

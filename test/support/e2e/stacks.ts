@@ -1,21 +1,44 @@
-/** Deploys this program to a test cluster with the real Pulumi engine. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
+/** Deploys this program to a test cluster with the real Pulumi engine. Its Alibaba Cloud account is a fake. */
+import { ok } from "assert/strict";
+import { ChildProcess, spawn } from "child_process";
+import { once } from "events";
+import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { dirname, join } from "path";
 import { parse, stringify } from "yaml";
 import { programDir } from "../../../cli/project/paths";
 import { logToStderr } from "../../../cli/tools/progress";
 import { findTool, ToolMissingError } from "../../../hack/tools/find";
+import { FakeAlicloud, startFakeAlicloud } from "../alicloud/server";
 import { Project } from "../engine/project";
-import { addPulumiToPath, appendToPath } from "../engine/pulumi-cli";
+import { addPulumiToPath } from "../engine/pulumi-cli";
 import { Machine } from "../system/machine";
+import { createClusterAccount } from "./account";
 import { Cluster } from "./cluster";
-import { createRegionCloud } from "./region-cloud";
-import { serveCloud } from "./remote-cloud";
+import { Kubectl } from "./kubectl";
+import { RegionApi } from "./region-api";
 
 export type StackConfig = Readonly<Record<string, unknown>>;
 
+export interface ShellResult {
+  /** Null if a signal ended the command. */
+  readonly status: number | null;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+export interface RunningCommand {
+  /** The leader of the command's process group. */
+  readonly child: ChildProcess;
+  readonly result: Promise<ShellResult>;
+}
+
 export interface Stacks {
+  readonly alicloud: FakeAlicloud;
+  /** The ECS instances that the stacks have created. */
+  readonly region: RegionApi;
+  /** The copy of the program. */
+  readonly workDir: string;
   create(stack: string, config: StackConfig): Promise<void>;
   /** Replaces top-level keys in a stack file. An undefined value removes the key. */
   configure(stack: string, changes: StackConfig): void;
@@ -25,25 +48,52 @@ export interface Stacks {
   upAndExpectFailure(stack: string): Promise<string>;
   /** Runs any Pulumi command, which must succeed. @returns its output */
   pulumi(args: string): Promise<string>;
+  /** Starts a shell command in the project, as a user would. */
+  start(command: string): RunningCommand;
+  /** Runs a subcommand of the CLI, such as `status prod --json`. */
+  cli(args: string): Promise<ShellResult>;
   remove(): void;
 }
 
-/** @param machines the machines that back the stacks' ECS instances */
-export async function createStacks(cluster: Cluster, machines: readonly Machine[]): Promise<Stacks> {
+export interface StacksOptions {
+  /** If false, the user has neither kubectl nor a kubeconfig, and reaches the cluster only by its ACK cluster ID. */
+  readonly withKubectl?: boolean;
+}
+
+/** @param machines back the stacks' ECS instances of the same name. Others are created on demand. */
+export async function createStacks(
+  cluster: Cluster,
+  machines: readonly Machine[],
+  { withKubectl = true }: StacksOptions = {},
+): Promise<Stacks> {
   await addPulumiToPath();
-  appendToPath(dirname(cluster.kubectl.binary));
+  const { kubectl, network } = cluster;
 
   const directory = mkdtempSync(join(tmpdir(), "consul-e2e-"));
-  const env = { KUBECONFIG: cluster.kubectl.kubeconfigFile, CLOUD_SOCKET: join(directory, "cloud.sock") };
-  const project = new Project("e2e", env, { realPlugins: { kubernetes: await findKubernetesProvider(directory) } });
+  const project = new Project(
+    "e2e",
+    {},
+    { realPlugins: { kubernetes: await findKubernetesProvider(directory, kubectl) } },
+  );
+  enableCli(project.workDir);
 
-  const regionFile = project.useFakeServers("../e2e/remote-cloud");
-  const server = await serveCloud(createRegionCloud(regionFile, cluster.network, machines), env.CLOUD_SOCKET);
+  const region = new RegionApi(project.regionFile, network, [...machines]);
+  const alicloud = await startFakeAlicloud(createClusterAccount(cluster), region.handlers);
+  Object.assign(project.envVars, alicloud.env, {
+    ACK_KUBECONFIG_FILE: kubectl.kubeconfigFile,
+    KUBECONFIG: withKubectl ? kubectl.kubeconfigFile : join(directory, "no-kubeconfig"),
+    PATH: withKubectl ? `${project.envVars.PATH}:${dirname(kubectl.binary)}` : project.envVars.PATH,
+    // Answers the prompt of `pulumi up`.
+    PULUMI_SKIP_CONFIRMATIONS: "true",
+  });
 
   const getStackFile = (stack: string): string => join(project.workDir, `Pulumi.${stack}.yaml`);
   const formatUp = (stack: string): string => `pulumi up -s ${stack} --yes --skip-preview --non-interactive`;
 
   return {
+    alicloud,
+    region,
+    workDir: project.workDir,
     async create(stack, config) {
       writeFileSync(getStackFile(stack), stringify({ config }));
       await project.expectSuccess(`pulumi stack init ${stack}`);
@@ -55,16 +105,39 @@ export async function createStacks(cluster: Cluster, machines: readonly Machine[
     up: (stack) => project.expectSuccess(formatUp(stack)),
     upAndExpectFailure: (stack) => project.expectFailure(formatUp(stack)),
     pulumi: (args) => project.expectSuccess(`pulumi --non-interactive ${args}`),
+    start: (command) => startCommand(project, command),
+    cli: (args) => startCommand(project, `exec node cli/bin.js ${args}`).result,
     remove() {
-      server.close();
       project.remove();
       rmSync(directory, { recursive: true, force: true });
+      alicloud.stop();
     },
   };
 }
 
+/** Without a matching lockfile, the CLI would run `npm ci`, which empties the node_modules that the copy links to. */
+function enableCli(workDir: string): void {
+  copyFileSync(join(programDir, "package-lock.json"), join(workDir, "package-lock.json"));
+
+  const { isInstalled } = require("../../../cli/setup") as { isInstalled: (directory: string) => boolean };
+  ok(isInstalled(workDir), "node_modules does not match package-lock.json: run `npm ci`");
+}
+
+function startCommand({ workDir, envVars }: Project, command: string): RunningCommand {
+  // Under `npm test`, npm's own variables would point `npm run` at this checkout instead of the copy.
+  const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("npm_"));
+  const env = { ...Object.fromEntries(inherited), ...envVars, npm_config_update_notifier: "false" };
+  const child = spawn("sh", ["-c", command], { cwd: workDir, env, detached: true, stdio: ["ignore", "pipe", "pipe"] });
+
+  const output = { stdout: "", stderr: "" };
+  child.stdout.on("data", (data: Buffer) => (output.stdout += data.toString()));
+  child.stderr.on("data", (data: Buffer) => (output.stderr += data.toString()));
+
+  return { child, result: once(child, "close").then(([status]) => ({ ...output, status: status as number | null })) };
+}
+
 /** Returns the real provider if it is installed, or else a launcher for kubernetes-provider.ts. */
-async function findKubernetesProvider(directory: string): Promise<string> {
+async function findKubernetesProvider(directory: string, kubectl: Kubectl): Promise<string> {
   try {
     return await findTool("pulumi-resource-kubernetes");
   } catch (error) {
@@ -74,7 +147,8 @@ async function findKubernetesProvider(directory: string): Promise<string> {
 
   const launcher = join(directory, "kubernetes-provider");
   const [loader, script] = [join(programDir, "lib/typescript-loader.js"), join(__dirname, "kubernetes-provider.ts")];
-  const command = `FAKE_PLUGIN=kubernetes exec node --require '${loader}' '${script}' "$@"`;
+  const env = `FAKE_PLUGIN=kubernetes KUBECTL='${kubectl.binary}' KUBECONFIG='${kubectl.kubeconfigFile}'`;
+  const command = `${env} exec node --require '${loader}' '${script}' "$@"`;
   writeFileSync(launcher, `#!/bin/sh\n${command}\n`, { mode: 0o755 });
   return launcher;
 }

@@ -8,6 +8,7 @@ import { Cluster, serverPlacements, startCluster } from "./cluster";
 import { isPodReady } from "./kubectl";
 import { KubeNode } from "./node";
 import { formatChanges, isCorrect, readSamples } from "./samples";
+import type { Stacks } from "./stacks";
 import { appNamespace, createAppNamespace, deployWorkload, ordersConfig } from "./workload";
 
 export type Credential = "gossip key" | "CA" | "agent token" | "application token";
@@ -28,6 +29,8 @@ export interface Deployment {
   revertImage(): Promise<void>;
   /** Undefined if the deployment has no rotation procedure. */
   readonly rotate?: (credential: Credential) => Promise<void>;
+  /** Undefined unless this program created the deployment. */
+  readonly cli?: Stacks["cli"];
   remove(): void;
 }
 

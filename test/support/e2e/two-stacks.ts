@@ -1,5 +1,6 @@
 /** Deploys this program as two stacks with default settings: servers on ECS, and agents in Kubernetes. */
 import { testedVersion } from "../consul-binary";
+import { region } from "./account";
 import { serverPlacements, vpcCidr } from "./cluster";
 import { imageRegistry } from "./images";
 import { createStacks, StackConfig, Stacks } from "./stacks";
@@ -7,7 +8,7 @@ import { Credential, Deployment, Site } from "./testbed";
 import { appNamespace, apps } from "./workload";
 
 const commonConfig = {
-  "alicloud:region": "ap-southeast-1",
+  "alicloud:region": region,
   "consul:environment": "prod",
   "consul:version": testedVersion,
 };
@@ -34,7 +35,7 @@ function buildServersConfig({ network, consulSha256 }: Site): StackConfig {
       instanceType: "ecs.g7.large",
       nodes: serverPlacements.map((placement, index) => ({
         ...placement,
-        zone: `ap-southeast-1${"abc".charAt(index)}`,
+        zone: `${region}${"abc".charAt(index)}`,
         vswitchId: `vsw-e2e${index}`,
       })),
       allowedCidrs: { nodes: [vpcCidr], api: [vpcCidr] },
@@ -94,6 +95,7 @@ export async function deployTwoStacks(site: Site): Promise<Deployment> {
         await stacks.up("agents");
       }
     },
+    cli: (args) => stacks.cli(args),
     remove: () => stacks.remove(),
   };
 }

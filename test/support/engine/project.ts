@@ -89,7 +89,7 @@ export class Project {
   private readonly directory = mkdtempSync(join(tmpdir(), "engine-"));
   readonly workDir = join(this.directory, "project");
   readonly backend = join(this.directory, "backend");
-  private readonly regionFile = join(this.directory, "region.json");
+  readonly regionFile = join(this.directory, "region.json");
   readonly envVars: Record<string, string>;
   readonly stackFile: string;
   // Both commands skip the preview. Otherwise a test that expects the update to fail would fail in the preview.

@@ -1,5 +1,6 @@
 import * as provider from "@pulumi/pulumi/provider";
 import { randomBytes } from "crypto";
+import { readFile } from "fs/promises";
 import { setTimeout as sleep } from "timers/promises";
 import { LocalProviders } from "../../../cli/local-cluster/providers";
 import { unwrapSecrets } from "../../../cli/mocks/secret-values";
@@ -10,6 +11,7 @@ import { readRegion, updateRegion } from "./region";
 
 const regionFile = process.env.REGION_FILE ?? "";
 const instanceResource = "alicloud:ecs/instance:Instance";
+const getClusterCredential = "alicloud:cs/getClusterCredential:getClusterCredential";
 const attachmentResource = "alicloud:ecs/ecsDiskAttachment:EcsDiskAttachment";
 
 /** ID idPrefixes, for the resource types whose IDs are validated or asserted on. */
@@ -102,6 +104,13 @@ export class FakeProvider implements provider.Provider {
       updateRegion(regionFile, ({ instances }) => instances[instanceId]?.disks.push(diskId));
     }
     return { id, outs: { ...inputs, arn: `acs:ram::1234567890123456:role/${id}` } };
+  }
+
+  async invoke(token: string) {
+    const file = process.env.ACK_KUBECONFIG_FILE;
+    if (token !== getClusterCredential || file === undefined)
+      throw new Error(`the fake provider cannot invoke ${token}`);
+    return { outputs: { kubeConfig: await readFile(file, "utf8") } };
   }
 
   read(id: string, urn: string, props: unknown) {
