@@ -36,7 +36,7 @@ export function survivesZoneOutage(zones: readonly string[]): boolean {
 const maxProbes = 256;
 
 /** Lists addresses to try from the top down, without the first and last three, which Alibaba Cloud reserves. */
-export function listCandidateAddresses(cidr: string): string[] {
+function listCandidateAddresses(cidr: string): string[] {
   const [first, last] = getAddressRange(cidr);
   const step = Math.ceil((last - first + 1) / maxProbes);
 
