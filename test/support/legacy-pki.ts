@@ -17,7 +17,7 @@ export interface CertificateOptions {
   readonly extensions?: readonly string[];
 }
 
-export const caExtensions = ["basicConstraints=critical,CA:true", "keyUsage=critical,keyCertSign"];
+const caExtensions = ["basicConstraints=critical,CA:true", "keyUsage=critical,keyCertSign"];
 
 /** Creates a certificate with OpenSSL, as the operator of a legacy cluster would. By default it is a root CA. */
 export function createCertificate(directory: string, name: string, options: CertificateOptions = {}): KeyPair {
