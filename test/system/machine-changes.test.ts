@@ -275,9 +275,11 @@ describe("in-place updates of running servers", function () {
     await server1.run("rm /opt/consul/filler; systemctl start consul");
     deepEqual(cloud.calls, ["grow.sh i-consul-1"]);
     // ext4 requires CAP_SYS_RESOURCE. Root on this host may lack it, and a namespace cannot grant it.
-    if (warnings.length === 0) ok((await readSizeMiB()) > 900);
-    else
+    if (warnings.length === 0) {
+      ok((await readSizeMiB()) > 900);
+    } else {
       match(warnings.join(), /^cannot grow the file system of consul-1 to 1 GiB .*Permission denied.*every 10 minutes/);
+    }
   });
 
   it("repairs a server whose user data an image change dropped, before it stops the next one", async () => {

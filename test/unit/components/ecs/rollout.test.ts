@@ -570,8 +570,9 @@ describe("EcsRollout", () => {
         if (cloud.log.includes(`restart ${server}`)) return samples;
         if (name === server) return [{ ...withoutConsul, unit }];
 
-        for (const member of samples.flatMap(({ members }) => members ?? []))
+        for (const member of samples.flatMap(({ members }) => members ?? [])) {
           if (member.Name === server) member.Status = 4;
+        }
         return samples;
       };
     }

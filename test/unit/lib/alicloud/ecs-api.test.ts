@@ -227,11 +227,11 @@ describe("ecsApi", () => {
     const [status, command, result] = calls;
     deepEqual([status?.["InstanceId.1"], status?.["InstanceId.2"]], ["i-1", "i-2"]);
     ok(Buffer.from(command?.CommandContent ?? "", "base64").includes(renderInstanceCommand(testCommand)));
-    equal(command?.KeepCommand, "false");
     deepEqual(
       [command?.Type, command?.ContentEncoding, command?.["InstanceId.2"], command?.RegionId, command?.AccessKeyId],
       ["RunShellScript", "Base64", "i-2", "cn-hangzhou", "key-id"],
     );
+    equal(command?.KeepCommand, "false");
     equal(result?.InvokeId, "t-1");
   });
 
