@@ -22,7 +22,7 @@ import { mapConcurrently } from "../../lib/collections";
 import { Transport } from "../../lib/transport/transport";
 import { takeSnapshot } from "../support/local/snapshots";
 import { itInFullRun } from "../support/scope";
-import { runSnapshotAction } from "../support/snapshot-actions";
+import { knowsSnapshotFormat, runSnapshotAction } from "../support/snapshot-actions";
 
 interface Token {
   readonly AccessorID: string;
@@ -32,7 +32,7 @@ interface Token {
 const servers = ["server-1", "server-2", "server-3"];
 const config = loopbackConfig("127.163.0", 3, 1);
 
-describe("the snapshot command on a local cluster", function () {
+(knowsSnapshotFormat ? describe : describe.skip)("the snapshot command on a local cluster", function () {
   this.timeout(900_000);
   const directory = mkdtempSync(join(tmpdir(), "consul-snapshot-command-"));
   const dir = join(directory, "cluster");
@@ -229,6 +229,8 @@ describe("the snapshot command on a local cluster", function () {
     await putKey("app/binary?flags=18446744073709551615", randomBytes(100));
     await putKey("app/large?flags=7", randomBytes(512 * 1024));
     await putKey("app/empty", "");
+    const uncleanKey = { Verb: "set", Key: "app//b/../c", Value: randomBytes(10_000).toString("base64") };
+    await request("PUT", "txn", JSON.stringify([{ KV: uncleanKey }]));
     const readAll = async () => {
       const { text } = await request("GET", "kv/app/?recurse&consistent");
       return text.replace(/"(Create|Modify)Index": ?\d+/g, "");
@@ -243,7 +245,7 @@ describe("the snapshot command on a local cluster", function () {
     const checkWrites = startWriter("load-keys");
     const restoreApp = () => run((session) => restoreKeys(session, id, "app/", { yes: true }));
     const startedAt = Date.now();
-    match((await restoreApp()).text, /^Restored 77 keys from /);
+    match((await restoreApp()).text, /^Restored 78 keys from /);
     await checkWrites(startedAt);
 
     deepEqual([await readKey("app/created"), await readKey("config/a")], ["kept", "outside"]);

@@ -1,4 +1,5 @@
 import { randomUUID } from "crypto";
+import { manualRestoreHint } from "../../../lib/consul/snapshots/compatibility";
 import { snapshotTimeoutSeconds } from "../../../lib/consul/snapshots/files";
 import { SnapshotSummary, summarizeSnapshot } from "../../../lib/consul/snapshots/summary";
 import { Host, runOnAnyHost } from "../../../lib/transport/transport";
@@ -36,5 +37,11 @@ export async function captureCluster(session: Session): Promise<Capture> {
 
   const file = workspace.path("live.snap");
   await downloadFile(session, { host: leader, path: `${workDir}/live.snap` }, bytes, file);
-  return { file, summary: await summarizeSnapshot(file), leader, run, workDir, release };
+  const summary = await summarizeSnapshot(file).catch((cause: unknown) => {
+    const { message } = cause as Error;
+    throw new Error(`cannot read the cluster's current state: ${message}. Try again, or ${manualRestoreHint}`, {
+      cause,
+    });
+  });
+  return { file, summary, leader, run, workDir, release };
 }

@@ -17,8 +17,8 @@ const description = `Save, list, restore and verify snapshots. See docs/restore.
   verify [SNAPSHOT]  restore into a throwaway local Consul, and report what it holds
   accept-loss        keep the empty cluster that formed after all disks were lost
 
-A SNAPSHOT is an ID from \`list\`, a file, or \`latest\`. \`latest\` is never a safety snapshot, or one of a cluster that \
-had lost its data. A restore keeps the current tokens, and resumes if it is run again after an interruption.`;
+A SNAPSHOT is an ID from \`list\`, a file, or \`latest\`. \`latest\` is never a safety snapshot, or one of a \
+cluster that had lost its data. A restore keeps the current tokens. If it is interrupted, run it again.`;
 
 const examples = formatExamples(
   [
@@ -28,7 +28,7 @@ const examples = formatExamples(
     "consul-alicloud snapshot restore 20270601T061700Z-consul-1 --kv-prefix config/orders/",
     "consul-alicloud snapshot verify --json",
   ],
-  "Exit code: 0 on success, 1 if the action failed, is incomplete or was cancelled, 2 on a usage error, 130 after Ctrl-C.",
+  "Exit code: 0 on success, 1 if it failed, is incomplete or was cancelled, 2 on a usage error, 130 after Ctrl-C.",
 );
 
 /** @param overrides replace the ECS API and the servers' OSS endpoint in tests */

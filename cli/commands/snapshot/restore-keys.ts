@@ -18,9 +18,9 @@ interface Write {
   readonly index: bigint;
 }
 
-/** Consul accepts 64 operations and 512 KB in a transaction. Values grow by a third in base64, and keys by escapes. */
+/** Within Consul's limits, also after values have grown by a third in base64, and keys by JSON escapes. */
 const maxTransactionOperations = 64;
-const maxTransactionValueBytes = 4 << 10;
+const maxTransactionBytes = 256 << 10;
 
 /** How much is held in memory and sent with one call. */
 const maxBatch = { writes: 2048, bytes: 4 << 20 };
@@ -101,21 +101,28 @@ async function* listBatches(savedFile: string, liveFile: string, prefix: string)
 
 /** @returns the keys that someone else has written since the plan. They keep that value. */
 async function writeBatch(send: Send, writes: readonly Write[]): Promise<string[]> {
-  const fitsTransaction = ({ entry: { key, value } }: Write) =>
-    isUtf8(key) && 4 * key.length + value.length <= maxTransactionValueBytes;
-  const transactions = chunk(writes.filter(fitsTransaction), maxTransactionOperations);
+  const isSmall = (write: Write) => fitsTransaction(write, maxTransactionOperations);
+  const transactions = chunk(writes.filter(isSmall), maxTransactionOperations);
   const responses = await send(transactions.map(buildTransaction));
 
-  // One conflict fails a whole transaction, so its keys are then written one by one.
+  // One conflict fails a whole transaction, so its keys are then written one by one. A transaction is still preferred,
+  // because a URL cannot name a key such as `a//b`.
   const rejected = transactions.filter((_, i) => responses[i]?.status !== 200).flat();
-  const singles = [...rejected, ...writes.filter((write) => !fitsTransaction(write))];
-  const results = await send(singles.map(buildPut));
+  const singles = [...rejected, ...writes.filter((write) => !isSmall(write))];
+  const results = await send(
+    singles.map((write) => (fitsTransaction(write, 1) ? buildTransaction([write]) : buildPut(write))),
+  );
 
-  const failure = results.find(({ status }) => status !== 200);
+  const failure = results.find(({ status, text }) => status !== 200 && !text.includes("index is stale"));
   if (failure) throw new ConsulError(failure);
 
   const conflicting = singles.filter((_, i) => results[i] && !isSuccess(results[i]));
   return findDifferentKeys(send, conflicting);
+}
+
+/** Whether a transaction has room for this many writes of that size. JSON cannot hold a key that is not UTF-8. */
+function fitsTransaction({ entry: { key, value } }: Write, count: number): boolean {
+  return isUtf8(key) && (4 * key.length + value.length) * count <= maxTransactionBytes;
 }
 
 /** A check-and-set also fails if an earlier attempt succeeded but its response was lost. */

@@ -1,10 +1,9 @@
 import { stat } from "fs/promises";
-import { formatSeries, getSeriesIndex } from "../../../lib/consul/releases";
 import { AclMerge, mergeAclRecords, readAclRecords } from "../../../lib/consul/snapshots/acl-records";
 import { acceptedClusterKey, pendingRestoreKey } from "../../../lib/consul/snapshots/cluster";
+import { checkCompatibility, checkServerVersions } from "../../../lib/consul/snapshots/compatibility";
 import { createSnapshotId, snapshotTimeoutSeconds } from "../../../lib/consul/snapshots/files";
 import { writeMergedSnapshot } from "../../../lib/consul/snapshots/merge";
-import { SnapshotSummary } from "../../../lib/consul/snapshots/summary";
 import { runOnHost } from "../../../lib/transport/transport";
 import { showProgress } from "../../framework/output";
 import { approve, PlanOptions } from "./approve";
@@ -29,6 +28,8 @@ const maxAttempts = 3;
 
 /** Rolls the whole cluster back to a snapshot, or finishes the restore that an interrupted command began. */
 export async function restore(session: Session, operand: string, options: RestoreOptions): Promise<Report> {
+  checkServerVersions([session.stack.settings.version]);
+
   // A file is checked first, so that a corrupt one is rejected without waiting for the servers.
   const fromFile = isFileOperand(operand) ? await fetchSnapshot(session, operand) : undefined;
 
@@ -40,7 +41,7 @@ export async function restore(session: Session, operand: string, options: Restor
   if (interrupted?.digest === snapshot.summary.digest) return resume(session, interrupted, options);
 
   const live = await captureCluster(session);
-  checkCompatibility(snapshot, live.summary);
+  checkCompatibility(snapshot.id, snapshot.summary, live.summary, session.stack.settings.version);
 
   const plan = await planRestore(snapshot, live, await mergeAcls(snapshot, live, options));
   const lines = [...formatHeading(`the cluster of ${session.stack.name}`, snapshot), ...formatRestorePlan(plan)];
@@ -72,27 +73,6 @@ async function waitForEarlierRuns(session: Session): Promise<void> {
 
   for (const result of (await session.transport.run(reachable, command, snapshotTimeoutSeconds)).values()) {
     if ("problem" in result && result.ran) showProgress(`warning: cannot finish an earlier restore: ${result.problem}`);
-  }
-}
-
-/** @throws if the servers would crash on the snapshot, or could not serve its data */
-function checkCompatibility({ id, summary }: Snapshot, live: SnapshotSummary): void {
-  if (summary.datacenter !== "" && live.datacenter !== "" && summary.datacenter !== live.datacenter) {
-    throw new Error(
-      `${id} is of datacenter ${summary.datacenter}, but the servers are in ${live.datacenter}. ` +
-        "Its CA and tokens are tied to that name. To restore only keys, pass --kv-prefix",
-    );
-  }
-
-  const listSeries = ({ serverVersions }: SnapshotSummary) =>
-    serverVersions.map(getSeriesIndex).filter(Number.isFinite);
-  const savedSeries = Math.min(...listSeries(summary));
-  const liveSeries = Math.min(...listSeries(live));
-  if (Number.isFinite(savedSeries) && savedSeries > liveSeries) {
-    throw new Error(
-      `${id} was taken with Consul ${formatSeries(savedSeries)}, and servers on ${formatSeries(liveSeries)} may crash ` +
-        "on it. Upgrade them first. To restore only keys, pass --kv-prefix",
-    );
   }
 }
 

@@ -1,6 +1,7 @@
 import { existsSync } from "fs";
 import { CorruptSnapshotError } from "../../../lib/consul/snapshots/archive";
 import { isForeignCluster } from "../../../lib/consul/snapshots/cluster";
+import { manualRestoreHint } from "../../../lib/consul/snapshots/compatibility";
 import { SnapshotSummary, summarizeSnapshot } from "../../../lib/consul/snapshots/summary";
 import { UsageError } from "../../framework/command";
 import { showProgress } from "../../framework/output";
@@ -60,13 +61,13 @@ async function fetchLatest(session: Session, inventory: Inventory): Promise<Snap
       continue;
     }
 
-    const skipWarning = `skipped ${skipped.length} newer, up to ${skipped[0]}: taken of a cluster without this stack's data`;
+    const skipWarning = `skipped ${skipped.length} newer, taken of a cluster without this stack's data`;
     return { ...snapshot, warnings: [...inventory.warnings, ...(skipped.length > 0 ? [skipWarning] : [])] };
   }
 
   const reason =
     skipped.length > 0
-      ? `every snapshot is of a cluster without this stack's data. To use one anyway, pass its ID, such as ${skipped[0]}`
+      ? `every snapshot is of a cluster without this stack's data. To use one, pass its ID, such as ${skipped[0]}`
       : "no snapshot found. Pass a file, or take one with `npm run snapshot -- save`";
   throw new Error([reason, ...inventory.warnings].join("\n"));
 }
@@ -107,6 +108,10 @@ async function download({ workspace }: Session, { id, taken, copies }: StoredSna
 
 function describeReadError(name: string, error: unknown): string {
   const { message } = error as Error;
-  if (error instanceof CorruptSnapshotError) return `${name} is corrupt, truncated or not a snapshot: ${message}`;
-  return `cannot read ${name}: ${message}`;
+  if (!(error instanceof CorruptSnapshotError)) return `cannot read ${name}: ${message}`;
+
+  return (
+    `${name} is corrupt, truncated or not a snapshot: ${message}. ` +
+    `If \`consul snapshot inspect\` accepts it, ${manualRestoreHint}`
+  );
 }

@@ -48,7 +48,7 @@ export async function startVolumeReader({ stack, options, workspace }: Session):
   return { id: name, name: "volume", status: "Running" };
 }
 
-/** Has the CronJob's image, security context and metadata, so that the same admission rules pass, but no credentials. */
+/** Has the CronJob's image, security context and metadata, to pass the same admission rules, but no credentials. */
 function buildReaderPod(name: string, cronJob: CronJob): object {
   const { metadata, spec } = cronJob.spec.jobTemplate.spec.template;
   const [container] = spec.containers;

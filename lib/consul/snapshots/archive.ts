@@ -26,6 +26,12 @@ export const recordTypes = {
   authMethod: 27,
 } as const;
 
+/**
+ * The newest Consul release series whose source this format was checked against, and its highest record type. To raise
+ * them, compare snapshot/archive.go, agent/consul/fsm/ and the message types in agent/structs/structs.go.
+ */
+export const knownFormat = { series: "1.22", lastRecordType: 44 } as const;
+
 export interface StateRecord {
   readonly type: number;
   /** The record as it is stored, including its type byte. */

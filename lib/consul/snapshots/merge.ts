@@ -32,7 +32,8 @@ export async function writeMergedSnapshot(file: string, args: MergeArgs): Promis
     if (record.type !== recordTypes.registration) return record.type === recordTypes.autopilot;
 
     const { Node, PeerName } = decodeRecord(record);
-    return toText(PeerName) === "" && servers.includes(toText(Node));
+    // The catalog ignores case in node names.
+    return toText(PeerName) === "" && servers.some((name) => name.toLowerCase() === toText(Node).toLowerCase());
   }
 
   const kept: StateRecord[] = [];

@@ -1,9 +1,9 @@
 #!/bin/sh
 # oss-put.sh BUCKET PREFIX FILE NAME [KEYS]: uploads a file to an OSS bucket, with its number of keys as metadata. On an
 # instance it uses the instance's RAM role. In a pod it uses the service account's role (RRSA), configured by OSS_REGION
-# and the variables that the Alibaba Cloud SDKs read. Implements OSS signature version 4 itself, because the Consul image
-# has no Python and may not have openssl, and curl can sign requests only since 7.75. METADATA_URL and OSS_ENDPOINT are
-# for tests.
+# and the variables that the Alibaba Cloud SDKs read. Implements OSS signature version 4 itself, because the Consul
+# image has no Python and may not have openssl, and curl can sign requests only since 7.75. METADATA_URL and
+# OSS_ENDPOINT are for tests.
 # @include scripts/json.sh
 set -eu
 bucket=$1 key=$2$4 file=$3 keys=${5:-}

@@ -1,5 +1,5 @@
 import { createHash } from "crypto";
-import { decodeRecord, readRecords, recordTypes, SnapshotMeta } from "./archive";
+import { decodeRecord, knownFormat, readRecords, recordTypes, SnapshotMeta } from "./archive";
 import { acceptedClusterKey, ClusterIdentity } from "./cluster";
 import { toMap, toText } from "./msgpack";
 
@@ -14,6 +14,8 @@ export interface SnapshotSummary extends ClusterIdentity {
   readonly serverVersions: readonly string[];
   readonly services: ReadonlySet<string>;
   readonly counts: SnapshotCounts;
+  /** Record types of Consul Enterprise, or of a release after `knownFormat`. */
+  readonly unknownTypes: readonly number[];
 }
 
 export type SnapshotCounts = Record<keyof typeof countedTypes | "services", number>;
@@ -62,5 +64,6 @@ export async function summarizeSnapshot(file: string): Promise<SnapshotSummary> 
 
   const typeCounts = Object.entries(countedTypes).map(([name, type]) => [name, countsByType.get(type) ?? 0]);
   const counts = { ...Object.fromEntries(typeCounts), services: services.size } as SnapshotCounts;
-  return { ...identity, meta, digest: hash.digest("hex"), serverVersions, services, counts };
+  const unknownTypes = [...countsByType.keys()].filter((type) => type > knownFormat.lastRecordType);
+  return { ...identity, meta, digest: hash.digest("hex"), serverVersions, services, counts, unknownTypes };
 }
