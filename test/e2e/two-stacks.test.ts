@@ -4,6 +4,7 @@ import { scenarios } from "../support/e2e/scenarios";
 import { formatResult, runScenario } from "../support/e2e/scenarios/scenario";
 import { startTestbed, Testbed } from "../support/e2e/testbed";
 import { deployTwoStacks } from "../support/e2e/two-stacks";
+import { expectVerified, listChecks } from "../support/e2e/verify";
 import { isFullRun } from "../support/scope";
 
 const selected = scenarios.filter(({ core }) => core === true || isFullRun);
@@ -21,6 +22,16 @@ describe("discovery from pods, with servers on ECS and agents in a second stack"
   });
 
   after(() => (testbed as Testbed | undefined)?.destroy());
+
+  for (const stack of ["servers", "agents"]) {
+    it(`passes verify, including cluster DNS, when given the stack of the ${stack}`, async () => {
+      const { cli } = testbed.deployment;
+      assert.ok(cli);
+      const report = await expectVerified({ cli }, stack);
+
+      assert.deepEqual([report.stack, listChecks(report, "warning")], ["agents", []]);
+    });
+  }
 
   for (const scenario of selected) {
     it(`meets its targets: ${scenario.name}`, async () => {

@@ -1,0 +1,337 @@
+import type { V1Job } from "@kubernetes/client-node";
+import assert from "assert/strict";
+import { readFileSync } from "fs";
+import { join } from "path";
+import { programDir } from "../../cli/project/paths";
+import { eventually } from "../../hack/harness/health";
+import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
+import { extractCommands, extractSection } from "../support/documents";
+import { Cluster, startCluster, waitForNode } from "../support/e2e/cluster";
+import { imageRegistry } from "../support/e2e/images";
+import { requireCluster } from "../support/e2e/prerequisites";
+import { findAgentPid } from "../support/e2e/scenarios/faults";
+import { createStacks, RunningCommand, Stacks } from "../support/e2e/stacks";
+import { consulNamespace } from "../support/e2e/testbed";
+import {
+  expectBrokenHop,
+  expectVerified,
+  listChecks,
+  listVerifyResources,
+  parseReport,
+  whileDropping,
+} from "../support/e2e/verify";
+import { isFullRun } from "../support/scope";
+
+const tutorial = readFileSync(join(programDir, "docs/first-deployment.md"), "utf8");
+const stack = "trial";
+
+/** Returns the first command of a step of the tutorial, and the lines of the output that follows it. */
+function readStep(heading: string): { command: string; output: string[] } {
+  const section = extractSection(tutorial, `## ${heading}`);
+  const [command] = extractCommands(section);
+  const output = /^```text\n([\s\S]*?)\n```/m.exec(section)?.[1];
+
+  assert.ok(command !== undefined && output !== undefined, `"${heading}" needs a command and its output`);
+  return { command, output: output.split("\n") };
+}
+
+/** In the tutorial, `…` stands for any text, and columns may be narrower. */
+function toPattern(line: string): RegExp {
+  const escaped = line.trim().replace(/[.*+?^${}()|[\]\\]/g, "\\$&");
+  return new RegExp(escaped.replaceAll("…", ".*").replace(/ +/g, " +"));
+}
+
+describe("docs/first-deployment.md, for a user without kubectl", function () {
+  let cluster: Cluster;
+  let stacks: Stacks;
+
+  async function followStep(heading: string): Promise<void> {
+    const { command, output } = readStep(heading);
+    const { status, stdout, stderr } = await stacks.start(command).result;
+
+    assert.equal(status, 0, `${command}\n${stdout}${stderr}`);
+    for (const line of output) assert.match(stdout + stderr, toPattern(line));
+  }
+
+  async function runConsul(args: string): Promise<string> {
+    const [server] = stacks.region.machines;
+    assert.ok(server);
+    return eventually(args, () => server.run(`CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token consul ${args}`));
+  }
+
+  const kubectl = (...args: string[]): Promise<string> => cluster.kubectl.run(["-n", consulNamespace, ...args]);
+  const waitForResources = (expected: readonly string[], seconds?: number): Promise<void> => {
+    const attempt = async () => assert.deepEqual(await listVerifyResources(cluster, stacks), expected);
+    return eventually("verify's resources are not as expected", attempt, seconds);
+  };
+
+  /** Starts a run that waits for DNS, and so keeps all of its resources, and sends it a signal. */
+  async function interruptVerify(signal: NodeJS.Signals): Promise<RunningCommand> {
+    const run = stacks.start(`exec node cli/bin.js verify ${stack} --json --timeout 90 --node node-1 --node node-2`);
+
+    await whileDropping(cluster.nodes[1], "INPUT -p udp --dport 8600", async () => {
+      await waitForResources(["kubernetes", "agent", "catalog", "key", "session", "policy", "token"], 300);
+      run.child.kill(signal);
+      await run.result;
+    });
+    return run;
+  }
+
+  before(async function () {
+    await requireCluster(this);
+    cluster = await startCluster();
+    stacks = await createStacks(cluster, [], { withKubectl: false });
+  });
+
+  afterEach(async function () {
+    if (this.currentTest?.isFailed()) console.error(await cluster.describe());
+  });
+
+  after(async () => {
+    await (cluster as Cluster | undefined)?.destroy();
+    (stacks as Stacks | undefined)?.remove();
+  });
+
+  it("deploys and verifies Consul in four commands", async () => {
+    await followStep("1. Create the stack");
+    await followStep("2. Check the account");
+
+    // Unlike the fake account's VPC, the test network has no route to the internet, so it needs mirrors.
+    const { mirror } = cluster.network;
+    stacks.configure(stack, {
+      "consul:version": testedVersion,
+      "consul:downloadMirror": mirror.url,
+      "consul:downloadSha256": mirror.publish(testedVersion, readFileSync(await resolveTestedConsul())),
+      "consul:imageRegistry": imageRegistry,
+    });
+
+    await followStep("3. Deploy");
+    await followStep("4. Verify");
+    await waitForResources([]);
+  });
+
+  it("runs exec and logs through Cloud Assistant, which does not see the command", async () => {
+    await eventually("exec does not list three voters", async () => {
+      const { status, stdout, stderr } = await stacks.cli(`exec -s ${stack} -- consul operator raft list-peers`);
+      assert.deepEqual([status, stdout.match(/ true +3/g)?.length], [0, 3], stdout + stderr);
+    });
+    assert.ok(!stacks.region.history.join().includes("list-peers"));
+
+    const { stdout, stderr } = await stacks.cli(`logs consul-1 -s ${stack} --since 1h --lines 3`);
+    assert.match(stdout, /^(\d{4}-\S+Z \S+: .*\n){3}$/, stdout + stderr);
+  });
+
+  it("names CoreDNS to agent while that is blocked, once the stub domain has been added", async () => {
+    const snippet = await stacks.pulumi(`stack output -s ${stack} dnsSnippet`);
+    const configMap = ["configmap", "coredns", "-n", "kube-system"];
+    const { data } = await cluster.kubectl.json<{ data: { Corefile: string } }>(["get", ...configMap]);
+    const patch = JSON.stringify({ data: { Corefile: data.Corefile + snippet } });
+    await cluster.kubectl.run(["patch", ...configMap, "--patch", patch]);
+    await cluster.kubectl.restart("kube-system", "deployment/coredns");
+
+    const pods = await cluster.kubectl.listPods("kube-system", "k8s-app=kube-dns");
+    const addresses = pods.flatMap(({ status }) => status?.podIP ?? []).join();
+    await whileDropping(cluster.nodes[0], `PREROUTING -s ${addresses} -p udp --dport 53`, () =>
+      expectBrokenHop(stacks, stack, "cluster-dns", /CoreDNS to agent: .* although the Service consul-dns resolves/),
+    );
+  });
+
+  it("names UDP 8301 if only TCP gets through", async () => {
+    const servers = stacks.region.machines.map(({ address }) => address).join();
+
+    await whileDropping(cluster.nodes[2], `OUTPUT -d ${servers} -p udp --dport 8301`, () =>
+      expectBrokenHop(
+        stacks,
+        stack,
+        "gossip",
+        /^gossip: UDP 8301 is blocked, although TCP works, from node-3 to consul-\d, /,
+      ),
+    );
+  });
+
+  it("names TCP 8300, and tests the other hops on the other nodes", async () => {
+    await whileDropping(cluster.nodes[0], "OUTPUT -p tcp --dport 8300", async () => {
+      const report = await expectBrokenHop(stacks, stack, "agent-to-servers", /TCP 8300 is blocked from node-1 to /);
+      assert.ok(listChecks(report, "ok").includes("pods: started on node-2, node-3"));
+    });
+  });
+
+  it("names an agent that has stopped, and does not blame the network", async () => {
+    const [, , node] = cluster.nodes;
+    const signalAgent = async (signal: string): Promise<void> => {
+      const pid = await findAgentPid(node);
+      if (pid !== undefined) await node.run(`kill -${signal} ${pid} || :`);
+    };
+
+    // The liveness probe restarts a hung agent, so each attempt stops it again.
+    const stopAndRun = (args: string) => signalAgent("STOP").then(() => stacks.cli(args));
+    try {
+      const message = /the agent (on node-3 does not respond|is not ready on node-3)/;
+      await expectBrokenHop({ cli: stopAndRun }, stack, "agents", message);
+    } finally {
+      await signalAgent("CONT");
+    }
+  });
+
+  it("cleans up after Ctrl-C", async () => {
+    const result = await (await interruptVerify("SIGINT")).result;
+    const report = parseReport(result);
+
+    assert.equal(result.status, 130);
+    assert.deepEqual([report.ok, report.interrupted], [false, true]);
+    await waitForResources([], 30);
+  });
+
+  describe("after SIGKILL", () => {
+    before(() => interruptVerify("SIGKILL"));
+
+    it("has left only pods that meet the restricted Pod Security Standard and hold no token", async () => {
+      const { items: jobs } = await cluster.kubectl.json<{ items: V1Job[] }>(["get", "jobs", "-n", consulNamespace]);
+      const labels = { "pod-security.kubernetes.io/enforce": "restricted" };
+      await cluster.kubectl.apply({ apiVersion: "v1", kind: "Namespace", metadata: { name: "restricted", labels } });
+
+      assert.equal(jobs.length, 2);
+      for (const { metadata, spec } of jobs) {
+        const pod = { apiVersion: "v1", kind: "Pod", metadata: { name: metadata?.name }, spec: spec?.template.spec };
+        const create = ["create", "-n", "restricted", "--dry-run=server", "--filename=-"];
+        await eventually("the pod is rejected", () => cluster.kubectl.run(create, JSON.stringify(pod)), 30);
+      }
+
+      const tokens = JSON.parse(await runConsul("acl token list -format=json")) as { SecretID: string }[];
+      const visible = JSON.stringify(jobs) + stacks.region.history.join();
+      assert.deepEqual(
+        tokens.filter(({ SecretID }) => SecretID !== "anonymous" && visible.includes(SecretID)),
+        [],
+      );
+    });
+
+    it("is cleaned up by the next runs, which do not disturb each other", async () => {
+      const reports = await Promise.all([expectVerified(stacks, stack), expectVerified(stacks, stack)]);
+
+      assert.deepEqual(
+        reports.flatMap((report) => listChecks(report, "warning")),
+        [],
+      );
+      assert.match(reports.flatMap((report) => listChecks(report, "ok")).join("\n"), /what 1 earlier run left/);
+      await waitForResources([], 30);
+    });
+  });
+
+  if (!isFullRun) return;
+
+  describe("other faults", () => {
+    it("names gossip from the servers to a node", async () => {
+      const servers = stacks.region.machines.map(({ address }) => address).join();
+
+      await whileDropping(cluster.nodes[1], `INPUT -s ${servers} -p udp --dport 8301`, async () => {
+        const report = await expectBrokenHop(stacks, stack, "gossip", /UDP 8301 is blocked.* from a server to node-2$/);
+        assert.match(JSON.stringify(report), /nodeSecurityGroupId/);
+      });
+    });
+
+    it("names pod to agent", async () => {
+      const [node] = cluster.nodes;
+      await whileDropping(node, `INPUT -s ${node.podSubnet} -p tcp --dport 8500`, () =>
+        expectBrokenHop(stacks, stack, "pod-to-agent", /a pod on node-1 cannot reach its agent on TCP 8500/),
+      );
+    });
+
+    it("names a quota that rejects the pods", async () => {
+      await kubectl("create", "quota", "no-pods", "--hard=pods=3");
+      try {
+        await expectBrokenHop(stacks, stack, "pods", /cannot create a pod: .*quota: no-pods/);
+      } finally {
+        await kubectl("delete", "quota", "no-pods");
+      }
+    });
+
+    it("names an image that cannot be pulled", async () => {
+      const [node] = cluster.nodes;
+      const ctr = "ctr --namespace k8s.io images";
+      const image = `${imageRegistry}/consul:${testedVersion}`;
+
+      await node.run(`${ctr} tag ${image} ${image}-kept && ${ctr} remove ${image}`);
+      try {
+        await expectBrokenHop(stacks, stack, "pods", /node-1 cannot pull .*consul:/);
+      } finally {
+        await node.run(`${ctr} tag ${image}-kept ${image}`);
+      }
+    });
+
+    it("names an anonymous token that can write", async () => {
+      const anonymous = "acl token update -id 00000000-0000-0000-0000-000000000002";
+
+      await runConsul(`acl policy create -name open -rules 'key_prefix "" { policy = "write" }'`);
+      await runConsul(`${anonymous} -policy-name discovery -policy-name open`);
+      try {
+        await expectBrokenHop(stacks, stack, "acl", /a write without a token is allowed/);
+      } finally {
+        await runConsul(`${anonymous} -policy-name discovery`);
+      }
+      await waitForResources([]);
+    });
+
+    it("names a server that is down, and does not blame the network", async () => {
+      await stacks.region.setPower("consul-3", "stop");
+      try {
+        const report = await expectBrokenHop(stacks, stack, "servers", /not alive: consul-3/);
+        assert.deepEqual(listChecks(report, "skipped"), []);
+      } finally {
+        await stacks.region.setPower("consul-3", "start");
+      }
+    });
+
+    it("names a node without an agent", async () => {
+      const setSelector = (nodeSelector: object | null): Promise<string> =>
+        kubectl(
+          "patch",
+          "daemonset",
+          "consul-agent",
+          "--patch",
+          JSON.stringify({ spec: { template: { spec: { nodeSelector } } } }),
+        );
+
+      await kubectl("label", "node", "node-1", "node-2", "agent=yes");
+      await setSelector({ agent: "yes" });
+      try {
+        await cluster.kubectl.waitForRollout(consulNamespace, "daemonset/consul-agent");
+        await expectBrokenHop(stacks, stack, "agents", /no agent on node-3$/);
+      } finally {
+        await setSelector(null);
+        await cluster.kubectl.waitForRollout(consulNamespace, "daemonset/consul-agent");
+      }
+    });
+
+    it("passes with one Ready node, and warns about the others", async () => {
+      const [, ...others] = cluster.nodes;
+      for (const node of others) await node.powerOff();
+      try {
+        for (const node of others) await waitForNode(cluster, node, "NotReady");
+        const report = await expectVerified(stacks, stack);
+
+        assert.deepEqual(listChecks(report, "warning"), [
+          "agents: not tested, because they are NotReady: node-2, node-3",
+        ]);
+        assert.ok(listChecks(report, "ok").includes("pods: started on node-1"));
+      } finally {
+        for (const node of others) await node.powerOn();
+        for (const node of others) await waitForNode(cluster, node, "Ready");
+      }
+    });
+
+    it("exits with 2 if Cloud Assistant is denied, and creates nothing", async () => {
+      const { account } = stacks.alicloud;
+      account.denied = ["ecs:DescribeInstances"];
+      const { status, stderr } = await stacks.cli(`verify ${stack}`).finally(() => (account.denied = []));
+
+      assert.equal(status, 2);
+      assert.match(stderr, /ecs:DescribeInstances/);
+      await waitForResources([]);
+    });
+
+    it("lets everything but the policy expire after SIGKILL", async () => {
+      await interruptVerify("SIGKILL");
+      await waitForResources(["policy"], 1300);
+    });
+  });
+});
