@@ -1,5 +1,3 @@
-import type { Stack } from "../deployment/stack";
-
 /** Deploys one stack: through the Pulumi engine, or through the supervisor of a local cluster. */
 export interface Deployer {
   /** Like `pulumi up`. @throws with the reason why the update failed */
@@ -8,15 +6,4 @@ export interface Deployer {
   hasChanges(): Promise<boolean>;
   /** The names of the resources in the state. An update removes those that it no longer declares last. */
   listResourceNames(): Promise<readonly string[]>;
-}
-
-/** @param onOutput receives the progress of updates, one line at a time */
-export async function createDeployer(stack: Stack, onOutput: (line: string) => void): Promise<Deployer> {
-  if (stack.directory !== undefined) {
-    const { connectToSupervisor } = await import("../local-cluster/control");
-    return connectToSupervisor(stack.directory, onOutput);
-  }
-
-  const { createPulumiDeployer } = await import("./pulumi-deployer");
-  return createPulumiDeployer(stack.reference ?? stack.name, onOutput);
 }

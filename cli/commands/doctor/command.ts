@@ -38,7 +38,7 @@ export function createDoctorCommand(): Subcommand {
       const stack = await resolveStack(argument, options.stack);
       const { runDoctor, validateCheckIds } = await import("./doctor");
       const { formatReport, getExitCode } = await import("./report");
-      const { readTarget } = await import("./target");
+      const { readTarget } = await import("./read-target");
       validateCheckIds(options.skip ?? []);
 
       showProgress(`Checking ${stack}...`, true);

@@ -1,10 +1,6 @@
 import type { CloudConfig } from "../../../lib/alicloud/config";
 import type { PlainSettings } from "../../../settings";
-import { projectDir } from "../../project/paths";
 import type { Finding } from "./check";
-import { readProgramTarget, selectProgram } from "./program-target";
-import { readStackConfig } from "./stack-config";
-import { readStackFileTarget } from "./stack-file-target";
 
 /** What a stack is about to deploy, as far as that can be determined. */
 export interface Target {
@@ -21,17 +17,3 @@ export interface Target {
 }
 
 export type UnusableReason = "invalid" | "encrypted" | "placeholder" | "output";
-
-/**
- * Reads a stack's settings from its stack file, or from the user's own program. The stack need not exist in Pulumi.
- * @throws if there is no such stack file, or if it is not valid YAML
- */
-export async function readTarget(stackRef: string, component?: string, directory = projectDir): Promise<Target> {
-  const stackConfig = await readStackConfig(stackRef, directory);
-
-  const program = selectProgram(directory, stackConfig.name);
-  if (program !== undefined) return readProgramTarget(program, stackConfig, component);
-
-  if (component !== undefined) throw new Error(`${stackRef} has no ConsulCluster resource: omit --component`);
-  return readStackFileTarget(stackConfig);
-}

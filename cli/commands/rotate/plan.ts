@@ -1,7 +1,7 @@
 import { readAgentStacks, readServersStack } from "../../deployment/servers-stack";
 import { readStack, Stack } from "../../deployment/stack";
 import { showProgress } from "../../framework/output";
-import { createDeployer } from "../../operation/deployer";
+import { createDeployer } from "../../operation/create-deployer";
 import type { Plan, Step } from "../../operation/steps";
 import { editStackFile, formatEdit } from "../../project/edit-stack-file";
 import { inspectAppToken } from "./app-token";

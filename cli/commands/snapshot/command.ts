@@ -4,10 +4,8 @@ import { withPlanOptions } from "../../framework/confirm";
 import { withDeploymentOptions } from "../../framework/options";
 import { adaptInvocations, showProgress } from "../../framework/output";
 import { waitForInterrupt } from "../../framework/signals";
+import { actions } from "./actions";
 import type { SessionOptions } from "./session";
-
-const actions = ["save", "list", "restore", "verify", "accept-loss"] as const;
-export type Action = (typeof actions)[number];
 
 const description = `Save, list, restore and verify snapshots. See docs/restore.md.
 

@@ -3,7 +3,7 @@ import { readStack, StackOptions } from "../../deployment/stack";
 import { throwAsUsageError, UsageError } from "../../framework/command";
 import { resolveStack } from "../../framework/options";
 import { acceptLoss } from "./accept-loss";
-import type { Action } from "./command";
+import type { Action } from "./actions";
 import { list } from "./list";
 import { restore, RestoreOptions } from "./restore";
 import { restoreKeys } from "./restore-keys";

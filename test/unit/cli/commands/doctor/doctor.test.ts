@@ -5,7 +5,7 @@ import { join } from "path";
 import { checkIds, runDoctor } from "../../../../../cli/commands/doctor/doctor";
 import { kubernetesCheckIds } from "../../../../../cli/commands/doctor/kubernetes";
 import { getExitCode, Report } from "../../../../../cli/commands/doctor/report";
-import { readTarget } from "../../../../../cli/commands/doctor/target";
+import { readTarget } from "../../../../../cli/commands/doctor/read-target";
 import { Action, getPermission } from "../../../../../lib/alicloud/actions";
 import { Account, createAccount, vpcId } from "../../../../support/alicloud/account";
 import { createRule, independentDefects, otherDefects } from "../../../../support/alicloud/defects";

@@ -4,7 +4,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { runDoctor } from "../../../../../cli/commands/doctor/doctor";
 import { kubernetesCheckIds } from "../../../../../cli/commands/doctor/kubernetes";
-import { readTarget } from "../../../../../cli/commands/doctor/target";
+import { readTarget } from "../../../../../cli/commands/doctor/read-target";
 import { createInitCommand } from "../../../../../cli/commands/init/command";
 import { InitReport } from "../../../../../cli/commands/init/report";
 import { preview } from "../../../../../cli/commands/preview/preview";

@@ -7,7 +7,8 @@ import { kubernetesCheckIds } from "../../../../../cli/commands/doctor/kubernete
 import { readProgramTarget } from "../../../../../cli/commands/doctor/program-target";
 import { Report } from "../../../../../cli/commands/doctor/report";
 import { readStackConfig } from "../../../../../cli/commands/doctor/stack-config";
-import { readTarget, Target } from "../../../../../cli/commands/doctor/target";
+import { readTarget } from "../../../../../cli/commands/doctor/read-target";
+import { Target } from "../../../../../cli/commands/doctor/target";
 import { programDir } from "../../../../../cli/project/paths";
 import { outputsVersion } from "../../../../../stacks/outputs";
 import { useFakeTransports } from "../../../../../stacks/component/transports";

@@ -1,0 +1,12 @@
+import type { Stack } from "../deployment/stack";
+import { connectToSupervisor } from "../local-cluster/control";
+import type { Deployer } from "./deployer";
+
+/** @param onOutput receives the progress of updates, one line at a time */
+export async function createDeployer(stack: Stack, onOutput: (line: string) => void): Promise<Deployer> {
+  if (stack.directory !== undefined) return connectToSupervisor(stack.directory, onOutput);
+
+  // Loading the Automation API takes a second, which a local cluster does not need to spend.
+  const { createPulumiDeployer } = await import("./pulumi-deployer");
+  return createPulumiDeployer(stack.reference ?? stack.name, onOutput);
+}
