@@ -112,6 +112,7 @@ const table = {
   "system/machine-certificates": { tier: "full", needs: ["machines"] },
   "system/machine-restore": { tier: "full", needs: ["machines"] },
   "system/machine-rollback": { tier: "full", needs: ["machines"] },
+  "system/machine-snapshot-command": { tier: "full", needs: ["machines"] },
   "system/machine-snapshots": { tier: "full", needs: ["machines"] },
   "system/package": { tier: "ci" },
   "system/manifests": { tier: "ci", needs: ["kubernetes"] },
@@ -136,6 +137,8 @@ const table = {
   // These need the Kubernetes provider or the language hosts of a Pulumi release.
   "engine/cluster": { tier: "full", needs: ["kubernetes", "kubectl"] },
   "engine/plugin": { tier: "full" },
+
+  "e2e/snapshots": { tier: "full" },
 };
 
 /**
