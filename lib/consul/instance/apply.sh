@@ -1,4 +1,4 @@
-# shellcheck shell=sh
+# shellcheck shell=sh disable=SC2154 # upload-part.sh sets `upload`.
 # apply.sh DIGEST MODE: applies the user data with this DIGEST to this running instance. Takes the last part of the
 # upload as upload.sh does, the sender's public key in SENDER, and in KEY the upload's passphrase, encrypted with the
 # secret that both keys share. MODE is "restart", or "reload", which changes nothing if Consul would have to restart.

@@ -1,4 +1,4 @@
-# shellcheck shell=sh
+# shellcheck shell=sh disable=SC2154 # upload-part.sh sets `upload`.
 # Stores TEXT as part number PART of the encrypted user data that is being uploaded under the ID UPLOAD
 # (user-data-upload.ts). Prints the public key of this upload. Its private key never leaves /run.
 # @include instance/upload-part.sh
