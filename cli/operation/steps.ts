@@ -74,21 +74,25 @@ function formatPlan({ title, steps }: Plan): string {
 
 /** @returns false if the process was interrupted */
 async function runSteps(steps: readonly Step[]): Promise<boolean> {
-  const interruption = { requested: false };
+  let interruptedBy: NodeJS.Signals | undefined;
+  const isInterrupted = (): boolean => interruptedBy !== undefined;
+
   void waitForInterrupt().then((signal) => {
     // Pulumi gets a Ctrl-C from the terminal too, and needs time to save its state.
-    interruption.requested = true;
+    interruptedBy = signal;
     showProgress(`${signal}: stopping after the current step. Press Ctrl-C again to stop at once`);
-    process.once("SIGINT", () => process.exit(interruptedExitCode));
+
+    // One Ctrl-C arrives twice under npm, which forwards the signal that the terminal has also sent.
+    setTimeout(() => process.once("SIGINT", () => process.exit(interruptedExitCode)), 1000).unref();
   });
 
   for (const [index, step] of steps.entries()) {
-    if (interruption.requested) return false;
+    if (isInterrupted()) return false;
     showProgress(`Step ${index + 1} of ${steps.length}: ${step.title}`);
 
     const error = await step.run().catch((cause: unknown) => cause as Error);
     if (error === undefined) continue;
-    if (interruption.requested) return false;
+    if (isInterrupted()) return false;
     throw new Error(`${error.message}\n${resumeHint}`, { cause: error });
   }
   return true;

@@ -40,6 +40,7 @@ export function createRoaClient(endpoint: string, version: string, credential: C
       "x-acs-signature-version": "1.0",
       ...(securityToken ? { "x-acs-accesskey-id": accessKeyId, "x-acs-security-token": securityToken } : {}),
     };
+    // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- it reads only these fields
     const stringToSign = OpenApiUtil.getStringToSign({ method: "GET", pathname, query, headers } as SignedRequest);
     headers.authorization = `acs ${accessKeyId}:${OpenApiUtil.getROASignature(stringToSign, accessKeySecret)}`;
 

@@ -88,7 +88,8 @@ async function createVolumes({ kubectl, nodes }: Cluster): Promise<void> {
     const { child, result } = stacks.start("exec node cli/bin.js snapshot restore latest --yes --stack dev");
     let progress = "";
     while (!progress.includes("verifying the CA") && child.stderr && child.exitCode === null) {
-      progress += String(await Promise.race([once(child.stderr, "data"), result]));
+      const [data = ""] = (await Promise.race([once(child.stderr, "data"), result.then(() => [])])) as Buffer[];
+      progress += data.toString();
     }
     ok(child.pid && child.exitCode === null, progress);
     process.kill(-child.pid, "SIGKILL");

@@ -5,7 +5,8 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "fs
 import { join } from "path";
 import { InitReport } from "../../cli/commands/init/report";
 import { findOnPath } from "../../cli/tools/consul-binary";
-import { createAccount, FakeCluster } from "../support/alicloud/account";
+import { elementAt } from "../../hack/harness/health";
+import { createAccount } from "../support/alicloud/account";
 import { FakeAlicloud, startFakeAlicloud } from "../support/alicloud/server";
 import { Project, requirePulumi } from "../support/engine/project";
 import { itInFullRun } from "../support/scope";
@@ -38,7 +39,7 @@ describe("init, with the Pulumi CLI", function () {
   });
   afterEach(() => project.remove());
 
-  const getCluster = () => fake.account.clusters[0] as FakeCluster;
+  const getCluster = () => elementAt(fake.account.clusters);
   const readStackFile = (stack: string) => readFileSync(join(project.workDir, `Pulumi.${stack}.yaml`), "utf8");
   const listTrialFiles = () => readdirSync(project.workDir).filter((name) => name.startsWith("Pulumi.trial"));
 

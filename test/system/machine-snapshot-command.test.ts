@@ -80,7 +80,7 @@ const bucketPort = 9000;
     stack = {
       name: "prod",
       project: "consul",
-      settings: { ...settings, backups: { ...settings.backups, bucket: "backups" } } as Stack["settings"],
+      settings: { ...settings, backups: { ...settings.backups, bucket: "backups" } },
       cloud: { region: "cn-hangzhou", accessKey: "test-id", secretKey: "test-secret" },
       outputs: rawOutputs as unknown as StackOutputs,
       directory: undefined,

@@ -161,7 +161,7 @@ function renderExistingServerTls(cluster: Cluster, ca: string | undefined): stri
   if (tls === undefined && ca === undefined) {
     return [
       "    caCertificate: " +
-        `${renderPlaceholder("PEM CA certificate from `ca_file`, or remove if the servers have no TLS")}`,
+        renderPlaceholder("PEM CA certificate from `ca_file`, or remove if the servers have no TLS"),
     ];
   }
 

@@ -93,7 +93,10 @@ async function chooseOffer(args: PlacementArgs, usableZones: readonly string[]):
 
 function reportTooFewZones(args: PlacementArgs, usable: ReadonlyMap<string, unknown>, choice: Choice): void {
   const problem = `only ${choice.zones.join(" and ")} can host servers, so one zone outage can break quorum`;
-  if (args.environment !== "prod") return args.warn(createZoneError(problem, args, usable, choice).message);
+  if (args.environment !== "prod") {
+    args.warn(createZoneError(problem, args, usable, choice).message);
+    return;
+  }
 
   const alternative = "If the region has no third zone, pass --environment staging and set consul:servers.protect";
   throw new Error(

@@ -86,7 +86,7 @@ export async function installPackage(source: string): Promise<void> {
   try {
     await promisify(execFile)("npm", ["install", "--prefix", projectDir, "--no-audit", "--no-fund", source]);
   } catch (cause) {
-    const { stderr, message } = cause as Error & { stderr?: string };
-    throw new Error(`npm install failed: ${stderr?.trim() || message}`, { cause });
+    const { stderr = "", message } = cause as Error & { stderr?: string };
+    throw new Error(`npm install failed: ${stderr.trim() || message}`, { cause });
   }
 }

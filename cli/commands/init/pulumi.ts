@@ -15,7 +15,10 @@ function createRunner(extraEnv: NodeJS.ProcessEnv = {}): Pulumi {
   return (args, input = "") =>
     new Promise((resolve, reject) => {
       const child = execFile("pulumi", [...args, "--non-interactive"], options, (error, stdout, stderr) => {
-        if (!error) return resolve(stdout.trim());
+        if (!error) {
+          resolve(stdout.trim());
+          return;
+        }
 
         const reason = error.code === "ENOENT" ? "pulumi is not on PATH" : stderr.trim().replace(/^error: /, "");
         reject(new Error(`pulumi ${args.slice(0, 2).join(" ")}: ${reason || error.message}`));

@@ -102,7 +102,10 @@ async function planNextEdit(subject: Subject): Promise<Omit<Plan, "title">> {
   const step: Step = {
     title: phase.title,
     actions: phase.edits.map((edit) => `${getFileName(targets)}: ${formatEdit(edit)}`),
-    run: () => Promise.resolve(editStackFile(stack.name, phase.edits)),
+    run: () => {
+      editStackFile(stack.name, phase.edits);
+      return Promise.resolve();
+    },
   };
   const isLast = phase === rotation.phases.at(-1);
   const next = isLast ? "That completes the rotation." : "Then run this command again.";

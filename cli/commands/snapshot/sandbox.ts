@@ -57,7 +57,8 @@ export async function startSandbox(consul: string, datacenter: string, workspace
     return new Error(`${what}: ${(cause as Error).message}. Consul's log: ${logLine}`, { cause });
   };
 
-  for (const deadline = Date.now() + startTimeoutMs; ; await sleep(100)) {
+  const deadline = Date.now() + startTimeoutMs;
+  for (;;) {
     try {
       await call("GET", "acl/token/self?consistent");
       break;
@@ -65,6 +66,7 @@ export async function startSandbox(consul: string, datacenter: string, workspace
       const hasExited = child.exitCode !== null || child.signalCode !== null;
       if (hasExited || Date.now() >= deadline) throw describeFailure("the throwaway Consul did not start", error);
     }
+    await sleep(100);
   }
 
   return {

@@ -66,7 +66,7 @@ run_command() {
   shift
 
   mv stdin files "$directory"
-  cd "$directory/files"
+  cd "$directory/files" || exit 1
   "$@" <../stdin >../stdout 2>../stderr &
   pid=$!
 

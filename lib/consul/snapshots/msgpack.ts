@@ -72,7 +72,7 @@ export function decode(buffer: Buffer): Value {
     if (header.kind === "array") return Array.from({ length: header.length }, next);
     if (header.kind === "map") {
       const map: Record<string, Value> = Object.create(null) as Record<string, Value>;
-      for (let i = 0; i < header.length; i++) map[toText(next())] = next();
+      for (let remaining = header.length; remaining > 0; remaining--) map[toText(next())] = next();
       return map;
     }
 

@@ -5,6 +5,7 @@
 fail() { printf '%s\n' "$1" >&2 && exit 1; }
 
 # request_snapshot CURL_ARGUMENT...: calls /v1/snapshot. The token goes through stdin to stay out of `ps`.
+# shellcheck disable=SC2120 # restore.sh passes arguments.
 request_snapshot() {
   printf 'header = "X-Consul-Token: %s"\n' "$(cat "$CONSUL_HTTP_TOKEN_FILE")" |
     curl -K - -sS "$@" "$CONSUL_HTTP_ADDR/v1/snapshot"

@@ -123,7 +123,7 @@ async function respond(
     fake.calls.push({ action, params, url: request.url ?? "" });
     injectErrors(fake.account, action, params);
 
-    const payload = await (extraHandlers[action]?.(params) ?? handlers[action](fake.account, params));
+    const payload = await Promise.resolve(extraHandlers[action]?.(params) ?? handlers[action](fake.account, params));
     throwIfAny(validateResponse(action, payload));
     return [200, payload];
   } catch (error) {

@@ -1,4 +1,4 @@
-import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, fail, match, ok } from "assert/strict";
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
@@ -10,6 +10,7 @@ import { InitReport } from "../../../../../cli/commands/init/report";
 import { preview } from "../../../../../cli/commands/preview/preview";
 import { programDir } from "../../../../../cli/project/paths";
 import { readStackFile } from "../../../../../cli/project/stack-file";
+import { elementAt } from "../../../../../hack/harness/health";
 import { Account, ackClusterId, createAccount, createImage, imageId } from "../../../../support/alicloud/account";
 import { useFakeAlicloud } from "../../../../support/alicloud/hooks";
 import { runCommand } from "../../../../support/run-command";
@@ -24,9 +25,9 @@ describe("init", function () {
 
   const useRegion = (...args: Parameters<typeof createAccount>) =>
     (account = getFake().account = createAccount(...args));
-  const getCluster = () => account.clusters[0] as Account["clusters"][number];
-  const getVswitch = (i: number) => account.vswitches[i] as Account["vswitches"][number];
-  const getStock = (zone: string) => account.stock[zone] as Account["stock"][string];
+  const getCluster = () => elementAt(account.clusters);
+  const getVswitch = (i: number) => elementAt(account.vswitches, i);
+  const getStock = (zone: string) => account.stock[zone] ?? fail(`no stock in ${zone}`);
   const listZones = ({ servers }: InitReport) => servers.map(({ zone }) => zone.at(-1)).join("");
 
   beforeEach(() => {
