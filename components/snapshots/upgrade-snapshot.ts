@@ -40,8 +40,9 @@ async function takeSnapshot(
     if (file) await pulumi.log.info(`took snapshot ${file.id} before the upgrade to Consul ${version}`);
   } catch (error) {
     const message = `cannot take a snapshot before the upgrade to Consul ${version}: ${(error as Error).message}`;
-    if (gate.skip.length === 0)
+    if (gate.skip.length === 0) {
       throw new pulumi.RunError(`${message}\nFix this and run \`pulumi up\` again to resume.`);
+    }
     await pulumi.log.warn(`${message}; continuing because consul:gate.skip is set`);
   }
 }

@@ -14,8 +14,9 @@ const rbac = "rbac.authorization.k8s.io";
 
 async function runStack(stack: string, blocks: Record<string, object> = {}): Promise<Target> {
   const { resources } = await runFixture(stack, (config) => {
-    for (const [key, values] of Object.entries(blocks))
+    for (const [key, values] of Object.entries(blocks)) {
       editConfigBlock(config, key, (block) => Object.assign(block, values));
+    }
   });
   return { settings: loadSettings(), resources };
 }

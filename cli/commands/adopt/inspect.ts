@@ -152,8 +152,9 @@ async function countGossipKeys(api: ApiReader, config: NodeConfig | undefined): 
   if (lan === undefined) return undefined;
 
   const installed = Object.keys(lan.Keys).length;
-  if (installed > 1 && !lan.PrimaryKeys)
+  if (installed > 1 && !lan.PrimaryKeys) {
     api.addGap("gossip keyring", "this Consul version does not report primary keys");
+  }
   return { installed, primary: lan.PrimaryKeys ? Object.keys(lan.PrimaryKeys).length : 1 };
 }
 

@@ -98,7 +98,7 @@ function planServerMigration(cluster: Cluster, stack: string): AdoptionPlan {
   ];
 
   if (cluster.config?.encrypted !== false) {
-    steps.push({ what: "Rotate the gossip key to generation 2 (docs/change.md)", applications: noImpact });
+    steps.push({ what: `Rotate the gossip key: npm run rotate -- gossip --stack ${stack}`, applications: noImpact });
   }
   if (cluster.acls !== false) {
     steps.push({ what: "Revoke the old tokens", applications: "requests with an old token are denied" });
@@ -200,8 +200,9 @@ function planAclPreparation({ acls, anonymousDiscovery }: Cluster, createsAgentT
   if (acls === false) return [];
 
   const actions: string[] = [];
-  if (!createsAgentToken)
+  if (!createsAgentToken) {
     actions.push("Create a token for the agents, with the rules in docs/existing-servers.md#tokens");
+  }
   if (anonymousDiscovery !== true) {
     actions.push(
       "Let the anonymous token read nodes and services (docs/existing-servers.md#tokens). " +

@@ -20,8 +20,9 @@ export function renderStackFile(cluster: Cluster, plan: AdoptionPlan, ca: string
 
   if (!packaged) lines.push("# yaml-language-server: $schema=settings/stack-file.schema.json");
   lines.push(`# See ${document} for the steps. Replace every <placeholder>.`);
-  if (cluster.unseen.length > 0)
+  if (cluster.unseen.length > 0) {
     lines.push("# Parts of the cluster could not be inspected. See the report of `adopt`.");
+  }
   lines.push("config:");
 
   if (replacesServers) lines.push(`  alicloud:region: ${renderPlaceholder("region of the new servers")}`);
@@ -64,8 +65,9 @@ function renderLegacyTls(cluster: Cluster, ca: string | undefined): string[] {
   const { config } = cluster;
   const tls = usesTls(cluster);
   if (tls === false) return [];
-  if (tls === undefined)
+  if (tls === undefined) {
     return [`    legacyTls: ${renderPlaceholder("see docs/migration.md, or remove if the servers have no TLS")}`];
+  }
 
   return [
     "    legacyTls:",
@@ -166,8 +168,9 @@ function renderExistingServerTls(cluster: Cluster, ca: string | undefined): stri
   }
 
   const lines = [`    caCertificate: ${renderCa(ca)}`];
-  if (config?.autoEncrypt !== true)
+  if (config?.autoEncrypt !== true) {
     lines.push(`    autoEncrypt: ${renderFlag(config?.autoEncrypt, "auto_encrypt.allow_tls")}`);
+  }
   if (config === undefined || config.verifyServerHostname) return lines;
 
   // The servers do not verify each other's name. Agents do so anyway if the certificates allow it.

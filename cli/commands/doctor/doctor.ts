@@ -20,8 +20,9 @@ export const checkIds: readonly string[] = ["settings", "placeholders", ...cloud
 
 export function validateCheckIds(ids: readonly string[]): void {
   const unknownId = ids.find((id) => !checkIds.includes(id));
-  if (unknownId !== undefined)
+  if (unknownId !== undefined) {
     throw new UsageError(`no check named ${unknownId}. The checks are: ${checkIds.join(", ")}`);
+  }
 }
 
 /** Runs every check that applies to the stack. It changes nothing. */

@@ -34,8 +34,9 @@ export async function checkOtherNamespaces({ api, cluster, objects }: Kubernetes
   for (const name of names.filter((candidate) => candidate !== cluster.namespace)) {
     const check = async (): Promise<Finding[]> => {
       const existing = await findObject(api, `/api/v1/namespaces/${name}`);
-      if (existing === undefined)
+      if (existing === undefined) {
         return [fail(`the namespace ${name} does not exist`, `kubectl create namespace ${name}`)];
+      }
       return [existing.metadata.deletionTimestamp ? describeTerminating(name) : ok(`the namespace ${name} exists`)];
     };
     findings.push(...(await orUnknown(`the namespace ${name}`, check)));

@@ -44,7 +44,7 @@ export async function restoreKeys(
   const live = await captureCluster(session);
   const keys = await compareKeys(snapshot, live, prefix);
   const json = { id: snapshot.id, prefix, plan: { keys }, warnings: snapshot.warnings };
-  const what = `the keys that start with ${JSON.stringify(prefix)}`;
+  const what = `the keys of ${session.stack.name} that start with ${JSON.stringify(prefix)}`;
   const total = keys.deletedSince.count + keys.changedSince.count;
   if (total === 0) {
     const lines = [`Nothing to restore: the cluster has all of ${what} as they are in ${snapshot.id}.`];

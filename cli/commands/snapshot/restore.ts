@@ -57,8 +57,9 @@ export async function restore(session: Session, operand: string, options: Restor
 /** The snapshot is already in effect. Restoring it again would lose the writes that were made since. */
 async function resume(session: Session, pending: PendingRestore, { dryRun }: PlanOptions): Promise<Report> {
   const message = `The restore of ${pending.id} took effect at ${pending.started}, and only has to be verified.`;
-  if (dryRun)
+  if (dryRun) {
     return { exitCode: 0, lines: [message], json: { ok: true, changed: false, id: pending.id, resumed: true } };
+  }
 
   showProgress(message);
   const report = await finishRestore(session, pending, []);

@@ -108,8 +108,9 @@ export class FakeProvider implements provider.Provider {
 
   async invoke(token: string) {
     const file = process.env.ACK_KUBECONFIG_FILE;
-    if (token !== getClusterCredential || file === undefined)
+    if (token !== getClusterCredential || file === undefined) {
       throw new Error(`the fake provider cannot invoke ${token}`);
+    }
     return { outputs: { kubeConfig: await readFile(file, "utf8") } };
   }
 

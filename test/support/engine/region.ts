@@ -135,8 +135,9 @@ function simulateCommand(region: Region, id: string, command: Command): CommandR
   if (script === "instance/quorum.sh") return { output: simulateQuorumProbe(region, instance, Number(first)) };
   if (script === "instance/certificate.sh" && first === "dates") return { output: fakeCertificateDates() };
   if (script === "instance/upload.sh") return { output: fakeUploadKey() };
-  if (script === "snapshots/cluster.sh")
+  if (script === "snapshots/cluster.sh") {
     return { output: region.clusterId === undefined ? "" : `id ${region.clusterId}\n` };
+  }
 
   region.log.push(`${instance.name}: ${summarizeCommand(command)}`);
   switch (script) {

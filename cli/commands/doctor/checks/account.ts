@@ -34,8 +34,9 @@ async function checkBalance({ api }: ServersContext): Promise<Finding> {
   const balance = `${amount.toFixed(2)} ${currency}`;
   const fix = "Add funds in the Expenses and Costs console.";
 
-  if (amount < 0)
+  if (amount < 0) {
     return fail(`the account is overdue (${balance}): ECS creates no instances and stops running ones`, fix);
+  }
   if (currency === "CNY" && amount < minBalanceCny) {
     return warn(`the balance is ${balance}, and pay-as-you-go needs ${minBalanceCny} CNY, including vouchers`, fix);
   }

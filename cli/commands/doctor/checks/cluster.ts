@@ -145,8 +145,9 @@ async function checkCoreDnsAddon({ api, settings: { dns } }: Context, clusterId:
   if (addons.some(({ name }) => name === "managed-coredns")) {
     const fix = "Set consul:dns.coredns to snippet, pin dns.clusterIp and add a CustomDNSConfig. See docs/dns.md.";
     if (dns.coredns === "patch") return fail("CoreDNS is managed by ACK, so it has no ConfigMap to patch", fix);
-    if (dns.clusterIp === undefined)
+    if (dns.clusterIp === undefined) {
       return warn("CoreDNS is managed by ACK and needs a fixed address to forward to", fix);
+    }
     return ok(`CoreDNS is managed by ACK: a CustomDNSConfig must forward the zone consul to ${dns.clusterIp}`);
   }
 

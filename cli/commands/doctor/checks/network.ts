@@ -36,8 +36,9 @@ async function checkVSwitch(context: ServersContext, server: Server): Promise<Fi
 
   const vswitch = await findVSwitch(api, vswitchId);
   const chooseAnother = `Set consul:${path}.vswitchId to a vSwitch of ${shared.vpcId} in ${zone}`;
-  if (vswitch === undefined)
+  if (vswitch === undefined) {
     return [fail(`${name}: ${vswitchId} does not exist in ${api.region}`, `${chooseAnother}.`)];
+  }
 
   const findings = [ok("each vSwitch is in its server's VPC and zone")];
   if (vswitch.vpcId !== shared.vpcId) {

@@ -15,8 +15,9 @@ describe("parseServiceGrants", () => {
       service_prefix: [{ "": { policy: "write" } }, { pay: { policy: "write" } }],
     });
 
-    for (const rules of [hcl, json])
+    for (const rules of [hcl, json]) {
       deepEqual(parseServiceGrants(rules), { names: ["orders", "cart"], prefixes: ["pay"] });
+    }
     deepEqual(parseServiceGrants(""), { names: [], prefixes: [] });
   }).timeout(60_000);
 });

@@ -277,8 +277,9 @@ describe("doctor", function () {
       "vcpu-quota": () => (account.maxVcpus = undefined),
       image: () => account.images.map((image) => (image.supportsMetadataTokens = undefined)),
       download: () => {
-        for (const id of Object.keys(account.defaultRoutes))
+        for (const id of Object.keys(account.defaultRoutes)) {
           account.defaultRoutes[id] = { type: "Attachment", id: "tr" };
+        }
       },
       "node-security-group": () => {
         delete settings.servers.nodeSecurityGroupId;
