@@ -1,7 +1,8 @@
 import * as pulumi from "@pulumi/pulumi";
+import { checkQuorum } from "../../lib/consul/quorum";
 import { readCluster } from "../../lib/consul/snapshots/cluster";
 import { saveOnServer } from "../../lib/consul/snapshots/files";
-import { Transport } from "../../lib/transport/transport";
+import { probeServers, Transport } from "../../lib/transport/transport";
 import { Settings } from "../../settings";
 
 type UpgradeSettings = Pick<Settings, "version" | "gate" | "backups">;
@@ -13,6 +14,7 @@ const snapshots = new WeakMap<Transport, Promise<void>>();
  * With backups enabled, takes a snapshot before the Consul version changes. Only a restore can undo an upgrade.
  * @param directory where the leader stores the snapshot
  * @param deployedVersion the version that the last update deployed
+ * @returns whether this call took the snapshot. That can take minutes, so the caller must pass the quorum gate again.
  * @throws RunError if the snapshot fails, unless consul:gate.skip shows that the update is a repair
  */
 export async function takeUpgradeSnapshot(
@@ -20,11 +22,19 @@ export async function takeUpgradeSnapshot(
   settings: UpgradeSettings,
   directory: string,
   deployedVersion: string | undefined,
-): Promise<void> {
-  if (!settings.backups || deployedVersion === undefined || deployedVersion === settings.version) return;
+): Promise<boolean> {
+  if (!settings.backups || deployedVersion === undefined || deployedVersion === settings.version) return false;
 
-  if (!snapshots.has(transport)) snapshots.set(transport, takeSnapshot(transport, settings, directory));
+  const isFirstCall = !snapshots.has(transport);
+  if (isFirstCall) snapshots.set(transport, takeSnapshot(transport, settings, directory));
   await snapshots.get(transport);
+  return isFirstCall;
+}
+
+/** A snapshot from the middle of an upgrade is no use for a rollback, and would displace the one that is. */
+async function hasUpgradeStarted(transport: Transport, lost: readonly string[]): Promise<boolean> {
+  const result = checkQuorum(await probeServers(transport, await transport.list(), { lost }), { lost });
+  return result.ok && new Set(result.versions.values()).size > 1;
 }
 
 async function takeSnapshot(
@@ -33,6 +43,8 @@ async function takeSnapshot(
   directory: string,
 ): Promise<void> {
   try {
+    if (await hasUpgradeStarted(transport, gate.skip)) return;
+
     const { leader } = await readCluster(transport, { waitSeconds: 30, avoid: gate.skip });
     // The leader may be a legacy server during a migration. The others forward the request to it.
     const host = leader ?? (await transport.list()).find(({ status }) => status === "Running");

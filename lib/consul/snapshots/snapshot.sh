@@ -75,7 +75,7 @@ needed=$(du -sk "$directory/$(list_snapshots | head -n 1)" | cut -f 1)
 if [ "$free" -lt "$needed" ]; then
   [ "$free" -gt 0 ] || free=0
   echo "consul-snapshot: snapshot failed: not enough disk space in $directory: $needed KiB needed," \
-    "$free KiB available after the reserve for Raft. Lower consul:backups.keep or enlarge the disk" >&2
+    "$free KiB available after the reserve for Raft. Lower consul:backups.keep or enlarge the disk${mixed:+, or delete the snapshots of the earlier cluster}" >&2
   exit 1
 fi
 
