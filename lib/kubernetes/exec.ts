@@ -2,7 +2,7 @@
 // discards the API server's reason for rejecting a request.
 
 import type { RequestOptions } from "https";
-import { WebSocket } from "ws";
+import { ClientOptions, WebSocket } from "ws";
 import { ConnectOptions, loadEndpoint, readResponse } from "./api";
 
 export interface ContainerRef {
@@ -14,12 +14,9 @@ export interface ContainerRef {
 /**
  * Runs a script with `sh -eu` in a private, temporary directory, and returns its standard output. The script is sent on
  * standard input, so it may contain secrets: the API server's audit log records only the command, `sh`.
- * @throws ApiError if the API server rejects the request, or ScriptError if the script fails
+ * @throws ApiError if the API server rejects the request, or the last line of standard error if the script fails
  */
 export type PodShell = (target: ContainerRef, script: string) => Promise<string>;
-
-/** A script ran and failed. The message is the last line of its standard error. */
-export class ScriptError extends Error {}
 
 /** The first byte of each message of the `v4.channel.k8s.io` protocol. */
 const channels = { stdin: 0, stdout: 1, stderr: 2, status: 3 };
@@ -42,7 +39,7 @@ export async function connectToPods(options: ConnectOptions): Promise<PodShell> 
     const request: RequestOptions = { headers: {} };
     await authorize(request);
 
-    const clientOptions = { ...(request as WebSocket.ClientOptions), handshakeTimeout: handshakeTimeoutMs };
+    const clientOptions = { ...(request as ClientOptions), handshakeTimeout: handshakeTimeoutMs };
     const read = await exchange(new WebSocket(url, "v4.channel.k8s.io", clientOptions), wrapScript(script));
 
     const { status, reason, message } = JSON.parse(read(channels.status) || "{}") as ExecStatus;
@@ -50,7 +47,7 @@ export async function connectToPods(options: ConnectOptions): Promise<PodShell> 
     if (reason !== "NonZeroExitCode") throw new Error(message ?? `the connection to the pod ${pod} was closed`);
 
     const lastLine = read(channels.stderr).trim().split("\n").at(-1) ?? "";
-    throw new ScriptError(lastLine === "" ? message : lastLine);
+    throw new Error(lastLine === "" ? message : lastLine);
   };
 }
 

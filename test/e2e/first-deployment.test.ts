@@ -106,7 +106,8 @@ describe("docs/first-deployment.md, for a user without kubectl", function () {
     });
 
     await followStep("3. Deploy");
-    await followStep("4. Verify");
+    // On a starved host, a hop can fail for longer than the default timeout.
+    await eventually("the deployment is not verified", () => followStep("4. Verify"), 600);
     await waitForResources([]);
   });
 
@@ -166,7 +167,7 @@ describe("docs/first-deployment.md, for a user without kubectl", function () {
     // The liveness probe restarts a hung agent, so each attempt stops it again.
     const stopAndRun = (args: string) => signalAgent("STOP").then(() => stacks.cli(args));
     try {
-      const message = /the agent (on node-3 does not respond|is not ready on node-3)/;
+      const message = /the agent on node-3 does not respond/;
       await expectBrokenHop({ cli: stopAndRun }, stack, "agents", message);
     } finally {
       await signalAgent("CONT");

@@ -152,6 +152,6 @@ async function findConsulResources(
 
 /** Depending on its version, Consul reports a missing token or policy with status 403 or 404. */
 function parseFound(response: Response): unknown {
-  const isMissing = response.status === 404 || (response.status === 403 && /ACL not found/.test(response.text));
+  const isMissing = response.status === 404 || (response.status === 403 && response.text.includes("ACL not found"));
   return isMissing ? [] : (parseResponse(response) ?? []);
 }

@@ -49,9 +49,12 @@ export async function retryUntil<T>(
   attempt: () => Promise<T>,
   isFinal: (result: T) => boolean,
 ): Promise<T> {
-  const deadline = Date.now() + timeoutSeconds * 1000;
+  let deadline: number | undefined;
   for (;;) {
     const result = await attempt();
+
+    // Counted from the first failure, so that one slow attempt is never the only one.
+    deadline ??= Date.now() + timeoutSeconds * 1000;
     if (isFinal(result) || Date.now() >= deadline || signal.aborted) return result;
     await sleep(retryDelayMs);
   }

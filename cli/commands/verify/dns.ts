@@ -5,7 +5,10 @@ import { findServiceAddress } from "./kubernetes";
 import { Check, fail, pass, warn } from "./report";
 
 const dnsServiceName = "consul-dns";
+const kubernetesServiceName = "kubernetes.default.svc.cluster.local.";
 const noResponse = "no response";
+const missingTool = "no nslookup";
+const useOfficialImage = "Use the official Consul image, or add BusyBox to yours";
 
 export interface Lookup {
   readonly addresses: readonly string[];
@@ -76,15 +79,19 @@ export async function checkClusterDns(context: Context, pair: Pair): Promise<Che
       const message = `CoreDNS to agent: the Service ${dnsServiceName} does not resolve the service: ${serviceError}`;
       return fail(hop, message, `Allow UDP and TCP ${ports.dns} from pods to every node, and check kube-proxy`);
     }
-    return describeCoreDnsFailure(context, error);
+    return describeCoreDnsFailure(context, pair, error);
   };
 
   const inspect = "Check the CoreDNS pods in kube-system";
   return retryCheck(context, attempt, (reason) => fail(hop, `cannot send a query: ${reason}`, inspect));
 }
 
-function describeCoreDnsFailure({ settings: { dns } }: Context, error: string): Check {
-  if (error === noResponse) {
+async function describeCoreDnsFailure(context: Context, { reader }: Pair, error: string): Promise<Check> {
+  const { dns } = context.settings;
+
+  // A query that CoreDNS cannot forward times out too. Any response for a name of its own shows that it is reachable.
+  const control = await context.connectFromPod(reader.name, "").runScript("verify/lookup.sh", [kubernetesServiceName]);
+  if (parseLookup(control).error === noResponse) {
     const fix = "Check that the CoreDNS pods in kube-system are ready, and that NetworkPolicies allow port 53";
     return fail("cluster-dns", "pod to CoreDNS: no response", fix);
   }
@@ -93,16 +100,13 @@ function describeCoreDnsFailure({ settings: { dns } }: Context, error: string): 
     dns.coredns === "patch"
       ? `Check that CoreDNS mounts and imports the ConfigMap ${dns.configMap}, then restart it`
       : "Check that CoreDNS has reloaded its Corefile";
-  const message = `CoreDNS to agent: CoreDNS returns ${error} for .consul, although the Service ${dnsServiceName} resolves the name`;
+  const message = `CoreDNS to agent: CoreDNS does not resolve the service (${error}), although the Service ${dnsServiceName} resolves it`;
   return fail(
     "cluster-dns",
     message,
     `${loadConfig}. If it has, allow its pods to reach the nodes on port ${ports.dns}`,
   );
 }
-
-const missingTool = "no nslookup";
-const useOfficialImage = "Use the official Consul image, or add BusyBox to yours";
 
 /** @returns why the reader's query did not return the writer's address, or undefined if it did */
 async function resolveService(

@@ -58,14 +58,16 @@ export async function checkNetwork(context: Context, requestedNodes: readonly st
   const working = responding.filter((agent) => agent.isReady && !isCutOff(agent));
   const strangers = working.filter(({ node }) => survey.members !== undefined && !isAliveMember(survey, node));
 
+  // Each agent is reported once, with the most specific cause.
+  const silent = probes.filter(({ agent, responds }) => !responds && !isCutOff(agent));
+  const isExplained = (agent: Agent): boolean => isCutOff(agent) || silent.some((probe) => probe.agent === agent);
+  const unready = agents.filter((agent) => !agent.isReady && !isExplained(agent));
+
   const agentChecks = [
     ...nodeChecks,
     ...checkRequestedNodes(agents, requestedNodes),
-    ...describeUnreadyAgents(
-      namespace,
-      agents.filter((agent) => !agent.isReady && !isCutOff(agent)),
-    ),
-    ...describeSilentAgents(namespace, probes),
+    ...describeUnreadyAgents(namespace, unready),
+    ...describeSilentAgents(namespace, silent),
   ];
 
   return {
@@ -165,10 +167,8 @@ function checkRequestedNodes(agents: readonly Agent[], requestedNodes: readonly 
   return [fail("agents", `no Ready node with an agent is named ${formatNames(unknown)}`, fix)];
 }
 
-/** Reports the agents that Kubernetes considers ready, but that could not be probed or did not respond. */
-function describeSilentAgents(namespace: string, probes: readonly AgentProbe[]): Check[] {
-  const silent = probes.filter(({ agent, responds }) => agent.isReady && !responds);
-
+/** Reports the running agents that could not be probed or did not respond. */
+function describeSilentAgents(namespace: string, silent: readonly AgentProbe[]): Check[] {
   return silent.map(({ agent: { node, pod }, problem }) => {
     if (problem !== undefined) {
       const fix = "Check that the node is running, and that the API server can reach its kubelet on TCP 10250";

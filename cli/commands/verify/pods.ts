@@ -26,7 +26,7 @@ export interface TestPod {
 const startTimeoutSeconds = 120;
 
 /** Builds a Job, because Kubernetes ends and deletes a Job by itself if `verify` is killed. */
-export function buildJob(
+function buildJob(
   { runName, settings }: Pick<Context, "runName" | "settings">,
   name: string,
   { node, pod: agentPod }: Pick<Agent, "node" | "pod">,
@@ -95,7 +95,7 @@ export async function startPods(
     }
   } catch (error) {
     const isRejectedByPolicy =
-      error instanceof ApiError && error.status !== 401 && !/cannot create/.test(error.message);
+      error instanceof ApiError && error.status !== 401 && !error.message.includes("cannot create");
     if (!isRejectedByPolicy) throw error;
     return { check: describeRejection(namespace, error.message), pods: [] };
   }

@@ -42,7 +42,7 @@ export interface Report {
 }
 
 export const pass = (hop: Hop, message: string): Check => ({ hop, status: "ok", message });
-export const skip = (hop: Hop, message: string): Check => ({ hop, status: "skipped", message });
+const skip = (hop: Hop, message: string): Check => ({ hop, status: "skipped", message });
 export const warn = (hop: Hop, message: string, fix: string): Check => ({ hop, status: "warning", message, fix });
 export const fail = (hop: Hop, message: string, fix: string): Check => ({ hop, status: "failed", message, fix });
 

@@ -75,6 +75,7 @@ function evaluateServers(
   const isManaged = ({ Name }: Member): boolean => serverNames.length === 0 || serverNames.includes(Name);
   const all = members.filter((member) => member.Tags.role === "consul" && isManaged(member));
   const alive = all.filter(({ Status }) => Status === memberStatus.alive);
+  alive.sort((a, b) => a.Name.localeCompare(b.Name));
   const servers = alive.map(({ Name, Addr, Port, Tags }) => ({
     name: Name,
     host: Addr,

@@ -22,7 +22,7 @@ export function getTokenPath(runName: string): string {
 }
 
 /** A run's token can write only its own service and keys. */
-export function buildRules(runName: string, node: string): string {
+function buildRules(runName: string, node: string): string {
   return [
     `service "${runName}" { policy = "write" }`,
     `key_prefix "${runName}/" { policy = "write" }`,
@@ -69,7 +69,7 @@ async function sendRequests({ admin, runName }: Context, node: string, token: st
     return { token, session: (JSON.parse(session.text) as { ID: string }).ID };
 
   const errors = responses.filter((response) => !isSuccess(response)).map((response) => new ConsulError(response));
-  const denied = errors.find(({ response }) => response.status === 403 && /Permission denied/.test(response.text));
+  const denied = errors.find(({ response }) => response.status === 403 && response.text.includes("Permission denied"));
   if (denied) throw new NonRetryableError(`${denied.message}. The token needs the global-management policy`);
   throw errors.find(isTransient) ?? errors[0] ?? new Error("no response");
 }

@@ -3,7 +3,8 @@
 #   PING     a gossip ping in base64. Consul ignores any other UDP packet
 #   TARGET   tcp/HOST/PORT, udp/HOST/PORT or http/HOST/PORT
 #   STATE    open, closed, or unknown if there is no tool for the protocol
-ping=$1
+# The working directory is private and temporary.
+printf %s "$1" | base64 -d >ping
 shift
 
 # The invalid telnet option makes curl disconnect without sending anything, so Consul logs no error.
@@ -22,27 +23,31 @@ probe_http() {
   if curl -s --noproxy '*' --max-time 4 -o /dev/null "http://$1:$2/"; then echo open; else echo closed; fi
 }
 
-# Sends several, because a single datagram may be lost.
-send_pings() {
-  for _ in 1 2 3; do
-    printf %s "$ping" | base64 -d
-    sleep 0.3
-  done
+# Each prints the response to one ping. The Consul image has netcat, and an instance has bash.
+ping_with_nc() { nc -n -u -w 1 "$1" "$2" <ping; }
+ping_with_bash() {
+  # shellcheck disable=SC2016
+  bash -c 'exec 3<>"/dev/udp/$0/$1" && cat ping >&3 && timeout 2 head -c 1 <&3' "$1" "$2"
 }
 
-# The Consul image has netcat, and an instance has bash.
 probe_udp() {
   if nc -h 2>&1 | grep -q 'UDP mode'; then
-    bytes=$(send_pings | nc -n -u -w 1 "$1" "$2" | wc -c)
+    tool="nc"
   elif command -v bash >/dev/null; then
-    # shellcheck disable=SC2016
-    bytes=$(send_pings | bash -c 'exec 3<>"/dev/udp/$0/$1" && cat >&3 && timeout 2 head -c 1 <&3' "$1" "$2" | wc -c)
+    tool="bash"
   else
     echo unknown
     return
   fi
 
-  if [ "$bytes" -gt 0 ]; then echo open; else echo closed; fi
+  # A single datagram may be lost.
+  for _ in 1 2; do
+    if [ "$("ping_with_$tool" "$1" "$2" | wc -c)" -gt 0 ]; then
+      echo open
+      return
+    fi
+  done
+  echo closed
 }
 
 for target in "$@"; do

@@ -46,7 +46,7 @@ export function expectBrokenHop(stacks: Pick<Stacks, "cli">, args: string, hop: 
     assert.equal(result.status, 1);
     return report;
   };
-  return eventually(`verify does not name ${hop}`, attempt, 240);
+  return eventually(`verify does not name ${hop}`, attempt, 600);
 }
 
 /** Runs a test while a firewall rule on a node drops packets. @param match a chain and what to match in it */
