@@ -55,12 +55,14 @@ export class PodRollout extends Rollout {
       if (stableJson(before.spec) === stableJson(after.spec)) return;
 
       await this.waitUntilSafeToRoll(deployed);
-      await takeUpgradeSnapshot(
+      const tookSnapshot = await takeUpgradeSnapshot(
         this.transport,
         this.args.settings,
         serverSnapshotDirs.kubernetes,
         deployed["consul-version"],
       );
+      // A snapshot takes time, and a server may have failed meanwhile.
+      if (tookSnapshot) await this.waitUntilSafeToRoll(deployed);
     });
   }
 
