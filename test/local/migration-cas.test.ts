@@ -83,8 +83,9 @@ function addTemporaryCa(pki: string, consul: string): Variant {
     },
     prepare: async ({ legacy, cluster }) => {
       appendFileSync(caFile, temporaryCa);
-      for (const node of ["old-1", "host-1"])
+      for (const node of ["old-1", "host-1"]) {
         await cluster.waitFor("cannot reload", () => legacy.cli(node, ["reload"]));
+      }
     },
   };
 }

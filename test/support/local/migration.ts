@@ -247,11 +247,12 @@ export class Migration {
     const node = `agent-${index + 1}`;
 
     this.setAgentRestarting(client.address, true);
-    if (client.name !== node)
+    if (client.name !== node) {
       await this.cluster
         .api(node)
         .leave()
         .catch(() => undefined);
+    }
     await this.cluster.stopNode(node);
     renameSync(join(this.cluster.dir, node, "data"), this.legacy.getDataDir(client.name));
 
