@@ -151,8 +151,15 @@ export class EcsRollout extends Rollout {
       mode = "reload";
     } else {
       await waitUntilSafeToStop();
-      await takeUpgradeSnapshot(this.transport, this.args.settings, serverSnapshotDirs.ecs, oldTags["consul-version"]);
-      mode = oldTags["consul-version"] === this.target["consul-version"] ? "restart" : "upgrade";
+      const version = oldTags["consul-version"];
+      const tookSnapshot = await takeUpgradeSnapshot(
+        this.transport,
+        this.args.settings,
+        serverSnapshotDirs.ecs,
+        version,
+      );
+      if (tookSnapshot) await waitUntilSafeToStop();
+      mode = version === this.target["consul-version"] ? "restart" : "upgrade";
     }
 
     try {

@@ -12,6 +12,7 @@ import { requireCluster } from "../support/e2e/prerequisites";
 import { combine, formatChanges, readSamples, summarize } from "../support/e2e/samples";
 import { createStacks, StackConfig, Stacks } from "../support/e2e/stacks";
 import { consulNamespace, waitUntilCorrect } from "../support/e2e/testbed";
+import { expectVerified, listChecks } from "../support/e2e/verify";
 import { apps, createAppNamespace, deployWorkload, ordersConfig } from "../support/e2e/workload";
 import { isFullRun } from "../support/scope";
 
@@ -99,6 +100,10 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     await stacks.pulumi("preview -s dev --expect-no-changes");
   });
 
+  it("passes verify", async () => {
+    assert.deepEqual(listChecks(await expectVerified(stacks, "dev"), "warning"), []);
+  });
+
   for (const pod of [server, agent]) {
     it(`runs Consul in ${pod} as PID 1, unprivileged and on a read-only file system`, async () => {
       const status = await exec(pod, "cat", "/proc/1/status");
@@ -146,6 +151,18 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     // A snapshot that a follower forwards to the leader can fail with a connection reset (docs/facts/consul.md).
     const saved = await eventually("the snapshot is not saved", () => runConsul("snapshot", "save", "/tmp/test.snap"));
     assert.match(saved, /Saved and verified snapshot/);
+  });
+
+  it("runs a Consul command and reads a server's log with the CLI", async () => {
+    const value = await eventually("exec fails", async () => {
+      const { status, stdout, stderr } = await stacks.cli(`exec -s dev -- consul kv get ${ordersConfig.key}`);
+      assert.equal(status, 0, stderr);
+      return stdout;
+    });
+    assert.equal(value, `${ordersConfig.value}\n`);
+
+    const { stdout, stderr } = await stacks.cli(`logs ${server} -s dev --since 1d --lines 2 --json`);
+    assert.match(stdout, /^(\{"server":"consul-server-0","time":"[^"]+Z","message":.*\}\n){2}$/, stderr);
   });
 
   if (!isFullRun) return;
