@@ -6,7 +6,7 @@ import { formatFakeTransports, Project, requirePulumi } from "../support/engine/
 import { CliResult, RunningCli, startCli } from "../support/local/local-project";
 import { itInFullRun } from "../support/scope";
 
-// The real engine and Automation API, with fake instances. test/e2e/rotate.test.ts has real ones.
+// The real engine and Automation API, with fake instances.
 
 describe("rotate, with separate stacks for servers and agents", function () {
   this.timeout(1_200_000);

@@ -147,6 +147,14 @@ esac
       mkdirSync(join(directory, "bin"));
       writeFileSync(join(directory, "bin/consul"), fakeConsul, { mode: 0o755 });
 
+      const fakeClusterQuery = `#!/bin/sh
+case "$*" in
+  */v1/connect/ca/roots*) echo '{"TrustDomain":"0a1b.consul"}' ;;
+  *) PATH=\${PATH#*:} exec curl "$@" ;;
+esac
+`;
+      writeFileSync(join(directory, "bin/curl"), fakeClusterQuery, { mode: 0o755 });
+
       const env = Object.fromEntries(container.env.map(({ name, value }) => [name, value]));
       equal(env.ALIBABA_CLOUD_OIDC_TOKEN_FILE, `${mount.mountPath}/${path}`);
       const [shell = "", ...args] = container.command.map((word) =>
