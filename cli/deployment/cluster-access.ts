@@ -3,13 +3,16 @@ import { createCloudApi } from "../../lib/alicloud/api";
 import type { CloudConfig } from "../../lib/alicloud/config";
 import { findAckContext, KubectlOptions } from "../../lib/transport/kubectl";
 
+/** The settings of `consul:cluster` that say how to reach the cluster. */
+type ClusterLocation = KubectlOptions & { readonly ackClusterId?: string | undefined };
+
 /**
  * Decides how a command reaches a stack's Kubernetes cluster. For an ACK cluster, a context in the user's kubeconfig
  * comes first, because it may use a private endpoint. Without one, ACK supplies the kubeconfig, as for `pulumi up`.
  * @param context the value of `--context`
  */
 export async function resolveClusterAccess(
-  { cluster, cloud }: { readonly cluster: KubectlOptions; readonly cloud: CloudConfig },
+  { cluster, cloud }: { readonly cluster: ClusterLocation; readonly cloud: CloudConfig },
   context?: string,
 ): Promise<KubectlOptions> {
   const { namespace, kubeconfig, ackClusterId } = cluster;

@@ -3,10 +3,9 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { execute } from "./execute";
 
-/** The settings of `consul:cluster` that say how to reach the cluster. */
+/** How to reach a cluster. Without a kubeconfig, the user's own is used. */
 export interface KubectlOptions {
   readonly namespace: string;
-  readonly ackClusterId?: string | undefined;
   readonly kubeconfig?: string | undefined;
   readonly context?: string | undefined;
 }
@@ -26,9 +25,9 @@ export interface KubectlRunOptions {
   readonly seconds?: number;
 }
 
-/** Selects the context. If the settings contain a kubeconfig, writes it to a temporary file. */
-export async function prepareKubectl(cluster: KubectlOptions): Promise<KubectlInvocation> {
-  const { namespace, kubeconfig } = cluster;
+/** If the options contain a kubeconfig, writes it to a temporary file. */
+export function prepareKubectl(cluster: KubectlOptions): KubectlInvocation {
+  const { namespace, kubeconfig, context } = cluster;
   const env = { ...process.env };
 
   let tempDirectory: string | undefined;
@@ -45,7 +44,6 @@ export async function prepareKubectl(cluster: KubectlOptions): Promise<KubectlIn
       writeFileSync(env.KUBECONFIG, kubeconfig, { mode: 0o600 });
     }
 
-    const context = await selectContext(cluster);
     const contextFlags = context === undefined ? [] : [`--context=${context}`];
     return { args: [...contextFlags, `--namespace=${namespace}`], env, cleanUp };
   } catch (error) {
@@ -64,21 +62,12 @@ export async function kubectl(
   { input = "", seconds = 30 }: KubectlRunOptions = {},
 ): Promise<string> {
   try {
-    const invocation = await prepareKubectl(cluster);
+    const invocation = prepareKubectl(cluster);
     const options = { input, seconds, env: invocation.env };
     return await execute("kubectl", [...invocation.args, ...args], options).finally(invocation.cleanUp);
   } catch (error) {
     throw new Error(`kubectl ${args[0] ?? ""}: ${(error as Error).message}`, { cause: error });
   }
-}
-
-async function selectContext({ context, ackClusterId }: KubectlOptions): Promise<string | undefined> {
-  if (context !== undefined || ackClusterId === undefined) return context;
-
-  // Falling back to the current context could run the command in another cluster.
-  const found = await findAckContext(ackClusterId);
-  if (found !== undefined) return found;
-  throw new Error(`the kubeconfig has no single context for ACK cluster ${ackClusterId}. Select one with --context`);
 }
 
 /** Finds the only context for an ACK cluster in the user's kubeconfig. ACK context names end with the cluster ID. */

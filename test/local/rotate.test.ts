@@ -12,7 +12,7 @@ describe("rotate, on a local cluster", function () {
   this.timeout(900_000);
   let local: LocalProject;
 
-  before(async () => (local = await startLocalProject("127.141.0")));
+  before(async () => (local = await startLocalProject("127.187.0")));
   after(() => (local as LocalProject | undefined)?.stop());
 
   const readStackFile = (): string => readFileSync(local.project.stackFile, "utf8");

@@ -209,8 +209,8 @@ class PortForwardRoute implements UiRoute {
   }
 
   /** Returns the local port that kubectl chose. */
-  private async startPortForward(): Promise<number> {
-    const { args, env, cleanUp } = await prepareKubectl(this.cluster);
+  private startPortForward(): Promise<number> {
+    const { args, env, cleanUp } = prepareKubectl(this.cluster);
     const command = [...args, "port-forward", "--address=127.0.0.1", `pod/${this.pod}`, `:${ports.http}`];
     const child = spawn("kubectl", command, { env, stdio: ["ignore", "pipe", "pipe"] });
     this.stopKubectl = () => void child.kill();

@@ -34,8 +34,9 @@ export function checkAgentDns(context: Context, pair: Pair): Promise<Check> {
   const attempt = async (): Promise<Check> => {
     const error = await resolveService(context, pair, `${address}:${ports.dns}`);
     if (error === undefined) return pass(hop, `the agent on ${node} resolved it on UDP ${ports.dns}`);
-    if (error === missingTool)
+    if (error === missingTool) {
       return warn(hop, "DNS was not tested, because the image has no nslookup", useOfficialImage);
+    }
 
     const fixes: Record<string, string> = {
       [noResponse]: `Allow pods to reach their node on UDP and TCP ${ports.dns}. Check NetworkPolicies and the node's firewall`,

@@ -65,8 +65,9 @@ async function sendRequests({ admin, runName }: Context, node: string, token: st
 
   // On a retry, the policy or the token may exist already, so only reading the token back shows success.
   const hasToken = storedToken === undefined || isSuccess(storedToken);
-  if (session && isSuccess(session) && hasToken)
+  if (session && isSuccess(session) && hasToken) {
     return { token, session: (JSON.parse(session.text) as { ID: string }).ID };
+  }
 
   const errors = responses.filter((response) => !isSuccess(response)).map((response) => new ConsulError(response));
   const denied = errors.find(({ response }) => response.status === 403 && response.text.includes("Permission denied"));

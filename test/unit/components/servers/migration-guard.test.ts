@@ -5,8 +5,8 @@ import { parseSettings, Settings } from "../../../../settings";
 
 // test/local/migration-audit.test.ts and migration-tls.test.ts run the scripts against Consul.
 
-const nodes = [1, 2, 3].map((n) => ({ name: `server-${n}`, address: `127.70.0.${n}` }));
-const ownServer = "member\tserver-1\t127.70.0.1\t1\tconsul\tother";
+const nodes = [1, 2, 3].map((n) => ({ name: `server-${n}`, address: `127.188.0.${n}` }));
+const ownServer = "member\tserver-1\t127.188.0.1\t1\tconsul\tother";
 const newAgent = "member\tnode-1\t10.1.0.1\t1\tnode\tstack";
 const legacyAgent = "member\tvm-1\t10.2.0.1\t1\tnode\tother";
 
