@@ -111,6 +111,8 @@ describe("documented commands on a local cluster", function () {
       placeholders: () => Promise.resolve({ POLICY: "NEW" }),
       expected: /^ +[0-9a-f-]+ - NEW$/m,
     },
+    [findCommand("docs/existing-servers.md", "Tokens", "policy create").command]: { expected: /^Name: +dns$/m },
+    "consul acl token update -accessor-id=anonymous -append-policy-name=dns": { expected: /^ +[0-9a-f-]+ - dns$/m },
     "consul acl token create -description billing -service-identity billing": {
       expected: /^SecretID: +[0-9a-f-]{36}$/m,
     },
@@ -151,7 +153,7 @@ describe("documented commands on a local cluster", function () {
 
   /** Command names that are mentioned in prose and are not meant to be pasted. */
   const mention =
-    /^consul (exec|join|lock|login|kv export|services register|snapshot save|tls ca create|tls cert create|acl token delete)$/;
+    /^consul (exec|join|lock|login|reload|watch|keyring -.*|kv export|services register|snapshot save|tls .*|acl token delete)$/;
 
   /** Commands that the table above does not cover. */
   const coveredElsewhere = [

@@ -16,7 +16,7 @@ export async function runInServerShell(
   const address = `http://${cluster.node(server).address}:${ports.http}`;
   const localScript = script
     .replaceAll("/etc/consul.management-token", cluster.tokenFile)
-    .replaceAll("http://127.0.0.1:8500", address)
+    .replaceAll(/(http:\/\/)?127\.0\.0\.1:8500/g, address)
     // Local servers have no unit. test/system/machine-rollback.test.ts covers the drop-in.
     .replaceAll("/etc/systemd/system/consul.service.d/leave.conf", "/dev/null");
 
