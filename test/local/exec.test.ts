@@ -81,7 +81,7 @@ describe("exec and logs, on a local cluster under write load", function () {
     const [stdout, stderr] = await outputs;
     equal(code, 130, stderr);
     match(stdout, /^started$/m);
-    match(stderr, /^exec: stopped the command on server-\d$/m);
+    match(stderr, /^exec: (stopped|interrupted:) the command on server-\d/m);
     ok(!isRunning(Number(readFileSync(pidFile, "utf8"))));
   });
 

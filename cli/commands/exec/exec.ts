@@ -172,7 +172,10 @@ function describeResult({ host, timeoutSeconds }: Job, { result }: JobReport, wa
         error: `the command ran, but ${host.name} has no disk space for its output. Free some, or use another --server`,
       };
     default:
-      return { exitCode: result };
+      // On a local cluster, the terminal sends Ctrl-C to the command too, and some commands then exit with 0.
+      return wasInterrupted
+        ? { exitCode: exitCodes.interrupted, error: `interrupted: the command on ${host.name} exited with ${result}` }
+        : { exitCode: result };
   }
 }
 
