@@ -10,7 +10,8 @@
 umask 077
 step=$1
 for parent in /run "${TMPDIR:-/tmp}" /dev/shm; do
-  [ ! -w "$parent" ] || break
+  # BusyBox's `test -w` reads only the mode, and so overlooks a read-only file system.
+  if touch "$parent/.consul-probe.$$" 2>/dev/null; then rm -f "$parent/.consul-probe.$$" && break; fi
 done
 directory=$parent/consul-contents-$2
 shift 2

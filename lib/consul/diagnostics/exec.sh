@@ -13,7 +13,8 @@
 
 # Prefer a disk: /run is small, and memory is Consul's.
 for parent in "${TMPDIR:-/var/tmp}" /tmp /dev/shm; do
-  [ ! -w "$parent" ] || break
+  # BusyBox's `test -w` reads only the mode, and so overlooks a read-only file system.
+  if touch "$parent/.consul-probe.$$" 2>/dev/null; then rm -f "$parent/.consul-probe.$$" && break; fi
 done
 step=$1 directory=$parent/consul-exec-$2 bytes=${3:-0}
 
