@@ -130,6 +130,7 @@ const table = {
   "engine/contents": { tier: "ci" },
   "engine/upgrade": { tier: "ci" },
   "engine/lost-server": { tier: "full" },
+  "engine/rotate": { tier: "full" },
   "engine/app-tokens": { tier: "full" },
   "engine/library": { tier: "full" },
   "engine/contents-agents": { tier: "full" },

@@ -153,6 +153,8 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     assert.match(saved, /Saved and verified snapshot/);
   });
 
+  if (!isFullRun) return;
+
   it("runs a Consul command and reads a server's log with the CLI", async () => {
     const value = await eventually("exec fails", async () => {
       const { status, stdout, stderr } = await stacks.cli(`exec -s dev -- consul kv get ${ordersConfig.key}`);
@@ -164,8 +166,6 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     const { stdout, stderr } = await stacks.cli(`logs ${server} -s dev --since 1d --lines 2 --json`);
     assert.match(stdout, /^(\{"server":"consul-server-0","time":"[^"]+Z","message":.*\}\n){2}$/, stderr);
   });
-
-  if (!isFullRun) return;
 
   it("restarts all servers and agents without a failed call or DNS lookup", async () => {
     const start = Date.now();

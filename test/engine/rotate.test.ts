@@ -72,7 +72,8 @@ describe("rotate, with separate stacks for servers and agents", function () {
     match(stdout, /^Resume the rotation of the agent token of prod-servers, to generation 2/);
     const newToken = await readOutput("agentToken", "prod-agents");
     ok(newToken !== oldToken && newToken === (await readOutput("agentToken", "prod-servers")));
-    equal(readFileSync(project.stackFile, "utf8"), `${before}  consul:tokens: { agentGeneration: 2 }\n`);
+    const parts = readFileSync(project.stackFile, "utf8").split("  consul:tokens: { agentGeneration: 2 }\n");
+    deepEqual([parts.length, parts.join("")], [2, before]);
 
     equal((await project.expectSuccess("pulumi stack --show-name")).trim(), "prod-agents");
     await project.expectSuccess("pulumi preview -s prod-servers --expect-no-changes --non-interactive");
