@@ -188,7 +188,7 @@ new random.RandomPet("pet", { prefix: pulumi.secret(process.env.USER_SECRET) });
     });
 
     it("refers to `pulumi preview` for a data source or another language", () => {
-      const dataSource = previewProject(`${template}\nexport const zones = alicloud.getZonesOutput({});`);
+      const dataSource = previewProject(`${template}\nexport const available = alicloud.getZonesOutput({});`);
       equal(dataSource.status, 2);
       match(dataSource.stderr, /calls alicloud:index\/getZones:getZones, .*Run `pulumi preview` instead/);
 
