@@ -162,8 +162,8 @@ ${change}`;
     function previewProject(source: string, runtime = "nodejs") {
       writeFileSync(join(project, "index.ts"), source);
       writeFileSync(join(project, "Pulumi.yaml"), `name: mine\nruntime: ${runtime}\n`);
-      writeFileSync(join(project, "Pulumi.prod.yaml"), "config:\n  alicloud:region: eu-central-1\n");
-      return runCli(project, ["preview", "--stack", "prod", "--json"], { USER_SECRET: "not-for-the-preview" });
+      writeFileSync(join(project, "Pulumi.dev.yaml"), "config:\n  alicloud:region: eu-central-1\n");
+      return runCli(project, ["preview", "--stack", "dev", "--json"], { USER_SECRET: "not-for-the-preview" });
     }
 
     it("previews the project's own program as a dry run, and masks its secrets", () => {
