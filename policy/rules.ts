@@ -191,7 +191,11 @@ function checkPublicAddress(resource: ResourceView): string[] {
     const hasPublicIp = (bandwidth !== unknown && Number(bandwidth) > 0) || props.allocatePublicIp === true;
     return hasPublicIp ? ["the instance would have a public IP address: internetMaxBandwidthOut must be 0"] : [];
   }
-  if (type.startsWith("alicloud:ecs/eip")) return ["elastic IP addresses are public and not allowed"];
+  // An elastic IP exposes what it is attached to. On a NAT gateway without DNAT entries, it carries only outbound traffic.
+  if (type.startsWith("alicloud:ecs/eipAssociation:") && props.instanceType !== "Nat") {
+    return ["elastic IP addresses are public, and allowed only on a NAT gateway"];
+  }
+  if (type.startsWith("alicloud:vpc/forwardEntry:")) return ["DNAT entries forward public traffic and are not allowed"];
   if (type === "kubernetes:core/v1:Service") return checkServiceExposure(resource);
   return [];
 }

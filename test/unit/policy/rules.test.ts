@@ -106,6 +106,11 @@ const violatingChanges: [name: string, rule: string, change: Change][] = [
     (stack) => void stack.push(createResource("alicloud:ecs/eipAssociation:EipAssociation", {})),
   ],
   [
+    "adds a DNAT entry",
+    "no-public-address",
+    (stack) => void stack.push(createResource("alicloud:vpc/forwardEntry:ForwardEntry", {})),
+  ],
+  [
     "exposes a Service through a public load balancer",
     "no-public-address",
     (stack) => set(find(stack, "Service"), "spec.type", "LoadBalancer"),
