@@ -18,8 +18,12 @@ export async function readServersStack(stack: Stack): Promise<Stack> {
     );
   }
 
+  // If --component has selected the agents' ConsulCluster, that of the servers may have another name.
+  const { component, requestedComponent } = stack;
+  const options = requestedComponent === component ? { preferredComponent: component } : { component: requestedComponent };
+
   try {
-    return await readStack(serversStack);
+    return await readStack(serversStack, options);
   } catch (cause) {
     const { message } = cause as Error;
     throw new Error(`cannot read ${serversStack}, which manages the servers of ${stack.name}: ${message}`, { cause });

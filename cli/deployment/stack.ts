@@ -1,14 +1,15 @@
 import * as pulumi from "@pulumi/pulumi";
 import { execFile } from "child_process";
-import { existsSync } from "fs";
+import { existsSync, readFileSync } from "fs";
 import { join } from "path";
 import { promisify } from "util";
 import { CloudConfig } from "../../lib/alicloud/config";
 import { loadCloudConfig, loadSettings, parseSettings, PlainSettings } from "../../settings";
 import type { Expiry } from "../../stacks/expiry";
 import { outputsVersion } from "../../stacks/outputs";
-import { readRunState } from "../local-cluster/cluster-directory";
+import { ClusterDirectory, readRunState } from "../local-cluster/cluster-directory";
 import { LocalProviders } from "../local-cluster/providers";
+import { undoReverts } from "../local-cluster/stack-settings";
 import { runProgram } from "../mocks/run-program";
 import { packaged, projectDir } from "../project/paths";
 import {
@@ -19,6 +20,8 @@ import {
   stackConfig,
   withoutContents,
 } from "../project/stack-file";
+import { readDeployedGenerations } from "./deployed-generations";
+import type { Generations } from "./generations";
 import { ClusterComponent, findClusterComponents, findClusterId, getStackOutputs, parseState } from "./state";
 
 /** A stack's settings, and the outputs of its last `pulumi up`. */
@@ -37,6 +40,10 @@ export interface Stack {
   readonly component?: string;
   /** The ID of the cluster that the first `pulumi up` created. It differs from the servers' if they lost their data. */
   readonly clusterId?: string | undefined;
+  /** The deployed generations of the credentials. Undefined for a `ConsulCluster`, whose settings are the deployed ones. */
+  readonly generations?: Generations | undefined;
+  /** The value of --component, which may be meant for the stack of the servers. */
+  readonly requestedComponent?: string | undefined;
 }
 
 /** The outputs that the commands use. The gossip keys and tokens are secret. */
@@ -58,7 +65,7 @@ export interface StackOptions {
 }
 
 /** A deployed cluster with all outputs defined in stacks/outputs.ts. Contains secrets. */
-export interface Deployment extends Pick<Stack, "project" | "settings" | "cloud" | "component" | "clusterId"> {
+export interface Deployment extends Omit<Stack, "name" | "reference" | "outputs" | "directory"> {
   readonly outputs: Readonly<Record<string, unknown>>;
 }
 
@@ -71,7 +78,10 @@ const maxPulumiOutputBytes = 512 << 20;
  * @param stackRef a stack name, which may be fully qualified
  * @throws if the stack does not exist or is not deployed, its settings are invalid, or the Pulumi CLI is missing
  */
-export async function readStack(stackRef: string, options: StackOptions = {}): Promise<Stack> {
+export async function readStack(
+  stackRef: string,
+  options: StackOptions & { readonly preferredComponent?: string | undefined } = {},
+): Promise<Stack> {
   const name = stackRef.split("/").at(-1) ?? "";
 
   // A user's own program defines its settings in code and may have no stack file.
@@ -79,29 +89,33 @@ export async function readStack(stackRef: string, options: StackOptions = {}): P
   const servers = parseConfigValue(config, "consul:servers") as { platform?: string } | undefined;
   if (servers?.platform === "local") return readLocalStack(name, options);
 
-  const { outputs, ...deployment } = await readDeployment(stackRef, options.component);
+  const { outputs, ...deployment } = await readDeployment(stackRef, options.component, options.preferredComponent);
   return {
     name,
     reference: stackRef,
     ...deployment,
     outputs: outputs as unknown as StackOutputs,
     directory: undefined,
+    requestedComponent: options.component,
   };
 }
 
 /**
  * Reads the settings and outputs of a cluster deployed by this program, or by a user's own program. In that case the
  * settings come from the Pulumi state, where `ConsulCluster` records them.
- * @param componentName selects a `ConsulCluster` if the program has several
+ * @param componentName selects a `ConsulCluster` if the program has several. If the stack has only agents, it may
+ * instead be the name of one in the stack of the servers.
+ * @param preferredName like `componentName`, but ignored if there is no such `ConsulCluster`
  */
-export async function readDeployment(stackRef: string, componentName?: string): Promise<Deployment> {
+export async function readDeployment(stackRef: string, componentName?: string, preferredName?: string): Promise<Deployment> {
   await loadPulumiConfig(stackRef);
   const state = parseState(await runPulumi("stack", "export", "--show-secrets", "--stack", stackRef));
   const project = state[0]?.urn.split("::")[1] ?? "";
 
   const components = findClusterComponents(state);
   if (components.length > 0) {
-    const component = selectComponent(stackRef, components, componentName);
+    const preferred = components.find(({ name }) => name === preferredName);
+    const component = preferred ?? selectComponent(stackRef, components, componentName);
     return { project, ...readComponent(stackRef, component), clusterId: findClusterId(state, component.name) };
   }
 
@@ -111,11 +125,14 @@ export async function readDeployment(stackRef: string, componentName?: string): 
       `${stackRef} does not contain a Consul cluster: it has no ConsulCluster resource and no "outputsVersion" output`,
     );
   }
-  if (componentName !== undefined) throw new Error(`${stackRef} has no ConsulCluster resource: omit --component`);
+  if (componentName !== undefined && pulumi.runtime.allConfig()["consul:serversStack"] === undefined) {
+    throw new Error(`${stackRef} has no ConsulCluster resource: omit --component`);
+  }
 
   checkOutputsVersion(stackRef, outputs);
   const clusterId = findClusterId(state, "consul");
-  return { project, settings: loadSettings(), cloud: loadCloudConfig(), outputs, clusterId };
+  const generations = readDeployedGenerations(state);
+  return { project, settings: loadSettings(), cloud: loadCloudConfig(), outputs, clusterId, generations };
 }
 
 /** Sets the Pulumi config of this process to that of the stack. */
@@ -143,12 +160,19 @@ function selectComponent(
   );
 
   if (match === undefined) {
+    const [only] = components;
+    if (components.length === 1 && only !== undefined && hasOnlyAgents(only)) return only;
+
     throw new Error(`${stackRef} has no ConsulCluster named ${componentName} (available: ${available})`);
   }
   if (otherMatches.length > 0) {
     throw new Error(`${stackRef} has multiple clusters (${available}): select one, such as --component ${match.name}`);
   }
   return match;
+}
+
+function hasOnlyAgents({ outputs }: ClusterComponent): boolean {
+  return (outputs.settings as Partial<PlainSettings> | undefined)?.serversStack !== undefined;
 }
 
 function readComponent(stackRef: string, { name, outputs, cloud }: ClusterComponent): Omit<Deployment, "project"> {
@@ -175,7 +199,7 @@ function createReleaseMismatchError(stackRef: string): Error {
 
 async function readLocalStack(name: string, { dir, config: overrides = {} }: StackOptions): Promise<Stack> {
   const directory = dir ?? join(projectDir, ".local", `cluster-${name}`);
-  const stateFile = join(directory, "state.json");
+  const { stateFile, tokenFile } = new ClusterDirectory(directory);
   if (!existsSync(stateFile)) {
     throw new Error(`no local cluster found in ${directory}: start one with npm start -- --stack ${name}`);
   }
@@ -187,12 +211,26 @@ async function readLocalStack(name: string, { dir, config: overrides = {} }: Sta
 
   // Only the outputs are needed, so a missing or invalid contents folder must not fail the run.
   // The state is not saved: this run may renew a certificate that the running nodes never receive.
-  const run = await runProgram(name, withoutContents(config), new LocalProviders(stateFile));
+  const providers = new LocalProviders(stateFile);
+  const { generations } = providers;
+  const run = await runProgram(name, undoReverts(withoutContents(config), generations), providers);
   pulumi.runtime.setAllConfig(config);
 
   const keys: (keyof StackOutputs)[] = ["gossipKeys", "agentToken", "managementToken", "caCertificate", "expiry"];
   const outputs = Object.fromEntries(keys.map((key) => [key, run.outputs[key]?.value])) as unknown as StackOutputs;
-  return { name, project: readProject().name, settings: loadSettings(), cloud: loadCloudConfig(), outputs, directory };
+
+  // The stack file may have a generation that is not deployed yet, whose token Consul does not know.
+  const managementToken = existsSync(tokenFile) ? readFileSync(tokenFile, "utf8") : outputs.managementToken;
+
+  return {
+    name,
+    project: readProject().name,
+    settings: loadSettings(),
+    cloud: loadCloudConfig(),
+    outputs: { ...outputs, managementToken },
+    directory,
+    generations,
+  };
 }
 
 /**

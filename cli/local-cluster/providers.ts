@@ -2,6 +2,7 @@ import { createHash, randomBytes, randomInt } from "crypto";
 import { chmodSync, existsSync, readFileSync, renameSync, writeFileSync } from "fs";
 import { stableJson } from "../../lib/consul/node";
 import { formatUuid } from "../../lib/consul/secrets";
+import type { Generations } from "../deployment/generations";
 import type { MockProviders, MockResourceResult } from "../mocks/run-program";
 import {
   createCertRequest,
@@ -29,7 +30,12 @@ interface StateFile {
   /** Identifies this set of keys. Each node's directory records the ID that its data was written with. */
   readonly id: string;
   readonly resources: Record<string, StoredResource>;
+  /** Undefined until a release that records them has started the cluster. */
+  generations?: Generations;
 }
+
+/** The resources of components/trust.ts that belong to one generation of the gossip key or the CA. */
+const rotatedResourcePattern = /::(consul-trust-(?:gossip-key|gossip-since|ca-key|ca)-\d+)$/;
 
 /**
  * Implements the random and tls resources that the program uses, with real passwords, keys and certificates.
@@ -55,6 +61,25 @@ export class LocalProviders implements MockProviders {
   /** Identifies the set of keys in the state file. Generated with the file and never changed. */
   get id(): string {
     return this.state.id;
+  }
+
+  /** The generations of the credentials that were last deployed, or are being deployed. */
+  get generations(): Generations | undefined {
+    return this.state.generations;
+  }
+
+  /**
+   * Saves the generations that are about to be deployed. Like Pulumi, deletes the gossip keys and CAs that the program
+   * no longer declares, so that a later rotation cannot return to one.
+   */
+  recordDeployment(generations: Generations, resourceNames: readonly string[]): void {
+    for (const key of Object.keys(this.state.resources)) {
+      const name = rotatedResourcePattern.exec(key)?.[1];
+      if (name !== undefined && !resourceNames.includes(name)) Reflect.deleteProperty(this.state.resources, key);
+    }
+
+    this.state.generations = generations;
+    this.save();
   }
 
   async resource(args: Parameters<MockProviders["resource"]>[0]): Promise<MockResourceResult> {

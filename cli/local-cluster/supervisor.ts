@@ -4,6 +4,7 @@ import { resolve } from "path";
 import type { AclObject } from "../../lib/consul/acl";
 import { ports } from "../../lib/consul/config";
 import type { ConsulNode } from "../../lib/consul/node";
+import { getGenerations } from "../deployment/generations";
 import { loadPlaintextConfig } from "../project/stack-file";
 import { findConsul, getReleaseSettings } from "../tools/consul-binary";
 import type { Progress } from "../tools/progress";
@@ -15,6 +16,7 @@ import { ensureManagementToken, revokeOldManagementTokens } from "./management-t
 import { ProcessManager } from "./process-manager";
 import { assertPortsAvailable, retryUntilSuccess } from "./processes";
 import { LocalProviders } from "./providers";
+import { assertNoRotationUndone, parseLocalSettings } from "./stack-settings";
 
 export interface ClusterOptions {
   /** The directory for keys, data, logs and the management token. Created if it does not exist. */
@@ -199,8 +201,7 @@ export class Cluster {
     }
     this.configOverrides = overrides;
 
-    this.providers ??= new LocalProviders(this.directory.stateFile, this.options.now);
-    this.currentSpec = await buildClusterSpec(this.stack, this.loadConfig(), this.providers);
+    this.currentSpec = await buildClusterSpec(this.stack, this.loadConfig(), this.openProviders());
     writeFileSync(this.tokenFile, this.managementToken, { mode: 0o600 });
     writeFileSync(this.caFile, this.caCertificate);
 
@@ -208,6 +209,19 @@ export class Cluster {
     for (const name of this.processes.names) {
       if (!declaredNames.has(name)) await this.stopNode(name);
     }
+  }
+
+  /**
+   * Runs the program with the current stack file, as the first step of deploying it.
+   * @throws if the file would bring back a credential that was rotated
+   */
+  async beginDeployment(): Promise<void> {
+    const providers = this.openProviders();
+    const settings = parseLocalSettings(this.loadConfig());
+    assertNoRotationUndone(this.stack, settings, providers.generations);
+
+    await this.update({});
+    providers.recordDeployment(getGenerations(settings), this.spec.resourceNames);
   }
 
   /** Writes a node's current configuration files without starting it. */
@@ -351,6 +365,10 @@ export class Cluster {
     return { ...loadPlaintextConfig(this.stack), ...this.configOverrides };
   }
 
+  private openProviders(): LocalProviders {
+    return (this.providers ??= new LocalProviders(this.directory.stateFile, this.options.now));
+  }
+
   private async initialize(progress: Progress): Promise<string> {
     assertAclTools();
 
@@ -358,7 +376,7 @@ export class Cluster {
     if (orphanCount > 0) progress(`killed ${orphanCount} orphaned nodes from an earlier run`);
     if (this.options.reset) this.directory.reset();
 
-    await this.update({});
+    await this.beginDeployment();
     return `${this.nodes.length} nodes, keys in ${this.directory.stateFile}`;
   }
 

@@ -1,3 +1,4 @@
+import { describeReverts, findReverts } from "../deployment/generations";
 import { readAgentStacks } from "../deployment/servers-stack";
 import type { Stack } from "../deployment/stack";
 import { showProgress } from "../framework/output";
@@ -14,8 +15,21 @@ export interface Target {
 /** In the order of deployment. The first one has the settings. */
 export type Targets = readonly [Target, ...Target[]];
 
+/** @throws if deploying the stack would undo a rotation */
 export async function openTarget(stack: Stack): Promise<Target> {
+  assertNotReverted(stack);
   return { stack, deployer: await createDeployer(stack, (line) => showProgress(`  ${stack.name}: ${line}`, true)) };
+}
+
+function assertNotReverted(stack: Stack): void {
+  const reverts = findReverts(stack.settings, stack.generations);
+  if (reverts.length === 0) return;
+
+  const message = describeReverts(stack.name, reverts);
+  if (!reverts.every(({ isRollback }) => isRollback)) throw new Error(message);
+
+  const deploy = stack.directory === undefined ? `run \`pulumi up -s ${stack.name}\`` : "restart the local cluster";
+  throw new Error(`${message}. To roll back instead, ${deploy}`);
 }
 
 /**

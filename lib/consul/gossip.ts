@@ -93,6 +93,14 @@ export function validateGossipKeyChange(currentTag: string, desiredTag: string):
     );
   }
 
+  // A generated key is deleted with its generation, but this one is still in the history of the stack file.
+  if (currentFirst === undefined && desiredFirst !== undefined && desiredFirst !== "1") {
+    return (
+      "a rotation has removed consul:gossip.existingKey from the nodes, and this update would bring it back: " +
+      "use the stack file that the rotation edited"
+    );
+  }
+
   const [currentPrimary = ""] = current;
   const [desiredPrimary = ""] = desired;
   const currentGeneration = toGeneration(currentPrimary);

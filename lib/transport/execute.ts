@@ -13,6 +13,17 @@ const maxOutputBytes = 256 * 1024 * 1024;
 /** `kubectl exec` prints this after the remote command's own error. */
 const kubectlExitNotice = /^command terminated with exit code \d+$/;
 
+/** A program has ended with a non-zero exit code. It was not killed, and did not fail to start. */
+export class ExitError extends Error {
+  /** @param isRemote the program is `kubectl exec`, and the exit code is that of the command in the pod */
+  constructor(
+    message: string,
+    readonly isRemote: boolean,
+  ) {
+    super(message);
+  }
+}
+
 /**
  * Runs a program and returns its standard output.
  * @throws the last line of its standard error, if it fails
@@ -31,10 +42,18 @@ export function execute(
     return lastLine === "" ? error.message : lastLine;
   }
 
+  function createError(error: ExecFileException, stderr: string): Error {
+    const message = describeFailure(error, stderr);
+    if (typeof error.code !== "number" || error.killed) return new Error(message);
+
+    const isRemote = stderr.split("\n").some((line) => kubectlExitNotice.test(line));
+    return new ExitError(message, isRemote);
+  }
+
   return new Promise((resolve, reject) => {
     const options = { env, timeout: seconds * 1000, killSignal: "SIGKILL" as const, maxBuffer: maxOutputBytes };
     const child = execFile(file, args, options, (error, stdout, stderr) => {
-      if (error) reject(new Error(describeFailure(error, stderr)));
+      if (error) reject(createError(error, stderr));
       else resolve(stdout);
     });
 

@@ -1,5 +1,6 @@
 import { renderPlainCommand } from "../consul/commands";
 import { listServerPods, serverStatefulSetName } from "../consul/pod/pod";
+import { ExitError } from "./execute";
 import { kubectl, KubectlOptions, KubectlRunOptions } from "./kubectl";
 import { CommandResult, Host, NonRetryableError, Transport } from "./transport";
 
@@ -54,12 +55,18 @@ export function createPodTransport(count: number, getKubectlOptions: () => Promi
     },
     run: async (hosts, command, seconds = 60) => {
       const cluster = await getKubectlOptions();
-      return runOnEachHost(hosts, ({ id }) => {
+      const run = ({ id }: Host): Promise<string> => {
         const args = ["exec", "-i", id, "-c", "consul", "--", "sh"];
         return runKubectl(cluster, args, { input: renderPlainCommand(command), seconds });
-      });
+      };
+      return runOnEachHost(hosts, run, hasFailedInPod);
     },
   };
+}
+
+/** kubectl also has a non-zero exit code if it cannot reach the pod. */
+function hasFailedInPod({ cause }: Error): boolean {
+  return cause instanceof ExitError && cause.isRemote;
 }
 
 /** Runs commands in agent pods, which forward requests to the servers. For servers that this stack does not manage. */
@@ -136,19 +143,23 @@ function isPodReady(pod: Pod): boolean {
 
 /**
  * Calls `run` for all hosts concurrently.
+ * @param hasRun whether an error of `run` is a failure of the command itself
  * @returns the results by host ID, including failures
  * @throws NonRetryableError, which is not specific to one host
  */
 export async function runOnEachHost(
   hosts: readonly Host[],
   run: (host: Host) => Promise<string>,
+  hasRun = (error: Error): boolean => error instanceof ExitError,
 ): Promise<Map<string, CommandResult>> {
   const results = hosts.map(async (host): Promise<[string, CommandResult]> => {
     try {
       return [host.id, { output: await run(host) }];
     } catch (error) {
       if (error instanceof NonRetryableError) throw error;
-      return [host.id, { problem: (error as Error).message }];
+
+      const problem = (error as Error).message;
+      return [host.id, hasRun(error as Error) ? { problem, ran: true } : { problem }];
     }
   });
   return new Map(await Promise.all(results));

@@ -1,11 +1,12 @@
 import { join } from "path";
+import { auditTokens, parseTokenAudit } from "../../../lib/consul/token-audit";
 import type { Stack } from "../../deployment/stack";
 import type { Targets } from "../../operation/targets";
 import { planManagementTokenRotation } from "./phases";
-import { hasOutdatedAgentStack, Subject } from "./subject";
+import { hasOutdatedAgentStack, RotateOptions, runOnActiveServer, Subject } from "./subject";
 
 /** Describes the rotation of the management token. It needs no final check: an update fails unless it revokes it. */
-export async function inspectManagementToken(targets: Targets): Promise<Subject> {
+export async function inspectManagementToken(targets: Targets, options: RotateOptions): Promise<Subject> {
   const [{ stack, deployer }] = targets;
   const { settings } = stack;
   if (settings.migration !== undefined) {
@@ -23,10 +24,28 @@ export async function inspectManagementToken(targets: Targets): Promise<Subject>
 
   return {
     name: `the management token of ${stack.name}`,
-    rotation: planManagementTokenRotation(settings, isPending),
+    rotation: planManagementTokenRotation(settings, isPending, await listServiceWarnings(stack, options)),
     targets,
-    note: `Replace any copy of the old token with the one from ${describeLocation(stack)}.`,
+    note:
+      `Replace any copy of the old token with the one from ${describeLocation(stack)}.\n` +
+      "If you registered a service with the old token, register it again.",
   };
+}
+
+/** Consul does not report which token registered a service. These are the ones that no application's token may write. */
+async function listServiceWarnings(stack: Stack, options: RotateOptions): Promise<string[]> {
+  const { withoutToken, failure } = await runOnActiveServer(stack, auditTokens, options).then(
+    parseTokenAudit,
+    (error: unknown) => ({ withoutToken: [], failure: (error as Error).message }),
+  );
+
+  const warnings = withoutToken.map(
+    (service) =>
+      `the service ${service} may be registered with this token. Register it again with a valid one, or it can drop ` +
+      "out of DNS",
+  );
+  if (failure !== undefined) warnings.push(`cannot tell which services are registered with this token: ${failure}`);
+  return warnings.sort();
 }
 
 function describeLocation({ name, directory, component }: Stack): string {

@@ -11,6 +11,8 @@ export interface Phase {
   readonly title: string;
   /** Empty if the settings already describe this phase, so that it only has to be deployed. */
   readonly edits: readonly Edit[];
+  /** What the phase may break, one line each. */
+  readonly warnings?: readonly string[];
 }
 
 export interface Rotation {
@@ -94,10 +96,14 @@ export function planAgentTokenRotation({ tokens }: Pick<PlainSettings, "tokens">
   return { generation, phases: isPending ? resumeAt(0, phases) : phases };
 }
 
-/** @param isLastPhasePending the settings describe a finished rotation, but the old token has not been revoked */
+/**
+ * @param isLastPhasePending the settings describe a finished rotation, but the old token has not been revoked
+ * @param warnings about revoking the old token
+ */
 export function planManagementTokenRotation(
   { tokens }: Pick<PlainSettings, "tokens">,
   isLastPhasePending: boolean,
+  warnings: readonly string[] = [],
 ): Rotation {
   const isOldTokenValid = tokens.managementGeneration > 1 && tokens.keepOldManagementToken;
   const isNew = !isOldTokenValid && !isLastPhasePending;
@@ -113,7 +119,7 @@ export function planManagementTokenRotation(
         { path: keepPath, value: true },
       ],
     },
-    { title: "Revoke the old management token", edits: [{ path: keepPath, value: undefined }] },
+    { title: "Revoke the old management token", edits: [{ path: keepPath, value: undefined }], warnings },
   ];
   return { generation, phases: isNew ? phases : resumeAt(isOldTokenValid ? 0 : 1, phases) };
 }

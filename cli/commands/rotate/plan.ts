@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "util";
 import { readServersStack } from "../../deployment/servers-stack";
 import { readStack, Stack } from "../../deployment/stack";
 import type { Plan, Step } from "../../operation/steps";
@@ -10,7 +11,8 @@ import {
   openTargets,
   Targets,
 } from "../../operation/targets";
-import { editStackFile, formatEdit } from "../../project/edit-stack-file";
+import { Edit, editStackFile, formatEdit } from "../../project/edit-stack-file";
+import { readStackFile } from "../../project/stack-file";
 import { inspectAppToken } from "./app-token";
 import { inspectManagementToken } from "./management-token";
 import type { Credential, Phase } from "./phases";
@@ -53,13 +55,14 @@ async function inspect(stack: Stack, credential: Credential, name: string, optio
   if (servers.settings.servers?.platform === "existing") {
     throw new Error(`${servers.name} uses existing servers, whose credentials it does not manage`);
   }
-  if (credential === "management-token") return inspectManagementToken(targets);
+  if (credential === "management-token") return inspectManagementToken(targets, options);
   return inspectClusterCredential(credential, targets, options);
 }
 
 function planAllPhases(subject: Subject, isNew: boolean): Omit<Plan, "title"> {
   const { name, rotation, targets, switchClients, finish, note } = subject;
-  const steps = rotation.phases.map((phase) => createPhaseStep(phase, targets));
+  const edit = createStackFileEditor(targets[0].stack);
+  const steps = rotation.phases.map((phase) => createPhaseStep(phase, targets, edit));
 
   if (switchClients !== undefined && steps.length > 1) {
     if ("run" in switchClients) steps.splice(-1, 0, switchClients);
@@ -74,17 +77,37 @@ function planAllPhases(subject: Subject, isNew: boolean): Omit<Plan, "title"> {
   return { steps, conclusion: note === undefined ? conclusion : `${conclusion}\n${note}` };
 }
 
-function createPhaseStep({ title, edits }: Phase, targets: Targets): Step {
+/** The edits of a phase build on those before it. On a file that was reverted meanwhile, they would undo the rotation. */
+function createStackFileEditor(stack: Stack): (edits: readonly Edit[]) => void {
+  let expected = readStackFile(stack.name);
+
+  return (edits) => {
+    if (!isDeepStrictEqual(readStackFile(stack.name), expected)) {
+      throw new Error(`${getFileName(stack)} was changed during the rotation, and was not deployed`);
+    }
+    if (edits.length > 0) editStackFile(stack.name, edits);
+    expected = readStackFile(stack.name);
+  };
+}
+
+function createPhaseStep(phase: Phase, targets: Targets, edit: (edits: readonly Edit[]) => void): Step {
   const [{ stack }] = targets;
 
   return {
-    title,
-    actions: [...formatFileEdits(stack, edits), `deploy ${formatTargets(targets)}`],
-    run: async () => {
-      if (edits.length > 0) editStackFile(stack.name, edits);
-      for (const { deployer } of targets) await deployer.up();
+    title: phase.title,
+    actions: [...formatFileEdits(stack, phase.edits), `deploy ${formatTargets(targets)}`, ...formatWarnings(phase)],
+    run: async (signal) => {
+      edit(phase.edits);
+      for (const { deployer } of targets) {
+        signal.throwIfAborted();
+        await deployer.up();
+      }
     },
   };
+}
+
+function formatWarnings({ warnings = [] }: Phase): string[] {
+  return warnings.map((warning) => `warning: ${warning}`);
 }
 
 /** For --step. The previous edit must have been deployed to every stack. */
@@ -98,7 +121,7 @@ async function planNextEdit(subject: Subject): Promise<Omit<Plan, "title">> {
 
   const step: Step = {
     title: phase.title,
-    actions: formatFileEdits(stack, phase.edits),
+    actions: [...formatFileEdits(stack, phase.edits), ...formatWarnings(phase)],
     run: () => {
       editStackFile(stack.name, phase.edits);
       return Promise.resolve();
@@ -119,6 +142,7 @@ function describeProgramEdits(subject: Subject): string {
     `  ${index + 1}. ${phase.title}`,
     ...phase.edits.map((edit) => `       ${formatEdit(edit)}`),
     `       ${describeDeployment(subject, phase === rotation.phases.at(-1))}`,
+    ...formatWarnings(phase).map((warning) => `       ${warning}`),
   ]);
 
   const header = `Nothing was changed: the settings are arguments of the ConsulCluster ${targets[0].stack.component}.`;

@@ -1,6 +1,6 @@
 // What a rotation acts on, and how far it has come.
 
-import { findStaleCredentials } from "../../../lib/consul/commands";
+import { Command, findStaleCredentials } from "../../../lib/consul/commands";
 import { runOnAnyHost } from "../../../lib/transport/transport";
 import { createServerTransport, TransportOptions } from "../../deployment/server-transport";
 import { readStack, Stack, StackOptions, StackOutputs } from "../../deployment/stack";
@@ -81,12 +81,16 @@ export async function listDeployedGenerations({ stack, deployer }: Target, resou
 
 /** @returns the words that stale-credentials.sh prints */
 async function queryStaleCredentials(stack: Stack, options: RotateOptions): Promise<string[]> {
+  const command = findStaleCredentials(stack.outputs.gossipKeys, stack.outputs.agentToken);
+  return (await runOnActiveServer(stack, command, options)).split("\n");
+}
+
+export async function runOnActiveServer(stack: Stack, command: Command, options: RotateOptions): Promise<string> {
   const transport = createServerTransport(stack, options);
   const hosts = await transport.list();
   const active = hosts.filter(({ name, status }) => status === "Running" && !stack.settings.gate.skip.includes(name));
 
-  const command = findStaleCredentials(stack.outputs.gossipKeys, stack.outputs.agentToken);
-  return (await runOnAnyHost(transport, active, command, queryTimeoutSeconds)).split("\n");
+  return runOnAnyHost(transport, active, command, queryTimeoutSeconds);
 }
 
 /** An update keeps the old credential while any agent needs it, and only warns. This step makes that a failure. */

@@ -1,0 +1,92 @@
+// Reads the generations of the credentials from the resources of components/trust.ts and
+// components/kubernetes/access-tokens.ts. An update creates a generation first, and deletes one last.
+
+import { encodeGossipKey } from "../../lib/consul/secrets";
+import type { Generations, OverlappingGenerations } from "./generations";
+import { getStackOutputs, State } from "./state";
+
+type Outputs = Readonly<Record<string, unknown>>;
+
+const passwordType = "random:index/randomPassword:RandomPassword";
+const caType = "tls:index/selfSignedCert:SelfSignedCert";
+
+/** For a stack that runs this program, whose settings are in a stack file. */
+export function readDeployedGenerations(state: State): Generations {
+  const managementGeneration = findNewest(listGenerations(state, passwordType, "consul-trust-management-token-v"));
+  const keepsPrevious = state.some(({ urn }) => urn.endsWith("::consul-trust-management-overlap"));
+
+  return {
+    gossip: readGossipKeys(state),
+    ca: readCas(state),
+    agentToken: findNewest(listGenerations(state, passwordType, "consul-trust-agent-token-")),
+    managementToken:
+      managementGeneration === undefined ? undefined : { generation: managementGeneration, keepsPrevious },
+    appTokens: readAppTokens(state),
+  };
+}
+
+/** @returns the outputs of the resources whose name is the prefix and a generation, by generation */
+function listGenerations(state: State, resourceType: string, prefix: string): Map<number, Outputs> {
+  const generations = new Map<number, Outputs>();
+  for (const { urn, type, outputs = {} } of state) {
+    const [, name, generation] = /::([^:]*\D)(\d+)$/.exec(urn) ?? [];
+    if (type === resourceType && name === prefix) generations.set(Number(generation), outputs);
+  }
+  return generations;
+}
+
+function findNewest(generations: ReadonlyMap<number, Outputs>): number | undefined {
+  return generations.size === 0 ? undefined : Math.max(...generations.keys());
+}
+
+function readGossipKeys(state: State): OverlappingGenerations | undefined {
+  const keys = listGenerations(state, passwordType, "consul-trust-gossip-key-");
+  const { gossipKeys = [] } = getStackOutputs(state) as { gossipKeys?: readonly string[] };
+
+  // A key that was not generated is gossip.existingKey.
+  const findGeneration = (key: string): number =>
+    [...keys].find(([, { result }]) => encodeGossipKey(String(result)) === key)?.[0] ?? 1;
+  return combine(gossipKeys.map(findGeneration), keys);
+}
+
+function readCas(state: State): OverlappingGenerations | undefined {
+  const cas = listGenerations(state, caType, "consul-trust-ca-");
+  const { caCertificate = "", expiry } = getStackOutputs(state) as { caCertificate?: string; expiry?: { ca: string } };
+
+  const trusted = [...cas].filter(([, { certPem }]) => caCertificate.includes(String(certPem)));
+  const signing = trusted.find(([, { validityEndTime }]) => validityEndTime === expiry?.ca);
+  if (signing === undefined) return undefined;
+
+  const [primary] = signing;
+  return combine([primary, ...trusted.map(([generation]) => generation)], cas);
+}
+
+/**
+ * Pulumi saves outputs only if an update succeeds. Of the other resources, a newer one may be on some nodes already.
+ * An older one was created by a rejected update with a reverted file.
+ * @param inOutputs the primary generation first
+ */
+function combine(
+  inOutputs: readonly number[],
+  resources: ReadonlyMap<number, Outputs>,
+): OverlappingGenerations | undefined {
+  const [primary] = inOutputs;
+  if (primary === undefined || resources.size === 0) return undefined;
+
+  const others = [...resources.keys()].filter(
+    (generation) => generation > primary || (generation < primary && inOutputs.includes(generation)),
+  );
+  return { primary, others: others.sort((a, b) => a - b) };
+}
+
+function readAppTokens(state: State): Generations["appTokens"] {
+  const apps = new Set(state.flatMap(({ urn }) => /::consul-access-([^:]+)-\d+$/.exec(urn)?.[1] ?? []));
+
+  return Object.fromEntries(
+    [...apps].flatMap((app) => {
+      const tokens = listGenerations(state, passwordType, `consul-access-${app}-`);
+      const generation = findNewest(tokens);
+      return generation === undefined ? [] : [[app, { generation, keepsPrevious: tokens.has(generation - 1) }]];
+    }),
+  );
+}
