@@ -54,3 +54,17 @@ export async function runUntilInterrupted<T>(
     await cluster.stop();
   }
 }
+
+/** Settles like `work`, but rejects as soon as the signal aborts. Only for work that is safe to abandon. */
+export async function abandonOnAbort<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+  signal.throwIfAborted();
+
+  let onAbort = (): void => undefined;
+  const aborted = new Promise<never>((_, reject) => (onAbort = () => reject(signal.reason as Error)));
+  signal.addEventListener("abort", onAbort);
+  try {
+    return await Promise.race([work(), aborted]);
+  } finally {
+    signal.removeEventListener("abort", onAbort);
+  }
+}

@@ -8,7 +8,8 @@ import { ConsulNode, stableJson } from "../../lib/consul/node";
 import { supportsConfigKey } from "../../lib/consul/versioned-keys";
 import { ignoreClusterFiles, ignoreInGit, isNodeDirectory } from "../project/git-ignore";
 import type { ConsulBinary } from "../tools/consul-binary";
-import { getProcessIdentity, ProcessId } from "./processes";
+import { getProcessIdentity } from "../../lib/process-identity";
+import { ProcessId } from "./processes";
 
 /** The contents of run.json. It acts as a lock, and lets the next supervisor find orphaned node processes. */
 interface RunFile {

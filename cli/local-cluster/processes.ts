@@ -1,11 +1,12 @@
-import { ChildProcess, spawn, spawnSync } from "child_process";
+import { ChildProcess, spawn } from "child_process";
 import { createSocket } from "dgram";
 import { once } from "events";
-import { closeSync, openSync, readFileSync } from "fs";
+import { closeSync, openSync } from "fs";
 import { createServer } from "net";
 import { setTimeout as sleep } from "timers/promises";
 import { ports } from "../../lib/consul/config";
 import type { ConsulNode } from "../../lib/consul/node";
+import { getProcessIdentity } from "../../lib/process-identity";
 
 /** Identifies a process even if its PID is reused later. Stored in run.json. */
 export interface ProcessId {
@@ -16,33 +17,6 @@ export interface ProcessId {
 
 const gracePeriodMs = 10_000;
 const retryIntervalMs = 50;
-
-/**
- * Returns the start time of a process, which distinguishes it from a later process with the same PID. The command line
- * would not work, because it is empty while a process is starting.
- * @returns undefined if the process has exited
- */
-export function getProcessIdentity(pid: number): string | undefined {
-  if (process.platform !== "linux") {
-    const { stdout } = spawnSync("ps", ["-o", "lstart=", "-p", String(pid)], { encoding: "utf8" });
-    return stdout.trim() || undefined;
-  }
-
-  try {
-    // Skip past the command name, which is in parentheses and can contain any character. What remains starts with field
-    // 3, the state. Field 22 is the start time in clock ticks since boot.
-    const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
-    const fields = stat.replace(/^.*\) /s, "").split(" ");
-    const isZombie = fields[0] === "Z";
-    if (isZombie) return undefined;
-
-    const startTicks = fields[19] ?? "";
-    const bootId = readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();
-    return `${startTicks} ${bootId}`;
-  } catch {
-    return undefined;
-  }
-}
 
 /** The process that runs a Consul node. */
 export class NodeProcess {

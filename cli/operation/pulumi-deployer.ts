@@ -1,7 +1,7 @@
 import { ConcurrentUpdateError, LocalWorkspace, Stack, Workspace } from "@pulumi/pulumi/automation";
 import { hostname } from "os";
+import { getProcessIdentity } from "../../lib/process-identity";
 import { runPulumi } from "../deployment/stack";
-import { getProcessIdentity } from "../local-cluster/processes";
 import { projectDir } from "../project/paths";
 import type { Deployer } from "./deployer";
 

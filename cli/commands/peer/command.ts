@@ -2,7 +2,6 @@ import { Argument, Command } from "@commander-js/extra-typings";
 import type { TransportOptions } from "../../deployment/server-transport";
 import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
 import { withPlanOptions } from "../../framework/confirm";
-import { runPlan } from "../../operation/steps";
 
 const description = `Create or repair the peering between the clusters of two stacks. Each must have deployed an entry \
 for the other in consul:peers. One cluster generates a peering token and the other dials it. The token is never shown.
@@ -37,16 +36,22 @@ export function createPeerCommand(cloud?: TransportOptions["cloud"]): Subcommand
 
     async ({ args: [, stack, peerStack], options, write }) => {
       const { component, context, dir, peerComponent, peerContext, peerDir, force = false } = options;
-      const [{ readSides }, { planConnection }] = await Promise.all([import("./sides"), import("./plan")]);
+      const [{ runOperation }, { readSides }, { planConnection }] = await Promise.all([
+        import("../../operation/runner"),
+        import("./sides"),
+        import("./plan"),
+      ]);
 
-      const plan = await readSides(
-        { stack, component, context, dir, cloud },
-        { stack: peerStack, component: peerComponent, context: peerContext, dir: peerDir, cloud },
-      )
-        .then((sides) => planConnection(sides, force))
-        .catch(throwAsUsageError);
+      const read = () =>
+        readSides(
+          { stack, component, context, dir, cloud },
+          { stack: peerStack, component: peerComponent, context: peerContext, dir: peerDir, cloud },
+        ).catch(throwAsUsageError);
+      const plan = async () => planConnection(await read(), force).catch(throwAsUsageError);
 
-      return runPlan(plan, options, write);
+      const { acceptor, dialer } = await read();
+      const operation = { name: `peer connect ${stack} ${peerStack}`, clusters: [acceptor, dialer], plan };
+      return runOperation(operation, options, write);
     },
   );
 }

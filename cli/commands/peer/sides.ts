@@ -17,6 +17,7 @@ export interface Side {
   /** This side's entry for the other cluster. */
   readonly peer: PeerEntry;
   readonly send: Send;
+  readonly options: TransportOptions;
 }
 
 export interface Sides {
@@ -35,8 +36,18 @@ export async function readSides(first: Target, second: Target): Promise<Sides> {
   }
 
   return assignRoles(
-    { stack: firstStack, peer: findPeerEntry(firstStack, secondStack), send: createSend(firstStack, first) },
-    { stack: secondStack, peer: findPeerEntry(secondStack, firstStack), send: createSend(secondStack, second) },
+    {
+      stack: firstStack,
+      peer: findPeerEntry(firstStack, secondStack),
+      send: createSend(firstStack, first),
+      options: first,
+    },
+    {
+      stack: secondStack,
+      peer: findPeerEntry(secondStack, firstStack),
+      send: createSend(secondStack, second),
+      options: second,
+    },
   );
 }
 

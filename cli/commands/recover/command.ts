@@ -2,7 +2,6 @@ import { Command } from "@commander-js/extra-typings";
 import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
 import { withPlanOptions } from "../../framework/confirm";
 import { collectValues, resolveStack, withDeploymentOptions } from "../../framework/options";
-import { runPlan } from "../../operation/steps";
 import type { StorageOptions } from "./storage";
 
 const description = `Regain quorum after most servers are lost for good. Backs up the survivors' Raft data, and \
@@ -36,10 +35,14 @@ export function createRecoverCommand(fakes?: Required<Pick<StorageOptions, "clou
 
     async ({ options, write }) => {
       const stack = await resolveStack(undefined, options.stack);
-      const { planRecovery } = await import("./plan");
-      const plan = await planRecovery(stack, { ...options, ...fakes }).catch(throwAsUsageError);
+      const [{ runOperation }, { planRecovery }] = await Promise.all([
+        import("../../operation/runner"),
+        import("./plan"),
+      ]);
+      const plan = () => planRecovery(stack, { ...options, ...fakes }).catch(throwAsUsageError);
 
-      return runPlan(plan, options, write);
+      // A cluster without a leader cannot store the lock, and one from before the outage must not delay a recovery.
+      return runOperation({ name: "recover", clusters: [], plan }, options, write);
     },
   );
 }

@@ -1,9 +1,10 @@
 import { Argument, Command } from "@commander-js/extra-typings";
 import type { TransportOptions } from "../../deployment/server-transport";
+import type { StackOptions } from "../../deployment/stack";
 import { defineCommand, formatExamples, Subcommand, throwAsUsageError, UsageError } from "../../framework/command";
 import { withPlanOptions } from "../../framework/confirm";
 import { resolveStack, withDeploymentOptions } from "../../framework/options";
-import { runPlan } from "../../operation/steps";
+import type { LockedCluster } from "../../operation/cluster-lock";
 import { credentials } from "./phases";
 
 const description = `Replace a credential without downtime. Edits the stack file and runs \`pulumi up\` for each phase, on \
@@ -47,11 +48,36 @@ export function createRotateCommand(cloud?: TransportOptions["cloud"]): Subcomma
       }
 
       const stack = await resolveStack(undefined, options.stack);
-      const { planRotation } = await import("./plan");
-      const plan = await planRotation(stack, credential, name ?? "", { ...options, cloud }).catch(throwAsUsageError);
+      const [{ runOperation }, { planRotation }] = await Promise.all([
+        import("../../operation/runner"),
+        import("./plan"),
+      ]);
+      const rotateOptions = { ...options, cloud };
+      const plan = () => planRotation(stack, credential, name ?? "", rotateOptions).catch(throwAsUsageError);
 
       // --step changes only a file, which the user reviews anyway.
-      return runPlan(plan, { ...options, yes: options.yes ?? options.step ?? false }, write);
+      const clusters = options.step ? [] : await findClusters(stack, name, rotateOptions).catch(throwAsUsageError);
+      const operation = { name: ["rotate", credential, name ?? ""].join(" ").trim(), clusters, plan };
+      return runOperation(operation, { ...options, yes: options.yes ?? options.step ?? false }, write);
     },
   );
+}
+
+async function findClusters(
+  stackName: string,
+  appName: string | undefined,
+  options: StackOptions & TransportOptions,
+): Promise<LockedCluster[]> {
+  const [{ readStack }, { readServersStack }] = await Promise.all([
+    import("../../deployment/stack"),
+    import("../../deployment/servers-stack"),
+  ]);
+  const stack = await readStack(stackName, options);
+
+  // For a ConsulCluster, the command only prints the edits.
+  if (stack.component !== undefined) return [];
+
+  // The stack of an application rotates its token without the servers' stack, which may be in another project.
+  const hasApp = stack.settings.apps?.some(({ name }) => name === appName) === true;
+  return [{ stack: hasApp ? stack : await readServersStack(stack), options }];
 }

@@ -3,7 +3,6 @@ import type { TransportOptions } from "../../deployment/server-transport";
 import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
 import { withPlanOptions } from "../../framework/confirm";
 import { resolveStack, withDeploymentOptions } from "../../framework/options";
-import { runPlan } from "../../operation/steps";
 import { actions, parseRequest } from "./request";
 
 const description = `Restart, replace or remove Consul servers. A server stops only while the others are healthy and \
@@ -46,10 +45,13 @@ export function createServerCommand(cloud?: TransportOptions["cloud"]): Subcomma
       const request = parseRequest(action, servers, options);
 
       const stack = await resolveStack(undefined, options.stack);
-      const { planRequest } = await import("./plan");
-      const plan = await planRequest(stack, request, { ...options, cloud }).catch(throwAsUsageError);
+      const [{ runOperation }, { createOperation }] = await Promise.all([
+        import("../../operation/runner"),
+        import("./plan"),
+      ]);
+      const operation = await createOperation(stack, request, { ...options, cloud }).catch(throwAsUsageError);
 
-      return runPlan(plan, options, write);
+      return runOperation(operation, options, write);
     },
   );
 }

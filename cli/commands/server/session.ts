@@ -1,3 +1,4 @@
+import { holdIfAvailable, OperationLock } from "../../../lib/consul/operation-lock";
 import { QuorumGate } from "../../../lib/transport/quorum-gate";
 import { Transport } from "../../../lib/transport/transport";
 import { createServerControl, ServerControl } from "../../deployment/server-control";
@@ -14,14 +15,23 @@ export interface Session {
   readonly options: ServerOptions;
   readonly transport: Transport;
   readonly control: ServerControl;
+  /** Undefined while a plan is only shown. */
+  readonly lock: OperationLock | undefined;
 }
 
 const pollIntervalMs = 1000;
 
 /** @param stack the stack that manages the servers */
-export function openSession(stack: Stack, options: ServerOptions): Session {
+export function openSession(stack: Stack, options: ServerOptions, lock?: OperationLock): Session {
   const transport = createServerTransport(stack, options);
-  return { stack, options, transport, control: createServerControl(stack, transport, options) };
+  const control = createServerControl(stack, transport, options);
+
+  // The gate before a stop can wait for minutes, in which the lock may have been lost.
+  const stop = async (server: string): Promise<void> => {
+    if (lock) await holdIfAvailable(lock);
+    await control.stop(server);
+  };
+  return { stack, options, transport, control: { ...control, stop }, lock };
 }
 
 /** @param repaired servers that must be healthy even if gate.skip lists them */

@@ -4,6 +4,7 @@
 
 import ignore, { Ignore } from "ignore";
 import { snapshotMetricsKey } from "../../consul/application-acl";
+import { operationPrefix } from "../../consul/operation-lock";
 import { peersRecordKey } from "../../consul/peering/model";
 import { acceptedClusterKey, pendingRestoreKey } from "../../consul/snapshots/cluster";
 import { ledgerRoot } from "../ledger";
@@ -12,7 +13,14 @@ import { directories, ItemRef } from "../model";
 export const ignoreFile = ".consulignore";
 
 /** Keys that this program writes for itself. They can never be declared or pulled. */
-export const reservedPrefixes = [ledgerRoot, snapshotMetricsKey, acceptedClusterKey, pendingRestoreKey, peersRecordKey];
+export const reservedPrefixes = [
+  ledgerRoot,
+  snapshotMetricsKey,
+  acceptedClusterKey,
+  pendingRestoreKey,
+  peersRecordKey,
+  operationPrefix,
+];
 
 export function isReserved({ kind, name }: ItemRef): boolean {
   return kind === "keys" && reservedPrefixes.some((prefix) => name.startsWith(prefix));

@@ -3,7 +3,8 @@ import { spawn } from "child_process";
 import { createSocket } from "dgram";
 import { once } from "events";
 import { createServer } from "net";
-import { assertPortsAvailable, getProcessIdentity } from "../../../../cli/local-cluster/processes";
+import { getProcessIdentity } from "../../../../lib/process-identity";
+import { assertPortsAvailable } from "../../../../cli/local-cluster/processes";
 import { ports } from "../../../../lib/consul/config";
 import type { ConsulNode } from "../../../../lib/consul/node";
 

@@ -12,7 +12,7 @@ function buildStack(name: string, datacenter: string, peerNames: readonly string
 
 function buildSide(name: string, cidrs: readonly string[]): Side {
   const peer = { name: "other", cidrs, exportedServices: [], failover: true };
-  return { stack: buildStack(name, "dc1"), peer, send: () => Promise.resolve([]) };
+  return { stack: buildStack(name, "dc1"), peer, options: {}, send: () => Promise.resolve([]) };
 }
 
 describe("the sides of a peering", () => {

@@ -1,0 +1,200 @@
+// Runs every command that changes a cluster: shows its plan, asks, takes the lock, plans again, and runs the steps.
+
+import { holdIfAvailable, LockUnavailableError, OperationLock } from "../../lib/consul/operation-lock";
+import { throwAsUsageError, UsageError } from "../framework/command";
+import { decideOnPlan, PlanOptions } from "../framework/confirm";
+import { adaptInvocations, showProgress } from "../framework/output";
+import { abandonOnAbort, waitForInterrupt } from "../framework/signals";
+import { createClusterLock, LockedCluster } from "./cluster-lock";
+import { formatPlan, Plan, PlanStatus, Report } from "./steps";
+
+export interface Operation {
+  /** Shown to other operators as the holder's activity, such as "server replace consul-2". */
+  readonly name: string;
+  /** The clusters to lock: one, or two for `peer`. */
+  readonly clusters: readonly LockedCluster[];
+  /** Repairs a cluster without a leader, so it runs without the lock for as long as the cluster cannot store it. */
+  readonly repairs?: boolean;
+  /** Changes nothing. `lock` is undefined in a plan that is only shown. With --yes, it is called once, under the lock. */
+  plan(context: { readonly signal: AbortSignal; readonly lock: OperationLock | undefined }): Promise<Plan>;
+}
+
+interface RunOptions extends PlanOptions {
+  readonly json?: boolean | undefined;
+}
+
+/** One run of an operation. */
+interface Run {
+  readonly operation: Operation;
+  readonly options: RunOptions;
+  readonly write: (text: string) => void;
+  readonly interrupted: AbortSignal;
+  /** The latest plan. */
+  plan: Plan;
+}
+
+export const interruptedExitCode = 130;
+const resumeHint = "Run the same command again to resume.";
+
+/**
+ * A plan without steps is reported as "done" without a question.
+ * @returns the exit code
+ * @throws UsageError if the lock cannot be taken or the plan has changed, and any error of `plan` or of a step
+ */
+export async function runOperation(
+  operation: Operation,
+  options: RunOptions,
+  write: (text: string) => void,
+): Promise<number> {
+  const startedAt = Date.now();
+  const finished = new AbortController();
+  const interrupted = watchForInterrupt(finished.signal);
+  const plan = { title: operation.name, steps: [], conclusion: "" };
+  const run: Run = { operation, options, write, interrupted, plan };
+
+  let status: PlanStatus;
+  try {
+    status = await confirmAndApply(run);
+  } catch (error) {
+    if (!interrupted.aborted) throw error;
+    status = "interrupted";
+  } finally {
+    // After an interrupt, the listeners must still absorb its duplicate.
+    if (!interrupted.aborted) finished.abort();
+  }
+
+  const { exitCode, lines, json } = run.plan.output?.report(status) ?? createReport(run.plan, status, startedAt);
+  const printed = options.json ? [JSON.stringify(json, null, 2)] : lines;
+  if (printed.length > 0) write(adaptInvocations(`${printed.join("\n")}\n`));
+  return exitCode;
+}
+
+async function confirmAndApply(run: Run): Promise<PlanStatus> {
+  const { operation, options, interrupted } = run;
+  if (options.yes && !options.dryRun) return applyUnderLock(run, undefined);
+
+  run.plan = await abandonOnAbort(interrupted, () => operation.plan({ signal: interrupted, lock: undefined }));
+  showPlan(run);
+
+  const { steps, output } = run.plan;
+  const decide = () => decideOnPlan(output?.question ?? "Continue?", { ...options, yes: steps.length === 0 });
+  const decision = await abandonOnAbort(interrupted, decide);
+  if (decision !== "approved") return decision;
+
+  return steps.length === 0 ? "done" : applyUnderLock(run, run.plan);
+}
+
+/** @param confirmed the plan that the user has seen, unless --yes approves any */
+async function applyUnderLock(run: Run, confirmed: Plan | undefined): Promise<PlanStatus> {
+  const { operation, interrupted } = run;
+  const lock = openLock(run);
+  const signal = AbortSignal.any([interrupted, lock.lost]);
+
+  try {
+    await abandonOnAbort(interrupted, () => takeLock(run, lock));
+
+    run.plan = await abandonOnAbort(signal, () => operation.plan({ signal, lock }));
+    if (confirmed === undefined) showPlan(run);
+    else assertUnchanged(confirmed, run.plan);
+
+    await runSteps(run, lock, signal);
+    return "done";
+  } finally {
+    await lock.release();
+  }
+}
+
+function openLock({ operation, interrupted }: Run): OperationLock {
+  try {
+    return createClusterLock(operation.clusters, operation.name, interrupted);
+  } catch (error) {
+    throwAsUsageError(error);
+  }
+}
+
+async function takeLock({ operation, interrupted }: Run, lock: OperationLock): Promise<void> {
+  const obstacle = await holdIfAvailable(lock).catch(throwAsUsageError);
+  if (obstacle === undefined) return;
+  if (operation.repairs) {
+    showProgress(`continuing without the lock until the cluster can store it: ${obstacle}`);
+    return;
+  }
+
+  // The command knows best what is wrong with the cluster. If it finds nothing, an election may have ended by now.
+  await operation.plan({ signal: interrupted, lock: undefined });
+  await lock.hold().catch((cause: unknown) => {
+    if (!(cause instanceof LockUnavailableError)) throwAsUsageError(cause);
+    throw new UsageError(`cannot take the lock: ${cause.message}. Nothing was changed. Check \`npm run status\``, {
+      cause,
+    });
+  });
+}
+
+function assertUnchanged(confirmed: Plan, current: Plan): void {
+  const identify = (plan: Plan): string => plan.fingerprint ?? formatPlan(plan);
+  if (identify(confirmed) === identify(current)) return;
+
+  throw new UsageError(
+    "the plan has changed since it was shown. Nothing was changed. Run the command again to review the new plan",
+  );
+}
+
+function showPlan({ plan, options, write }: Run): void {
+  const lines = plan.output?.preview ?? [formatPlan(plan)];
+  if (lines.length === 0) return;
+
+  const isResult = !options.json && (plan.output === undefined || options.dryRun === true);
+  if (isResult) write(adaptInvocations(`${lines.join("\n")}\n`));
+  else showProgress(lines.join("\n"));
+}
+
+async function runSteps({ plan }: Run, lock: OperationLock, signal: AbortSignal): Promise<void> {
+  const { steps, output } = plan;
+
+  try {
+    for (const [index, step] of steps.entries()) {
+      // Only a repair can be without the lock here. It takes the lock as soon as that is possible.
+      if (index > 0) await abandonOnAbort(signal, () => holdIfAvailable(lock));
+      signal.throwIfAborted();
+
+      if (output === undefined) showProgress(`Step ${index + 1} of ${steps.length}: ${step.title}`);
+      await step.run(signal);
+    }
+  } catch (error) {
+    const cause = (lock.lost.aborted ? lock.lost.reason : error) as Error;
+    throw output === undefined ? new Error(`${cause.message}\n${resumeHint}`, { cause }) : cause;
+  }
+}
+
+function createReport({ title, steps, conclusion }: Plan, status: PlanStatus, startedAt: number): Report {
+  const { exitCode, message } = {
+    planned: { exitCode: 0, message: "Nothing was changed (--dry-run)." },
+    declined: { exitCode: 1, message: "Nothing was changed." },
+    interrupted: { exitCode: interruptedExitCode, message: `Interrupted. ${resumeHint}` },
+    done: { exitCode: 0, message: conclusion },
+  }[status];
+
+  const json = {
+    ok: exitCode === 0,
+    status,
+    title,
+    steps: steps.map(({ title, actions }) => ({ title, actions })),
+    message,
+    seconds: Math.round((Date.now() - startedAt) / 1000),
+  };
+  return { exitCode, lines: [message], json };
+}
+
+function watchForInterrupt(until: AbortSignal): AbortSignal {
+  const interrupted = new AbortController();
+
+  void waitForInterrupt(until).then((signal) => {
+    // Pulumi needs time to save its state, and the lock must be released.
+    interrupted.abort();
+    showProgress(`${signal}: stopping after the current step. Press Ctrl-C again to stop at once`);
+
+    // One Ctrl-C arrives twice under npm, which forwards the signal that the terminal has also sent.
+    setTimeout(() => process.once("SIGINT", () => process.exit(interruptedExitCode)), 1000).unref();
+  });
+  return interrupted.signal;
+}
