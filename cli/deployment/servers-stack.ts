@@ -20,7 +20,8 @@ export async function readServersStack(stack: Stack): Promise<Stack> {
 
   // If --component has selected the agents' ConsulCluster, that of the servers may have another name.
   const { component, requestedComponent } = stack;
-  const options = requestedComponent === component ? { preferredComponent: component } : { component: requestedComponent };
+  const options =
+    requestedComponent === component ? { preferredComponent: component } : { component: requestedComponent };
 
   try {
     return await readStack(serversStack, options);

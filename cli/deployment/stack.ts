@@ -107,7 +107,11 @@ export async function readStack(
  * instead be the name of one in the stack of the servers.
  * @param preferredName like `componentName`, but ignored if there is no such `ConsulCluster`
  */
-export async function readDeployment(stackRef: string, componentName?: string, preferredName?: string): Promise<Deployment> {
+export async function readDeployment(
+  stackRef: string,
+  componentName?: string,
+  preferredName?: string,
+): Promise<Deployment> {
   await loadPulumiConfig(stackRef);
   const state = parseState(await runPulumi("stack", "export", "--show-secrets", "--stack", stackRef));
   const project = state[0]?.urn.split("::")[1] ?? "";

@@ -14,7 +14,11 @@ export function parseLocalSettings(config: Config): PlainSettings {
 }
 
 /** @throws if the settings would undo a rotation, unless they roll back one step of an unfinished one */
-export function assertNoRotationUndone(stack: string, settings: PlainSettings, deployed: Generations | undefined): void {
+export function assertNoRotationUndone(
+  stack: string,
+  settings: PlainSettings,
+  deployed: Generations | undefined,
+): void {
   const reverts = findReverts(settings, deployed).filter(({ isRollback }) => !isRollback);
   if (reverts.length === 0) return;
 
