@@ -26,7 +26,7 @@ interface Deployed {
 
 /** Records what a cluster that has just started runs. @returns a function that handles one request */
 export function prepareSupervisor(cluster: Cluster): (onProgress: OnProgress) => Supervisor {
-  const readStackFile = (): string => stableJson(loadPlaintextConfig(cluster.stack));
+  const readStackFile = (): string => stableJson(cluster.readSettings());
   const deployed: Deployed = {
     nodes: new Map(cluster.nodes.map((node) => [node.name, node])),
     stackFile: readStackFile(),
@@ -50,7 +50,7 @@ export function prepareSupervisor(cluster: Cluster): (onProgress: OnProgress) =>
 }
 
 async function deploy(cluster: Cluster, deployedNodes: Deployed["nodes"], onProgress: OnProgress): Promise<void> {
-  await cluster.update({});
+  await cluster.beginDeployment();
   const { gossipKeys, managementToken, acl } = cluster.spec;
 
   await ensureManagementToken(cluster);

@@ -4,6 +4,7 @@ import { resolve } from "path";
 import type { AclObject } from "../../lib/consul/acl";
 import { ports } from "../../lib/consul/config";
 import type { ConsulNode } from "../../lib/consul/node";
+import type { PlainSettings } from "../../settings";
 import { getGenerations } from "../deployment/generations";
 import { loadPlaintextConfig } from "../project/stack-file";
 import { findConsul, getReleaseSettings } from "../tools/consul-binary";
@@ -211,13 +212,18 @@ export class Cluster {
     }
   }
 
+  /** The settings in the current stack file, with overrides and defaults. */
+  readSettings(): PlainSettings {
+    return parseLocalSettings(this.loadConfig());
+  }
+
   /**
    * Runs the program with the current stack file, as the first step of deploying it.
    * @throws if the file would bring back a credential that was rotated
    */
   async beginDeployment(): Promise<void> {
     const providers = this.openProviders();
-    const settings = parseLocalSettings(this.loadConfig());
+    const settings = this.readSettings();
     assertNoRotationUndone(this.stack, settings, providers.generations);
 
     await this.update({});
