@@ -7,6 +7,7 @@ import { estimateCreationTime, Expiration, findKeyProblems, listKeys } from "./k
 import { findPeerProblems, listPeersToConnect, PeerStatus } from "./peers";
 import { AgentSummary, QueryResults } from "./query";
 import { buildReplicaStatus, findReplicaProblems, ReplicaListing, ReplicaStatus } from "./replica";
+import { findUnsyncedServiceProblems, listRotationToDos } from "./rotations";
 import { evaluateServers, ServerStatus } from "./servers";
 import { buildSnapshotStatus, findSnapshotProblems, SnapshotStatus } from "./snapshots";
 
@@ -68,6 +69,7 @@ export function evaluateStatus(
 
   let { agents } = results;
   const toDo = listPeersToConnect(stack, peers).map(adaptInvocations);
+  toDo.push(...listRotationToDos([stack, namedStack], results.unsynced));
   if (migration && !("problem" in agents)) {
     // During a migration, instances can still be deregistered without a token, so none is orphaned.
     agents = { ...agents, abandoned: [] };
@@ -87,6 +89,7 @@ export function evaluateStatus(
     ...withRunbook("docs/operations/multi-region.md", replicaProblems),
     ...withRunbook("docs/runbooks/peering-unhealthy.md", findPeerProblems(stack, peers, leader !== undefined)),
     ...withRunbook("docs/runbooks/agents-missing.md", findAgentProblems(agents, version, namedStack)),
+    ...withRunbook("docs/operations/rotate.md", findUnsyncedServiceProblems(results.unsynced)),
   ];
 
   return {

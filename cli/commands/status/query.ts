@@ -8,6 +8,7 @@ import type { Stack } from "../../deployment/stack";
 import { findDataProblems } from "../snapshot/data-loss";
 import { OrphanedInstance, parseOrphanedInstances } from "./orphaned-instances";
 import { PeerStatus, queryPeers } from "./peers";
+import { queryUnsyncedServices, UnsyncedServices } from "./rotations";
 
 /** What a server reports about itself. Values that it could not determine are undefined. */
 export interface ServerFacts {
@@ -52,6 +53,7 @@ export interface QueryResults {
   /** Whether the cluster has lost its data, or a restore is unfinished. */
   readonly dataProblems?: readonly string[];
   readonly peers?: readonly PeerStatus[];
+  readonly unsynced?: UnsyncedServices | undefined;
 }
 
 /**
@@ -76,14 +78,15 @@ export async function queryServers(stack: Stack, transport: ServerTransport): Pr
     .sort((a, b) => Number(isLeader(b)) - Number(isLeader(a)))
     .map(({ host }) => host);
 
-  const [agents, dataProblems, peers] = await Promise.all([
+  const [agents, dataProblems, peers, unsynced] = await Promise.all([
     queryAgents(stack, transport, responsiveHosts),
     servers.some(isLeader)
       ? findDataProblems(stack, { ...transport, list: () => Promise.resolve(responsiveHosts) })
       : [],
     queryPeers(stack, transport, responsiveHosts),
+    servers.some(isLeader) ? queryUnsyncedServices(stack, transport, responsiveHosts) : undefined,
   ]);
-  return { servers, ...agents, dataProblems, peers };
+  return { servers, ...agents, dataProblems, peers, unsynced };
 }
 
 /** Gets the agent summary from the first server that responds. */
