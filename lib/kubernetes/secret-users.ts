@@ -71,7 +71,7 @@ export async function restartSecretUsers(
   secret: SecretReference,
   getVersion: (data: Readonly<Record<string, string>>) => string,
   onProgress: (line: string) => void,
-  timeoutMs = stallTimeoutMs,
+  { timeoutMs = stallTimeoutMs, signal }: { readonly timeoutMs?: number; readonly signal?: AbortSignal } = {},
 ): Promise<void> {
   const { data, changedAt } = await readSecret(api, secret);
   const version = getVersion(data);
@@ -103,7 +103,7 @@ export async function restartSecretUsers(
           "itself, delete them or wait until they finish.",
       );
     }
-    await sleep(pollIntervalMs);
+    await sleep(pollIntervalMs, undefined, { signal });
 
     const remaining = await listOutdatedPods();
     if (remaining.length < outdated.length) {

@@ -7,8 +7,9 @@ import { resolveStack, withDeploymentOptions } from "../../framework/options";
 import type { LockedCluster } from "../../operation/cluster-lock";
 import { credentials } from "./phases";
 
-const description = `Replace a credential without downtime. Edits the stack file and runs \`pulumi up\` for each phase, on \
-the stack of the servers and on the stacks of their agents. If it is interrupted, run it again to resume.
+const description = `Replace a credential. Edits the stack file and runs \`pulumi up\` for each phase, on the stack \
+of the servers and on the stacks of their agents. If it is interrupted, run it again to resume. The first three \
+credentials restart every agent, and HTTP lookups on a node fail while its agent restarts.
 
   gossip             the gossip encryption key
   ca                 the CA, and with it the servers' certificates
