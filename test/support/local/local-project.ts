@@ -69,6 +69,8 @@ export interface LocalProject {
   api(node: string): Api;
   /** Reads a file in the cluster's directory. */
   readFile(path: string): string;
+  /** Stops the cluster, but keeps the project and the cluster's data. */
+  stopCluster(): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -83,9 +85,12 @@ export function startLocalProject(prefix: string): Promise<LocalProject> {
 /** Runs the local cluster of a project's stack. Stopping it also removes the project. */
 export async function superviseProject(project: Project, stack: string): Promise<LocalProject> {
   const supervisor = startCli(project, "start", "--stack", stack, "--json");
-  const stop = async (): Promise<void> => {
+  const stopCluster = async (): Promise<void> => {
     supervisor.child.kill("SIGTERM");
     await supervisor.result;
+  };
+  const stop = async (): Promise<void> => {
+    await stopCluster();
     project.remove();
   };
   const overview = await supervisor.waitForOutput(/^}$/m).catch(async (error: unknown) => {
@@ -108,6 +113,7 @@ export async function superviseProject(project: Project, stack: string): Promise
     },
     api: (node) => new Api(`http://${addresses[node]}:${ports.http}`, readFile("management-token")),
     readFile,
+    stopCluster,
     stop,
   };
 }

@@ -49,6 +49,7 @@ describe("validateGossipKeyChange", () => {
     ["existing-aa+2", "2+existing-bb", restoreExistingKey],
     ["existing-aa+2", "2+1", restoreExistingKey],
     ["existing-aa", "1", restoreExistingKey],
+    ["2", "2+existing-aa", /^a rotation has removed consul:gossip.existingKey from the nodes/],
     ["1", "existing-aa", /^gossip key 1 would be replaced.*remove consul:gossip.existingKey/],
   ] as const;
   for (const [from, to, expected] of rejected) {

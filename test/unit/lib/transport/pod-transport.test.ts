@@ -58,4 +58,12 @@ describe("createPodTransport", () => {
 
     deepEqual([...results.values()], [{ problem: "kubectl exec: simulated failure" }]);
   });
+
+  it("reports that a command ran if it failed in the pod", async () => {
+    const failure = "echo 'no space left' >&2; echo 'command terminated with exit code 3' >&2; exit 3";
+
+    const results = await withFakeKubectl(failure, () => transport.run([host], []));
+
+    deepEqual([...results.values()], [{ problem: "kubectl exec: no space left", ran: true }]);
+  });
 });
