@@ -71,7 +71,7 @@ export async function restartSecretUsers(
   secret: SecretReference,
   getVersion: (data: Readonly<Record<string, string>>) => string,
   onProgress: (line: string) => void,
-  { timeoutMs = stallTimeoutMs, signal }: { readonly timeoutMs?: number; readonly signal?: AbortSignal } = {},
+  signal: AbortSignal,
 ): Promise<void> {
   const { data, changedAt } = await readSecret(api, secret);
   const version = getVersion(data);
@@ -94,7 +94,7 @@ export async function restartSecretUsers(
     await api("PATCH", `/apis/apps/v1/namespaces/${secret.namespace}/${workload}`, patch);
   }
 
-  let deadline = Date.now() + timeoutMs;
+  let deadline = Date.now() + stallTimeoutMs;
   while (outdated.length > 0) {
     if (Date.now() > deadline) {
       throw new Error(
@@ -107,7 +107,7 @@ export async function restartSecretUsers(
 
     const remaining = await listOutdatedPods();
     if (remaining.length < outdated.length) {
-      deadline = Date.now() + timeoutMs;
+      deadline = Date.now() + stallTimeoutMs;
       onProgress(`pods with the old token: ${remaining.length}`);
     }
     outdated = remaining;

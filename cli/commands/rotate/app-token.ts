@@ -74,6 +74,6 @@ async function planClientSwitch(
   return {
     title: `Restart the pods that use the Secret ${namespace}/${secret.name}`,
     actions: workloads.map((workload) => `restart ${workload}`),
-    run: (signal) => restartSecretUsers(api, secret, describeToken, (line) => showProgress(line, true), { signal }),
+    run: (signal) => restartSecretUsers(api, secret, describeToken, (line) => showProgress(line, true), signal),
   };
 }
