@@ -79,6 +79,17 @@ describe("rotate, with separate stacks for servers and agents", function () {
     await project.expectSuccess("pulumi preview -s prod-servers --expect-no-changes --non-interactive");
   });
 
+  it("rejects a stack file from before that rotation, whichever stack and credential are named", async () => {
+    const rotated = readFileSync(project.stackFile, "utf8");
+    editStackFile("prod-servers", { "consul:tokens": undefined });
+
+    const { status, stderr } = await start("gossip", "--yes", "--stack", "prod-agents").result;
+    writeFileSync(project.stackFile, rotated);
+
+    equal(status, 2);
+    match(stderr, /Pulumi.prod-servers.yaml is older than the deployment.* set tokens.agentGeneration to 2/);
+  });
+
   itInFullRun("pauses until an application outside Kubernetes has its new token", async () => {
     const first = await rotate("app-token", "billing", "--yes", "--stack", "prod-servers");
     const second = await rotate("app-token", "billing", "--yes", "--json");
@@ -99,6 +110,17 @@ describe("rotate, with separate stacks for servers and agents", function () {
     match(first.stdout, /set certificates.caAlsoTrusted to \[2\][^]*Deploy prod-servers, then prod-agents\./);
     equal(second.status, 2);
     match(second.stderr, /prod-agents has changes that are not deployed/);
+  });
+
+  itInFullRun("rejects a stack file that was reverted during a rotation", async () => {
+    const started = readFileSync(project.stackFile, "utf8");
+    editStackFile("prod-servers", { "consul:certificates": undefined });
+
+    const { status, stderr } = await start("ca", "--yes").result;
+    writeFileSync(project.stackFile, started);
+
+    equal(status, 2);
+    match(stderr, /set certificates.caAlsoTrusted to \[2\]\. To roll back instead, run `pulumi up -s prod-servers`/);
   });
 
   itInFullRun("reports the diagnostics of a failed update", async () => {
