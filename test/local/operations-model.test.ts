@@ -1,0 +1,84 @@
+import { deepEqual, ok } from "assert/strict";
+import { eventually } from "../../hack/harness/health";
+import { ModelCluster, startModelCluster } from "../support/local/operations-model/cluster";
+import { keepsEveryWrite } from "../support/local/operations-model/data-rules";
+import { checkData, listViolations, Model, settingKeys, startModel } from "../support/local/operations-model/model";
+import { runOperation } from "../support/local/operations-model/operations";
+import { readHealth } from "../support/local/operations-model/operator";
+import { disturbances, generateSequence, kinds, Operation } from "../support/local/operations-model/sequence";
+
+// A random sequence of day-two commands against real Consul, while applications write, watch and hold a lock. The
+// default has each kind of operation once. MODEL_SEED and MODEL_LENGTH explore further, and MODEL_VERBOSE prints each
+// step. The seed fixes every choice, but not the timing of elections and signals.
+
+const { MODEL_SEED, MODEL_LENGTH, MODEL_VERBOSE } = process.env;
+const seed = MODEL_SEED ?? "1";
+const length = Number(MODEL_LENGTH ?? kinds.length);
+
+/** Changes settings and may pass the lock on, so that every snapshot differs from the present. */
+async function useCluster(model: Model, { choose }: Operation): Promise<void> {
+  await model.writer.write(choose(settingKeys), choose(["put", "delete"] as const));
+  await model.writer.write(choose(settingKeys), "put");
+  if (choose([true, true, false])) await model.contenders.handOver();
+
+  await checkData(model, keepsEveryWrite);
+}
+
+async function runStep(model: Model, operation: Operation): Promise<void> {
+  await useCluster(model, operation);
+  const rule = await runOperation(model, operation);
+
+  const [violations, health] = await Promise.all([listViolations(model, rule), readHealth(model)]);
+  const verdict = health.ok ? "status is healthy nevertheless" : `status reports: ${health.problems.join("\n")}`;
+  ok(violations.length === 0, [...violations, verdict].join("\n"));
+  if (health.ok) return;
+
+  await eventually("status is not healthy", async () => {
+    const { ok: isHealthy, problems } = await readHealth(model);
+    ok(isHealthy, problems.join("\n"));
+  });
+}
+
+describe("day-two commands in a random sequence", function () {
+  this.timeout(900_000 + length * 60_000);
+  const stopped = new AbortController();
+  let cluster: ModelCluster;
+
+  before(async () => (cluster = await startModelCluster("127.214.0")));
+  after(() => {
+    stopped.abort();
+    return (cluster as ModelCluster | undefined)?.stop();
+  });
+
+  it("lose no write unannounced, revive no credential, and keep locks and watchers correct", async () => {
+    const startedAt = performance.now();
+    const lines: string[] = [];
+    const counts: Record<string, number> = {};
+
+    const record = (text: string): void => {
+      const line = `${((performance.now() - startedAt) / 1000).toFixed(0).padStart(5)} s  ${text}`;
+      lines.push(line);
+      if (MODEL_VERBOSE !== undefined) console.log(line);
+    };
+    const count = (outcome: string): void => void (counts[outcome] = (counts[outcome] ?? 0) + 1);
+    const model = await startModel(cluster, { log: (text) => record(`    ${text}`), count }, stopped.signal);
+
+    for (const [index, operation] of generateSequence(seed, length).entries()) {
+      const { kind, disturbance } = operation;
+      record(`${index + 1}. ${kind}${disturbance === "none" ? "" : `, with ${disturbance}`}`);
+
+      await runStep(model, operation).catch((error: unknown) => {
+        const heading = `MODEL_SEED=${seed} MODEL_LENGTH=${index + 1} failed:`;
+        throw new Error([heading, ...lines, "", (error as Error).stack].join("\n"));
+      });
+      count(kind);
+    }
+    deepEqual(await listViolations(model, keepsEveryWrite), []);
+    console.log(`      seed ${seed}, ${length} operations: ${JSON.stringify(counts)}`);
+
+    // A command can end before its signal or the second operator arrives, but not those of the default sequence.
+    if (MODEL_SEED === undefined && length >= kinds.length) {
+      for (const outcome of [...kinds, ...disturbances]) ok(outcome in counts, `the sequence had no ${outcome}`);
+    }
+  });
+});
