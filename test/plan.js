@@ -48,7 +48,6 @@ const table = {
   "local/kube-expired": { tier: "full", needs: ["coredns"] },
   "local/operations-gossip": { tier: "full" },
   "local/kube-changes": { tier: "full", needs: ["coredns"] },
-  "local/standby": { tier: "full" },
   "local/faults": { tier: "full" },
   "local/contents-model": { tier: "full" },
   "local/gossip": { tier: "full" },
@@ -79,6 +78,8 @@ const table = {
 
   "local/contents-command": { tier: "ci" },
   "local/snapshot-command": { tier: "ci" },
+  "local/snapshot-restore": { tier: "ci" },
+  "local/standby": { tier: "ci" },
   "local/region-drill": { tier: "ci" },
   "local/exec": { tier: "ci" },
   "local/peering": { tier: "ci", needs: ["pulumi", "spring-app"] },

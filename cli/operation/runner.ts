@@ -77,7 +77,8 @@ async function confirmAndApply(run: Run): Promise<PlanStatus> {
   showPlan(run);
 
   const { steps, output } = run.plan;
-  const decide = () => decideOnPlan(output?.question ?? "Continue?", { ...options, yes: steps.length === 0 });
+  const isHarmless = steps.length === 0 || (output !== undefined && output.question === undefined);
+  const decide = () => decideOnPlan(output?.question ?? "Continue?", { ...options, yes: isHarmless });
   const decision = await abandonOnAbort(interrupted, decide);
   if (decision !== "approved") return decision;
 

@@ -31,7 +31,8 @@ export interface Plan {
    */
   readonly output?: {
     readonly preview: readonly string[];
-    readonly question: string;
+    /** Undefined if the steps are harmless, and need no confirmation. */
+    readonly question: string | undefined;
     report(status: PlanStatus): Report;
   };
 }

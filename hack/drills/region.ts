@@ -31,7 +31,7 @@ export interface RegionResult {
   readonly lostKeys: number;
   readonly sourceTokens: number;
   readonly workingSourceTokens: number;
-  /** The source's nodes and instances in the standby's catalog, as soon as the command has ended. */
+  /** The source's agents and their instances in the standby's catalog, as soon as the command has ended. */
   readonly deadInstances: number;
   /** Agents that do not serve the restored data, although nothing has restarted them. */
   readonly brokenAgents: number;
@@ -47,7 +47,7 @@ interface SourceState {
   readonly addresses: readonly string[];
 }
 
-const targetSeconds = 60;
+const targetSeconds = 20;
 
 /** @param standby runs on PREFIX.0.x. The source is started on PREFIX.1.x, with the same stack and node names */
 export async function loseRegion(standby: Cluster, progress: Progress = () => undefined): Promise<RegionResult> {
@@ -100,7 +100,6 @@ async function fillSource(source: Cluster): Promise<SourceState> {
   // Both stacks have the same name, so with the source's ledger the standby's next update would delete this key.
   await syncContents(source, { "drill/source-only": "source" });
   await registerServices(source, [{ service: "drill-region", node: agent }]);
-  await api.put("catalog/register", { Node: "db", Address: source.node(agent).address, Service: { Service: "db" } });
 
   const grant = { name: "orders", rules: ['key_prefix "" { policy = "read" }'], secrets: [randomUUID()] };
   await source.applyAcl(buildGrantObjects({ project: "consul", stack: "source" }, [grant]));
@@ -159,7 +158,7 @@ async function countDeadInstances(standby: Cluster, { addresses }: SourceState):
   const services = await api.get<Record<string, unknown>>("catalog/services?stale");
 
   const deadNodes = nodes.filter(({ Address }) => addresses.includes(Address));
-  return deadNodes.length + ["drill-region", "db"].filter((service) => service in services).length;
+  return deadNodes.length + Number("drill-region" in services);
 }
 
 /** Tries each token on every node. */

@@ -27,7 +27,7 @@ export function installManagementToken({ current, previous }: Pick<ManagementTok
   const token = {
     AccessorID: deriveAccessorId(current),
     SecretID: current,
-    // As if Consul had created it. A restore recognizes the management token by this (snapshots/acl-records.ts).
+    // As if Consul had created it. A restore recognizes the management token by this (restore/acl-selection.ts).
     Description: "Initial Management Token",
     Policies: [{ ID: globalManagementPolicyId }],
   };

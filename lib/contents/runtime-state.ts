@@ -5,7 +5,7 @@ import { failoverQueryName, isManaged } from "../consul/peering/model";
 import type { Json, LiveItem } from "./model";
 
 /** The flags with which Consul's client library marks locks and semaphores, also while nobody holds them. */
-const lockFlags = [0x2ddccbc058a50c18n, 0xe0f69a2baa414de0n].map(String);
+export const lockFlags = [0x2ddccbc058a50c18n, 0xe0f69a2baa414de0n].map(String);
 
 /** Why an item is a running program's state and not configuration, judged by its content. Undefined if it is not. */
 export function runtimeStateReason({ kind, name, value, flags = "", session, queryId }: LiveItem): string | undefined {

@@ -11,7 +11,6 @@ import { createStacks, Stacks } from "../support/e2e/stacks";
 import { consulNamespace } from "../support/e2e/testbed";
 import { appNamespace, createAppNamespace } from "../support/e2e/workload";
 import { deployWriter, expectNoLostWrites, listAcknowledged, waitForWrite, writerApp } from "../support/e2e/write-load";
-import { knowsSnapshotFormat } from "../support/snapshot-actions";
 
 // Runs the day-two commands against servers in pods, under write load. The tests share one deployment, but each can
 // also run alone.
@@ -294,7 +293,7 @@ describe("day-two commands, with servers in Kubernetes", function () {
     it("leaves an empty preview", expectEmptyPreview);
   });
 
-  (knowsSnapshotFormat ? describe : describe.skip)("snapshot", () => {
+  describe("snapshot", () => {
     before(async () => {
       await consul("kv put config/a 1");
       await cli("snapshot save");

@@ -11,9 +11,9 @@ import { Prod, startProd } from "../support/docs/prod";
 import { requirePulumi } from "../support/engine/project";
 import { FakeBucket } from "../support/fake-bucket";
 import { LocalProject, superviseProject } from "../support/local/local-project";
-import { knowsSnapshotFormat, runSnapshotAction } from "../support/snapshot-actions";
+import { runSnapshotAction } from "../support/snapshot-actions";
 
-(knowsSnapshotFormat ? describe : describe.skip)("the runbooks that restore snapshots", function () {
+describe("the runbooks that restore snapshots", function () {
   this.timeout(1_800_000);
   const directory = mkdtempSync(join(tmpdir(), "consul-restore-runbooks-"));
   const bucket = new FakeBucket();

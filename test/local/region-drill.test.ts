@@ -4,9 +4,8 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { loseRegion } from "../../hack/drills";
-import { knowsSnapshotFormat } from "../support/snapshot-actions";
 
-(knowsSnapshotFormat ? describe : describe.skip)("the region drill", function () {
+describe("the region drill", function () {
   this.timeout(1_800_000); // Consul may have to be built first
   const dir = mkdtempSync(join(tmpdir(), "consul-region-drill-"));
   let standby: Cluster | undefined;

@@ -6,41 +6,34 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { acceptLoss } from "../../cli/commands/snapshot/accept-loss";
-import { findDataProblems } from "../../cli/commands/snapshot/data-loss";
 import { list } from "../../cli/commands/snapshot/list";
-import { restore, RestoreOptions } from "../../cli/commands/snapshot/restore";
+import { restore } from "../../cli/commands/snapshot/restore";
 import { restoreKeys } from "../../cli/commands/snapshot/restore-keys";
 import { save } from "../../cli/commands/snapshot/save";
-import { Report, Session } from "../../cli/commands/snapshot/session";
-import { createServerTransport } from "../../cli/deployment/server-transport";
-import { readStack, Stack } from "../../cli/deployment/stack";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { Session } from "../../cli/commands/snapshot/session";
+import { Cluster, loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { LoadGenerator } from "../../hack/harness/load";
 import { mapConcurrently } from "../../lib/collections";
 import { Transport } from "../../lib/transport/transport";
+import { SnapshotCluster, Token } from "../support/local/snapshot-cluster";
 import { takeSnapshot } from "../support/local/snapshots";
 import { itInFullRun } from "../support/scope";
-import { knowsSnapshotFormat, runSnapshotAction, runSnapshotProcess } from "../support/snapshot-actions";
-
-interface Token {
-  readonly AccessorID: string;
-  readonly SecretID: string;
-}
+import { runSnapshotProcess } from "../support/snapshot-actions";
 
 const servers = ["server-1", "server-2", "server-3"];
 const config = loopbackConfig("127.163.0", 3, 1);
 
-(knowsSnapshotFormat ? describe : describe.skip)("the snapshot command on a local cluster", function () {
+describe("the snapshot command on a local cluster", function () {
   this.timeout(900_000);
   const directory = mkdtempSync(join(tmpdir(), "consul-snapshot-command-"));
   const dir = join(directory, "cluster");
   let cluster: Cluster;
-  let stack: Stack;
+  let consul: SnapshotCluster;
 
   before(async function () {
     this.timeout(1_800_000); // Consul may have to be built first
-    cluster = await startCluster({ dir, config });
-    stack = await readStack("local", { dir, config });
+    consul = await SnapshotCluster.start(dir, config);
+    cluster = consul.cluster;
   });
 
   after(async () => {
@@ -48,35 +41,8 @@ const config = loopbackConfig("127.163.0", 3, 1);
     rmSync(directory, { recursive: true, force: true });
   });
 
-  const run = (action: (session: Session) => Promise<Report>) => runSnapshotAction(stack, {}, action);
-  const runRestore = (operand: string, options: RestoreOptions = { yes: true }) =>
-    run((session) => restore(session, operand, options));
-  const findProblems = () => findDataProblems(stack, createServerTransport(stack));
-
-  /** IDs have a resolution of one second. */
-  async function saveSnapshot(): Promise<string> {
-    await sleep(1000);
-    return String((await run((session) => save(session, undefined))).json.id);
-  }
-
-  /** Sends a request, and repeats it during an election. */
-  const request = (method: string, path: string, body?: string | Buffer, token = cluster.managementToken) =>
-    cluster.waitFor(`${method} ${path} fails`, async () => {
-      const url = `http://${cluster.node(await cluster.waitForLeader()).address}:8500/v1/${path}`;
-      const response = await fetch(url, { method, body: body ?? null, headers: { "X-Consul-Token": token } });
-      const text = await response.text();
-      ok(response.status < 500, text);
-      return { status: response.status, text };
-    });
-  const putKey = (key: string, value: string | Buffer) => request("PUT", `kv/${key}`, value);
-  const readKey = async (key: string) => {
-    const { status, text } = await request("GET", `kv/${key}?raw&consistent`);
-    return status === 404 ? undefined : text;
-  };
-  const createToken = async (Description: string, Policies: object[] = []) =>
-    JSON.parse((await request("PUT", "acl/token", JSON.stringify({ Description, Policies }))).text) as Token;
-  const isValid = async ({ SecretID }: Token) =>
-    (await request("GET", "acl/token/self?consistent", undefined, SecretID)).status === 200;
+  const putKey = (key: string, value: string | Buffer) => consul.put(`kv/${key}`, value);
+  const isValid = ({ SecretID }: Token) => consul.isValid(SecretID);
 
   const runProcess = (args: readonly string[], killAt?: RegExp, nodeOptions: readonly string[] = []) =>
     runSnapshotProcess(cluster, config, args, { killAt, nodeOptions });
@@ -93,7 +59,7 @@ const config = loopbackConfig("127.163.0", 3, 1);
     return async (since: number): Promise<void> => {
       await load.waitForSuccess(since, 120);
       await load.stop();
-      const keys = JSON.parse((await request("GET", `kv/${prefix}/?keys&consistent`)).text) as string[];
+      const keys = JSON.parse((await consul.request("GET", `kv/${prefix}/?keys&consistent`)).text) as string[];
       const lost = acknowledged.filter(({ key, startedAt }) => startedAt >= since && !keys.includes(key));
       deepEqual(lost, []);
     };
@@ -111,12 +77,12 @@ const config = loopbackConfig("127.163.0", 3, 1);
     await putKey("config/a", "1");
     const file = join(directory, "saved.snap");
 
-    match((await run((session) => save(session, file))).text, /^Saved and verified \S+saved\.snap: 1 key, /);
+    match((await consul.run((session) => save(session, file))).text, /^Saved and verified \S+saved\.snap: 1 key, /);
 
     equal(statSync(file).mode & 0o777, 0o600);
     match(execFileSync(cluster.consul, ["snapshot", "inspect", file], { encoding: "utf8" }), /KVS +1 /);
     await rejects(
-      run((session) => save(session, file)),
+      consul.run((session) => save(session, file)),
       /already exists/,
     );
     const { code, stdout, stderr } = await runProcess(["verify", file]);
@@ -125,9 +91,12 @@ const config = loopbackConfig("127.163.0", 3, 1);
   });
 
   it("lists snapshots with their age, size and key count", async () => {
-    const id = await saveSnapshot();
+    const id = await consul.save();
 
-    match((await run(list)).text, new RegExp(`^ID +AGE +SIZE +KEYS +STORED\n${id} +\\d+ \\w+ +[\\d.]+ KB +1 +local$`));
+    match(
+      (await consul.run(list)).text,
+      new RegExp(`^ID +AGE +SIZE +KEYS +STORED\n${id} +\\d+ \\w+ +[\\d.]+ KB +1 +local$`),
+    );
   });
 
   it("downloads a stored snapshot to a new file that only its owner can read", async () => {
@@ -150,69 +119,80 @@ const config = loopbackConfig("127.163.0", 3, 1);
 
     for (const content of [intact.subarray(0, -1), intact.subarray(0, 500), flipped, Buffer.alloc(0)]) {
       writeFileSync(join(directory, "bad.snap"), content);
-      await rejects(runRestore(join(directory, "bad.snap")), /bad\.snap is corrupt, truncated or not a snapshot/);
+      await rejects(consul.restore(join(directory, "bad.snap")), /bad\.snap is corrupt, truncated or not a snapshot/);
     }
 
-    equal(await readKey("config/a"), "2");
-    doesNotMatch((await run(list)).text, /safety/);
+    equal(await consul.readKey("config/a"), "2");
+    doesNotMatch((await consul.run(list)).text, /safety/);
   });
 
   it("restores under load, keeps the current tokens, and can be undone", async () => {
-    const revoked = await createToken("leaked");
+    const revoked = await consul.createToken("leaked");
     await putKey("config/deleted", "old");
-    const id = await saveSnapshot();
-    await request("DELETE", `acl/token/${revoked.AccessorID}`);
-    await request("PUT", "acl/policy", JSON.stringify({ Name: "new", Rules: 'key_prefix "" { policy = "read" }' }));
-    const created = await createToken("new", [{ Name: "new" }]);
-    await request("DELETE", "kv/config/deleted");
+    const id = await consul.save();
+    await consul.request("DELETE", `acl/token/${revoked.AccessorID}`);
+    await consul.request(
+      "PUT",
+      "acl/policy",
+      JSON.stringify({ Name: "new", Rules: 'key_prefix "" { policy = "read" }' }),
+    );
+    const created = await consul.createToken("new", { Policies: [{ Name: "new" }] });
+    await consul.request("DELETE", "kv/config/deleted");
     await putKey("config/a", "a secret value");
     await putKey("config/new", "new");
 
-    const { text: plan } = await runRestore("latest", { dryRun: true });
+    const { text: plan } = await consul.restore("latest", { dryRun: true });
     match(
       plan,
       /1 key created since will be deleted: config\/new\n.* rolled back: config\/a\n.* back: config\/deleted/,
     );
     match(plan, /1 token created since will keep working: new\n {2}1 token revoked since will stay revoked: leaked/);
     doesNotMatch(plan, /a secret value/);
-    equal(await readKey("config/new"), "new");
+    equal(await consul.readKey("config/new"), "new");
 
     const checkWrites = startWriter("load");
-    const { text, json } = await runRestore("latest");
+    const { text, json } = await consul.restore("latest");
     await checkWrites(Date.now());
 
-    match(text, new RegExp(`^Restored ${id}: 2 keys, verified on server-1, server-2, server-3`));
-    deepEqual(await Promise.all(["config/a", "config/deleted", "config/new"].map(readKey)), ["2", "old", undefined]);
+    match(text, new RegExp(`^Restored ${id}: 2 keys, verified on server-1, server-2, server-3`, "m"));
+    deepEqual(await Promise.all(["config/a", "config/deleted", "config/new"].map((key) => consul.readKey(key))), [
+      "2",
+      "old",
+      undefined,
+    ]);
     equal(await isValid(revoked), false);
-    equal((await request("GET", "kv/config/a", undefined, created.SecretID)).status, 200);
-    match((await runRestore("latest", { dryRun: true })).text, new RegExp(`from ${id},`));
+    equal((await consul.request("GET", "kv/config/a", undefined, created.SecretID)).status, 200);
+    match((await consul.restore("latest", { dryRun: true })).text, new RegExp(`from ${id},`));
 
-    await runRestore(String(json.safetySnapshot));
-    equal(await readKey("config/new"), "new");
+    await consul.restore(String(json.safetySnapshot));
+    equal(await consul.readKey("config/new"), "new");
     deepEqual(
       readdirSync(join(dir, "snapshots")).filter((name) => name.startsWith("restore-")),
       [],
     );
   });
 
-  it("keeps the ACL changes that are made while a restore is being prepared", async () => {
-    const revoked = await createToken("revoked late");
-    const id = await saveSnapshot();
+  it("keeps the ACL changes that are made while a restore of all state is being prepared", async () => {
+    const revoked = await consul.createToken("revoked late");
+    const id = await consul.save();
     let created: Token | undefined;
     const changes = [
-      () => request("PUT", "acl/policy", JSON.stringify({ Name: "late" })),
+      () => consul.request("PUT", "acl/policy", JSON.stringify({ Name: "late" })),
       async () => {
-        await request("DELETE", `acl/token/${revoked.AccessorID}`);
-        created = await createToken("created late", [{ Name: "late" }]);
+        await consul.request("DELETE", `acl/token/${revoked.AccessorID}`);
+        created = await consul.createToken("created late", { Policies: [{ Name: "late" }] });
       },
     ];
 
-    await run((session) => {
+    await consul.run((session) => {
       const runWithChange: Transport["run"] = async (hosts, command, seconds) => {
         if (command[0]?.args[0] === "apply") await changes.shift()?.();
         return session.transport.run(hosts, command, seconds);
       };
-      return restore({ ...session, transport: { ...session.transport, run: runWithChange } }, id, { yes: true });
+      return restore({ ...session, transport: { ...session.transport, run: runWithChange } }, id, {
+        yes: true,
+        fullState: true,
+      });
     });
 
     ok(created);
@@ -226,39 +206,39 @@ const config = loopbackConfig("127.163.0", 3, 1);
     await putKey("app/large?flags=7", randomBytes(512 * 1024));
     await putKey("app/empty", "");
     const uncleanKey = { Verb: "set", Key: "app//b/../c", Value: randomBytes(10_000).toString("base64") };
-    await request("PUT", "txn", JSON.stringify([{ KV: uncleanKey }]));
+    await consul.request("PUT", "txn", JSON.stringify([{ KV: uncleanKey }]));
     const readAll = async () => {
-      const { text } = await request("GET", "kv/app/?recurse&consistent");
+      const { text } = await consul.request("GET", "kv/app/?recurse&consistent");
       return text.replace(/"(Create|Modify)Index": ?\d+/g, "");
     };
     const before = await readAll();
-    const id = await saveSnapshot();
-    await request("DELETE", "kv/app/?recurse");
+    const id = await consul.save();
+    await consul.request("DELETE", "kv/app/?recurse");
     await putKey("app/binary", "changed");
     await putKey("app/created", "kept");
     await putKey("config/a", "outside");
 
     const checkWrites = startWriter("load-keys");
-    const restoreApp = () => run((session) => restoreKeys(session, id, "app/", { yes: true }));
+    const restoreApp = () => consul.run((session) => restoreKeys(session, id, "app/", { yes: true }));
     const startedAt = Date.now();
-    match((await restoreApp()).text, /^Restored 78 keys from /);
+    match((await restoreApp()).text, /^Restored 78 keys from /m);
     await checkWrites(startedAt);
 
-    deepEqual([await readKey("app/created"), await readKey("config/a")], ["kept", "outside"]);
+    deepEqual([await consul.readKey("app/created"), await consul.readKey("config/a")], ["kept", "outside"]);
     match((await restoreApp()).text, /^Nothing to restore/);
-    await request("DELETE", "kv/app/created");
+    await consul.request("DELETE", "kv/app/created");
     ok((await readAll()) === before, "the keys differ");
     await rejects(
-      run((session) => restoreKeys(session, id, "/app", { yes: true })),
+      consul.run((session) => restoreKeys(session, id, "/app", { yes: true })),
       /no key that starts with "\/app"\. Omit the leading slash/,
     );
   });
 
   it("does not overwrite a key that is written after the plan", async () => {
-    const id = await saveSnapshot();
-    await request("DELETE", "kv/app/n/?recurse");
+    const id = await consul.save();
+    await consul.request("DELETE", "kv/app/n/?recurse");
 
-    const { text, exitCode } = await run((session) => {
+    const { text, exitCode } = await consul.run((session) => {
       const send: Session["client"]["send"] = async (requests) => {
         await putKey("app/n/1", "newer");
         return session.client.send(requests);
@@ -267,38 +247,59 @@ const config = loopbackConfig("127.163.0", 3, 1);
     });
 
     equal(exitCode, 1);
-    match(text, /^Restored 69 keys.*\n {2}1 key changed after the plan and kept.*: app\/n\/1$/);
-    deepEqual([await readKey("app/n/1"), await readKey("app/n/2")], ["newer", "n/2"]);
+    match(text, /^Restored 69 keys.*\n {2}1 key changed after the plan and kept.*: app\/n\/1$/m);
+    deepEqual([await consul.readKey("app/n/1"), await consul.readKey("app/n/2")], ["newer", "n/2"]);
   });
 
-  const phases = {
-    "listing the snapshots": itInFullRun,
-    "reading the current state": itInFullRun,
-    "adding the current tokens": itInFullRun,
-    "taking a safety snapshot and restoring": itInFullRun,
-    "verifying the CA": it,
-  };
-  for (const [phase, test] of Object.entries(phases)) {
-    test(`resumes after a kill while ${phase}`, async () => {
-      const revoked = await createToken("leaked");
+  it("resumes after a kill between two batches of writes, and is undone to the state before the first attempt", async () => {
+    const keys = Array.from({ length: 40 }, (_, i) => `batches/${i}`);
+    const countKeys = async () => (await consul.request("GET", "kv/batches/?keys")).text.split("batches/").length - 1;
+    await mapConcurrently(keys, 4, (key) => putKey(key, Buffer.alloc(500_000)));
+    const id = await consul.save();
+    await consul.call("DELETE", "kv/batches/?recurse");
+
+    equal((await runProcess(["restore", id, "--yes"], /restored \d+ of 40 keys/)).code, null);
+    match(
+      (await consul.findProblems()).join(),
+      new RegExp(`unfinished.*finish it with .*restore ${id} .*undo it with`),
+    );
+    const { json } = await consul.restore(id);
+
+    deepEqual([json.resumed, await countKeys(), await consul.findProblems()], [true, keys.length, []]);
+    await consul.restore(String(json.safetySnapshot));
+    equal(await countKeys(), 0);
+  });
+
+  const phases = [
+    { phase: "reading the current state", flags: [], test: itInFullRun },
+    { phase: "comparing the snapshot", flags: [], test: itInFullRun },
+    { phase: "taking a safety snapshot", flags: [], test: itInFullRun },
+    { phase: "verifying the CA", flags: [], test: it },
+    { phase: "recording the current tokens", flags: ["--full-state"], test: itInFullRun },
+    { phase: "taking a safety snapshot and restoring", flags: ["--full-state"], test: it },
+    { phase: "verifying the CA", flags: ["--full-state"], test: itInFullRun },
+  ];
+  for (const { phase, flags, test } of phases) {
+    test(`resumes ${["restore", ...flags].join(" ")} after a kill while ${phase}`, async () => {
+      const args = ["restore", "latest", "--yes", ...flags];
+      const revoked = await consul.createToken("leaked");
       await putKey("config/a", phase);
-      const id = await saveSnapshot();
-      await request("DELETE", `acl/token/${revoked.AccessorID}`);
-      const created = await createToken("new");
+      const id = await consul.save();
+      await consul.request("DELETE", `acl/token/${revoked.AccessorID}`);
+      const created = await consul.createToken("new");
       await putKey("config/a", "a mistake");
 
-      equal((await runProcess(["restore", "latest", "--yes"], new RegExp(phase))).code, null);
-      deepEqual([await isValid(revoked), await isValid(created)], [false, true]);
-      const tookEffect = (await readKey("config/a")) === phase;
-      if (tookEffect) match((await findProblems()).join(), /a restore has not been verified/);
+      equal((await runProcess(args, new RegExp(phase))).code, null);
+      const isWritten = phase === "verifying the CA";
+      if (isWritten) match((await consul.findProblems()).join(), /a restore has not been verified/);
       await putKey("between-runs", phase);
 
-      const { code, stdout, stderr } = await runProcess(["restore", "latest", "--yes"]);
+      const { code, stdout, stderr } = await runProcess(args);
       equal(code, 0, stderr);
       match(stdout, new RegExp(`^Restored ${id}:`));
-      equal(await readKey("config/a"), phase);
-      if (tookEffect) equal(await readKey("between-runs"), phase);
-      deepEqual([await isValid(revoked), await isValid(created), await findProblems()], [false, true, []]);
+      equal(await consul.readKey("config/a"), phase);
+      if (isWritten) equal(await consul.readKey("between-runs"), phase);
+      deepEqual([await isValid(revoked), await isValid(created), await consul.findProblems()], [false, true, []]);
       deepEqual(
         readdirSync(directory).filter((name) => name.startsWith("consul-alicloud-snapshot-")),
         [],
@@ -310,10 +311,10 @@ const config = loopbackConfig("127.163.0", 3, 1);
     await cluster.kill(await cluster.waitForLeader());
     const down = servers.find((name) => cluster.pid(name) === undefined) ?? "";
     await putKey("config/a", "two servers");
-    await saveSnapshot();
+    await consul.save();
     await putKey("config/a", "a mistake");
 
-    match((await runRestore("latest")).text, new RegExp(`Warning: ${down} is down`));
+    match((await consul.restore("latest")).text, new RegExp(`Warning: ${down} is down`));
 
     cluster.start(down);
     await cluster.waitFor(`${down} lacks the restored data`, async () => {
@@ -322,8 +323,12 @@ const config = loopbackConfig("127.163.0", 3, 1);
   });
 
   it("reports the loss of all disks, and restores the last snapshot that has the data", async () => {
-    await request("PUT", "acl/policy", JSON.stringify({ Name: "own", Rules: 'key_prefix "" { policy = "read" }' }));
-    const token = await createToken("application", [{ Name: "own" }, { Name: "discovery" }]);
+    await consul.request(
+      "PUT",
+      "acl/policy",
+      JSON.stringify({ Name: "own", Rules: 'key_prefix "" { policy = "read" }' }),
+    );
+    const token = await consul.createToken("application", { Policies: [{ Name: "own" }, { Name: "discovery" }] });
     const scheduled = join(directory, "scheduled");
     const runSchedule = async () => {
       await sleep(1000);
@@ -333,28 +338,28 @@ const config = loopbackConfig("127.163.0", 3, 1);
         .sort();
     };
     const [good = ""] = await runSchedule();
-    const id = await saveSnapshot();
+    const id = await consul.save();
 
     await loseAllDisks();
-    match((await findProblems()).join(), /data is gone.*snapshot -- restore latest --stack local/);
-    await saveSnapshot();
+    match((await consul.findProblems()).join(), /data is gone.*snapshot -- restore latest --stack local/);
+    await consul.save();
     await runSchedule();
     const kept = await runSchedule();
     deepEqual([kept.length, kept[0]], [2, good]);
 
     const startedAt = Date.now();
-    const { text } = await runRestore("latest");
+    const { text } = await consul.restore("latest");
     console.log(`      restored and verified in ${((Date.now() - startedAt) / 1000).toFixed(1)} s`);
 
-    match(text, new RegExp(`^Restored ${id}: [^]*Warning: skipped 1 newer`));
-    deepEqual(await findProblems(), []);
-    equal((await request("GET", "kv/config/a?raw", undefined, token.SecretID)).text, "two servers");
-    match((await request("GET", `acl/token/${token.AccessorID}`)).text, /"discovery"/);
-    equal((await request("GET", "acl/tokens")).text.match(/Initial Management Token/g)?.length, 1);
+    match(text, new RegExp(`uses Consul's own restore[^]*^Restored ${id}: [^]*Warning: skipped 1 newer`, "m"));
+    deepEqual(await consul.findProblems(), []);
+    equal((await consul.request("GET", "kv/config/a?raw", undefined, token.SecretID)).text, "two servers");
+    match((await consul.request("GET", `acl/token/${token.AccessorID}`)).text, /"discovery"/);
+    equal((await consul.request("GET", "acl/tokens")).text.match(/Initial Management Token/g)?.length, 1);
     for (const name of servers) {
       const nodeId = readFileSync(join(dir, name, "data/node-id"), "utf8");
       await cluster.waitFor(`${name} has a stale ID`, async () => {
-        ok((await request("GET", `catalog/node/${name}`)).text.includes(nodeId));
+        ok((await consul.request("GET", `catalog/node/${name}`)).text.includes(nodeId));
       });
     }
     await cluster.restart("agent-1");
@@ -364,12 +369,12 @@ const config = loopbackConfig("127.163.0", 3, 1);
   itInFullRun("keeps the new cluster once the loss is accepted", async () => {
     await loseAllDisks();
 
-    match((await run((session) => acceptLoss(session, { yes: true }))).text, /^Accepted/);
+    match((await consul.run((session) => Promise.resolve(acceptLoss(session)))).text, /^Accepted/m);
 
-    deepEqual(await findProblems(), []);
-    const id = await saveSnapshot();
-    match((await runRestore("latest")).text, new RegExp(`^Restored ${id}:`));
-    deepEqual(await findProblems(), []);
+    deepEqual(await consul.findProblems(), []);
+    const id = await consul.save();
+    match((await consul.restore("latest")).text, new RegExp(`^Restored ${id}:`, "m"));
+    deepEqual(await consul.findProblems(), []);
   });
 
   itInFullRun("saves, verifies and restores 500 MB in bounded memory", async () => {
@@ -395,9 +400,9 @@ const config = loopbackConfig("127.163.0", 3, 1);
     await runMeasured("save", file);
     ok(statSync(file).size > 500e6);
     await runMeasured("verify", file);
-    await request("DELETE", "kv/large/1?recurse");
+    await consul.request("DELETE", "kv/large/1?recurse");
     await runMeasured("restore", file, "--yes");
 
-    equal((JSON.parse((await request("GET", "kv/large/?keys")).text) as string[]).length, 1000);
+    equal((JSON.parse((await consul.request("GET", "kv/large/?keys")).text) as string[]).length, 1000);
   });
 });

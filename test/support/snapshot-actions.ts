@@ -1,3 +1,4 @@
+import { ok } from "assert/strict";
 import { spawn } from "child_process";
 import { once } from "events";
 import { mock } from "node:test";
@@ -5,30 +6,53 @@ import { dirname, join } from "path";
 import { openSession, Report, Session, SessionOptions } from "../../cli/commands/snapshot/session";
 import { Workspace } from "../../cli/commands/snapshot/workspace";
 import { Stack } from "../../cli/deployment/stack";
+import { PlanOptions } from "../../cli/framework/confirm";
 import { Cluster } from "../../cli/local-cluster/supervisor";
+import { Operation, runOperation } from "../../cli/operation/runner";
+import { Report as OperationReport, Plan } from "../../cli/operation/steps";
 import { programDir } from "../../cli/project/paths";
-import { getSeriesIndex } from "../../lib/consul/releases";
-import { knownFormat } from "../../lib/consul/snapshots/archive";
-import { testedVersion } from "./consul-binary";
 
-/** `snapshot restore` rejects servers whose snapshot format it does not know. */
-export const knowsSnapshotFormat = getSeriesIndex(testedVersion) <= getSeriesIndex(knownFormat.series);
+export type SnapshotAction = (session: Session) => Promise<Report | Operation>;
+
+export interface ActionResult {
+  readonly exitCode: number;
+  /** The plan, if there is one, and the report. */
+  readonly text: string;
+  readonly json: Record<string, unknown>;
+}
 
 /** Runs one action of `snapshot` on a stack that has already been read. Discards its progress. */
 export async function runSnapshotAction(
   stack: Stack,
   options: SessionOptions,
-  action: (session: Session) => Promise<Report>,
-): Promise<Report & { readonly text: string; readonly json: Record<string, unknown> }> {
+  action: SnapshotAction,
+  planOptions: PlanOptions = { yes: true },
+): Promise<ActionResult> {
   const workspace = new Workspace();
   const write = mock.method(process.stderr, "write", () => true);
   try {
-    const report = await action(openSession(stack, options, workspace));
-    return { ...report, text: report.lines.join("\n"), json: report.json as Record<string, unknown> };
+    const result = await action(openSession(stack, options, workspace));
+    const { exitCode, lines, json } = "plan" in result ? await runAndReport(result, planOptions) : result;
+    return { exitCode, text: lines.join("\n"), json: json as Record<string, unknown> };
   } finally {
     write.mock.restore();
     await workspace.close();
   }
+}
+
+/** The runner prints either text or JSON, and tests check both. */
+async function runAndReport(operation: Operation, options: PlanOptions): Promise<OperationReport> {
+  let output: Plan["output"];
+  const plan: Operation["plan"] = async (context) => {
+    const planned = await operation.plan(context);
+    output = planned.output;
+    return planned;
+  };
+  await runOperation({ ...operation, plan }, options, () => undefined);
+
+  ok(output);
+  const report = output.report(options.dryRun ? "planned" : "done");
+  return { ...report, lines: [...output.preview, ...report.lines] };
 }
 
 interface ProcessOptions {

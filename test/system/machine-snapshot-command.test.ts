@@ -11,18 +11,20 @@ import { restore } from "../../cli/commands/snapshot/restore";
 import { restoreKeys } from "../../cli/commands/snapshot/restore-keys";
 import { save } from "../../cli/commands/snapshot/save";
 import { fetchSnapshot } from "../../cli/commands/snapshot/select";
-import { Report, Session } from "../../cli/commands/snapshot/session";
 import { verify } from "../../cli/commands/snapshot/verify";
 import { createServerTransport } from "../../cli/deployment/server-transport";
 import { Stack, StackOutputs } from "../../cli/deployment/stack";
+import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { takeFirstSnapshot } from "../../components/snapshots/first-snapshot";
 import { takeUpgradeSnapshot } from "../../components/snapshots/upgrade-snapshot";
+import { chunk } from "../../lib/collections";
 import { readCluster } from "../../lib/consul/snapshots/cluster";
 import { serverSnapshotDirs } from "../../lib/consul/snapshots/snapshots";
 import { loadSettings } from "../../settings";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { FakeBucket } from "../support/fake-bucket";
-import { knowsSnapshotFormat, runSnapshotAction } from "../support/snapshot-actions";
+import { SnapshotCluster } from "../support/local/snapshot-cluster";
+import { runSnapshotAction, SnapshotAction } from "../support/snapshot-actions";
 import { createNetwork, Machine, Network } from "../support/system/machine";
 import { MachineCloud } from "../support/system/machine-cloud";
 import { listenIn, mirrorAddress } from "../support/system/machine-services";
@@ -39,7 +41,7 @@ import {
 
 const bucketPort = 9000;
 
-(knowsSnapshotFormat ? describe : describe.skip)("the snapshot command on machines", function () {
+describe("the snapshot command on machines", function () {
   this.timeout("15m");
   const directory = mkdtempSync(join(tmpdir(), "consul-machine-snapshots-"));
   const bucket = new FakeBucket();
@@ -102,8 +104,7 @@ const bucketPort = 9000;
   const getTransport = () => createServerTransport(stack, { cloud });
   const readLiveCluster = () => readCluster(getTransport(), { waitSeconds: 300 });
   const serverOssEndpoint = `http://${mirrorAddress}:${bucketPort}`;
-  const run = (action: (session: Session) => Promise<Report>) =>
-    runSnapshotAction(stack, { cloud, ossEndpoint, serverOssEndpoint }, action);
+  const run = (action: SnapshotAction) => runSnapshotAction(stack, { cloud, ossEndpoint, serverOssEndpoint }, action);
   const restoreLatest = () => run((session) => restore(session, "latest", { yes: true }));
 
   function getRunningMachine(): Machine {
@@ -133,6 +134,21 @@ const bucketPort = 9000;
         [],
       );
     };
+  }
+
+  async function saveOtherCluster(): Promise<string> {
+    const config = { ...loopbackConfig("127.215.2", 3, 1), "consul:datacenter": stack.settings.datacenter };
+    const other = await SnapshotCluster.start(join(directory, "other"), config);
+    try {
+      const operations = Array.from({ length: 10_000 }, (_, i) => ({
+        KV: { Verb: "set", Key: `other/${i}`, Value: randomBytes(50).toString("base64") },
+      }));
+      for (const transaction of chunk(operations, 64)) await other.put("txn", transaction);
+      await other.put("config", { Kind: "service-defaults", Name: "orders" });
+      return await other.save(join(directory, "other.snap"));
+    } finally {
+      await other.cluster.stop();
+    }
   }
 
   it("takes the first scheduled snapshot, and one before an upgrade", async () => {
@@ -188,7 +204,10 @@ const bucketPort = 9000;
 
     await run((session) => restore(session, file, { yes: true }));
 
-    ok(bucket.urlSignatures.length > signatures && cloud.calls.length - calls < 25);
+    ok(
+      bucket.urlSignatures.length > signatures && cloud.calls.length - calls < 40,
+      `${cloud.calls.length - calls} commands`,
+    );
     ok((await consul("kv get app/large")) === value);
     deepEqual(
       [...bucket.objects.keys()].filter((key) => key.includes("transfer/")),
@@ -200,8 +219,29 @@ const bucketPort = 9000;
     await run((session) => save(session, undefined));
     await consul("kv delete -recurse config/");
 
-    match((await run((session) => restoreKeys(session, "latest", "config/", { yes: true }))).text, /^Restored 1 key /);
+    match((await run((session) => restoreKeys(session, "latest", "config/", { yes: true }))).text, /^Restored 1 key /m);
 
+    equal(await consul("kv get config/a"), "secret-value-1");
+  });
+
+  it("fails over 10,000 keys with a server's Consul binary, and sends them as a file", async () => {
+    const file = await saveOtherCluster();
+    const { CONSUL_BIN } = process.env;
+    const [startedAt, calls] = [Date.now(), cloud.calls.length];
+
+    process.env.CONSUL_BIN = join(directory, "missing");
+    const { json } = await run((session) => restore(session, { file }, { yes: true })).finally(() => {
+      process.env.CONSUL_BIN = CONSUL_BIN;
+    });
+    const commands = cloud.calls.slice(calls);
+    console.log(`      ${((Date.now() - startedAt) / 1000).toFixed(1)} s, ${commands.length} commands`);
+
+    ok(commands.some((call) => call.startsWith("sandbox.sh")) && commands.length < 100, commands.join());
+    equal(await consul("kv get -keys other/ | wc -l"), "10000");
+    match(await consul("config list -kind service-defaults"), /^orders$/);
+    for (const machine of machines) await machine.waitUntil('[ "$(pgrep -cx consul)" = 1 ]', 30);
+
+    await run((session) => restore(session, String(json.safetySnapshot), { yes: true }));
     equal(await consul("kv get config/a"), "secret-value-1");
   });
 

@@ -1,26 +1,33 @@
-import { parseResponse } from "../../../lib/consul/client";
 import { acceptedClusterKey, isForeignCluster } from "../../../lib/consul/snapshots/cluster";
-import { retryTransient } from "../../../lib/contents/retry";
-import { PlanOptions } from "../../framework/confirm";
+import { Operation } from "../../operation/runner";
 import { readRecordedClusterId } from "./data-loss";
-import { reviewPlan } from "./review";
-import { Report, Session, waitForCluster } from "./session";
+import { createOperation } from "./operation";
+import { sendAll, Session, waitForCluster } from "./session";
 
 /** Makes the cluster that formed after a data loss the stack's own. */
-export async function acceptLoss(session: Session, options: PlanOptions): Promise<Report> {
-  const cluster = await waitForCluster(session);
-  if (!isForeignCluster(cluster, readRecordedClusterId(session.stack))) {
-    return { exitCode: 0, lines: ["No data loss was detected."], json: { ok: true, changed: false } };
-  }
+export function acceptLoss(session: Session): Operation {
+  return createOperation(session, "accept-loss", async () => {
+    const cluster = await waitForCluster(session);
+    if (!isForeignCluster(cluster, readRecordedClusterId(session.stack))) {
+      return { exitCode: 0, lines: ["No data loss was detected."], json: { ok: true, changed: false } };
+    }
 
-  const plan = [
-    `Keep the new cluster of ${session.stack.name} without the data that was lost.`,
-    "Its snapshots will count as `latest`. The earlier ones can still be restored by ID.",
-  ];
-  const stopped = await reviewPlan(plan, {}, "Accept the loss?", options);
-  if (stopped) return stopped;
+    return {
+      lines: [
+        `Keep the new cluster of ${session.stack.name} without the data that was lost.`,
+        "Its snapshots will count as `latest`. The earlier ones can still be restored by ID.",
+      ],
+      question: "Accept the loss?",
+      json: {},
+      fingerprint: cluster.clusterId,
+      apply: async () => {
+        await acceptCluster(session, cluster.clusterId);
+        return { exitCode: 0, lines: ["Accepted the new cluster."], json: { ok: true, changed: true } };
+      },
+    };
+  });
+}
 
-  const request = { method: "PUT", path: `kv/${acceptedClusterKey}`, body: Buffer.from(cluster.clusterId) } as const;
-  await retryTransient(async () => (await session.client.send([request])).map(parseResponse));
-  return { exitCode: 0, lines: ["Accepted the new cluster."], json: { ok: true, changed: true } };
+export function acceptCluster(session: Session, clusterId: string): Promise<void> {
+  return sendAll(session, [{ method: "PUT", path: `kv/${acceptedClusterKey}`, body: Buffer.from(clusterId) }]);
 }

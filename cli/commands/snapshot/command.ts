@@ -13,14 +13,17 @@ const description = `Save, list, restore and verify snapshots. See docs/operatio
   list               list the snapshots on all servers and in the bucket
   download [SNAPSHOT] --output FILE
                      copy a listed snapshot to this machine
-  restore SNAPSHOT   show what will be lost, take a safety snapshot, restore and verify
+  restore SNAPSHOT   bring back its keys, config entries, prepared queries and external services
   restore STACK --from SOURCE
-                     restore another stack's data into the standby STACK, without its tokens and catalog
+                     restore another stack's data into the standby STACK
   verify [SNAPSHOT]  restore into a throwaway local Consul, and report what it holds
   accept-loss        keep the empty cluster that formed after all disks were lost
 
 A SNAPSHOT is an ID from \`list\`, a file, or \`latest\`. \`latest\` is never a safety snapshot, or one of a \
-cluster that had lost its data. A restore keeps the current tokens. If it is interrupted, run it again.
+cluster that had lost its data.
+
+A restore shows its plan and takes a safety snapshot. It leaves tokens, the CA, agents, locks and peerings as they \
+are. Its writes are not atomic: if it is interrupted, run it again.
 
 A SOURCE is a file, oss://BUCKET/PREFIX/ID.snap, or oss://BUCKET/PREFIX/ for the latest snapshot there.`;
 
@@ -49,6 +52,7 @@ export function createSnapshotCommand(overrides: Pick<SessionOptions, "cloud" | 
         .option("--output <file>", "download: the file to create")
         .option("--kv-prefix <prefix>", "restore: only the keys with this prefix; keys created since are kept")
         .option("--restore-deleted-acls", "restore: also bring back the tokens, policies and roles deleted since")
+        .option("--full-state", "restore: use Consul's own restore, which also rolls back the CA, catalog and sessions")
         .option("--from <source>", "restore, list, verify: a bucket or file in place of the stack's own snapshots")
         .option("--from-region <region>", "the region of that bucket (default: the stack's)")
         .option("--from-endpoint <url>", "where this machine reaches that bucket")
@@ -60,19 +64,25 @@ export function createSnapshotCommand(overrides: Pick<SessionOptions, "cloud" | 
 
     async ({ args: [action, operand], options, write }) => {
       const { runAction } = await import("./run");
+      const { interruptedExitCode, runOperation } = await import("../../operation/runner");
       const { Workspace } = await import("./workspace");
 
       const workspace = new Workspace();
-      const running = runAction(action, operand, { ...options, ...overrides }, workspace);
-      const report = await Promise.race([waitForInterrupt(), running]).finally(() => workspace.close());
-      showProgress("", true);
-      if (typeof report === "string") {
-        showProgress(`${action} was interrupted. Run the same command again to resume`);
-        return 130;
-      }
+      try {
+        const running = runAction(action, operand, { ...options, ...overrides }, workspace);
+        const result = await Promise.race([waitForInterrupt(), running]);
+        showProgress("", true);
+        if (typeof result === "string") {
+          showProgress(`${action} was interrupted. Run the same command again to resume`);
+          return interruptedExitCode;
+        }
+        if ("plan" in result) return await runOperation(result, options, write);
 
-      write(`${adaptInvocations(options.json ? JSON.stringify(report.json, null, 2) : report.lines.join("\n"))}\n`);
-      return report.exitCode;
+        write(`${adaptInvocations(options.json ? JSON.stringify(result.json, null, 2) : result.lines.join("\n"))}\n`);
+        return result.exitCode;
+      } finally {
+        await workspace.close();
+      }
     },
   );
 }

@@ -1,11 +1,13 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
+import { parsePendingRestore } from "../../../lib/consul/restore/records";
 import { shortDigest } from "../../../lib/consul/secrets";
-import { formatDataLoss, isForeignCluster, readCluster } from "../../../lib/consul/snapshots/cluster";
+import { ClusterIdentity, formatDataLoss, isForeignCluster, readCluster } from "../../../lib/consul/snapshots/cluster";
 import { Transport } from "../../../lib/transport/transport";
 import type { Stack } from "../../deployment/stack";
 import { LocalProviders } from "../../local-cluster/providers";
 import { ignoreInGit } from "../../project/git-ignore";
+import { describeUnfinishedRestore } from "./hints";
 
 /** Local servers share one directory, which outlives their data. */
 export function getLocalSnapshotDir(clusterDirectory: string): string {
@@ -29,6 +31,17 @@ export function readRecordedClusterId(stack: Stack): string | undefined {
   return existsSync(file) ? readFileSync(file, "utf8") : undefined;
 }
 
+/** Whether a snapshot is of the running cluster, or of the one whose data the stack should have. */
+export function isOwnSnapshot(stack: Stack, snapshot: ClusterIdentity, live: ClusterIdentity): boolean {
+  if (snapshot.clusterId === live.clusterId) return true;
+
+  // Once a new cluster is accepted, it is the stack's own too. Only its snapshots still record that after another loss.
+  const recordedId = readRecordedClusterId(stack);
+  const hasLostData = isForeignCluster(live, recordedId);
+  const wasAccepted = hasLostData && snapshot.clusterId === snapshot.acceptedId;
+  return snapshot.clusterId !== "" && (snapshot.clusterId === recordedId || wasAccepted);
+}
+
 /** Prepares a local cluster for its first snapshot, and records its ID as `pulumi up` does for other clusters. */
 export function prepareLocalSnapshots(stack: Stack, clusterId: string): void {
   const { directory } = stack;
@@ -41,16 +54,11 @@ export function prepareLocalSnapshots(stack: Stack, clusterId: string): void {
 
 /** Returns the problems that `status` reports about the data. Empty if the cluster has no leader to query. */
 export async function findDataProblems(stack: Stack, transport: Pick<Transport, "list" | "run">): Promise<string[]> {
-  const recordedId = readRecordedClusterId(stack);
-  if (!recordedId) return [];
-
   const avoid = stack.settings.gate.skip;
   const live = await readCluster(transport, { waitSeconds: 0, avoid }).catch(() => undefined);
   if (live === undefined) return [];
 
-  if (isForeignCluster(live, recordedId)) return [formatDataLoss(stack.name)];
-  if (live.pendingRestore === "") return [];
-  return [
-    `a restore has not been verified: finish it with \`npm run snapshot -- restore latest --stack ${stack.name}\``,
-  ];
+  if (live.pendingRestore !== "")
+    return [describeUnfinishedRestore(parsePendingRestore(live.pendingRestore), stack.name)];
+  return isForeignCluster(live, readRecordedClusterId(stack)) ? [formatDataLoss(stack.name)] : [];
 }

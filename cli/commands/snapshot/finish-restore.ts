@@ -1,54 +1,35 @@
 import { setTimeout as sleep } from "timers/promises";
-import { z } from "zod";
-import { parseResponse } from "../../../lib/consul/client";
-import { pendingRestoreKey } from "../../../lib/consul/snapshots/cluster";
-import { retryTransient } from "../../../lib/contents/retry";
+import { parsePendingRestore, PendingRestore } from "../../../lib/consul/restore/records";
+import { isForeignCluster, pendingRestoreKey } from "../../../lib/consul/snapshots/cluster";
 import { CommandResult } from "../../../lib/transport/transport";
 import { showProgress } from "../../framework/output";
+import { abandonOnAbort } from "../../framework/signals";
+import { acceptCluster } from "./accept-loss";
+import { readRecordedClusterId } from "./data-loss";
 import { formatCount } from "./format";
-import { Report, Session, waitForCluster } from "./session";
+import { formatUndoCommand } from "./hints";
+import { listActiveHosts, Report, sendAll, Session, waitForCluster } from "./session";
 
-const pendingRestoreSchema = z.object({
-  /** Identifies the attempt. restore.sh searches the value for it. */
-  run: z.string(),
-  id: z.string(),
-  digest: z.string(),
-  safetyId: z.string(),
-  started: z.string(),
-  keys: z.number(),
-  /** The URL of the bucket, if `--from` chose its latest snapshot. */
-  from: z.string().optional(),
-  hasPeerings: z.boolean().optional(),
-});
-
-/** The value of `pendingRestoreKey`. It is part of the restored data, so it appears exactly when that does. */
-export type PendingRestore = z.infer<typeof pendingRestoreSchema>;
-
-/** Followers receive the whole snapshot from the leader. */
+/** After Consul's own restore, followers receive the whole snapshot from the leader. */
 const catchUpSeconds = 300;
 const pollIntervalMs = 500;
 
-export function parsePendingRestore(value: string): PendingRestore | undefined {
-  try {
-    return pendingRestoreSchema.parse(JSON.parse(value));
-  } catch {
-    return undefined;
-  }
-}
-
-/** Verifies a restore that has taken effect, and marks it as finished. */
+/** Verifies a restore whose writes are done, and marks it as finished. */
 export async function finishRestore(
   session: Session,
   pending: PendingRestore,
   earlierWarnings: readonly string[],
+  signal: AbortSignal,
 ): Promise<Report> {
   showProgress("verifying the CA and each server's copy of the data");
   // Agents need the CA for their certificates.
-  const { clusterId, leader } = await waitForCluster(session);
-  const { verified, unreachable } = await waitForServers(session, pending);
+  const cluster = await abandonOnAbort(signal, () => waitForCluster(session));
+  const { clusterId, leader } = cluster;
+  const { verified, unreachable } = await waitForServers(session, pending, signal);
 
-  const request = { method: "DELETE", path: `kv/${pendingRestoreKey}` } as const;
-  await retryTransient(async () => (await session.client.send([request])).map(parseResponse));
+  // The cluster has the data that the operator chose, even if the stack has recorded another ID.
+  if (isForeignCluster(cluster, readRecordedClusterId(session.stack))) await acceptCluster(session, clusterId);
+  await sendAll(session, [{ method: "DELETE", path: `kv/${pendingRestoreKey}` }]);
 
   const { id, safetyId, keys } = pending;
   const warnings = [
@@ -63,7 +44,7 @@ export async function finishRestore(
     exitCode: 0,
     lines: [
       `Restored ${id}: ${formatCount(keys, "key")}, verified on ${verified.join(", ")}.`,
-      `To undo this: npm run snapshot -- restore ${safetyId} --stack ${session.stack.name}`,
+      `To undo this: ${formatUndoCommand(pending, session.stack.name)}`,
       ...warnings.map((warning) => `Warning: ${warning}`),
     ],
     json: { ok: true, changed: true, id, keys, safetySnapshot: safetyId, verifiedServers: verified, warnings },
@@ -79,15 +60,14 @@ function formatPeeringWarning(leader: string, stack: string): string {
 
 /** Waits until a majority, and every server that responds, has the restored data. */
 async function waitForServers(
-  { transport, stack }: Session,
+  session: Session,
   pending: PendingRestore,
+  signal: AbortSignal,
 ): Promise<{ verified: string[]; unreachable: string[] }> {
+  const { transport } = session;
   const deadline = Date.now() + catchUpSeconds * 1000;
   for (;;) {
-    const hosts = await transport.list();
-    const running = hosts.filter(
-      ({ name, status }) => status === "Running" && !stack.settings.gate.skip.includes(name),
-    );
+    const [hosts, running] = await Promise.all([transport.list(), listActiveHosts(session)]);
     const results = await transport.run(running, [{ script: "snapshots/health.sh", args: [] }], 30);
 
     const inState = (state: ServerState) =>
@@ -103,7 +83,7 @@ async function waitForServers(
       );
     }
     showProgress(`waiting for ${waitingFor}`, true);
-    await sleep(pollIntervalMs);
+    await sleep(pollIntervalMs, undefined, { signal });
   }
 }
 
@@ -115,5 +95,7 @@ function getServerState(result: CommandResult | undefined, { run }: PendingResto
   const getValue = (name: string) => new RegExp(`^${name} (.*)$`, "m").exec(result.output)?.[1] ?? "";
   // A server that has only just joined is not in the catalog yet. The leader adds it within a minute.
   const hasOwnId = [getValue("node"), ""].includes(getValue("registered"));
-  return hasOwnId && parsePendingRestore(getValue("restore"))?.run === run ? "verified" : "behind";
+  // The record is the last write, and a server applies writes in order.
+  const record = parsePendingRestore(getValue("restore"));
+  return hasOwnId && record?.run === run && record.stage === undefined ? "verified" : "behind";
 }

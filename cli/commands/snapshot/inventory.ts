@@ -19,6 +19,8 @@ interface Copy {
   readonly bytes: number;
   readonly countKeys: () => Promise<number | undefined>;
   readonly download: (file: string) => Promise<void>;
+  /** Protects the copy from the schedule, which deletes the oldest. Undefined if that never deletes it. */
+  readonly keep?: (() => Promise<unknown>) | undefined;
 }
 
 export interface StoredSnapshot {
@@ -41,29 +43,38 @@ const listTimeoutSeconds = 120;
 /** Lists the snapshots in the bucket, on the servers and on the CronJob's volume. Needs no quorum. */
 export async function listSnapshots(session: Session): Promise<Inventory> {
   const warnings: string[] = [];
-  const orWarn = (location: string, listing: Promise<Copy[]>) =>
-    listing.catch((error: unknown) => {
-      warnings.push(`the snapshots ${location} are not listed: ${(error as Error).message}`);
-      return [];
-    });
-
-  const listServers = async (): Promise<Copy[]> => {
-    const hosts = await session.transport.list();
-    const listings = hosts.map((host) => orWarn(`on ${host.name}`, listHost(session, host, session.directory)));
-    return (await Promise.all(listings)).flat();
-  };
   const listVolume = async (): Promise<Copy[]> => {
     const reader = await startVolumeReader(session);
     return reader ? listHost(session, reader, snapshotCronJob.directory) : [];
   };
 
   const copies = await Promise.all([
-    session.bucket ? orWarn("in the bucket", listBucket(session.bucket)) : [],
-    session.stack.directory === undefined ? orWarn("on the servers", listServers()) : listLocal(session.directory),
-    orWarn(`on the volume ${snapshotCronJob.claim}`, listVolume()),
+    session.bucket ? orWarn(warnings, "in the bucket", listBucket(session.bucket)) : [],
+    orWarn(warnings, "on the servers", listServers(session, warnings)),
+    orWarn(warnings, `on the volume ${snapshotCronJob.claim}`, listVolume()),
   ]);
 
   return { snapshots: groupCopies(copies.flat()), warnings: warnings.sort() };
+}
+
+/** Returns the ID of the newest safety snapshot. Each restore takes one. */
+export async function findLastSafetySnapshot(session: Session): Promise<string | undefined> {
+  return groupCopies(await listServers(session, [])).find(({ id }) => id.endsWith(".safety"))?.id;
+}
+
+async function listServers(session: Session, warnings: string[]): Promise<Copy[]> {
+  if (session.stack.directory !== undefined) return listLocal(session.directory);
+
+  const hosts = await session.transport.list();
+  const listings = hosts.map((host) => orWarn(warnings, `on ${host.name}`, listHost(session, host, session.directory)));
+  return (await Promise.all(listings)).flat();
+}
+
+function orWarn(warnings: string[], location: string, listing: Promise<Copy[]>): Promise<Copy[]> {
+  return listing.catch((error: unknown) => {
+    warnings.push(`the snapshots ${location} are not listed: ${(error as Error).message}`);
+    return [];
+  });
 }
 
 export async function listBucketSnapshots(bucket: Bucket): Promise<Inventory> {
@@ -99,6 +110,9 @@ async function listHost(session: Session, host: Host, directory: string): Promis
     bytes,
     countKeys: () => Promise.resolve(keys),
     download: (file) => downloadFile(session, { host, path }, bytes, file),
+    keep: path.includes("/on-demand/")
+      ? undefined
+      : () => runOnAnyHost(session.transport, [host], [{ script: "snapshots/files.sh", args: ["keep", path] }]),
   }));
 }
 

@@ -17,7 +17,7 @@ export async function reportInventory({ snapshots, warnings }: Inventory): Promi
     ageSeconds: taken ? Math.round((now.getTime() - taken.getTime()) / 1000) : null,
     bytes: copies[0]?.bytes ?? 0,
     keys: keyCounts[i] ?? null,
-    locations: copies.map(({ location }) => location),
+    locations: [...new Set(copies.map(({ location }) => location))],
   }));
   const rows = entries.map(({ id, taken, bytes, keys, locations }) => [
     id,

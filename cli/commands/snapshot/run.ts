@@ -3,6 +3,7 @@ import { readServersStack } from "../../deployment/servers-stack";
 import { readStack, Stack, StackOptions } from "../../deployment/stack";
 import { throwAsUsageError, UsageError } from "../../framework/command";
 import { resolveStack } from "../../framework/options";
+import type { Operation } from "../../operation/runner";
 import { acceptLoss } from "./accept-loss";
 import type { Action } from "./actions";
 import { download } from "./download";
@@ -23,12 +24,13 @@ export interface ActionOptions extends StackOptions, SessionOptions, RestoreOpti
   readonly kvPrefix?: string | undefined;
 }
 
+/** Runs an action that only reads. For one that changes the cluster, returns the operation. */
 export async function runAction(
   action: Action,
   operand: string | undefined,
   options: ActionOptions,
   workspace: Workspace,
-): Promise<Report> {
+): Promise<Report | Operation> {
   checkArguments(action, operand, options);
   checkSourceArguments(action, operand, options);
 
@@ -59,7 +61,7 @@ export async function runAction(
     case "verify":
       return verify(await fetchSnapshot(session, target), workspace, session.stack.settings);
     case "accept-loss":
-      return acceptLoss(session, options);
+      return acceptLoss(session);
   }
 }
 
@@ -69,7 +71,7 @@ async function restoreFromSource(
   stackName: string | undefined,
   options: ActionOptions,
   workspace: Workspace,
-): Promise<Report> {
+): Promise<Operation> {
   const session = await connect(stackName, options, workspace);
   const source = await openSource(from, session.stack.cloud, options);
 
@@ -104,7 +106,7 @@ function connect(name: string | undefined, options: ActionOptions, workspace: Wo
 }
 
 function checkArguments(action: Action, operand: string | undefined, options: ActionOptions): void {
-  const { kvPrefix, restoreDeletedAcls, dryRun, from, output } = options;
+  const { kvPrefix, restoreDeletedAcls, fullState, dryRun, from, output } = options;
 
   if (action === "restore" && (operand ?? from) === undefined) {
     throw new UsageError("restore needs an ID, a file, or `latest`");
@@ -119,6 +121,9 @@ function checkArguments(action: Action, operand: string | undefined, options: Ac
   }
   if (kvPrefix !== undefined && restoreDeletedAcls) {
     throw new UsageError("--kv-prefix restores only keys, so it cannot be combined with --restore-deleted-acls");
+  }
+  if (fullState && (action !== "restore" || kvPrefix !== undefined)) {
+    throw new UsageError("--full-state applies only to restore, without --kv-prefix");
   }
   if (dryRun && (action === "save" || action === "download")) {
     throw new UsageError("--dry-run applies only to restore and accept-loss");

@@ -2,18 +2,24 @@ import { spawn } from "child_process";
 import { randomBytes, randomUUID } from "crypto";
 import { once } from "events";
 import { closeSync, createReadStream, openSync, readFileSync, writeFileSync } from "fs";
+import { rm } from "fs/promises";
 import { IncomingMessage, request as httpRequest } from "http";
 import { AddressInfo, createServer } from "net";
 import { text } from "stream/consumers";
 import { pipeline } from "stream/promises";
 import { setTimeout as sleep } from "timers/promises";
+import { mapConcurrently } from "../../../lib/collections";
+import { getAll, parseResponse, Request, Response, Send } from "../../../lib/consul/client";
+import { SnapshotSummary } from "../../../lib/consul/snapshots/summary";
+import { Snapshot } from "./select";
 import { Workspace } from "./workspace";
 
-/** A single Consul server on loopback that exists until the command ends. */
+/** A single Consul server on loopback that has loaded a snapshot. It ends with the command at the latest. */
 export interface Sandbox {
-  readonly restore: (file: string) => Promise<void>;
-  /** Returns the length of a list in the HTTP API, or the number of fields of an object. */
-  readonly count: (path: string) => Promise<number>;
+  readonly send: Send;
+  /** Its management token, which is not part of the snapshot. Secret. */
+  readonly token: string;
+  readonly stop: () => Promise<unknown>;
 }
 
 const startTimeoutMs = 120_000;
@@ -21,11 +27,13 @@ const startTimeoutMs = 120_000;
 /** Consul also stops if the command is killed: the shell reads until the command's end of the pipe is closed. */
 const superviseScript = 'exec 3<&0; { read -r _ <&3; kill -KILL $$; } & exec "$@"';
 
-export async function startSandbox(consul: string, datacenter: string, workspace: Workspace): Promise<Sandbox> {
+/** Loads a snapshot into a throwaway Consul on this machine. */
+export async function startSandbox(consul: string, snapshot: Snapshot, workspace: Workspace): Promise<Sandbox> {
   const token = randomUUID();
   const [http = 0, server = 0, serf = 0] = await findFreePorts(3);
+  const dataDir = workspace.path(`sandbox-${randomUUID()}`);
   const configFile = workspace.path("sandbox.json");
-  const config = buildConfig(datacenter, workspace.path("sandbox"), token, { http, server, serf_lan: serf });
+  const config = buildSandboxConfig(snapshot.summary, dataDir, token, { http, server, serf_lan: serf });
   writeFileSync(configFile, JSON.stringify(config), { mode: 0o600 });
 
   const logFile = workspace.path("sandbox.log");
@@ -37,18 +45,20 @@ export async function startSandbox(consul: string, datacenter: string, workspace
   });
   closeSync(log);
   const exited = once(child, "exit");
-  workspace.onClose(() => (child.stdin?.end(), exited));
+  const stop = async (): Promise<void> => {
+    child.stdin?.end();
+    await exited;
+    await rm(dataDir, { recursive: true, force: true });
+  };
+  workspace.onClose(stop);
 
-  async function call(method: string, path: string, file?: string): Promise<string> {
-    const headers = { "X-Consul-Token": token };
-    const request = httpRequest({ host: "127.0.0.1", port: http, method, path: `/v1/${path}`, headers, agent: false });
-    const sent = pipeline(file === undefined ? [] : createReadStream(file), request);
-    const [[response]] = await Promise.all([once(request, "response") as Promise<[IncomingMessage]>, sent]);
+  async function call(request: Request, file?: string): Promise<Response> {
+    const [method, path, headers] = [request.method, `/v1/${request.path}`, { "X-Consul-Token": token }];
+    const outgoing = httpRequest({ host: "127.0.0.1", port: http, method, path, headers, agent: false });
+    const sent = pipeline(file === undefined ? [] : createReadStream(file), outgoing);
+    const [[response]] = await Promise.all([once(outgoing, "response") as Promise<[IncomingMessage]>, sent]);
 
-    const body = await text(response);
-    if (response.statusCode === 404) return "[]";
-    if (response.statusCode !== 200) throw new Error(`${response.statusCode} ${body.trim()}`);
-    return body;
+    return { request, status: response.statusCode ?? 0, text: await text(response) };
   }
 
   const describeFailure = (what: string, cause: unknown) => {
@@ -60,7 +70,7 @@ export async function startSandbox(consul: string, datacenter: string, workspace
   const deadline = Date.now() + startTimeoutMs;
   for (;;) {
     try {
-      await call("GET", "acl/token/self?consistent");
+      parseResponse(await call({ method: "GET", path: "acl/token/self?consistent" }));
       break;
     } catch (error) {
       const hasExited = child.exitCode !== null || child.signalCode !== null;
@@ -69,22 +79,43 @@ export async function startSandbox(consul: string, datacenter: string, workspace
     await sleep(100);
   }
 
-  return {
-    restore: async (file) => {
-      await call("PUT", "snapshot", file).catch((error: unknown) => {
-        throw describeFailure("Consul cannot restore the snapshot", error);
-      });
-    },
-    count: async (path) => Object.keys(JSON.parse(await call("GET", path)) as object).length,
-  };
+  try {
+    parseResponse(await call({ method: "PUT", path: "snapshot" }, snapshot.file));
+  } catch (error) {
+    throw describeFailure("Consul cannot restore the snapshot", error);
+  }
+  return { send: (requests) => mapConcurrently(requests, 4, (request) => call(request)), token, stop };
+}
+
+/**
+ * Checks that Consul agrees with this program about the contents of the file.
+ * @throws if it serves other numbers of keys or policies
+ */
+export async function checkContents({ send }: Sandbox, { id, summary }: Snapshot): Promise<void> {
+  const [keys = [], policies = []] = await getAll<unknown[]>(send, ["kv/?keys", "acl/policies"]);
+  const { counts, lockedKeys } = summary;
+
+  // Consul deletes some locked keys when their sessions expire, and adds its built-in policies if they are missing.
+  const hasKeys = keys.length <= counts.keys && keys.length >= counts.keys - lockedKeys;
+  if (hasKeys && policies.length >= counts.policies) return;
+
+  throw new Error(
+    `${id} holds ${counts.keys} keys and ${counts.policies} policies, ` +
+      `but Consul serves ${keys.length} and ${policies.length} after restoring it`,
+  );
 }
 
 /** ACLs hide the data from other users of this machine. Peering and the CA would contact the systems in a snapshot. */
-function buildConfig(datacenter: string, dataDir: string, token: string, ports: Record<string, number>): object {
+export function buildSandboxConfig(
+  { datacenter }: SnapshotSummary,
+  dataDir: string,
+  token: string,
+  ports: Record<string, number>,
+): object {
   return {
     server: true,
     bootstrap: true,
-    datacenter,
+    datacenter: datacenter || "dc1",
     node_name: "snapshot-verify",
     data_dir: dataDir,
     bind_addr: "127.0.0.1",

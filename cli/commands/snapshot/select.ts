@@ -19,6 +19,8 @@ export interface Snapshot {
   readonly summary: SnapshotSummary;
   /** Why `latest` may have missed a newer snapshot. */
   readonly warnings: readonly string[];
+  /** The stored copies. Empty for a file that the user gave. */
+  readonly copies: StoredSnapshot["copies"];
 }
 
 /** Whether an operand names a file. A file in the working directory wins over an ID, but not over `latest`. */
@@ -34,7 +36,7 @@ export async function openSnapshotFile(file: string): Promise<Snapshot> {
   const summary = await summarizeSnapshot(file).catch((error: unknown) => {
     throw new Error(describeReadError(file, error), { cause: error });
   });
-  return { id: file, taken: undefined, file, summary, warnings: [] };
+  return { id: file, taken: undefined, file, summary, warnings: [], copies: [] };
 }
 
 /**
@@ -105,7 +107,7 @@ export async function downloadSnapshot(workspace: Workspace, { id, taken, copies
       await copy.download(file);
       const summary = await summarizeSnapshot(file);
       for (const failure of failures) showProgress(`warning: ${failure}`);
-      return { id, taken, file, summary, warnings: [] };
+      return { id, taken, file, summary, warnings: [], copies };
     } catch (error) {
       failures.push(describeReadError(`${id} (${copy.location})`, error));
     }

@@ -1,7 +1,8 @@
 import { resolve } from "path";
-import { ConsulClient } from "../../../lib/consul/client";
+import { ConsulClient, parseResponse, Request } from "../../../lib/consul/client";
 import { LiveCluster, readCluster } from "../../../lib/consul/snapshots/cluster";
 import { serverSnapshotDirs } from "../../../lib/consul/snapshots/snapshots";
+import { retryTransient } from "../../../lib/contents/retry";
 import { cloudAssistantLimits, execLimits } from "../../../lib/transport/batch-requests";
 import { createRemoteClient } from "../../../lib/transport/consul-client";
 import { Host, Transport } from "../../../lib/transport/transport";
@@ -83,8 +84,13 @@ export async function waitForCluster({ transport, stack }: Session): Promise<Lea
   return { ...cluster, leader };
 }
 
-/** Lists the running servers. Local ones share their snapshot directory, so one stands for all. */
-export async function listSnapshotHosts({ transport, stack }: Session): Promise<Host[]> {
-  const running = (await transport.list()).filter(({ status }) => status === "Running");
-  return stack.directory === undefined ? running : running.slice(0, 1);
+/** Lists the servers that are running, and that gate.skip does not list. */
+export async function listActiveHosts({ transport, stack }: Session): Promise<Host[]> {
+  const hosts = await transport.list();
+  return hosts.filter(({ name, status }) => status === "Running" && !stack.settings.gate.skip.includes(name));
+}
+
+/** Sends requests that are safe to repeat. @throws unless all succeed */
+export async function sendAll({ client }: Session, requests: readonly Request[]): Promise<void> {
+  await retryTransient(async () => (await client.send(requests)).map(parseResponse));
 }

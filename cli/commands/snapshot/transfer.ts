@@ -19,13 +19,23 @@ export interface RemoteFile {
   readonly path: string;
 }
 
+interface WorkDir {
+  readonly name: string;
+  readonly path: string;
+  readonly remove: () => Promise<void>;
+  /** Leaves the directory to the server. */
+  readonly release: () => void;
+}
+
 const pieceBytes = { cloudAssistant: 1 << 20, exec: 8 << 20 };
 
 /** One Cloud Assistant command carries about 10 KB, so the bucket is faster from here on. */
-const bucketThresholdBytes = 128 << 10;
+export const bucketThresholdBytes = 128 << 10;
 
 /** About 9,000 commands. */
 const maxCloudAssistantBytes = 64 << 20;
+
+const noBucket = "consul:backups.bucket is not set";
 
 export async function downloadFile(session: Session, from: RemoteFile, bytes: number, file: string): Promise<void> {
   const isCopied = await copyThroughBucket(session, bytes, async (bucket, object) => {
@@ -47,13 +57,22 @@ export async function downloadFile(session: Session, from: RemoteFile, bytes: nu
   }
 }
 
-/** @param neededBytes how much space the server must have, including the file */
-export async function uploadFile(session: Session, file: string, to: RemoteFile, neededBytes: number): Promise<void> {
+/**
+ * @param neededBytes how much space the server must have, including the file
+ * @param totalBytes the size of all files that belong together, if this is one of several
+ */
+export async function uploadFile(
+  session: Session,
+  file: string,
+  to: RemoteFile,
+  neededBytes: number,
+  totalBytes = 0,
+): Promise<void> {
   const { size: bytes } = await stat(file);
   const reserve = () => run(session, to.host, callFiles("reserve", to.path, String(Math.ceil(neededBytes / 1024))));
 
   await reserve();
-  const isCopied = await copyThroughBucket(session, bytes, async (bucket, object) => {
+  const isCopied = await copyThroughBucket(session, Math.max(bytes, totalBytes), async (bucket, object) => {
     await bucket.upload(object, file);
     const files = { request: await bucket.signForServer("GET", object) };
     await run(session, to.host, { ...callFiles("download", to.path), files }).catch(async (error: unknown) => {
@@ -86,6 +105,16 @@ export async function uploadFromServer(
   await run(session, from.host, { ...callFiles("upload", from.path), files });
 }
 
+/** Names a directory on a server for this run. It is removed when the command ends, or else by the next restore. */
+export function reserveWorkDir(session: Session, host: Host): WorkDir {
+  const name = `restore-${randomUUID()}`;
+  const path = `${session.directory}/${name}`;
+  const remove = () => removeRemoteFile(session, { host, path });
+  const release = session.workspace.onClose(remove);
+
+  return { name, path, release, remove: () => remove().then(release) };
+}
+
 export async function removeRemoteFile({ transport }: Session, { host, path }: RemoteFile): Promise<void> {
   await runOnAnyHost(transport, [host], [callFiles("remove", path)], 30);
 }
@@ -102,7 +131,7 @@ async function copyThroughBucket(
   const { bucket, workspace } = session;
   if (!usesCloudAssistant(session) || bytes <= bucketThresholdBytes) return false;
 
-  let problem = "consul:backups.bucket is not set";
+  let problem = noBucket;
   if (bucket) {
     const object = `transfer/${randomUUID()}`;
     // If this fails too, the bucket's lifecycle rule deletes the object.
@@ -120,21 +149,30 @@ async function copyThroughBucket(
     }
   }
 
-  if (bytes > maxCloudAssistantBytes) {
-    throw new Error(
-      `${formatBytes(bytes)} must be copied through the backup bucket, but ${problem}. ` +
-        'Without the bucket, see "Restore a snapshot manually" in docs/operations/snapshots.md',
-    );
-  }
+  checkCloudAssistantLimit(bytes, problem);
   showProgress(`copying ${formatBytes(bytes)} through Cloud Assistant, which is slow, because ${problem}`);
   return false;
+}
+
+/** @throws if this much cannot be copied to a server */
+export function checkCopyLimit(session: Session, bytes: number): void {
+  if (usesCloudAssistant(session) && session.bucket === undefined) checkCloudAssistantLimit(bytes, noBucket);
+}
+
+function checkCloudAssistantLimit(bytes: number, bucketProblem: string): void {
+  if (bytes <= maxCloudAssistantBytes) return;
+
+  throw new Error(
+    `${formatBytes(bytes)} must be copied through the backup bucket, but ${bucketProblem}. ` +
+      'Without the bucket, see "Restore a snapshot manually" in docs/operations/snapshots.md',
+  );
 }
 
 function showCopied(activity: string, copied: number, total: number): void {
   if (copied > 0) showProgress(`${activity}: ${formatBytes(copied)} of ${formatBytes(total)}`, true);
 }
 
-function usesCloudAssistant({ stack }: Session): boolean {
+export function usesCloudAssistant({ stack }: Session): boolean {
   return stack.settings.servers?.platform === "ecs";
 }
 

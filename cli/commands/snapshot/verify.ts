@@ -2,7 +2,7 @@ import { officialSources, pinnedVersion } from "../../../lib/consul/releases";
 import { showProgress } from "../../framework/output";
 import { findConsul, ReleaseSettings } from "../../tools/consul-binary";
 import { formatAge, formatContents } from "./format";
-import { startSandbox } from "./sandbox";
+import { checkContents, startSandbox } from "./sandbox";
 import { Snapshot } from "./select";
 import { Report } from "./session";
 import { Workspace } from "./workspace";
@@ -19,17 +19,7 @@ export async function verify(snapshot: Snapshot, workspace: Workspace, release =
 
   const { binary, version } = await findConsul(release, { progress: showProgress });
   showProgress(`restoring into a throwaway Consul ${version}`);
-  const sandbox = await startSandbox(binary, datacenter || "dc1", workspace);
-  await sandbox.restore(snapshot.file);
-
-  // Consul adds its built-in policies if they are missing.
-  const [keys, policies] = await Promise.all([sandbox.count("kv/?keys"), sandbox.count("acl/policies")]);
-  if (keys !== counts.keys || policies < counts.policies) {
-    throw new Error(
-      `${id} holds ${counts.keys} keys and ${counts.policies} policies, ` +
-        `but Consul ${version} serves ${keys} and ${policies} after restoring it`,
-    );
-  }
+  await checkContents(await startSandbox(binary, snapshot, workspace), snapshot);
 
   const age = taken ? `, taken ${formatAge(taken)} ago` : "";
   return {

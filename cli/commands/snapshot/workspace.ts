@@ -8,7 +8,6 @@ const directoryPrefix = "consul-alicloud-snapshot-";
 export class Workspace {
   private readonly directory: string;
   private readonly cleanUps = new Set<() => Promise<unknown>>();
-  private closed = false;
 
   constructor() {
     removeOrphanedDirectories();
@@ -26,13 +25,7 @@ export class Workspace {
     return () => this.cleanUps.delete(cleanUp);
   }
 
-  /** Call this before a change. After Ctrl-C, the command's work continues until the cleanup has finished. */
-  throwIfClosed(): void {
-    if (this.closed) throw new Error("interrupted");
-  }
-
   async close(): Promise<void> {
-    this.closed = true;
     await Promise.allSettled([...this.cleanUps].map((cleanUp) => cleanUp()));
     rmSync(this.directory, { recursive: true, force: true, maxRetries: 3 });
   }

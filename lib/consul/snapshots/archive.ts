@@ -1,14 +1,14 @@
 import { createHash, Hash } from "crypto";
-import { createReadStream, createWriteStream } from "fs";
-import { pipeline } from "stream/promises";
-import { constants, createGunzip, createGzip } from "zlib";
+import { createReadStream } from "fs";
+import { createGunzip } from "zlib";
 import { decode, findValueEnd, toMap, ValueMap } from "./msgpack";
-import { collect, readTar, tarEnd, writeTarEntry } from "./tar";
+import { collect, readTar } from "./tar";
 
 // A snapshot is a gzipped tar archive of meta.json, state.bin and SHA256SUMS. state.bin is a MessagePack header, then
 // records: a type byte and one MessagePack value each. See "Transactions and snapshots" in docs/reference/assumptions/consul.md.
+// This program only reads the format.
 
-/** The record types that this program interprets. Consul never renumbers them. All others are copied unchanged. */
+/** The record types that this program interprets. Consul never renumbers them. It skips all others. */
 export const recordTypes = {
   /** Not a type of Consul's: the first value of state.bin has no type byte. */
   header: -1,
@@ -16,22 +16,12 @@ export const recordTypes = {
   key: 2,
   session: 3,
   preparedQuery: 7,
-  autopilot: 9,
   caConfig: 15,
   token: 17,
   policy: 19,
   configEntry: 22,
-  role: 23,
-  bindingRule: 25,
-  authMethod: 27,
   peering: 35,
 } as const;
-
-/**
- * The newest Consul release series whose source this format was checked against, and its highest record type. To raise
- * them, compare snapshot/archive.go, agent/consul/fsm/ and the message types in agent/structs/structs.go.
- */
-export const knownFormat = { series: "1.22", lastRecordType: 44 } as const;
 
 export interface StateRecord {
   readonly type: number;
@@ -39,7 +29,7 @@ export interface StateRecord {
   readonly bytes: Buffer;
 }
 
-/** Raft's metadata. Fields that are not listed here are copied unchanged. */
+/** Raft's metadata. */
 export interface SnapshotMeta {
   readonly Index: number;
   /** The size of state.bin. */
@@ -108,50 +98,6 @@ async function* splitRecords(chunks: AsyncIterable<Buffer>): AsyncGenerator<Stat
     if (buffered.length > maxRecordBytes) break;
   }
   if (isHeader || buffered.length > 0) throw new Error("state.bin has an incomplete record");
-}
-
-/**
- * Writes a snapshot that only its owner can read.
- * @param listRecords called twice, because the size of the records precedes them
- */
-export async function writeSnapshot(
-  file: string,
-  meta: SnapshotMeta,
-  listRecords: () => AsyncIterable<StateRecord>,
-): Promise<void> {
-  let size = 0;
-  for await (const { bytes } of listRecords()) size += bytes.length;
-
-  async function* createArchive(): AsyncGenerator<Buffer> {
-    const metaJson = Buffer.from(JSON.stringify({ ...meta, Size: size }));
-    yield* writeTarEntry("meta.json", metaJson.length, [metaJson]);
-
-    const stateHash = createHash("sha256");
-    yield* writeTarEntry("state.bin", size, hashChunks(joinRecords(listRecords()), stateHash));
-
-    const metaHash = createHash("sha256").update(metaJson);
-    const sums = Buffer.from(formatChecksum("meta.json", metaHash) + formatChecksum("state.bin", stateHash));
-    yield* writeTarEntry("SHA256SUMS", sums.length, [sums]);
-    yield tarEnd;
-  }
-
-  const gzip = createGzip({ level: constants.Z_BEST_SPEED, chunkSize });
-  await pipeline(createArchive(), gzip, createWriteStream(file, { mode: 0o600 }));
-}
-
-/** Joins small records, because each write to the compressor is a round trip to a thread. */
-async function* joinRecords(records: AsyncIterable<StateRecord>): AsyncGenerator<Buffer> {
-  let pending: Buffer[] = [];
-  let size = 0;
-  for await (const { bytes } of records) {
-    pending.push(bytes);
-    size += bytes.length;
-    if (size < chunkSize) continue;
-
-    yield Buffer.concat(pending);
-    [pending, size] = [[], 0];
-  }
-  yield Buffer.concat(pending);
 }
 
 async function* hashChunks(chunks: AsyncIterable<Buffer>, hash: Hash): AsyncGenerator<Buffer> {

@@ -2,12 +2,12 @@ import { setTimeout as sleep } from "timers/promises";
 import { Host, NonRetryableError, runOnAnyHost, Transport } from "../../transport/transport";
 
 // Servers that lose all their disks form a new, healthy, empty cluster with the same names, keys and tokens. It differs
-// in the cluster ID, which Consul generates with the CA and keeps in its Raft state. A restore brings the old ID back.
+// in the cluster ID, which Consul generates with the CA and keeps in its Raft state. Its own restore brings the old ID back.
 
 /** Holds the cluster's own ID if an operator has accepted it in place of the one that the stack recorded. */
 export const acceptedClusterKey = "consul-snapshot/accepted-cluster";
 
-/** Exists from the moment that a restore takes effect until it has been verified. */
+/** Exists from before the first write of a restore until it has been verified. */
 export const pendingRestoreKey = "consul-snapshot/restore";
 
 /** Identifies the data of a running cluster or of a snapshot. */

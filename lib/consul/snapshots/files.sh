@@ -2,6 +2,7 @@
 # Manages the snapshot files on a server, or on the CronJob's volume.
 #   files.sh list DIRECTORY            prints the size, key count and path of each snapshot
 #   files.sh save DIRECTORY LABEL NAME takes a snapshot, and prints it like `list`
+#   files.sh keep FILE                 links a scheduled snapshot into on-demand/, where the schedule deletes nothing
 #   files.sh reserve FILE KIB          creates an empty file, if that much space is available
 #   files.sh read FILE NUMBER BYTES    prints one piece of a file in base64
 #   files.sh append FILE OFFSET INPUT  appends the base64 text in INPUT/piece, if the file ends at OFFSET
@@ -42,10 +43,18 @@ case $action in
     ;;
   save)
     file=$1/on-demand/$3
+    [ ! -e "$file" ] || fail "$file already exists"
     save_snapshot "$file"
-    [ "$2" = manual ] || prune_snapshots "${file%/*}" "$2"
+    # A safety snapshot may be the only way to undo an operation, so only an operator deletes one.
+    [ "$2" != upgrade ] || printf '%s\n' "${file%/*}"/*.upgrade.snap | sort -r | tail -n +6 | while read -r old; do
+      rm -f "$old"
+    done
     deadline=$(($(date +%s) + 30))
     describe "$file"
+    ;;
+  keep)
+    mkdir -p "${1%/*}/on-demand"
+    [ -e "${1%/*}/on-demand/${1##*/}" ] || ln "$1" "${1%/*}/on-demand/"
     ;;
   reserve)
     mkdir -p "${1%/*}"

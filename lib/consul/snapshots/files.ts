@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "timers/promises";
 import { formatCompactTimestamp } from "../../timestamp";
 import { Host, runOnAnyHost, Transport } from "../../transport/transport";
 
@@ -47,7 +48,16 @@ export async function saveOnServer(
   directory: string,
   label: SnapshotLabel,
 ): Promise<SnapshotFile | undefined> {
-  const args = ["save", directory, label, `${createSnapshotId(leader.name, label)}.snap`];
-  const command = [{ script: "snapshots/files.sh", args }] as const;
-  return parseSnapshotFiles(await runOnAnyHost(transport, [leader], command, snapshotTimeoutSeconds))[0];
+  const save = (): Promise<string> => {
+    const args = ["save", directory, label, `${createSnapshotId(leader.name, label)}.snap`];
+    return runOnAnyHost(transport, [leader], [{ script: "snapshots/files.sh", args }], snapshotTimeoutSeconds);
+  };
+
+  // IDs have a resolution of one second.
+  const output = await save().catch(async (error: unknown) => {
+    if (!(error as Error).message.endsWith("already exists")) throw error;
+    await sleep(1000);
+    return save();
+  });
+  return parseSnapshotFiles(output)[0];
 }

@@ -1,7 +1,8 @@
-import { snapshotMetricsKey } from "../application-acl";
-import { decodeRecord, readRecords, recordTypes, StateRecord } from "./archive";
-import { acceptedClusterKey, pendingRestoreKey } from "./cluster";
-import { encodeMap, toBytes, Value, ValueMap } from "./msgpack";
+// Reads the keys of a snapshot from the file. The HTTP API of a throwaway Consul cannot do that faithfully: it replaces
+// the bytes of a name that is not UTF-8, and the server expires the saved sessions, which releases or deletes their keys.
+
+import { decodeRecord, readRecords, recordTypes } from "./archive";
+import { toBytes, toText, Value } from "./msgpack";
 
 /** A KV entry in a snapshot. Neither its key nor its value has to be UTF-8. */
 export interface KeyEntry {
@@ -9,6 +10,10 @@ export interface KeyEntry {
   readonly value: Buffer;
   readonly flags: bigint;
   readonly modifyIndex: bigint;
+  /** How often the key has been acquired since its last ordinary write. */
+  readonly lockIndex: bigint;
+  /** What happens to the key when the session that holds it ends. Undefined if no session holds it. */
+  readonly onUnlock: "release" | "delete" | undefined;
 }
 
 /** A key that differs between a snapshot and the cluster. It is missing from at most one of them. */
@@ -18,23 +23,37 @@ export interface KeyDifference {
   readonly live: KeyEntry | undefined;
 }
 
-/** These describe the running cluster, so a restore does not roll them back. */
-export const bookkeepingKeys: readonly string[] = [snapshotMetricsKey, acceptedClusterKey, pendingRestoreKey];
-
 /** Streams the keys under a prefix, in the byte order in which Consul stores them. */
 export async function* readKeys(file: string, prefix: string): AsyncGenerator<KeyEntry, undefined> {
   const prefixBytes = Buffer.from(prefix);
+  const deletingSessions = new Set<string>();
+
   for await (const record of readRecords(file)) {
+    // Sessions precede the keys that they hold.
+    if (record.type === recordTypes.session) {
+      const { ID, Behavior } = decodeRecord(record);
+      if (toText(Behavior) === "delete") deletingSessions.add(toText(ID));
+    }
     if (record.type !== recordTypes.key) continue;
 
-    const entry = toKeyEntry(decodeRecord(record));
-    const { key } = entry;
-    if (!key.subarray(0, prefixBytes.length).equals(prefixBytes) || bookkeepingKeys.includes(key.toString())) continue;
-    yield entry;
+    const { Key, Value, Flags, ModifyIndex, LockIndex, Session } = decodeRecord(record);
+    const order = toBytes(Key).subarray(0, prefixBytes.length).compare(prefixBytes);
+    if (order < 0) continue;
+    if (order > 0) return;
+
+    const behavior = deletingSessions.has(toText(Session)) ? "delete" : "release";
+    yield {
+      key: toBytes(Key),
+      value: toBytes(Value),
+      flags: toBigInt(Flags),
+      modifyIndex: toBigInt(ModifyIndex),
+      lockIndex: toBigInt(LockIndex),
+      onUnlock: toText(Session) === "" ? undefined : behavior,
+    };
   }
 }
 
-/** Compares the keys of two snapshots in constant memory. */
+/** Compares the values and flags of the keys in two snapshots, in constant memory. */
 export async function* diffKeys(savedFile: string, liveFile: string, prefix: string): AsyncGenerator<KeyDifference> {
   const savedKeys = readKeys(savedFile, prefix);
   const liveKeys = readKeys(liveFile, prefix);
@@ -56,31 +75,6 @@ export async function* diffKeys(savedFile: string, liveFile: string, prefix: str
       return;
     }
   }
-}
-
-export function toKeyEntry({ Key, Value, Flags, ModifyIndex }: ValueMap): KeyEntry {
-  return { key: toBytes(Key), value: toBytes(Value), flags: toBigInt(Flags), modifyIndex: toBigInt(ModifyIndex) };
-}
-
-/** Returns the record of a key that has just been created, and is not locked. */
-export function encodeKeyRecord({ key, value, flags, modifyIndex }: KeyEntry): StateRecord {
-  // Consul's API returns null for a key without a value.
-  const valueField: Record<string, Buffer> = value.length > 0 ? { Value: value } : {};
-  const entry = encodeMap({
-    Key: key,
-    ...valueField,
-    Flags: flags,
-    CreateIndex: modifyIndex,
-    ModifyIndex: modifyIndex,
-  });
-  return { type: recordTypes.key, bytes: Buffer.concat([Buffer.of(recordTypes.key), entry]) };
-}
-
-/** Returns the records of new keys that hold text. */
-export function encodeTextKeys(keys: Readonly<Record<string, string>>, index: number): StateRecord[] {
-  return Object.entries(keys).map(([key, value]) =>
-    encodeKeyRecord({ key: Buffer.from(key), value: Buffer.from(value), flags: 0n, modifyIndex: BigInt(index) }),
-  );
 }
 
 function toBigInt(value: Value | undefined): bigint {

@@ -1,6 +1,5 @@
 // The part of MessagePack (https://github.com/msgpack/msgpack/blob/master/spec.md) that snapshots need. Libraries
-// decode whole values and treat strings as UTF-8, but records must be copied byte for byte, and Consul stores binary
-// data in strings.
+// treat strings as UTF-8, but Consul stores binary data in strings.
 
 /** Strings, binary data and extensions are all Buffers. 64-bit integers are bigints. */
 export type Value = null | boolean | number | bigint | Buffer | readonly Value[] | ValueMap;
@@ -106,29 +105,8 @@ export function toBytes(value: Value | undefined): Buffer {
   return Buffer.isBuffer(value) ? value : Buffer.alloc(0);
 }
 
-/** Returns an array as it is, and anything else as an empty array. */
-export function toList(value: Value | undefined): readonly Value[] {
-  return Array.isArray(value) ? (value as readonly Value[]) : [];
-}
-
 /** Returns a map as it is, and anything else as an empty map. */
 export function toMap(value: Value | undefined): ValueMap {
   const isMap = typeof value === "object" && value !== null && !Buffer.isBuffer(value) && !Array.isArray(value);
   return isMap ? (value as ValueMap) : {};
-}
-
-/** Encodes a map of strings and unsigned integers. */
-export function encodeMap(fields: Readonly<Record<string, string | Buffer | bigint>>): Buffer {
-  const withNumber = (first: number, size: 4 | 8, value: bigint): Buffer => {
-    const bytes = Buffer.alloc(8);
-    bytes.writeBigUInt64BE(value);
-    return Buffer.concat([Buffer.of(first), bytes.subarray(8 - size)]);
-  };
-  const encodeField = (value: string | Buffer | bigint): Buffer[] =>
-    typeof value === "bigint"
-      ? [withNumber(0xcf, 8, value)]
-      : [withNumber(0xdb, 4, BigInt(Buffer.byteLength(value))), Buffer.from(value)];
-
-  const entries = Object.entries(fields);
-  return Buffer.concat([withNumber(0xdf, 4, BigInt(entries.length)), ...entries.flat().flatMap(encodeField)]);
 }

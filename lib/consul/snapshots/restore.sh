@@ -1,8 +1,8 @@
 # shellcheck shell=sh
-# The steps of a restore that run on the leader. WORK is a directory that belongs to one run of the command.
-#   restore.sh capture WORK           records the ACLs, takes the snapshot WORK/live.snap, and prints its size
-#   restore.sh apply WORK SAFETY_FILE takes a safety snapshot, and restores WORK/merged.snap. Prints `acls-changed`
-#                                     instead if it has outdated ACL objects that cannot be corrected afterwards
+# Consul's own restore, on the leader. WORK is a directory that belongs to one run of the command.
+#   restore.sh record WORK            records the ACL objects, before the command reads them
+#   restore.sh apply WORK SAFETY_FILE takes a safety snapshot, restores WORK/saved.snap, and sends WORK/requests. Prints
+#                                     `acls-changed` instead if those requests are outdated
 #   restore.sh resume PARENT          waits for the `apply` of a killed command, and does what it left undone
 # The files in WORK are secret. The output is not.
 # @include scripts/json.sh
@@ -12,12 +12,64 @@ tab=$(printf '\t')
 
 # record_acls NAME: lists the tokens in WORK/NAME.tokens, and all other ACL objects in WORK/NAME.rules.
 record_acls() {
+  # A cluster that is being migrated may have no ACLs yet.
+  case $(api_request GET acl/policies) in *' 401') : >"$work/$1.rules" && : >"$work/$1.tokens" && return ;; esac
   for kind in policies roles auth-methods binding-rules; do api_call GET "acl/$kind?consistent"; done >"$work/$1.rules"
   api_rows 'acl/tokens?consistent' '*' AccessorID @json >"$work/$1.tokens"
   sort -o "$work/$1.tokens" "$work/$1.tokens"
 }
 
-# The restored snapshot has the tokens as they were at `capture`. This repeats the changes between then and `apply`.
+# send METHOD PATH [FILE]: sets `response`. Waits for a leader. If the server's own token is denied, as it can be right
+# after the restore, tries those in WORK/tokens.
+send() {
+  for attempt in $(seq 120); do
+    for token in "$(cat "$CONSUL_HTTP_TOKEN_FILE")" $(cat "$work/tokens" 2>/dev/null); do
+      printf %s "$token" >"$work/caller"
+      response=$(CONSUL_HTTP_TOKEN_FILE=$work/caller api_request "$@") || response=' 000'
+      case $response in *' 403') ;; *) break ;; esac
+    done
+    case $response in
+      *' 200') return ;;
+      *' 000' | *leader* | *EOF* | *'Not ready'*) sleep 1 ;;
+      *) return ;;
+    esac
+  done
+}
+
+# A new leader creates the token in its configuration by itself, with all permissions and another accessor ID.
+overwrite_token() {
+  json_rows . SecretID <"$work/body" >"$work/caller"
+  accessor=$(CONSUL_HTTP_TOKEN_FILE=$work/caller api_rows 'acl/token/self?consistent' . AccessorID) || return 0
+  sed 's/"AccessorID":"[^"]*",//' "$work/body" >"$work/update"
+  send PUT "acl/token/$accessor" "$work/update"
+}
+
+# Sends WORK/requests, which has a method, a path and a body on each line. It is safe to repeat.
+reconcile() {
+  while IFS=$tab read -r method path body; do
+    printf %s "$body" >"$work/body"
+    send "$method" "$path" "$work/body"
+    case "$path $response" in 'acl/token '*'already in use'*) overwrite_token ;; esac
+    case $response in
+      *' 200' | *' 404' | *'already exists'* | *'not found'*) ;;
+      *) echo "rejected $method $path: status ${response##* }" ;;
+    esac
+  done <"$work/requests"
+}
+
+# get_stage: prints this run's stage according to the restore record, `written` if it has none, or `absent`.
+get_stage() {
+  send GET 'kv/consul-snapshot/restore?raw&consistent'
+  case $response in
+    *"${work##*/}"*'"stage":"writing"'*) echo writing ;;
+    *"${work##*/}"*'"stage":"reconciling"'*) echo reconciling ;;
+    *"${work##*/}"*) echo written ;;
+    *' 200' | *' 404') echo absent ;;
+    *) fail "cannot read the restore record: status ${response##* }" ;;
+  esac
+}
+
+# WORK/requests has the tokens as they were at `record`. This repeats the changes between then and `apply`.
 replay_tokens() {
   for name in captured applied; do cut -f 1 "$work/$name.tokens" >"$work/$name.ids"; done
   for accessor in $(comm -23 "$work/captured.ids" "$work/applied.ids"); do
@@ -38,12 +90,9 @@ replay_tokens() {
 }
 
 case $1 in
-  capture)
+  record)
     work=$2
-    mkdir -p "$work"
     record_acls captured
-    save_snapshot "$work/live.snap"
-    wc -c <"$work/live.snap"
     ;;
   apply)
     work=$2
@@ -52,16 +101,20 @@ case $1 in
     echo "$$" >"$work/pid"
     trap 'rm -f "$work/pid"' EXIT
 
-    rm "$work/live.snap"
     save_snapshot "$3"
     record_acls applied
-    cmp -s "$work/captured.rules" "$work/applied.rules" || { rm -rf "$work" "$3" && echo acls-changed && exit; }
+    cmp -s "$work/captured.rules" "$work/applied.rules" || { rm "$3" && echo acls-changed && exit; }
 
     : >"$work/started"
-    response=$(request_snapshot -T "$work/merged.snap" -w ' %{http_code}' | tr '\n' ' ')
-    [ "$response" = ' 200' ] || fail "Consul did not confirm the restore: $response"
-    replay_tokens
-    prune_snapshots "${3%/*}" safety
+    result=$(request_snapshot -T "$work/saved.snap" -w ' %{http_code}' | tr '\n' ' ')
+    # The response can be lost in an election. The restore has taken effect if it has replaced the record.
+    stage=$(get_stage)
+    [ "$stage" != writing ] || { rm -rf "$work" && fail "Consul did not restore the snapshot: $result"; }
+
+    # Nothing may be written to a closed pipe before the end.
+    reconcile >"$work/output"
+    replay_tokens >>"$work/output"
+    cat "$work/output" || :
     rm -rf "$work"
     ;;
   resume)
@@ -71,9 +124,9 @@ case $1 in
         case $ps_line in *"$work"*) sleep 1 ;; *) break ;; esac
       done
       if [ -e "$work/started" ]; then
-        case $(api_call GET 'kv/consul-snapshot/restore?raw&consistent' 2>/dev/null) in
-          *"${work##*/}"*) replay_tokens ;;
-        esac
+        stage=$(get_stage)
+        case $stage in reconciling) reconcile ;; esac
+        case $stage in reconciling | written) replay_tokens ;; esac
       fi
       rm -rf "$work"
     done

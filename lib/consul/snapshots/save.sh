@@ -49,8 +49,3 @@ save_snapshot() {
   done
   fail "the leader did not return a snapshot: $reason"
 }
-
-# prune_snapshots DIRECTORY LABEL: keeps the newest five snapshots with this label.
-prune_snapshots() {
-  printf '%s\n' "$1"/*."$2".snap | sort -r | tail -n +6 | while read -r old; do rm -f "$old"; done
-}

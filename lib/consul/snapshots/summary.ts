@@ -1,7 +1,7 @@
 import { createHash } from "crypto";
-import { decodeRecord, knownFormat, readRecords, recordTypes, SnapshotMeta } from "./archive";
+import { decodeRecord, readRecords, recordTypes, SnapshotMeta } from "./archive";
 import { acceptedClusterKey, ClusterIdentity } from "./cluster";
-import { toMap, toText } from "./msgpack";
+import { decode, toBytes, toMap, toText, ValueMap } from "./msgpack";
 
 /** What a snapshot holds. It contains no secrets. */
 export interface SnapshotSummary extends ClusterIdentity {
@@ -13,9 +13,19 @@ export interface SnapshotSummary extends ClusterIdentity {
   /** The Consul version of each server in the catalog. */
   readonly serverVersions: readonly string[];
   readonly services: ReadonlySet<string>;
+  /** The catalog's nodes, by name in lower case. */
+  readonly nodes: ReadonlyMap<string, NodeIdentity>;
+  readonly sessionIds: readonly string[];
+  /** The kinds of its config entries, which the HTTP API cannot list. */
+  readonly entryKinds: ReadonlySet<string>;
   readonly counts: SnapshotCounts;
-  /** Record types of Consul Enterprise, or of a release after `knownFormat`. */
-  readonly unknownTypes: readonly number[];
+  /** How many of the keys a session holds. */
+  readonly lockedKeys: number;
+}
+
+export interface NodeIdentity {
+  readonly ID: string;
+  readonly Address: string;
 }
 
 export type SnapshotCounts = Record<keyof typeof countedTypes | "services", number>;
@@ -40,7 +50,21 @@ export async function summarizeSnapshot(file: string): Promise<SnapshotSummary> 
   const hash = createHash("sha256");
   const countsByType = new Map<number, number>();
   const serverVersions: string[] = [];
-  const services = new Set<string>();
+  const [services, entryKinds] = [new Set<string>(), new Set<string>()];
+  const nodes = new Map<string, NodeIdentity>();
+  const sessionIds: string[] = [];
+  let lockedKeys = 0;
+
+  function addRegistration({ ID, Node, Address, Service, Datacenter, PeerName }: ValueMap): void {
+    if (toText(PeerName) !== "") return;
+    nodes.set(toText(Node).toLowerCase(), { ID: toText(ID), Address: toText(Address) });
+
+    const name = toText(toMap(Service).Service);
+    if (name !== "") services.add(name);
+    if (name !== "consul") return;
+    serverVersions.push(toText(toMap(toMap(Service).Meta).version));
+    identity.datacenter ||= toText(Datacenter);
+  }
 
   for await (const record of readRecords(file, (found) => (meta = found))) {
     hash.update(record.bytes);
@@ -49,22 +73,21 @@ export async function summarizeSnapshot(file: string): Promise<SnapshotSummary> 
     if (record.type === recordTypes.caConfig) {
       identity.clusterId = toText(decodeRecord(record).ClusterID);
     } else if (record.type === recordTypes.key) {
-      const { Key, Value } = decodeRecord(record);
+      const { Key, Value, Session } = decodeRecord(record);
       if (toText(Key) === acceptedClusterKey) identity.acceptedId = toText(Value);
+      if (toText(Session) !== "") lockedKeys++;
     } else if (record.type === recordTypes.registration) {
-      const { Service, Datacenter, PeerName } = decodeRecord(record);
-      const name = toText(toMap(Service).Service);
-      if (name === "" || toText(PeerName) !== "") continue;
-
-      services.add(name);
-      if (name !== "consul") continue;
-      serverVersions.push(toText(toMap(toMap(Service).Meta).version));
-      identity.datacenter ||= toText(Datacenter);
+      addRegistration(decodeRecord(record));
+    } else if (record.type === recordTypes.session) {
+      sessionIds.push(toText(decodeRecord(record).ID));
+    } else if (record.type === recordTypes.configEntry) {
+      // A string that holds two values: the kind, and a request with the entry.
+      entryKinds.add(toText(decode(toBytes(decode(record.bytes.subarray(1))))));
     }
   }
 
   const typeCounts = Object.entries(countedTypes).map(([name, type]) => [name, countsByType.get(type) ?? 0]);
   const counts = { ...Object.fromEntries(typeCounts), services: services.size } as SnapshotCounts;
-  const unknownTypes = [...countsByType.keys()].filter((type) => type > knownFormat.lastRecordType);
-  return { ...identity, meta, digest: hash.digest("hex"), serverVersions, services, counts, unknownTypes };
+  const digest = hash.digest("hex");
+  return { ...identity, meta, digest, serverVersions, services, nodes, sessionIds, entryKinds, counts, lockedKeys };
 }

@@ -36,7 +36,7 @@ export async function* readTar(input: AsyncIterable<Buffer>): AsyncGenerator<Tar
     if (header.toString("latin1", 257, 262) !== "ustar" || Number.isNaN(size)) throw new Error("not a tar archive");
 
     yield { name, content: stream(size) };
-    await collect(stream(createPadding(size).length));
+    await collect(stream((blockSize - (size % blockSize)) % blockSize));
   }
   while (!(await chunks.next()).done);
 }
@@ -49,31 +49,4 @@ export async function collect(chunks: AsyncIterable<Buffer>, limit = 1 << 20): P
     if (all.length > limit) throw new Error("an entry of the archive is too large");
   }
   return all;
-}
-
-/** @param size below 8 GiB */
-export async function* writeTarEntry(
-  name: string,
-  size: number,
-  content: AsyncIterable<Buffer> | Iterable<Buffer>,
-): AsyncGenerator<Buffer> {
-  const header = Buffer.alloc(blockSize);
-  header.write(name, 0);
-  header.write("0000600", 100);
-  header.write(size.toString(8).padStart(11, "0"), 124);
-  header.write(" ".repeat(8), 148);
-  header.write("0", 156);
-  header.write("ustar\u000000", 257);
-  const checksum = header.reduce((sum, byte) => sum + byte, 0);
-  header.write(`${checksum.toString(8).padStart(6, "0")}\0`, 148);
-
-  yield header;
-  yield* content;
-  yield createPadding(size);
-}
-
-export const tarEnd = Buffer.alloc(2 * blockSize);
-
-function createPadding(size: number): Buffer {
-  return Buffer.alloc((blockSize - (size % blockSize)) % blockSize);
 }

@@ -8,7 +8,7 @@ import { agentCheckId, Check, checksOf, nodeOf } from "../registration";
 import type { Step } from "../step";
 import type { Store } from "./store";
 
-interface CatalogNode {
+export interface CatalogNode {
   readonly node: Json;
   readonly services: readonly Json[];
   readonly checks: readonly Json[];
@@ -53,7 +53,7 @@ export async function removeEmptyNodes(send: Send, names: readonly string[]): Pr
   responses.forEach(parseResponse);
 }
 
-async function readNodes(send: Send, names: readonly string[]): Promise<CatalogNode[]> {
+export async function readNodes(send: Send, names: readonly string[]): Promise<CatalogNode[]> {
   const encoded = [...new Set(names)].map(encodeURIComponent);
   const results = await getAll(
     send,

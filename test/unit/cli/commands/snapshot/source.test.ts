@@ -1,16 +1,11 @@
 import { deepEqual, equal, match, ok, rejects, throws } from "assert/strict";
 import fc from "fast-check";
-import { mkdtempSync, readFileSync, rmSync } from "fs";
 import { mock } from "node:test";
-import { tmpdir } from "os";
-import { join } from "path";
-import { Readable } from "stream";
 import { fetchFromSource, openSource, parseBucketLocation } from "../../../../../cli/commands/snapshot/source";
 import { Workspace } from "../../../../../cli/commands/snapshot/workspace";
-import { recordTypes, writeSnapshot } from "../../../../../lib/consul/snapshots/archive";
-import { encodeTextKeys } from "../../../../../lib/consul/snapshots/keys";
-import { encodeMap } from "../../../../../lib/consul/snapshots/msgpack";
+import { recordTypes } from "../../../../../lib/consul/snapshots/archive";
 import { FakeBucket } from "../../../../support/fake-bucket";
+import { buildSnapshot } from "../../../../support/snapshot-file";
 
 describe("parseBucketLocation", () => {
   it("reads a bucket, a prefix or one snapshot", () => {
@@ -43,13 +38,11 @@ describe("parseBucketLocation", () => {
 describe("another stack's bucket", () => {
   const cloud = { region: "cn-shanghai", accessKey: "test-id", secretKey: "test-secret" };
   const [older, newer] = ["20270601T001700Z-consul-1", "20270601T061700Z-consul-1"];
-  let directory: string;
   let fake: FakeBucket;
   let fromEndpoint: string;
   let workspace: Workspace;
 
   beforeEach(async () => {
-    directory = mkdtempSync(join(tmpdir(), "consul-source-"));
     fake = new FakeBucket();
     fromEndpoint = await fake.listen();
     workspace = new Workspace();
@@ -58,20 +51,11 @@ describe("another stack's bucket", () => {
   afterEach(async () => {
     fake.stop();
     await workspace.close();
-    rmSync(directory, { recursive: true });
   });
 
-  async function putSnapshot(object: string, keyCount: number, clusterId = "source"): Promise<void> {
+  function putSnapshot(object: string, keyCount: number, clusterId = "source"): void {
     const keys = Object.fromEntries(Array.from({ length: keyCount }, (_, i) => [`key/${i}`, "x"]));
-    const caConfig = Buffer.concat([Buffer.of(recordTypes.caConfig), encodeMap({ ClusterID: clusterId })]);
-    const records = [
-      { type: recordTypes.header, bytes: encodeMap({ LastIndex: 1n }) },
-      { type: recordTypes.caConfig, bytes: caConfig },
-      ...encodeTextKeys(keys, 1),
-    ];
-    const file = join(directory, "source.snap");
-    await writeSnapshot(file, { Index: 1, Size: 0 }, () => Readable.from(records));
-    fake.put(object, readFileSync(file), String(keyCount));
+    fake.put(object, buildSnapshot(keys, [[recordTypes.caConfig, { ClusterID: clusterId }]]), String(keyCount));
   }
 
   async function fetchFrom(from: string, emptyClusterId?: string) {
@@ -84,21 +68,21 @@ describe("another stack's bucket", () => {
   }
 
   it("yields its latest snapshot, or the one in the URL, and finds the only prefix", async () => {
-    await putSnapshot(`prod/${older}.snap`, 4);
-    await putSnapshot(`prod/${newer}.snap`, 3);
-    await putSnapshot("prod/20270601T070000Z-consul-1.safety.snap", 3);
+    putSnapshot(`prod/${older}.snap`, 4);
+    putSnapshot(`prod/${newer}.snap`, 3);
+    putSnapshot("prod/20270601T070000Z-consul-1.safety.snap", 3);
 
     const { id, warnings } = await fetchFrom("replica");
     deepEqual([id, warnings], [newer, []]);
     equal((await fetchFrom(`oss://replica/prod/${older}.snap`)).summary.counts.keys, 4);
 
-    await putSnapshot(`dev/${older}.snap`, 1);
+    putSnapshot(`dev/${older}.snap`, 1);
     await rejects(fetchFrom("replica"), /has snapshots under dev\/ and prod\/\nPass --from oss:/);
   });
 
   it("warns if the latest snapshot has lost most keys", async () => {
-    await putSnapshot(`prod/${older}.snap`, 9);
-    await putSnapshot(`prod/${newer}.snap`, 1);
+    putSnapshot(`prod/${older}.snap`, 9);
+    putSnapshot(`prod/${newer}.snap`, 1);
 
     const { warnings } = await fetchFrom("oss://replica/prod/");
 
@@ -106,17 +90,17 @@ describe("another stack's bucket", () => {
   });
 
   it("skips the snapshots of the cluster that formed after the stack lost its data", async () => {
-    await putSnapshot(`prod/${newer}.snap`, 1, "empty");
+    putSnapshot(`prod/${newer}.snap`, 1, "empty");
     await rejects(fetchFrom("oss://replica/prod/", "empty"), /no snapshot but those of the empty cluster/);
 
-    await putSnapshot(`prod/${older}.snap`, 9);
+    putSnapshot(`prod/${older}.snap`, 9);
     equal((await fetchFrom("oss://replica/prod/", "empty")).id, older);
   });
 
   it("names the fix for an empty prefix or a missing permission, and never skips a corrupt snapshot", async () => {
     await rejects(fetchFrom("oss://replica/prod/"), /has no snapshot\n.*consul:backups\.prefix/);
 
-    await putSnapshot(`prod/${older}.snap`, 1);
+    putSnapshot(`prod/${older}.snap`, 1);
     fake.put(`prod/${newer}.snap`, Buffer.from("garbage"));
     await rejects(fetchFrom("oss://replica/prod/"), /corrupt, truncated or not a snapshot/);
 

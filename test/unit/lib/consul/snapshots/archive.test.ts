@@ -1,46 +1,36 @@
 import { deepEqual, equal, rejects } from "assert/strict";
-import { execFileSync } from "child_process";
 import fc from "fast-check";
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { Readable } from "stream";
 import { gunzipSync, gzipSync } from "zlib";
-import { CorruptSnapshotError, recordTypes, writeSnapshot } from "../../../../../lib/consul/snapshots/archive";
+import { CorruptSnapshotError } from "../../../../../lib/consul/snapshots/archive";
 import { diffKeys } from "../../../../../lib/consul/snapshots/keys";
-import { encodeMap } from "../../../../../lib/consul/snapshots/msgpack";
 import { summarizeSnapshot } from "../../../../../lib/consul/snapshots/summary";
+import { buildSnapshot } from "../../../../support/snapshot-file";
 
-// test/local/snapshot-command.test.ts checks the format against Consul, in both directions.
+// test/local/snapshot-command.test.ts checks the format against Consul.
 
 describe("snapshot archives", () => {
   let directory: string;
   before(() => (directory = mkdtempSync(join(tmpdir(), "consul-archive-"))));
   after(() => rmSync(directory, { recursive: true }));
 
-  async function write(name: string, keys: Readonly<Record<string, string>>): Promise<string> {
-    const entries = Object.entries(keys).sort(([a], [b]) => Buffer.from(a).compare(Buffer.from(b)));
-    const records = [
-      { type: recordTypes.header, bytes: encodeMap({ LastIndex: 5n }) },
-      ...entries.map(([Key, Value]) => ({
-        type: recordTypes.key,
-        bytes: Buffer.concat([Buffer.of(recordTypes.key), encodeMap({ Key, Value })]),
-      })),
-    ];
-    await writeSnapshot(join(directory, name), { Index: 5, Size: 0 }, () => Readable.from(records));
+  function write(name: string, ...contents: Parameters<typeof buildSnapshot>): string {
+    writeFileSync(join(directory, name), buildSnapshot(...contents));
     return join(directory, name);
   }
 
-  it("are private, readable by tar, and may have records that span chunks", async () => {
-    const file = await write("large", { a: "x".repeat(3 << 20), b: "" });
+  it("may have records that span chunks", async () => {
+    equal((await summarizeSnapshot(write("large", { a: "x".repeat(3 << 20), b: "" }))).counts.keys, 2);
+  });
 
-    equal(statSync(file).mode & 0o777, 0o600);
-    equal(execFileSync("tar", ["-tzf", file], { encoding: "utf8" }), "meta.json\nstate.bin\nSHA256SUMS\n");
-    equal((await summarizeSnapshot(file)).counts.keys, 2);
+  it("may have record types of a later Consul", async () => {
+    equal((await summarizeSnapshot(write("later", { a: "" }, [[45, { Feature: "gate" }]]))).counts.keys, 1);
   });
 
   it("are rejected if they are cut off anywhere", async () => {
-    const intact = readFileSync(await write("intact", { a: "value" }));
+    const intact = readFileSync(write("intact", { a: "value" }));
 
     for (let length = 0; length < intact.length; length += length < intact.length - 20 ? 17 : 1) {
       writeFileSync(join(directory, "cut"), intact.subarray(0, length));
@@ -49,7 +39,7 @@ describe("snapshot archives", () => {
   });
 
   it("are rejected if their content was changed and compressed again", async () => {
-    const tar = gunzipSync(readFileSync(await write("intact", { a: "value" }))).toString("latin1");
+    const tar = gunzipSync(readFileSync(write("intact", { a: "value" }))).toString("latin1");
     writeFileSync(join(directory, "edited"), gzipSync(Buffer.from(tar.replace("value", "other"), "latin1")));
 
     await rejects(summarizeSnapshot(join(directory, "edited")), /the checksum of state.bin does not match/);
@@ -62,7 +52,7 @@ describe("snapshot archives", () => {
     );
     const property = fc.asyncProperty(keys, keys, async (saved, live) => {
       const found: string[] = [];
-      for await (const { key } of diffKeys(await write("saved", saved), await write("live", live), "a")) {
+      for await (const { key } of diffKeys(write("saved", saved), write("live", live), "a")) {
         found.push(key.toString());
       }
 

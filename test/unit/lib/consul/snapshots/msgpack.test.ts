@@ -1,6 +1,7 @@
 import { deepEqual, equal, ok, throws } from "assert/strict";
 import fc from "fast-check";
-import { decode, encodeMap, findValueEnd, toMap, toText } from "../../../../../lib/consul/snapshots/msgpack";
+import { decode, findValueEnd, toMap, toText } from "../../../../../lib/consul/snapshots/msgpack";
+import { encodeMap } from "../../../../support/snapshot-file";
 
 const hex = (text: string) => Buffer.from(text.replaceAll(" ", ""), "hex");
 
@@ -54,7 +55,7 @@ describe("MessagePack", () => {
 
   it("rejects the unused format", () => throws(() => findValueEnd(hex("c1"), 0), /invalid MessagePack/));
 
-  it("decodes what it encodes", () => {
+  it("decodes any text and 64-bit number", () => {
     const property = fc.property(fc.string({ unit: "binary" }), fc.bigInt(0n, 2n ** 64n - 1n), (text, number) => {
       const decoded = toMap(decode(encodeMap({ text, number })));
       deepEqual([toText(decoded.text), decoded.number], [text, number]);

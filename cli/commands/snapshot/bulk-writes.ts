@@ -1,0 +1,64 @@
+import { writeFile } from "fs/promises";
+import { gzipSync } from "zlib";
+import { Send } from "../../../lib/consul/client";
+import { shellQuote } from "../../../lib/consul/commands";
+import { WriteResult } from "../../../lib/consul/restore/change";
+import { KeyScope, listKeyChanges } from "../../../lib/consul/restore/key-changes";
+import { writeKeys } from "../../../lib/consul/restore/write-keys";
+import { snapshotTimeoutSeconds } from "../../../lib/consul/snapshots/files";
+import { createShellClient } from "../../../lib/transport/consul-client";
+import { createServerShell } from "../../deployment/server-shell";
+import { showProgress } from "../../framework/output";
+import { formatCount } from "./format";
+import { countKeyWrites, KeyPlan } from "./plan";
+import { Session, waitForCluster } from "./session";
+import { bucketThresholdBytes, reserveWorkDir, uploadFile, usesCloudAssistant } from "./transfer";
+
+/** Writes the keys that a plan has listed. Stops between two batches if `signal` aborts. */
+export async function writePlannedKeys(
+  session: Session,
+  scope: KeyScope,
+  plan: KeyPlan,
+  signal: AbortSignal,
+): Promise<WriteResult> {
+  const total = countKeyWrites(plan);
+  if (total === 0) return { skipped: [], failed: [] };
+
+  signal.throwIfAborted();
+  showProgress(`writing ${formatCount(total, "key")}`);
+  return writeKeys(createBulkSend(session, plan.compressedBytes), listKeyChanges(scope), (count) => {
+    showProgress(`restored ${count} of ${formatCount(total, "key")}`, true);
+    if (count < total) signal.throwIfAborted();
+  });
+}
+
+/**
+ * Cloud Assistant carries about 10 KB per command, and has a daily quota. So a large batch of requests is copied to a
+ * server as one file, and sent from there.
+ * @param totalBytes about how much all batches together need, compressed
+ */
+export function createBulkSend(session: Session, totalBytes = 0): Send {
+  const { client, stack, transport, workspace } = session;
+  if (!usesCloudAssistant(session)) return client.send;
+
+  async function runFromFile(script: string): Promise<string> {
+    const { leader } = await waitForCluster(session);
+    const workDir = reserveWorkDir(session, leader);
+    const [file, path] = [workspace.path("requests.gz"), `${workDir.path}/requests.gz`];
+
+    const compressed = gzipSync(script);
+    await writeFile(file, compressed, { mode: 0o600 });
+    await uploadFile(session, file, { host: leader, path }, compressed.length, totalBytes);
+
+    const lines = [`gunzip <${shellQuote(path)} >requests`, `rm -r ${shellQuote(workDir.path)}`, "sh -eu requests"];
+    const output = await createServerShell(stack, transport)(leader, lines.join("\n"), snapshotTimeoutSeconds);
+    workDir.release();
+    return output;
+  }
+
+  const fileClient = createShellClient(runFromFile, stack.outputs.managementToken);
+  return (requests) => {
+    const bytes = requests.reduce((sum, { body }) => sum + (body?.length ?? 0), 0);
+    return (bytes > bucketThresholdBytes ? fileClient : client).send(requests);
+  };
+}

@@ -1,0 +1,132 @@
+// Compares a whole snapshot with the cluster.
+
+import { AclImport, AclSelection, selectAclObjects } from "../../../lib/consul/restore/acl-selection";
+import { KeyScope, readManagedItems } from "../../../lib/consul/restore/key-changes";
+import { ClusterObjects, readObjects } from "../../../lib/consul/restore/objects";
+import { DeadImport, findDeadImports } from "../../../lib/consul/restore/peer-imports";
+import { Addition, PendingRestore, readAdditions } from "../../../lib/consul/restore/records";
+import { isForeignCluster } from "../../../lib/consul/snapshots/cluster";
+import { retryTransient } from "../../../lib/contents/retry";
+import { showProgress } from "../../framework/output";
+import { Capture, captureCluster } from "./capture";
+import { isOwnSnapshot, readRecordedClusterId } from "./data-loss";
+import { KeyPlan, planKeys } from "./plan";
+import { readSavedObjects } from "./saved-objects";
+import { Snapshot } from "./select";
+import { LeaderCluster, Session } from "./session";
+import { checkCopyLimit } from "./transfer";
+
+export interface RestoreFlags {
+  readonly restoreDeletedAcls?: boolean | undefined;
+  readonly withUserTokens?: boolean | undefined;
+  readonly ignoreDatacenter?: boolean | undefined;
+  readonly fullState?: boolean | undefined;
+}
+
+interface CompareOptions extends RestoreFlags {
+  /** Whether `--from` names the snapshot. */
+  readonly hasSource: boolean;
+}
+
+export interface Comparison {
+  readonly snapshot: Snapshot;
+  readonly capture: Capture;
+  readonly scope: KeyScope;
+  /** Whether the servers have lost all their disks, and the snapshot is of the cluster that they had. */
+  readonly replacesLostCluster: boolean;
+  /** Whether Consul's own restore replaces all state. Otherwise only the data is written. */
+  readonly isFullState: boolean;
+  /** Whether `--from` names another stack's snapshot. */
+  readonly isFailover: boolean;
+  readonly keys: KeyPlan;
+  readonly saved: ClusterObjects;
+  readonly live: ClusterObjects;
+  readonly acl: AclSelection;
+  /** The records of the earlier restores that this one undoes. */
+  readonly undone: readonly Addition[];
+  readonly deadImports: readonly DeadImport[];
+}
+
+/** A restore that has been compared, and only has to be confirmed. */
+export interface RestoreJob {
+  readonly comparison: Comparison;
+  /** The arguments of `snapshot restore` that repeat it. */
+  readonly args: readonly string[];
+  /** An earlier attempt to restore the same snapshot. Its undo point still applies. */
+  readonly interrupted: PendingRestore | undefined;
+}
+
+/** @throws if the cluster cannot take the snapshot */
+export async function compareWithCluster(
+  session: Session,
+  snapshot: Snapshot,
+  cluster: LeaderCluster,
+  options: CompareOptions,
+): Promise<Comparison> {
+  const { stack, client } = session;
+  const { summary } = snapshot;
+  const recordedId = readRecordedClusterId(stack);
+
+  const isOwn = isOwnSnapshot(stack, summary, cluster);
+  const replacesLostCluster = isOwn && isForeignCluster(cluster, recordedId) && summary.clusterId !== cluster.clusterId;
+  const isFullState = replacesLostCluster || options.fullState === true;
+  const isFailover = options.hasSource && !isOwn && !isFullState;
+  checkDatacenter(session, snapshot, isFailover, options);
+
+  const capture = await captureCluster(session, cluster);
+  const saved = await readSavedObjects(session, snapshot, capture.summary, cluster.leader);
+
+  showProgress("comparing the snapshot with the cluster");
+  const managed = isOwn || isFullState ? new Set<string>() : await readManagedItems(capture.file);
+  const scope = { savedFile: snapshot.file, liveFile: capture.file, prefix: undefined, isOwn, managed };
+  const keys = await planKeys(snapshot, scope);
+  if (!isFullState) checkCopyLimit(session, keys.compressedBytes);
+
+  const live = await readLiveObjects(session, { snapshot, capture });
+  const additions = isOwn ? await retryTransient(() => readAdditions(client.send)) : [];
+  const undone = additions.filter(({ since }) => summary.meta.Index >= since);
+  const added = new Set(undone.flatMap(({ objects }) => objects));
+
+  const mode = live.acl ? selectAclImport(isOwn, replacesLostCluster, options) : "none";
+  const acl = selectAclObjects(saved.acl ?? [], live.acl ?? [], mode, added);
+
+  const mayImportSource = !isOwn && !isFullState && capture.summary.counts.peerings > 0;
+  const deadImports = mayImportSource ? await retryTransient(() => findDeadImports(client.send, summary)) : [];
+
+  const method = { replacesLostCluster, isFullState, isFailover };
+  return { snapshot, capture, scope, ...method, keys, saved, live, acl, undone, deadImports };
+}
+
+export function readLiveObjects(
+  { client }: Session,
+  { snapshot, capture }: Pick<Comparison, "snapshot" | "capture">,
+): Promise<ClusterObjects> {
+  const entryKinds = new Set([...snapshot.summary.entryKinds, ...capture.summary.entryKinds]);
+  return retryTransient(() => readObjects(client.send, entryKinds));
+}
+
+function selectAclImport(isOwn: boolean, replacesLostCluster: boolean, flags: RestoreFlags): AclImport {
+  if (!isOwn) return flags.withUserTokens || flags.restoreDeletedAcls ? "user-tokens" : "user-rules";
+
+  // A new cluster cannot tell what was revoked from what was lost.
+  return flags.restoreDeletedAcls || replacesLostCluster ? "deleted" : "none";
+}
+
+function checkDatacenter(
+  { stack }: Session,
+  { id, summary }: Snapshot,
+  isFailover: boolean,
+  flags: RestoreFlags,
+): void {
+  const { datacenter } = stack.settings;
+  if (summary.datacenter === "" || summary.datacenter === datacenter || (isFailover && flags.ignoreDatacenter)) return;
+
+  const option = isFailover
+    ? "pass --ignore-datacenter"
+    : "restore only its data with --from FILE --ignore-datacenter,";
+  throw new Error(
+    `${id} is of datacenter ${summary.datacenter}, but ${stack.name} is ${datacenter}. Keys, policies, queries and ` +
+      `applications that name ${summary.datacenter} would stop working. Use a stack with that consul:datacenter, ` +
+      `or ${option} and update them afterwards (see docs/runbooks/region-lost.md)`,
+  );
+}

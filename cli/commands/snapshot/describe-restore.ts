@@ -1,0 +1,218 @@
+// The plan of a whole restore, as text and for `--json`.
+
+import { AclObject, canCreate } from "../../../lib/consul/restore/acl-objects";
+import { Action, Change } from "../../../lib/consul/restore/change";
+import { Comparison } from "./comparison";
+import { Affected, formatAffected, formatHeading, listAclObjects, toAffected } from "./plan";
+
+interface Description {
+  readonly lines: readonly string[];
+  readonly plan: object;
+}
+
+type Effects = Readonly<Record<Action, string>>;
+
+const rollbackEffects: Effects = {
+  delete: "created since will be deleted",
+  overwrite: "changed since will be rolled back",
+  create: "will be brought back",
+};
+
+const importEffects: Effects = {
+  create: "will be added",
+  overwrite: "will be overwritten",
+  delete: "that only this stack has will be deleted",
+};
+
+const nouns = {
+  entry: ["config entry", "config entries"],
+  query: ["prepared query", "prepared queries"],
+  node: ["external node", "external nodes"],
+} as const;
+
+const ruleKinds = ["policy", "role", "auth-method", "binding-rule"] as const;
+
+export function describeDataRestore(stack: string, comparison: Comparison, changes: readonly Change[]): Description {
+  const { snapshot, scope, keys, isFailover, deadImports } = comparison;
+  const effects = scope.isOwn ? rollbackEffects : importEffects;
+  const actions = Object.keys(effects) as Action[];
+  const sourcePeers = toAffected(deadImports.map(({ peer }) => peer));
+
+  const formatObjects = (kind: keyof typeof nouns): string[] => {
+    const [singular, plural] = nouns[kind];
+    return actions.flatMap((action) =>
+      formatAffected(listChanges(changes, kind, action), singular, effects[action], plural),
+    );
+  };
+  const changeLines = [
+    ...actions.flatMap((action) => formatAffected(keys[action], "key", effects[action])),
+    ...(["entry", "query", "node"] as const).flatMap(formatObjects),
+    ...formatAffected(listChanges(changes, "query", "create"), "query", "will have a new ID", "queries"),
+    ...formatAclChanges(comparison),
+    ...formatAffected(sourcePeers, "peer", "is the source, so its imported instances will be removed"),
+  ];
+
+  const lines = [
+    ...formatHeading(`the data of ${stack}`, snapshot),
+    ...(scope.isOwn || isFailover ? [] : ["Warning: the snapshot is of another cluster."]),
+    ...(changeLines.length > 0 ? ["Changed:", ...changeLines] : ["The data is already as in the snapshot."]),
+    "Kept: the current tokens, CA, agents and their services, sessions, locks and peerings.",
+    ...formatAffected(keys.lock, "key", "of locks or semaphores will be left alone"),
+    ...formatAffected(keys.managed, "key", "that this stack manages will be left alone"),
+    ...(scope.isOwn ? formatKeptTokens(comparison) : formatMissingFromSource(comparison)),
+    "The writes are not atomic: clients can see a mix of both states. What changes after this plan is kept.",
+  ];
+
+  const listAll = (kind: Change["kind"]) =>
+    Object.fromEntries(actions.map((action) => [action, listChanges(changes, kind, action)]));
+  const plan = {
+    method: "data",
+    ...(isFailover ? summarizeFailover(comparison, changes) : summarizeRollback(comparison, changes)),
+    locks: keys.lock,
+    configEntries: listAll("entry"),
+    preparedQueries: listAll("query"),
+    externalNodes: listAll("node"),
+  };
+  return { lines, plan };
+}
+
+export function describeStateRestore(stack: string, comparison: Comparison): Description {
+  const { snapshot, capture, keys, acl, scope, replacesLostCluster } = comparison;
+  const [saved, live] = [snapshot.summary, capture.summary];
+  const compare = (name: keyof typeof saved.counts) => ({ from: live.counts[name], to: saved.counts[name] });
+  const formatCounts = (label: string, { from, to }: { from: number; to: number }): string[] =>
+    from + to > 0 ? [`  ${label}: ${from} now, ${to} afterwards`] : [];
+
+  const servicesRemoved = toAffected([...live.services].filter((name) => !saved.services.has(name)));
+  const lostTokens = acl.created.filter((object) => !canCreate(object));
+  const savedSessions = new Set(saved.sessionIds);
+  const sessions = { from: live.counts.sessions, to: live.sessionIds.filter((id) => savedSessions.has(id)).length };
+
+  const lines = [
+    ...formatHeading(`all state of ${stack}`, snapshot),
+    ...(replacesLostCluster ? ["The servers have lost their data, so this uses Consul's own restore."] : []),
+    ...(scope.isOwn ? [] : ["Warning: the snapshot is of another cluster, whose CA and instances come with it."]),
+    "Lost: every write since the snapshot, including those made until the restore completes.",
+    ...(["delete", "overwrite", "create"] as const).flatMap((action) =>
+      formatAffected(keys[action], "key", rollbackEffects[action]),
+    ),
+    ...formatCounts("Config entries", compare("configEntries")),
+    ...formatCounts("Prepared queries", compare("preparedQueries")),
+    "Rolled back too: the CA that signs agents' certificates, the catalog, sessions, locks and peerings.",
+    "  A CA that was rotated since is active again. A watch can miss the restore until its query times out.",
+    ...formatAffected(keys.lock, "key", "of locks or semaphores will be rolled back"),
+    ...formatAffected(servicesRemoved, "service", "will be missing until registered again"),
+    ...formatCounts("Sessions", sessions),
+    ...formatCounts("Peerings", compare("peerings")),
+    "Put back seconds later: the current tokens, policies, roles and auth methods. Until then, revoked tokens work.",
+    ...formatAclChanges(comparison),
+    ...formatKeptTokens({ ...comparison, acl: { ...acl, created: acl.created.filter(canCreate) } }),
+    ...formatAffected(listAclObjects(lostTokens, "token"), "token", "from a login will be lost"),
+  ];
+
+  const counts = { configEntries: compare("configEntries"), preparedQueries: compare("preparedQueries"), sessions };
+  return { lines, plan: { method: "full-state", ...summarizeRollback(comparison, []), servicesRemoved, counts } };
+}
+
+function formatAclChanges({ acl, scope }: Comparison): string[] {
+  const [tokenEffect, ruleEffect] = scope.isOwn
+    ? ["will be brought back, even if revoked after the snapshot", "will be brought back"]
+    : ["of the source will work here", "will be added"];
+  const undoEffect = "that a restore added will be deleted";
+
+  return [
+    ...formatAffected(listAclObjects(acl.restored, "token"), "token", tokenEffect),
+    ...formatAffected(listAclObjects(acl.restored, ...ruleKinds), "other ACL object", ruleEffect),
+    ...formatAffected(listAclObjects(acl.undone, "token"), "token", undoEffect),
+    ...formatAffected(listAclObjects(acl.undone, ...ruleKinds), "other ACL object", undoEffect),
+  ];
+}
+
+function formatKeptTokens({ acl }: Comparison): string[] {
+  return [
+    ...formatAffected(listAclObjects(acl.created, "token"), "token", "created since will keep working"),
+    ...formatAffected(listAclObjects(acl.discarded, "token"), "token", "revoked since will stay revoked"),
+  ];
+}
+
+function formatMissingFromSource(comparison: Comparison): string[] {
+  const { acl, isFailover } = comparison;
+  const option = isFailover ? "--with-user-tokens" : "--restore-deleted-acls";
+
+  return [
+    `Not restored: the source's agents, locks, peerings and tokens. ${option} adds the tokens that users created.`,
+    ...formatAffected(listAclObjects(acl.discarded, "token"), "token", "will not work here"),
+    ...formatAffected(listAclObjects(acl.discarded, "auth-method"), "auth method", "will be missing"),
+    ...formatAffected(listQueriesWithToken(comparison), "query", "may need a new token", "queries"),
+    ...formatAffected(listMissingServices(comparison), "service", "will be missing until registered here"),
+  ];
+}
+
+function summarizeRollback(comparison: Comparison, changes: readonly Change[]): object {
+  const { keys, acl, live, capture } = comparison;
+  const { sessions } = capture.summary.counts;
+  const listTokens = (objects: readonly AclObject[]) => listAclObjects(objects, "token");
+
+  const deletedNodes = new Set(listNames(changes, "node", "delete"));
+  const deletedServices = live.externalNodes
+    .filter(({ node }) => deletedNodes.has(String(node.Node).toLowerCase()))
+    .flatMap(({ services }) => services.map(({ Service }) => String(Service)));
+
+  return {
+    keys: { deletedSince: keys.create, changedSince: keys.overwrite, createdSince: keys.delete },
+    servicesRemoved: toAffected([...new Set(deletedServices)]),
+    tokens: {
+      createdSince: listTokens(acl.created),
+      stayRevoked: listTokens(acl.discarded),
+      restored: listTokens(acl.restored),
+      removed: listTokens(acl.undone),
+    },
+    counts: { ...countObjects(comparison, changes), sessions: { from: sessions, to: sessions } },
+  };
+}
+
+function summarizeFailover(comparison: Comparison, changes: readonly Change[]): object {
+  const { keys, acl, deadImports } = comparison;
+
+  return {
+    keys: { added: keys.create, overwritten: keys.overwrite, deleted: keys.delete, retained: keys.managed },
+    counts: countObjects(comparison, changes),
+    policiesAndRoles: listAclObjects(acl.restored, "policy", "role"),
+    tokens: { restored: listAclObjects(acl.restored, "token"), invalid: listAclObjects(acl.discarded, "token") },
+    authMethods: {
+      restored: listAclObjects(acl.restored, "auth-method"),
+      discarded: listAclObjects(acl.discarded, "auth-method"),
+    },
+    queriesWithToken: listQueriesWithToken(comparison),
+    servicesMissing: listMissingServices(comparison),
+    sourcePeers: toAffected(deadImports.map(({ peer }) => peer)),
+  };
+}
+
+function countObjects({ live }: Comparison, changes: readonly Change[]): object {
+  const count = (kind: Change["kind"], from: number) => ({
+    from,
+    to: from + listNames(changes, kind, "create").length - listNames(changes, kind, "delete").length,
+  });
+  return { configEntries: count("entry", live.entries.length), preparedQueries: count("query", live.queries.length) };
+}
+
+function listQueriesWithToken({ saved }: Comparison): Affected {
+  return toAffected(
+    saved.queries.filter(({ Token }) => Boolean(Token)).map(({ Name, ID }) => String(Name) || String(ID)),
+  );
+}
+
+function listMissingServices({ snapshot, capture, saved }: Comparison): Affected {
+  const external = new Set(saved.externalNodes.flatMap(({ services }) => services.map(({ Service }) => Service)));
+  const isMissing = (name: string) => !capture.summary.services.has(name) && !external.has(name);
+  return toAffected([...snapshot.summary.services].filter(isMissing));
+}
+
+function listChanges(changes: readonly Change[], kind: Change["kind"], action: Action): Affected {
+  return toAffected(listNames(changes, kind, action));
+}
+
+function listNames(changes: readonly Change[], kind: Change["kind"], action: Action): string[] {
+  return changes.filter((change) => change.kind === kind && change.action === action).map(({ name }) => name);
+}

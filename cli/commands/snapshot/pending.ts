@@ -1,0 +1,26 @@
+import { PendingRestore } from "../../../lib/consul/restore/records";
+import { RestoreJob } from "./comparison";
+
+/** Returns the record of a restore as it is once everything has been written. */
+export function createPendingRestore(
+  { comparison, args, interrupted }: RestoreJob,
+  run: string,
+  safetyId: string,
+): PendingRestore {
+  const { snapshot, capture, isFullState } = comparison;
+  const { digest, counts } = snapshot.summary;
+
+  // An interrupted attempt has left a mix of two states, to which nobody wants to return.
+  const first = interrupted?.stage === "writing" ? interrupted : undefined;
+  return {
+    run,
+    id: snapshot.id,
+    digest,
+    safetyId: first?.safetyId ?? safetyId,
+    started: new Date().toISOString(),
+    keys: counts.keys,
+    args: [...args],
+    hasPeerings: isFullState && counts.peerings > 0,
+    index: first?.index ?? capture.summary.meta.Index,
+  };
+}

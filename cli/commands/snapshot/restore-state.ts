@@ -1,0 +1,153 @@
+// Replaces all state with Consul's own restore of the unmodified file, and then puts back what describes the present.
+// The leader does both in one script, which goes on if the command is killed.
+
+import { stat, writeFile } from "fs/promises";
+import { Request } from "../../../lib/consul/client";
+import { OperationLock } from "../../../lib/consul/operation-lock";
+import { aclId } from "../../../lib/consul/restore/acl-objects";
+import { applySelection } from "../../../lib/consul/restore/acl-selection";
+import { listAdminTokens, reconcileAcls, reconcileCluster } from "../../../lib/consul/restore/reconcile";
+import { PendingRestore, putAdditions, putPendingRestore } from "../../../lib/consul/restore/records";
+import { pendingRestoreKey } from "../../../lib/consul/snapshots/cluster";
+import { createSnapshotId, snapshotTimeoutSeconds } from "../../../lib/consul/snapshots/files";
+import { retryTransient } from "../../../lib/contents/retry";
+import { Host, runOnAnyHost, runOnHost } from "../../../lib/transport/transport";
+import { showProgress } from "../../framework/output";
+import { readLiveObjects, RestoreJob } from "./comparison";
+import { describeStateRestore } from "./describe-restore";
+import { finishRestore } from "./finish-restore";
+import { Proposal } from "./operation";
+import { createPendingRestore } from "./pending";
+import { formatAffected, toAffected } from "./plan";
+import { keepSource } from "./safety";
+import { Report, sendAll, Session, waitForCluster } from "./session";
+import { reserveWorkDir, uploadFile } from "./transfer";
+
+const script = "snapshots/restore.sh";
+const maxAttempts = 3;
+
+/** @param lock undefined if the proposal is only shown */
+export function proposeStateRestore(
+  session: Session,
+  job: RestoreJob,
+  lock: OperationLock | undefined,
+): Omit<Proposal, "fingerprint"> {
+  const { id, warnings } = job.comparison.snapshot;
+  const { lines, plan } = describeStateRestore(session.stack.name, job.comparison);
+
+  return {
+    lines,
+    question: "Restore the snapshot?",
+    json: { id, plan, warnings },
+    apply: async (signal) => {
+      if (lock === undefined) throw new Error("a restore must hold the lock");
+
+      const report = await restoreState(session, job, lock, signal);
+      return { ...report, json: { plan, ...report.json } };
+    },
+  };
+}
+
+async function restoreState(
+  session: Session,
+  job: RestoreJob,
+  lock: OperationLock,
+  signal: AbortSignal,
+): Promise<Report> {
+  const { transport, directory } = session;
+  const { snapshot } = job.comparison;
+  const { leader } = await waitForCluster(session);
+  await keepSource(snapshot);
+
+  // Raft stores its own, uncompressed copy on the same disk, next to the safety snapshot.
+  const workDir = reserveWorkDir(session, leader);
+  const sizes = await Promise.all(
+    [snapshot.file, job.comparison.capture.file].map(async (file) => (await stat(file)).size),
+  );
+  const neededBytes = sizes.reduce((sum, size) => sum + size, snapshot.summary.meta.Size);
+  await uploadFile(session, snapshot.file, { host: leader, path: `${workDir.path}/saved.snap` }, neededBytes);
+
+  for (let attempt = 1; attempt <= maxAttempts; attempt++) {
+    const safetyId = createSnapshotId(leader.name, "safety");
+    const pending = createPendingRestore(job, workDir.name, safetyId);
+    await uploadReconciliation(session, job, pending, leader, workDir.path);
+
+    signal.throwIfAborted();
+    await sendAll(session, [putPendingRestore({ ...pending, stage: "writing" })]);
+    workDir.release();
+
+    showProgress(`taking a safety snapshot and restoring on ${leader.name}`);
+    const command = [{ script, args: ["apply", workDir.path, `${directory}/on-demand/${safetyId}.snap`] }] as const;
+    const result = await lock.keepAcross(() => runOnHost(transport, leader, command, snapshotTimeoutSeconds));
+
+    if ("problem" in result) {
+      throw new Error(`${leader.name}: ${result.problem}. Run the command again to resume the restore`);
+    }
+    if (!result.output.includes("acls-changed")) return report(session, job, pending, result.output, signal);
+    showProgress("a policy, role or auth method changed in the meantime");
+  }
+
+  await workDir.remove();
+  await sendAll(session, [{ method: "DELETE", path: `kv/${pendingRestoreKey}` }]);
+  throw new Error("nothing was restored, because ACL policies or roles keep changing. Stop what changes them first");
+}
+
+/** Reads the present once more, and stores the requests that bring it back on the leader. */
+async function uploadReconciliation(
+  session: Session,
+  { comparison }: RestoreJob,
+  pending: PendingRestore,
+  leader: Host,
+  workDir: string,
+): Promise<void> {
+  const { transport, client, workspace } = session;
+  const { snapshot, capture, saved, acl, scope, replacesLostCluster } = comparison;
+
+  showProgress("recording the current tokens and servers");
+  await runOnAnyHost(transport, [leader], [{ script, args: ["record", workDir] }]);
+  const live = await readLiveObjects(session, comparison);
+  const [savedAcl, liveAcl] = [saved.acl ?? [], live.acl ?? []];
+
+  const added = replacesLostCluster ? [] : acl.restored.map(aclId);
+  const requests = [
+    putPendingRestore({ ...pending, stage: "reconciling" }),
+    ...(live.acl ? reconcileAcls(savedAcl, applySelection(liveAcl, acl)) : []),
+    ...putAdditions(pending.run, scope.isOwn ? (pending.index ?? 0) : 0, added),
+    ...(await retryTransient(() => reconcileCluster(client.send, snapshot.summary, capture.summary, live.activeNodes))),
+    putPendingRestore(pending),
+  ];
+
+  const files = { tokens: listAdminTokens(savedAcl, liveAcl), requests: requests.map(formatRequest) };
+  for (const [name, lines] of Object.entries(files)) {
+    const text = lines.map((line) => `${line}\n`).join("");
+    await writeFile(workspace.path(name), text, { mode: 0o600 });
+    await uploadFile(session, workspace.path(name), { host: leader, path: `${workDir}/${name}` }, text.length);
+  }
+}
+
+function formatRequest({ method, path, body = "" }: Request): string {
+  return [method, path, body.toString()].join("\t");
+}
+
+/** @param output of `restore.sh apply` */
+async function report(
+  session: Session,
+  { comparison }: RestoreJob,
+  pending: PendingRestore,
+  output: string,
+  signal: AbortSignal,
+): Promise<Report> {
+  const listLines = (word: string) =>
+    Array.from(output.matchAll(new RegExp(`^${word} (.*)$`, "gm")), ([, rest = ""]) => rest);
+  const [lostTokens, failed] = [listLines("lost-token"), toAffected(listLines("rejected"))];
+
+  const warning = `tokens that logins created while the restore was prepared are lost: ${lostTokens.join(", ")}`;
+  const warnings = [...comparison.snapshot.warnings, ...(lostTokens.length > 0 ? [warning] : [])];
+  const { lines, json } = await finishRestore(session, pending, warnings, signal);
+
+  return {
+    exitCode: failed.count === 0 ? 0 : 1,
+    lines: [...lines, ...formatAffected(failed, "request", "to put the current state back failed")],
+    json: { ...json, ok: failed.count === 0, failed },
+  };
+}

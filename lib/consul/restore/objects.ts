@@ -1,0 +1,58 @@
+// Reads everything that a restore compares, except for keys. The same requests go to the cluster and to a throwaway
+// Consul that has loaded the snapshot.
+
+import { Json } from "../../contents/model";
+import { agentCheckId } from "../../contents/registration";
+import { CatalogNode, readNodes } from "../../contents/stores/services";
+import { getAll, Send } from "../client";
+import { peersRecordKey } from "../peering/model";
+import { AclObject, readAclObjects } from "./acl-objects";
+
+export interface ClusterObjects {
+  /** Config entries, which include intentions. */
+  readonly entries: readonly Json[];
+  readonly queries: readonly Json[];
+  /** The nodes that someone registered in the catalog, and that have no agent. */
+  readonly externalNodes: readonly CatalogNode[];
+  /** The nodes that a running program registers, or on which a session depends. */
+  readonly activeNodes: readonly NodeListing[];
+  /** Undefined if ACLs are disabled. Secret. */
+  readonly acl: readonly AclObject[] | undefined;
+  /** Whether consul:peers manages the cluster's exports. */
+  readonly hasManagedPeers: boolean;
+}
+
+export interface NodeListing {
+  readonly ID: string;
+  readonly Node: string;
+  readonly Address: string;
+  readonly Meta: Readonly<Record<string, string>> | null;
+}
+
+export async function readObjects(send: Send, entryKinds: Iterable<string>): Promise<ClusterObjects> {
+  const agentChecks = `health/state/any?filter=${encodeURIComponent(`CheckID == "${agentCheckId}"`)}`;
+  const entryLists = [...entryKinds].map((kind) => `config/${encodeURIComponent(kind)}`);
+  const paths = ["catalog/nodes", agentChecks, "session/list", "query", `kv/${peersRecordKey}`, ...entryLists];
+  const [nodes = [], checks = [], sessions = [], queries = [], peers, ...entries] = await getAll<Json[]>(send, paths);
+
+  // Deregistering a node or its check would end the sessions on it.
+  const inUse = new Set([...checks, ...sessions].map(({ Node }) => String(Node).toLowerCase()));
+  const isActive = ({ Node, Meta }: NodeListing): boolean =>
+    inUse.has(Node.toLowerCase()) || isRegisteredByProgram(Meta ?? {});
+
+  const listed = nodes as unknown as NodeListing[];
+  const externalNames = listed.filter((node) => !isActive(node)).map(({ Node }) => Node);
+  return {
+    entries: entries.flatMap((list = []) => list),
+    queries,
+    externalNodes: await readNodes(send, externalNames),
+    activeNodes: listed.filter(isActive),
+    acl: await readAclObjects(send),
+    hasManagedPeers: peers !== undefined,
+  };
+}
+
+/** An agent sets the first, also before the leader adds its check. consul-k8s sets the second on its node for pods. */
+function isRegisteredByProgram(meta: Readonly<Record<string, string>>): boolean {
+  return "consul-network-segment" in meta || meta["external-source"] === "kubernetes";
+}

@@ -1,0 +1,147 @@
+// Writes the keys of a restore with check-and-set, against the indexes that its plan saw.
+
+import { isUtf8 } from "buffer";
+import { retryTransient } from "../../contents/retry";
+import { ConsulError, isSuccess, isTransient, Request, Response, Send } from "../client";
+import { WriteResult } from "./change";
+import { KeyChange } from "./key-changes";
+
+interface Write {
+  readonly key: Buffer;
+  /** Undefined deletes the key. */
+  readonly saved: { readonly value: Buffer; readonly flags: bigint } | undefined;
+  /** The index that the key must still have. 0 means that it is absent. */
+  readonly index: bigint;
+}
+
+/** Within Consul's limits, also after values have grown by a third in base64, and keys by JSON escapes. */
+const transactionLimits = { count: 64, bytes: 256 << 10 };
+
+/** How much is held in memory and sent with one call. */
+const batchLimits = { count: 16_384, bytes: 8 << 20 };
+
+/** @param onWritten called after each batch with the number of keys so far. It may throw to stop the writes. */
+export async function writeKeys(
+  send: Send,
+  changes: AsyncIterable<KeyChange>,
+  onWritten: (count: number) => void,
+): Promise<WriteResult> {
+  const result = { skipped: [] as string[], failed: [] as string[] };
+  let count = 0;
+
+  for await (const batch of pack(toWrites(changes), batchLimits)) {
+    const { skipped, failed } = await retryTransient(() => writeBatch(send, batch));
+    result.skipped.push(...skipped);
+    result.failed.push(...failed);
+    onWritten((count += batch.length));
+  }
+  return result;
+}
+
+async function* toWrites(changes: AsyncIterable<KeyChange>): AsyncGenerator<Write> {
+  for await (const { action, key, saved, live } of changes) {
+    if (action !== "create" && action !== "overwrite" && action !== "delete") continue;
+
+    // Copies, because each Buffer of an entry keeps a whole chunk of the snapshot in memory.
+    const content = saved && { value: Buffer.from(saved.value), flags: saved.flags };
+    yield { key: Buffer.from(key), saved: content, index: live?.modifyIndex ?? 0n };
+  }
+}
+
+async function* pack(
+  writes: AsyncIterable<Write> | Iterable<Write>,
+  limits: { count: number; bytes: number },
+): AsyncGenerator<Write[]> {
+  let [group, bytes]: [Write[], number] = [[], 0];
+  for await (const write of writes) {
+    if (group.length === limits.count || (group.length > 0 && bytes + getSize(write) > limits.bytes)) {
+      yield group;
+      [group, bytes] = [[], 0];
+    }
+    group.push(write);
+    bytes += getSize(write);
+  }
+  if (group.length > 0) yield group;
+}
+
+function getSize({ key, saved }: Write): number {
+  return 4 * key.length + (saved?.value.length ?? 0);
+}
+
+/** JSON cannot hold a key that is not UTF-8. */
+function fitsTransaction(write: Write): boolean {
+  return isUtf8(write.key) && getSize(write) <= transactionLimits.bytes;
+}
+
+async function writeBatch(send: Send, writes: readonly Write[]): Promise<WriteResult> {
+  const transactions: Write[][] = [];
+  for await (const group of pack(writes.filter(fitsTransaction), transactionLimits)) transactions.push(group);
+  const responses = await send(transactions.map(buildTransaction));
+  throwIfUnavailable(responses);
+
+  // One conflict fails a whole transaction, so its keys are then written one by one. A transaction is still preferred,
+  // because a URL cannot name a key such as `a//b`.
+  const rejected = transactions.filter((_, i) => responses[i]?.status !== 200).flat();
+  const singles = [...rejected, ...writes.filter((write) => !fitsTransaction(write))];
+  const results = await send(
+    singles.map((write) => (fitsTransaction(write) ? buildTransaction([write]) : buildRequest(write))),
+  );
+  throwIfUnavailable(results);
+
+  const conflicts: Write[] = [];
+  const failed: string[] = [];
+  for (const [i, write] of singles.entries()) {
+    const response = results[i];
+    if (response === undefined || isSuccess(response)) continue;
+
+    if (isConflict(response)) conflicts.push(write);
+    else failed.push(`${write.key.toString()}: ${new ConsulError(response).message}`);
+  }
+  return { skipped: await findDifferentKeys(send, conflicts), failed };
+}
+
+function isConflict({ status, text }: Response): boolean {
+  return status === 200 || text.includes("index is stale");
+}
+
+function throwIfUnavailable(responses: readonly Response[]): void {
+  for (const response of responses) {
+    if (isConflict(response)) continue;
+
+    const error = new ConsulError(response);
+    if (isTransient(error) || response.status === 403) throw error;
+  }
+}
+
+/** A check-and-set also fails if an earlier attempt succeeded but its response was lost. */
+async function findDifferentKeys(send: Send, writes: readonly Write[]): Promise<string[]> {
+  const responses = await send(writes.map(({ key }) => ({ method: "GET", path: `${toPath(key)}?consistent` })));
+  throwIfUnavailable(responses);
+
+  return writes.flatMap(({ key, saved }, i) => {
+    const response = responses[i];
+    const [live] = response?.status === 200 ? (JSON.parse(response.text) as { Value: string | null }[]) : [];
+    const isWritten = saved ? live && (live.Value ?? "") === saved.value.toString("base64") : response?.status === 404;
+    return isWritten ? [] : [key.toString()];
+  });
+}
+
+/** Flags and indexes have 64 bits, which JSON.stringify cannot write. */
+function buildTransaction(writes: readonly Write[]): Request {
+  const operations = writes.map(({ key, saved, index }) => {
+    const target = `"Key":${JSON.stringify(key.toString())},"Index":${index}`;
+    if (saved === undefined) return `{"KV":{"Verb":"delete-cas",${target}}}`;
+    return `{"KV":{"Verb":"cas",${target},"Value":"${saved.value.toString("base64")}","Flags":${saved.flags}}}`;
+  });
+  return { method: "PUT", path: "txn", body: `[${operations.join(",")}]` };
+}
+
+function buildRequest({ key, saved, index }: Write): Request {
+  if (saved === undefined) return { method: "DELETE", path: `${toPath(key)}?cas=${index}` };
+  return { method: "PUT", path: `${toPath(key)}?flags=${saved.flags}&cas=${index}`, body: saved.value };
+}
+
+function toPath(key: Buffer): string {
+  const escape = (character: string) => `%${character.charCodeAt(0).toString(16).padStart(2, "0")}`;
+  return `kv/${key.toString("latin1").replace(/[^\w./-]/g, escape)}`;
+}

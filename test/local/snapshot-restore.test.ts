@@ -1,0 +1,310 @@
+import { deepEqual, doesNotMatch, equal, match, notEqual, ok, rejects } from "assert/strict";
+import { generateKeyPairSync, randomUUID } from "crypto";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "fs";
+import { tmpdir } from "os";
+import { join } from "path";
+import { restore } from "../../cli/commands/snapshot/restore";
+import { Session } from "../../cli/commands/snapshot/session";
+import { loopbackConfig } from "../../cli/local-cluster/supervisor";
+import { eventually } from "../../hack/harness/health";
+import { summarizeSnapshot } from "../../lib/consul/snapshots/summary";
+import { ManualConsul, serverHcl } from "../support/local/manual-consul";
+import { KvEntry, SnapshotCluster } from "../support/local/snapshot-cluster";
+import { runSnapshotProcess } from "../support/snapshot-actions";
+
+// What a restore of the cluster's own snapshot brings back, and what it leaves alone.
+
+const config = loopbackConfig("127.215.0", 3, 1);
+
+describe("a restore into a running cluster", function () {
+  this.timeout(900_000);
+  const directory = mkdtempSync(join(tmpdir(), "consul-snapshot-restore-"));
+  let consul: SnapshotCluster;
+
+  before(async function () {
+    this.timeout(1_800_000); // Consul may have to be built first
+    consul = await SnapshotCluster.start(join(directory, "cluster"), config);
+  });
+
+  after(async () => {
+    await (consul as SnapshotCluster | undefined)?.cluster.stop();
+    rmSync(directory, { recursive: true, force: true });
+  });
+
+  const readActiveRoot = async () => (await consul.get<{ ActiveRootID: string }>("connect/ca/roots")).ActiveRootID;
+  const readAddresses = async (service: string) =>
+    (await consul.get<{ Address: string }[]>(`catalog/service/${service}`)).map(({ Address }) => Address);
+
+  async function rotateAgentsCa(): Promise<string> {
+    const before = await readActiveRoot();
+    const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
+    const PrivateKey = privateKey.export({ type: "sec1", format: "pem" });
+    await consul.put("connect/ca/configuration", { Provider: "consul", Config: { PrivateKey } });
+
+    const after = await readActiveRoot();
+    notEqual(after, before);
+    return after;
+  }
+
+  /** Replaces the machine of agent-1 with one of the same name at another address. */
+  async function rebuildAgent(address: string): Promise<void> {
+    const { cluster } = consul;
+    await cluster.api("agent-1").put("agent/leave");
+    await cluster.kill("agent-1");
+    await eventually("the old node is in the catalog", async () => deepEqual(await readAddresses("web"), []));
+
+    cluster.wipe("agent-1");
+    await cluster.update({ "consul:agents": config["consul:agents"]?.replace("127.215.0.21", address) });
+    cluster.writeNodeFiles("agent-1");
+    cluster.start("agent-1");
+    await registerWeb(address);
+  }
+
+  async function registerWeb(address: string): Promise<void> {
+    const service = { Name: "web", Port: 80 };
+    await eventually("cannot register", () => consul.cluster.api("agent-1").put("agent/service/register", service));
+    await eventually("web is not in the catalog", async () => deepEqual(await readAddresses("web"), [address]));
+  }
+
+  describe("after the cluster has moved on", () => {
+    let id: string;
+    let holder: string;
+    let activeRoot: string;
+    let watched: Promise<string>;
+    let text: string;
+
+    before(async () => {
+      await consul.put("kv/config/limit", "good");
+      await registerWeb("127.215.0.21");
+      const first = await consul.lock("jobs/leader", "A");
+      const ephemeral = await consul.lock("jobs/worker", "A", "delete");
+      await consul.put("kv/jobs/schedule", "saved");
+      id = await consul.save();
+
+      for (const session of [first, ephemeral]) await consul.put(`session/destroy/${session}`);
+      holder = await consul.lock("jobs/leader", "B");
+      activeRoot = await rotateAgentsCa();
+      await rebuildAgent("127.215.0.31");
+
+      await consul.put("kv/config/limit", "bad");
+      const [{ ModifyIndex = 0 } = {}] = await consul.get<KvEntry[]>("kv/config/limit");
+      watched = consul.request("GET", `kv/config/limit?raw&index=${ModifyIndex}&wait=10m`).then(({ text }) => text);
+      ({ text } = await consul.restore(id));
+    });
+
+    it("wakes a watcher with the restored value", async function () {
+      this.timeout(45_000);
+      equal(await watched, "good");
+    });
+
+    it("leaves a lock with its holder, and does not revive the keys of an ended session", async () => {
+      deepEqual([await consul.readHolder("jobs/leader"), await consul.readKey("jobs/leader")], [holder, "B"]);
+      equal(await consul.readKey("jobs/worker"), undefined);
+      match(text, /2 keys of locks or semaphores will be left alone: jobs\/leader, jobs\/worker/);
+    });
+
+    it("keeps the current CA", async () => equal(await readActiveRoot(), activeRoot));
+
+    it("keeps the address of a rebuilt machine", async () => deepEqual(await readAddresses("web"), ["127.215.0.31"]));
+
+    it("leaves a lock alone with --kv-prefix too", async () => {
+      holder = (await consul.readHolder("jobs/leader")) ?? "";
+      await consul.put(`kv/jobs/leader?acquire=${holder}`, "B");
+      await consul.put("kv/jobs/schedule", "mistake");
+
+      match((await consul.restoreKeys(id, "jobs/")).text, /^Restored 1 key /m);
+
+      deepEqual([await consul.readKey("jobs/leader"), await consul.readKey("jobs/schedule")], ["B", "saved"]);
+    });
+
+    it("rolls all of that back with --full-state, except for tokens, nodes and ended sessions", async () => {
+      const revoked = await consul.createToken("revoked");
+      await consul.put("acl/policy", { Name: "narrowed", Rules: 'key_prefix "" { policy = "write" }' });
+      const ended = await consul.lock("jobs/other", "C");
+      const savedId = await consul.save();
+
+      await consul.call("DELETE", `acl/token/${revoked.AccessorID}`);
+      const { ID } = await consul.get<{ ID: string }>("acl/policy/name/narrowed");
+      await consul.put(`acl/policy/${ID}`, { Name: "narrowed", Rules: 'key_prefix "" { policy = "read" }' });
+      await consul.put("acl/role", { Name: "new", Policies: [{ Name: "narrowed" }] });
+      const created = await consul.createToken("created", { Roles: [{ Name: "new" }] });
+      await consul.put(`session/destroy/${ended}`);
+      await consul.put("kv/config/limit", "bad");
+      await rotateAgentsCa();
+      await rebuildAgent("127.215.0.41");
+
+      const { text, exitCode } = await consul.restore(savedId, { fullState: true });
+
+      equal(exitCode, 0, text);
+      match(text, /CA that was rotated since is active again[^]*To undo this: .*\.safety --full-state --stack local/);
+      deepEqual([await consul.readKey("config/limit"), await readActiveRoot()], ["good", activeRoot]);
+      deepEqual([await consul.readHolder("jobs/other"), await readAddresses("web")], [undefined, ["127.215.0.41"]]);
+      equal(await consul.isValid(revoked.SecretID), false);
+      equal((await consul.request("GET", "kv/config/limit", undefined, created.SecretID)).status, 200);
+      equal((await consul.request("PUT", "kv/config/limit", "x", created.SecretID)).status, 403);
+      equal(await consul.readKey("consul-operation/lock"), undefined);
+    });
+  });
+
+  it("brings back config entries, intentions, queries and external services, and can be undone", async () => {
+    const paths = ["service-defaults", "service-router", "service-intentions"].map((kind) => `config/${kind}`);
+    const readAll = async (): Promise<string> => {
+      const lists = [...paths, "query", "health/service/db", "health/service/cache"].map((path) => consul.get(path));
+      const isGenerated = (field: string) => /^(ID|CreateIndex|ModifyIndex|Legacy.*)$/.test(field);
+      return JSON.stringify(await Promise.all(lists), (field, value: unknown) =>
+        isGenerated(field) ? undefined : value,
+      );
+    };
+    const register = (Node: string, Service: string, Port: number) =>
+      consul.put("catalog/register", {
+        Node,
+        Address: "192.0.2.1",
+        Service: { Service, Port },
+        Check: {
+          Name: "tcp",
+          ServiceID: Service,
+          Status: "passing",
+          Definition: { TCP: "192.0.2.1:1", Interval: "9s" },
+        },
+      });
+
+    // The router needs the protocol, so the order of the writes matters.
+    await consul.put("config", { Kind: "service-defaults", Name: "web", Protocol: "http", Meta: { empty: "" } });
+    await consul.put("config", {
+      Kind: "service-router",
+      Name: "web",
+      Routes: [{ Match: { HTTP: { PathPrefix: "/a" } } }],
+    });
+    await consul.call("POST", "connect/intentions", { SourceName: "web", DestinationName: "db", Action: "deny" });
+    const query = await consul.call<{ ID: string }>("POST", "query", { Name: "db", Service: { Service: "db" } });
+    await register("db-1", "db", 5432);
+    const [saved, id] = [await readAll(), await consul.save()];
+
+    for (const entry of ["service-router/web", "service-intentions/db"]) await consul.call("DELETE", `config/${entry}`);
+    await consul.put("config", { Kind: "service-defaults", Name: "web", Protocol: "tcp" });
+    await consul.call("DELETE", `query/${query.ID}`);
+    await consul.call("POST", "query", { Service: { Service: "cache" } });
+    await register("db-1", "db", 1);
+    await register("cache-1", "cache", 6379);
+    const changed = await readAll();
+
+    const { text, json } = await consul.restore(id);
+
+    match(text, /2 config entries will be brought back[^]*1 external node created since will be deleted: cache-1/);
+    deepEqual([json.ok, await readAll()], [true, saved]);
+    match((await consul.restore(id, { dryRun: true })).text, /already as in the snapshot/);
+    await consul.restore(String(json.safetySnapshot));
+    equal(await readAll(), changed);
+  });
+
+  it("brings back deleted ACL objects only on request, and removes them again when undone", async () => {
+    const policy = await consul.put<{ ID: string }>("acl/policy", {
+      Name: "ci",
+      Rules: 'key_prefix "" { policy = "read" }',
+    });
+    const token = await consul.createToken("ci", { Policies: [{ Name: "ci" }] });
+    const id = await consul.save();
+    for (const path of [`token/${token.AccessorID}`, `policy/${policy.ID}`]) await consul.call("DELETE", `acl/${path}`);
+
+    const { json } = await consul.restore(id, { restoreDeletedAcls: true });
+    equal((await consul.request("GET", "kv/config/limit", undefined, token.SecretID)).status, 200);
+
+    const own = await consul.createToken("created after the restore");
+    await consul.restore(String(json.safetySnapshot));
+    deepEqual([await consul.isValid(token.SecretID), await consul.isValid(own.SecretID)], [false, true]);
+    ok(!(await consul.listNames("acl/policies")).includes("ci"));
+  });
+
+  it("keeps its source and every undo point", async () => {
+    await consul.put("kv/teams/a", "only in the safety snapshot");
+    const id = await consul.save();
+    await consul.put("kv/teams/a", "changed");
+    const safetyId = String((await consul.restoreKeys(id, "teams/")).json.safetySnapshot);
+
+    for (let round = 0; round < 6; round++) {
+      await consul.call("DELETE", "kv/teams/a");
+      await consul.restoreKeys(safetyId, "teams/");
+    }
+
+    equal(await consul.readKey("teams/a"), "changed");
+    ok(existsSync(join(consul.cluster.dir, "snapshots/on-demand", `${safetyId}.snap`)));
+  });
+
+  it("does not mistake `latest` for the restore of an older snapshot that was interrupted", async () => {
+    await consul.put("kv/config/limit", "old");
+    const oldId = await consul.save();
+    await consul.put("kv/config/limit", "latest");
+    const latestId = await consul.save();
+
+    const killAt = /verifying the CA/;
+    equal((await runSnapshotProcess(consul.cluster, config, ["restore", oldId, "--yes"], { killAt })).code, null);
+
+    await rejects(consul.restore("latest"), new RegExp(`finish it with .*restore ${oldId} [^]*its ID: ${latestId}`));
+    await consul.restore(latestId);
+    deepEqual([await consul.readKey("config/limit"), await consul.findProblems()], ["latest", []]);
+  });
+
+  it("finishes a restore whose record has format 1", async () => {
+    const file = await consul.save(join(directory, "format-1.snap"));
+    const { digest } = await summarizeSnapshot(file);
+    const started = "2027-06-01T09:41:00.000Z";
+    const record = { run: `restore-${randomUUID()}`, id: file, digest, safetyId: "x.safety", started, keys: 3 };
+    await consul.put("kv/consul-snapshot/restore", { ...record, hasPeerings: false });
+    await consul.put("kv/after-the-restore", "kept");
+    match((await consul.findProblems()).join(), /a restore has not been verified/);
+
+    const { json } = await consul.restore(file);
+
+    deepEqual(
+      [json.resumed, json.safetySnapshot, await consul.readKey("after-the-restore")],
+      [true, "x.safety", "kept"],
+    );
+    deepEqual(await consul.findProblems(), []);
+  });
+
+  it("applies only what was confirmed, and notices a restore that ran in between", async () => {
+    const id = await consul.save();
+    await consul.put("kv/config/limit", "confirmed");
+    const context = { signal: new AbortController().signal, lock: undefined };
+
+    const { text } = await consul.run(async (session: Session) => {
+      const operation = await restore(session, id, {});
+      const shown = await operation.plan(context);
+      await consul.put("kv/unconfirmed", "kept");
+      equal((await operation.plan(context)).fingerprint, shown.fingerprint);
+
+      await consul.restoreKeys(id, "config/");
+      await consul.put("kv/config/limit", "unconfirmed");
+      notEqual((await operation.plan(context)).fingerprint, shown.fingerprint);
+      return operation;
+    });
+
+    doesNotMatch(text, /will be deleted/);
+    match(text, /1 item changed after the plan and kept.*: config\/limit/);
+    deepEqual([await consul.readKey("unconfirmed"), await consul.readKey("config/limit")], ["kept", "unconfirmed"]);
+  });
+
+  it("is healthy after the restore of a plain snapshot of a cluster without Connect or ACLs", async () => {
+    const plain = new ManualConsul(consul.cluster.consul);
+    const file = join(directory, "plain.snap");
+    try {
+      plain.start("plain", "127.215.0.51", [
+        serverHcl,
+        `datacenter = "${consul.cluster.datacenter}"\nconnect { enabled = false }`,
+      ]);
+      await eventually("cannot save a snapshot", async () => {
+        ok((await fetch("http://127.215.0.51:8500/v1/kv/from-plain", { method: "PUT", body: "plain" })).ok);
+        const response = await fetch("http://127.215.0.51:8500/v1/snapshot");
+        ok(response.ok);
+        writeFileSync(file, Buffer.from(await response.arrayBuffer()));
+      });
+    } finally {
+      await plain.stop();
+    }
+
+    for (const fullState of [false, true]) {
+      equal((await consul.restore(file, { fullState })).exitCode, 0);
+      deepEqual([await consul.readKey("from-plain"), await consul.findProblems()], ["plain", []]);
+    }
+  });
+});

@@ -1,0 +1,122 @@
+// A local cluster for tests of `snapshot`, with helpers that repeat their requests during an election.
+
+import { equal, ok } from "assert/strict";
+import { setTimeout as sleep } from "timers/promises";
+import { findDataProblems } from "../../../cli/commands/snapshot/data-loss";
+import { restore, RestoreOptions } from "../../../cli/commands/snapshot/restore";
+import { restoreKeys } from "../../../cli/commands/snapshot/restore-keys";
+import { save } from "../../../cli/commands/snapshot/save";
+import { Source } from "../../../cli/commands/snapshot/source";
+import { createServerTransport } from "../../../cli/deployment/server-transport";
+import { readStack, Stack } from "../../../cli/deployment/stack";
+import { Cluster, startCluster } from "../../../cli/local-cluster/supervisor";
+import { ActionResult, runSnapshotAction, SnapshotAction } from "../snapshot-actions";
+
+export interface Token {
+  readonly AccessorID: string;
+  readonly SecretID: string;
+}
+
+export interface KvEntry {
+  readonly Value: string | null;
+  readonly Session?: string;
+  readonly ModifyIndex: number;
+}
+
+export class SnapshotCluster {
+  private constructor(
+    readonly cluster: Cluster,
+    readonly stack: Stack,
+  ) {}
+
+  static async start(dir: string, config: Record<string, string>): Promise<SnapshotCluster> {
+    const cluster = await startCluster({ dir, config });
+    return new SnapshotCluster(cluster, await readStack("local", { dir, config }));
+  }
+
+  run(action: SnapshotAction, options?: RestoreOptions): Promise<ActionResult> {
+    return runSnapshotAction(this.stack, {}, action, options);
+  }
+
+  restore(target: string | Source, flags: RestoreOptions = {}): Promise<ActionResult> {
+    const options = { yes: true, ...flags };
+    return this.run((session) => restore(session, target, options), options);
+  }
+
+  restoreKeys(target: string, prefix: string): Promise<ActionResult> {
+    return this.run((session) => restoreKeys(session, target, prefix, { yes: true }));
+  }
+
+  /** @returns the snapshot's ID, which sorts after the earlier ones: IDs have a resolution of one second */
+  async save(file?: string): Promise<string> {
+    await sleep(1000);
+    return String((await this.run((session) => save(session, file))).json.id);
+  }
+
+  findProblems(): Promise<string[]> {
+    return findDataProblems(this.stack, createServerTransport(this.stack));
+  }
+
+  /** @param body anything but a string or a Buffer is sent as JSON */
+  request(method: string, path: string, body?: unknown, token?: string): Promise<{ status: number; text: string }> {
+    const { cluster } = this;
+    const encoded = typeof body === "string" || Buffer.isBuffer(body) ? body : JSON.stringify(body);
+
+    return cluster.waitFor(`${method} ${path} fails`, async () => {
+      const url = `${cluster.api(await cluster.waitForLeader()).address}/v1/${path}`;
+      const headers = { "X-Consul-Token": token ?? cluster.managementToken };
+      const response = await fetch(url, { method, body: body === undefined ? null : encoded, headers });
+      const text = await response.text();
+      ok(response.status < 500, text);
+      return { status: response.status, text };
+    });
+  }
+
+  /** Like `request`, for one that must succeed. */
+  async call<T>(method: string, path: string, body?: unknown): Promise<T> {
+    const { status, text } = await this.request(method, path, body);
+    equal(status, 200, `${method} ${path}: ${text}`);
+    return (text === "" ? undefined : JSON.parse(text)) as T;
+  }
+
+  get<T>(path: string): Promise<T> {
+    return this.call("GET", `${path}${path.includes("?") ? "&" : "?"}consistent`);
+  }
+
+  put<T>(path: string, body?: unknown): Promise<T> {
+    return this.call("PUT", path, body);
+  }
+
+  async readKey(key: string): Promise<string | undefined> {
+    const { status, text } = await this.request("GET", `kv/${key}?raw&consistent`);
+    return status === 404 ? undefined : text;
+  }
+
+  async readHolder(key: string): Promise<string | undefined> {
+    return (await this.get<KvEntry[]>(`kv/${key}`))[0]?.Session;
+  }
+
+  async listNames(path: string): Promise<string[]> {
+    return (await this.get<{ Name: string }[]>(path)).map(({ Name }) => Name).sort();
+  }
+
+  /** Acquires a key with a new session that depends on no check. @returns the session's ID */
+  async lock(key: string, value: string, Behavior = "release"): Promise<string> {
+    const { ID } = await this.put<{ ID: string }>("session/create", {
+      Behavior,
+      LockDelay: "0s",
+      Checks: [],
+      NodeChecks: [],
+    });
+    equal(await this.put(`kv/${key}?acquire=${ID}`, value), true);
+    return ID;
+  }
+
+  createToken(Description: string, fields: object = {}): Promise<Token> {
+    return this.put("acl/token", { Description, ...fields });
+  }
+
+  async isValid(secret: string): Promise<boolean> {
+    return (await this.request("GET", "acl/token/self?consistent", undefined, secret)).status === 200;
+  }
+}
