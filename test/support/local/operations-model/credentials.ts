@@ -73,7 +73,7 @@ export async function checkCredentials(cluster: ModelCluster, credentials: Crede
     const { kind, secret, label } = credential;
     const works = (server: string): Promise<boolean> => {
       if (kind === "gossip") return Promise.resolve(gossipKeys.includes(secret));
-      return kind === "ca" ? acceptsCertificate(cluster, server, secret) : acceptsToken(cluster, server, secret);
+      return kind === "ca" ? acceptsCertificate(cluster, server, secret) : acceptsToken(cluster, server, credential);
     };
 
     for (const server of servers) {
@@ -90,9 +90,11 @@ async function listGossipKeys(cluster: ModelCluster): Promise<string[]> {
 }
 
 /** Uses the server's own copy of the tokens. Agents cache a token for 30 s by design. */
-async function acceptsToken(cluster: ModelCluster, server: string, token: string): Promise<boolean> {
+async function acceptsToken(cluster: ModelCluster, server: string, { kind, secret }: Credential): Promise<boolean> {
+  // A revoked management token remains without permissions, so that Consul does not create it again.
+  const path = kind === "management-token" ? "acl/policies" : "acl/token/self";
   try {
-    await new Api(cluster.api(server).address, token).get("acl/token/self?stale");
+    await new Api(cluster.api(server).address, secret).get(`${path}?stale`);
     return true;
   } catch (error) {
     if (error instanceof ApiError && error.status === 403) return false;

@@ -28,7 +28,8 @@ export interface Command {
   readonly onInterrupted?: (run: Run, health: Health) => Promise<void>;
 }
 
-const stepLine = /^Step \d+ of/;
+/** A command prints these only while it holds the lock: a step, or the plan of a restore. */
+const stepLine = /^Step \d+ of|^Restore .* from /;
 
 /** @param onProgress called for each line, with a function that signals the command and its children */
 export async function runCli(
