@@ -41,6 +41,9 @@ interface Platform extends Pick<ServerControl, "stop" | "start" | "getDataDirect
   readonly shell: string;
 }
 
+/** A shell on an instance. Root would follow links that Consul's user has placed, and create files that it cannot read. */
+export const asConsulUser = "setpriv --reuid=consul --regid=consul --clear-groups sh";
+
 /** systemd waits 60 s before it kills Consul. */
 const serviceTimeoutSeconds = 120;
 /** Enough to copy a large Raft log. */
@@ -105,8 +108,7 @@ function controlInstances(transport: Transport, version: string): Platform {
     start: (server) => runService("start", server),
     getDataDirectory: () => getInstanceLayout(version).dataDir,
     stoppedCondition: "systemctl is-active consul.service | grep -qxE 'inactive|failed'",
-    // Not as root, which would follow links that Consul's user has placed, and create files that it cannot read.
-    shell: "setpriv --reuid=consul --regid=consul --clear-groups sh",
+    shell: asConsulUser,
   };
 }
 

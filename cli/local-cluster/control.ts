@@ -8,6 +8,7 @@ import { createServer, IncomingMessage, request, ServerResponse } from "http";
 import { AddressInfo } from "net";
 import { join } from "path";
 import { createInterface } from "readline";
+import type { Credentials } from "../deployment/credentials";
 import type { Deployer } from "../operation/deployer";
 import { readRunState } from "./cluster-directory";
 
@@ -17,6 +18,8 @@ export interface Supervisor extends Pick<Deployer, "hasChanges" | "listResourceN
   stopNode(name: string): Promise<void>;
   /** Does nothing if the node is running. */
   startNode(name: string): Promise<void>;
+  /** What the cluster runs, which the stack file may differ from. */
+  readCredentials(): Promise<Credentials>;
 }
 
 /** The contents of control.json, which only the owner can read. */
@@ -32,7 +35,14 @@ interface Message {
   readonly error?: string;
 }
 
-const operations: readonly (keyof Supervisor)[] = ["up", "hasChanges", "listResourceNames", "stopNode", "startNode"];
+const operations: readonly (keyof Supervisor)[] = [
+  "up",
+  "hasChanges",
+  "listResourceNames",
+  "stopNode",
+  "startNode",
+  "readCredentials",
+];
 
 function getControlFile(directory: string): string {
   return join(directory, "control.json");
@@ -104,5 +114,6 @@ export function connectToSupervisor(directory: string, onProgress: (line: string
     listResourceNames: () => call("listResourceNames") as Promise<string[]>,
     stopNode: (name) => call("stopNode", name).then(() => undefined),
     startNode: (name) => call("startNode", name).then(() => undefined),
+    readCredentials: () => call("readCredentials") as Promise<Credentials>,
   };
 }

@@ -46,6 +46,11 @@ export function prepareSupervisor(cluster: Cluster): (onProgress: OnProgress) =>
       if (cluster.pid(name) === undefined) cluster.start(name);
       return Promise.resolve();
     },
+    readCredentials: () => {
+      const { managementToken, rotatedTokens, agentToken, gossipKeys } = cluster.spec;
+      const management = rotatedTokens ?? { current: managementToken, previous: [], servers: [], keepPrevious: false };
+      return Promise.resolve({ management, agentToken, gossipKeys, knownGossipKeys: gossipKeys });
+    },
   });
 }
 

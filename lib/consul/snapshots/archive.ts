@@ -34,6 +34,7 @@ export interface SnapshotMeta {
   readonly Index: number;
   /** The size of state.bin. */
   readonly Size: number;
+  readonly Term: number;
 }
 
 export class CorruptSnapshotError extends Error {}

@@ -45,7 +45,7 @@ const countedTypes = {
  * @throws CorruptSnapshotError
  */
 export async function summarizeSnapshot(file: string): Promise<SnapshotSummary> {
-  let meta: SnapshotMeta = { Index: 0, Size: 0 };
+  let meta: SnapshotMeta = { Index: 0, Size: 0, Term: 0 };
   const identity = { clusterId: "", acceptedId: "", datacenter: "" };
   const hash = createHash("sha256");
   const countsByType = new Map<number, number>();

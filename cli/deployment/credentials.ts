@@ -1,0 +1,60 @@
+// The deployed credentials of a cluster, including those that are not among the stack's outputs.
+
+import type { GossipKeys } from "../../lib/consul/gossip";
+import type { ManagementTokens } from "../../lib/consul/management-token";
+import { encodeGossipKey, formatTokenUuid } from "../../lib/consul/secrets";
+import type { StackOutputs } from "./stack";
+import type { State } from "./state";
+
+/** Secret. */
+export interface Credentials {
+  /** Without a rotation, `previous` and `servers` are empty. */
+  readonly management: ManagementTokens;
+  readonly agentToken: string;
+  readonly gossipKeys: GossipKeys;
+  /** Also has the keys that an unfinished update may have installed. */
+  readonly knownGossipKeys: GossipKeys;
+}
+
+/**
+ * Reads the resources of components/trust.ts. The outputs are those of the last update that succeeded.
+ * @param cluster the prefix of the cluster's resource names
+ */
+export function findCredentials(
+  state: State,
+  cluster: string,
+  serverNames: readonly string[],
+  { managementToken, agentToken, gossipKeys }: Pick<StackOutputs, "managementToken" | "agentToken" | "gossipKeys">,
+): Credentials {
+  const prefix = `${cluster}-trust-`;
+  const resources = new Map(state.map(({ urn, outputs }) => [urn.split("::").at(-1) ?? "", outputs?.result]));
+  const findToken = (name: string, generation: number): string | undefined => {
+    const hex = resources.get(generation === 1 ? `${prefix}${name}` : `${prefix}${name}-v${generation}`);
+    return typeof hex === "string" ? formatTokenUuid(hex) : undefined;
+  };
+
+  // The state keeps every generation of the management token.
+  const tokens: string[] = [];
+  for (let token; (token = findToken("management-token", tokens.length + 1)) !== undefined;) tokens.push(token);
+  const generation = Math.max(tokens.indexOf(managementToken) + 1, 1);
+
+  const servers = serverNames.flatMap((node) => {
+    const secret = findToken(`${node}-token`, generation);
+    return generation === 1 || secret === undefined ? [] : [{ node, secret }];
+  });
+  const generatedKeys = [...resources].flatMap(([name, hex]) =>
+    name.startsWith(`${prefix}gossip-key-`) && typeof hex === "string" ? [encodeGossipKey(hex)] : [],
+  );
+
+  return {
+    management: {
+      current: managementToken,
+      previous: tokens.slice(0, generation - 1).reverse(),
+      servers,
+      keepPrevious: resources.has(`${prefix}management-overlap`) || generation < tokens.length,
+    },
+    agentToken,
+    gossipKeys,
+    knownGossipKeys: [...gossipKeys, ...generatedKeys],
+  };
+}
