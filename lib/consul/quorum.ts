@@ -253,6 +253,8 @@ function describeDownHost(server: Server): Blocker {
   const host: HostState = server.host ?? { id: "", status: "" };
   if (host.status === "missing") return { server: server.name, message: `has no host: ${host.id}` };
 
+  if (host.status === "Ended") return { server: server.name, message: "has exited", hint: "restart `npm start`" };
+
   const canStart = host.status === "Stopped" && host.restartCommand !== undefined;
   const hint = canStart ? `start it: \`${host.restartCommand}\`` : undefined;
   return { server: server.name, message: `(${host.id}) is ${host.status}`, hint };

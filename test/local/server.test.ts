@@ -94,7 +94,7 @@ describe("server, on a local cluster under write load", function () {
       await underLoad(async () => {
         for (const action of ["restart", "replace"]) {
           const { status, stderr } = await run(action, "consul-3");
-          match(stderr, new RegExp(`cannot ${action} consul-3:\n {2}consul-2 .* is Ended`));
+          match(stderr, new RegExp(`cannot ${action} consul-3:\n {2}consul-2 has exited`));
           equal(status, 1);
         }
         deepEqual(readPids(), before);
@@ -164,7 +164,7 @@ describe("server, on a local cluster under write load", function () {
       await killServer("consul-5");
 
       const blocked = await run("remove", "consul-2", "consul-4");
-      match(blocked.stderr, /cannot remove consul-2 and consul-4:\n {2}consul-5 .* is Ended/);
+      match(blocked.stderr, /cannot remove consul-2 and consul-4:\n {2}consul-5 has exited/);
 
       await underLoad(async () => {
         for (const step of [/Step 2 of 3/, afterStop, /prod: consul-1: reloaded/]) {

@@ -131,7 +131,7 @@ describe("npm run status, on a local cluster", function () {
   it("reports a server that has exited, and marks no server as safe to stop", async () => {
     await cluster.kill("server-2");
     const { problems, servers, code } = await fetchStatus();
-    deepEqual([problems, code], [["server-2 (process of server-2) is Ended"], 1]);
+    deepEqual([problems, code], [["server-2 has exited: restart `npm start`"], 1]);
     deepEqual(
       servers.map(({ state, mayGoDown }) => [state, mayGoDown.ok]),
       [

@@ -6,6 +6,7 @@ import { withRunbook } from "./hints";
 import { estimateCreationTime, Expiration, findKeyProblems, listKeys } from "./keys";
 import { findPeerProblems, listPeersToConnect, PeerStatus } from "./peers";
 import { AgentSummary, QueryResults } from "./query";
+import type { QuorumState } from "./quorum";
 import { buildReplicaStatus, findReplicaProblems, ReplicaListing, ReplicaStatus } from "./replica";
 import { findUnsyncedServiceProblems, listRotationToDos } from "./rotations";
 import { evaluateServers, ServerStatus } from "./servers";
@@ -31,6 +32,10 @@ export interface Status {
   /** The desired Consul version. */
   readonly version: string;
   readonly leader: string | undefined;
+  readonly quorum: QuorumState;
+  /** Whether the servers have several leaders or Raft configurations, or different data. */
+  readonly split: boolean;
+  /** 0 if no leader reports them. */
   readonly voters: number;
   readonly servers: readonly ServerStatus[];
   /** The CAs and the gossip key. */
@@ -59,17 +64,18 @@ export function evaluateStatus(
   const { outputs } = stack;
   const { migration, certificates, datacenter, version, backups } = stack.settings;
 
-  const { servers, voters, problems: serverProblems } = evaluateServers(stack, results.servers, now);
+  const { servers, quorum, voters, problems: serverProblems } = evaluateServers(stack, results.servers, now);
   const keys = listKeys(outputs, now);
   const snapshots = backups && buildSnapshotStatus(backups, results.servers, now);
   const replica = results.replica && buildReplicaStatus(results.replica, now);
 
   const leader = servers.find(({ role }) => role === "leader")?.name;
   const { peers = [] } = results;
+  const { conflicts = [], failures = [], omissions = [] } = results.consistency ?? {};
 
   let { agents } = results;
   const toDo = listPeersToConnect(stack, peers).map(adaptInvocations);
-  toDo.push(...listRotationToDos([stack, namedStack], results.unsynced));
+  toDo.push(...listRotationToDos([stack, namedStack], results.unsynced), ...omissions);
   if (migration && !("problem" in agents)) {
     // During a migration, instances can still be deregistered without a token, so none is orphaned.
     agents = { ...agents, abandoned: [] };
@@ -77,13 +83,19 @@ export function evaluateStatus(
     toDo.push(...(results.tokenUncertainty ?? []));
   }
 
+  // The time of the last snapshot is stored in Consul, and reading it needs a leader.
   const snapshotProblems =
-    backups && snapshots ? findSnapshotProblems(snapshots, backups, estimateCreationTime(outputs), now) : [];
+    backups && snapshots && quorum === "held"
+      ? findSnapshotProblems(snapshots, backups, estimateCreationTime(outputs), now)
+      : [];
   const replicaProblems =
     backups && replica ? findReplicaProblems(replica, backups, estimateCreationTime(outputs), now) : [];
   const problems = [
     ...withRunbook("docs/runbooks/data-lost.md", results.dataProblems ?? []),
+    ...withRunbook("docs/runbooks/quorum-lost.md#if-a-lost-server-returns", conflicts),
     ...serverProblems,
+    // A problem of the servers already explains why they cannot be compared.
+    ...withRunbook("docs/runbooks/server-down.md", serverProblems.length === 0 ? failures : []),
     ...findKeyProblems(keys, certificates.warnDays),
     ...withRunbook("docs/runbooks/snapshots-failing.md", snapshotProblems),
     ...withRunbook("docs/operations/multi-region.md", replicaProblems),
@@ -103,6 +115,8 @@ export function evaluateStatus(
     toDo,
     version,
     leader,
+    quorum,
+    split: conflicts.length > 0,
     voters,
     servers,
     keys,

@@ -6,7 +6,6 @@ import { formatOrphanedInstances } from "./orphaned-instances";
 import { formatPeer } from "./peers";
 import type { ReplicaStatus } from "./replica";
 import type { ServerStatus } from "./servers";
-import type { SnapshotStatus } from "./snapshots";
 
 type Style = "green" | "red" | "bold";
 
@@ -37,12 +36,19 @@ export function formatStatus(status: Status, useColor = false): string {
   ].join("\n");
 }
 
-function formatSummary({ stack, serversStack, component, datacenter, ok, problems }: Status): string {
+function formatSummary(status: Status): string {
+  const { stack, serversStack, component, datacenter, ok, problems } = status;
   const name = component === undefined ? stack : `${stack}, ${component}`;
   const problemCount = problems.length === 1 ? "1 problem" : `${problems.length} problems`;
-  const health = ok ? "healthy" : `UNHEALTHY, ${problemCount}`;
+  const health = ok ? "healthy" : ["UNHEALTHY", ...describeOutage(status), problemCount].join(", ");
   const servers = serversStack === undefined ? "" : `, servers in ${serversStack}`;
   return `${name} (datacenter ${datacenter}${servers}): ${health}`;
+}
+
+function describeOutage({ quorum, split }: Status): string[] {
+  if (split) return ["the servers are split or have diverged"];
+  if (quorum === "held") return [];
+  return [quorum === "lost" ? "quorum is lost" : "quorum may be lost"];
 }
 
 function formatProblems({ problems, runbooks }: Status): string[] {
@@ -83,10 +89,10 @@ function isRunning({ state }: ServerStatus): boolean {
 
 function formatOverview(status: Status): string[] {
   return formatTable([
-    ["Leader", status.leader ?? "none"],
+    ["Leader", status.leader ?? (status.quorum === "unknown" ? "unknown" : "none")],
     ["Voters", formatVoters(status)],
     ["Agents", formatAgents(status.agents)],
-    ["Snapshot", formatSnapshot(status.snapshots)],
+    ["Snapshot", formatSnapshot(status)],
     ...(status.replica ? [["Replica", formatReplica(status.replica)]] : []),
     ...(status.peers ?? []).map((peer) => [`Peer ${peer.name}`, formatPeer(peer)]),
     ...status.keys.map((key) => [capitalize(key.what), formatExpiration(key)]),
@@ -94,6 +100,8 @@ function formatOverview(status: Status): string[] {
 }
 
 function formatVoters({ voters, servers }: Status): string {
+  if (voters === 0) return "unknown";
+
   const downVoters = servers.filter((server) => !isRunning(server) && ["leader", "voter"].includes(server.role));
   const count = `${voters} of ${servers.length}`;
   return downVoters.length === 0 ? count : `${count} (${downVoters.length} down)`;
@@ -107,11 +115,11 @@ function formatAgents(agents: Status["agents"]): string {
   return `${members} total, ${failed.length} unreachable, ${outdated.size} outdated`;
 }
 
-function formatSnapshot(snapshots: SnapshotStatus | undefined): string {
+function formatSnapshot({ snapshots, quorum }: Status): string {
   if (!snapshots) return "not configured (consul:backups)";
 
   const { last, ageHours, bytes, copy } = snapshots;
-  if (last === undefined) return "none yet";
+  if (last === undefined) return quorum === "held" ? "none yet" : "unknown";
 
   const details = [last, `${ageHours ?? "?"} hours ago`];
   if (bytes !== undefined) details.push(`${Math.ceil(bytes / 1024)} KiB`);

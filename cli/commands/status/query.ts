@@ -6,6 +6,7 @@ import { CommandResult, Host, runOnHost } from "../../../lib/transport/transport
 import type { ServerTransport } from "../../deployment/server-transport";
 import type { Stack } from "../../deployment/stack";
 import { findDataProblems } from "../snapshot/data-loss";
+import { Consistency, queryConsistency } from "./consistency";
 import { OrphanedInstance, parseOrphanedInstances } from "./orphaned-instances";
 import { PeerStatus, queryPeers } from "./peers";
 import { queryUnsyncedServices, UnsyncedServices } from "./rotations";
@@ -53,6 +54,7 @@ export interface QueryResults {
   /** Whether the cluster has lost its data, or a restore is unfinished. */
   readonly dataProblems?: readonly string[];
   readonly peers?: readonly PeerStatus[];
+  readonly consistency?: Consistency;
   readonly unsynced?: UnsyncedServices | undefined;
 }
 
@@ -78,15 +80,16 @@ export async function queryServers(stack: Stack, transport: ServerTransport): Pr
     .sort((a, b) => Number(isLeader(b)) - Number(isLeader(a)))
     .map(({ host }) => host);
 
-  const [agents, dataProblems, peers, unsynced] = await Promise.all([
+  const [agents, dataProblems, peers, unsynced, consistency] = await Promise.all([
     queryAgents(stack, transport, responsiveHosts),
     servers.some(isLeader)
       ? findDataProblems(stack, { ...transport, list: () => Promise.resolve(responsiveHosts) })
       : [],
     queryPeers(stack, transport, responsiveHosts),
     servers.some(isLeader) ? queryUnsyncedServices(stack, transport, responsiveHosts) : undefined,
+    queryConsistency(stack, transport, servers.filter(isResponding)),
   ]);
-  return { servers, ...agents, dataProblems, peers, unsynced };
+  return { servers, ...agents, dataProblems, peers, unsynced, consistency };
 }
 
 /** Gets the agent summary from the first server that responds. */
@@ -113,6 +116,11 @@ async function queryAgents(
     problem = `${host.name}: ${result.problem}`;
   }
   return { agents: { problem } };
+}
+
+/** Unlike its facts, this needs no token, which a server with other data may not know. */
+function isResponding({ view }: Server): boolean {
+  return typeof getSamples(view).at(-1)?.leader === "string";
 }
 
 function isLeader({ view }: Server): boolean {

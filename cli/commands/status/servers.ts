@@ -4,6 +4,7 @@ import type { Stack } from "../../deployment/stack";
 import { formatStackOptions, Problem, withRunbook } from "./hints";
 import { describeExpiration, Expiration, toExpiration } from "./keys";
 import type { QueriedServer } from "./query";
+import { getQuorumState, QuorumState } from "./quorum";
 
 // `status --json` prints the interface below, so its field names are part of the public API.
 
@@ -25,9 +26,15 @@ export interface ServerStatus {
 /** Raft and a snapshot need this fraction of the data disk to be free. snapshot.sh reserves the same amount. */
 const minDiskFree = 0.1;
 
+const quorumProblems: Readonly<Record<Exclude<QuorumState, "held">, string>> = {
+  lost: "quorum is lost, so writes and consistent reads fail: start or reconnect the servers that are down",
+  unknown: "quorum may be lost: most servers cannot be queried, and no other sees a leader",
+};
+
 export interface ServersReport {
   readonly servers: readonly ServerStatus[];
   readonly voters: number;
+  readonly quorum: QuorumState;
   readonly problems: readonly Problem[];
 }
 
@@ -38,11 +45,15 @@ export function evaluateServers(stack: Stack, queried: readonly QueriedServer[],
     buildServerStatus(server, samples.at(-1), checkSafeToStop(server.name, queried, settings), now),
   );
 
+  const quorum = getQuorumState(queried, samples.at(-1), settings);
+
   return {
     servers,
+    quorum,
     voters: samples.at(-1)?.raft?.Servers.filter(({ Voter }) => Voter).length ?? 0,
     problems: [
-      ...findQuorumProblems(queried, settings),
+      ...withRunbook("docs/runbooks/quorum-lost.md", quorum === "held" ? [] : [quorumProblems[quorum]]),
+      ...findQuorumProblems(queried, settings, quorum),
       ...servers.flatMap((server) => findServerProblems(server, settings.version, settings.certificates.warnDays)),
       ...queried.flatMap((server) => findFailedUnits(server, stack)),
       ...withRunbook("docs/runbooks/server-down.md", findMissingCertificates(queried)),
@@ -100,19 +111,26 @@ function getRaftRole(serverName: string, sample: Sample | undefined): ServerStat
   return peer.Voter ? "voter" : "non-voter";
 }
 
-function findQuorumProblems(servers: readonly QueriedServer[], { gate, migration }: Stack["settings"]): Problem[] {
+function findQuorumProblems(
+  servers: readonly QueriedServer[],
+  { gate, migration }: Stack["settings"],
+  quorum: QuorumState,
+): Problem[] {
   const verdict = checkQuorum(servers, { lost: gate.skip, legacyServers: migration?.servers ?? [] });
   if (verdict.ok) return [];
 
-  return verdict.reasons.map((reason) => ({ message: formatWithFix(reason), runbook: selectRunbook(reason, servers) }));
+  return verdict.reasons.map((reason) => ({
+    message: formatWithFix(reason),
+    runbook: selectRunbook(reason, servers, quorum),
+  }));
 }
 
-function selectRunbook(reason: Blocker, servers: readonly QueriedServer[]): string {
+function selectRunbook(reason: Blocker, servers: readonly QueriedServer[], quorum: QuorumState): string {
   const unit = getSamples(servers.find(({ name }) => name === reason.server)?.view).at(-1)?.unit ?? "";
   const wasStoppedByWatchdog = unit.startsWith("disk-") || unit === "stuck";
   if (wasStoppedByWatchdog) return "docs/runbooks/disk-full.md";
 
-  const hasLeader = getLatestSamples(servers).length > 0;
+  const hasLeader = quorum === "held" && getLatestSamples(servers).length > 0;
   return hasLeader ? "docs/runbooks/server-down.md" : "docs/runbooks/quorum-lost.md";
 }
 

@@ -121,10 +121,15 @@ while read -r name; do format_request "catalog/service/$name" "$token"; done <pa
 
 response_rows ServiceName Node ServiceID NodeMeta.external-node NodeMeta.external-source ServiceMeta.external-source \
   >instances || give_up 'unexpected response from the server'
-awk -F '\t' '
+
+# Only a node with an agent has this check. While requests need no token, an application may use the catalog directly.
+api_rows 'health/state/any?filter=CheckID%3D%3DserfHealth' '*' Node >members || give_up 'cannot list the agents'
+awk -F '\t' -v anonymous_writes="$anonymous_writes" '
   FILENAME == "wildcard" { wildcard[$0]; next }
+  FILENAME == "members" { has_agent[tolower($0)]; next }
+  !(tolower($2) in has_agent) && anonymous_writes != "true" { next }
   $4 == "true" || $5 == "kubernetes" || $6 == "kubernetes" { next }
   !seen[$1]++ { print ($1 in wildcard ? "wildcard-token" : "without-token"), $1 }
-  !($1 in wildcard) && count++ < 25 { print "abandoned", $2, $3 }' wildcard instances
+  !($1 in wildcard) && tolower($2) in has_agent && count++ < 25 { print "abandoned", $2, $3 }' wildcard members instances
 
 if [ ! -s responses ] || grep -qv ' 200$' responses; then give_up 'cannot list the instances of every service'; fi

@@ -1,0 +1,34 @@
+import { getSamples, Sample } from "../../../lib/consul/quorum";
+import type { Stack } from "../../deployment/stack";
+import type { QueriedServer } from "./query";
+
+/** "unknown" if no leader is visible, but the servers that cannot be queried could have one. */
+export type QuorumState = "held" | "lost" | "unknown";
+
+/** @param sample the latest one that has the leader's view of the cluster, if any */
+export function getQuorumState(
+  servers: readonly QueriedServer[],
+  sample: Sample | undefined,
+  { migration }: Stack["settings"],
+): QuorumState {
+  // A leader keeps responding for a moment after it has lost its majority.
+  const voters = sample?.raft?.Servers.filter(({ Voter }) => Voter) ?? [];
+  if (voters.length > 0) {
+    const down = servers.filter((server) => isDown(server) && voters.some(({ Node }) => Node === server.name));
+    return down.length * 2 >= voters.length ? "lost" : "held";
+  }
+
+  // Legacy servers vote too, and are not among these.
+  const isMajority = (count: number): boolean => count * 2 > servers.length;
+  if (migration === undefined && !isMajority(servers.filter((server) => !isDown(server)).length)) return "lost";
+
+  // One sample without a leader may be an election.
+  if (servers.some(({ view }) => getSamples(view).some(({ leader }) => leader))) return "held";
+
+  const unqueried = servers.filter((server) => !isDown(server) && getSamples(server.view).length === 0);
+  return isMajority(unqueried.length) ? "unknown" : "lost";
+}
+
+function isDown({ host, view }: QueriedServer): boolean {
+  return host.status !== "Running" || getSamples(view).at(-1)?.leader === null;
+}
