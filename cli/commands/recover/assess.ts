@@ -31,6 +31,8 @@ export type Role = "survivor" | "empty" | "gone" | "reset" | "abandoned" | "unkn
 
 export interface Server extends Observation {
   readonly role: Role;
+  /** Why the end of its log could not be read from its disk. */
+  readonly logProblem?: string | undefined;
 }
 
 export type Assessment =
@@ -87,7 +89,9 @@ function isMoreRecent({ report: a }: Server, { report: b }: Server): boolean {
 export function assess(servers: readonly Server[]): Assessment {
   const leaders = listLeaders(servers);
   if (leaders.length === 1 && servers.some(({ report }) => report?.isPending)) return { action: "finish" };
-  if (leaders.length > 0) return { action: "refuse", reasons: [describeLeaders(leaders)] };
+  if (leaders.length > 0 && !givesUpOtherSide(servers)) {
+    return { action: "refuse", reasons: [describeLeaders(leaders)] };
+  }
 
   // Each check assumes that those before it have passed.
   for (const check of [checkMajority, checkOthersAreGone, checkSurvivors]) {
@@ -95,6 +99,16 @@ export function assess(servers: readonly Server[]): Assessment {
     if (reasons.length > 0) return { action: "refuse", reasons: [...reasons, ...warnAboutPeersFiles(servers)] };
   }
   return { action: "recover" };
+}
+
+export function isSplit(servers: readonly Server[]): boolean {
+  return listLeaders(servers).length > 1;
+}
+
+/** Whether the cluster is split, and the servers that are not declared lost are a minority with at most one leader. */
+function givesUpOtherSide(servers: readonly Server[]): boolean {
+  const survivors = withRole(servers, "survivor");
+  return isSplit(servers) && !isSplit(survivors) && survivors.length * 2 <= servers.length;
 }
 
 /** The leaders that the servers see, by name if it is known. */
@@ -108,7 +122,8 @@ function listLeaders(servers: readonly Observation[]): string[] {
 function describeLeaders(leaders: readonly string[]): string {
   return leaders.length === 1
     ? `${leaders.join()} is the leader, so quorum is not lost. \`npm run status\` shows what else needs repair`
-    : `the servers report different leaders: ${leaders.join(", ")}. If this persists, the cluster has a split brain`;
+    : `the servers report different leaders: ${leaders.join(", ")}. If this persists, the cluster has a split brain: ` +
+        "pass --lost for each server that returned after an earlier recovery";
 }
 
 /** This also covers a cluster that is only between two leaders. */
@@ -163,9 +178,15 @@ function checkSurvivors(servers: readonly Server[]): string[] {
     return [`at most ${maxSurvivors} survivors can take part. Pass --lost for those with the oldest logs`];
   }
 
-  const moreRecent = withRole(servers, "reset").filter((lost) => survivors.every((kept) => isMoreRecent(lost, kept)));
+  // The logs of a split cluster have different histories, so neither contains the other.
+  const comparable = isSplit(servers) ? [] : withRole(servers, "reset");
+  const moreRecent = comparable.filter((lost) => survivors.every((kept) => isMoreRecent(lost, kept)));
   return [
-    ...moreRecent.map(({ name }) => `${name} has a more recent log than ${listNames(survivors)}. Omit --lost ${name}`),
+    ...moreRecent.map(
+      ({ name }) =>
+        `${name} has a more recent log than ${listNames(survivors)}. ` +
+        `Omit --lost ${name} and start it, or delete its data if that is corrupt`,
+    ),
     ...survivors.flatMap(checkDataDirectory),
   ];
 }

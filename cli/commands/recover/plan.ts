@@ -3,9 +3,12 @@ import { readServersStack } from "../../deployment/servers-stack";
 import { readStack, Stack, StackOptions } from "../../deployment/stack";
 import { formatTable } from "../../framework/output";
 import type { Plan } from "../../operation/steps";
-import { assess, assignRoles, findMostRecent, listNames, Role, Server, withRole } from "./assess";
+import { assess, assignRoles, findMostRecent, isSplit, listNames, Role, Server, withRole } from "./assess";
+import { findNewestSnapshot, readLogs, SnapshotSearch } from "./compare";
+import { readCredentials } from "./credentials";
 import { inspectServers, openSession } from "./inspect";
-import { createFinishingSteps, createRecoverySteps } from "./steps";
+import { describeLosses, describeSnapshots, findNewerSnapshot, formatRestoreCommand } from "./losses";
+import { createFinishingSteps, createRecoverySteps, summarizeRoles } from "./steps";
 import type { StorageOptions } from "./storage";
 
 export interface RecoverOptions extends StackOptions, StorageOptions {
@@ -33,21 +36,40 @@ export async function planRecovery(stackName: string, options: RecoverOptions): 
   const stack = await readServersStack(await readStack(stackName, options));
   const session = openSession(stack, options);
 
-  const servers = assignRoles(await inspectServers(session), lost);
-  const misspelled = lost.find((name) => !servers.some((server) => server.name === name));
+  const inspected = assignRoles(await inspectServers(session), lost);
+  const misspelled = lost.find((name) => !inspected.some((server) => server.name === name));
   if (misspelled !== undefined) throw createUnknownServerError(session.transport, misspelled);
 
-  const assessment = assess(servers);
+  const assessment = assess(inspected);
   if (assessment.action === "refuse") throw createRefusal(stack, assessment.reasons);
   if (stack.settings.migration !== undefined) {
     throw createRefusal(stack, ["consul:migration is set, and this command cannot inspect or stop the legacy servers"]);
   }
 
-  const conclusion = describeOutcome(stack, servers);
+  const credentials = await readCredentials(session);
   if (assessment.action === "finish") {
-    return { title: `Resume the recovery of ${stack.name}`, steps: createFinishingSteps(session, servers), conclusion };
+    const newerSnapshot = inspected.map(({ report }) => report?.newerSnapshot).find((id) => id !== undefined);
+    return {
+      title: `Resume the recovery of ${stack.name}`,
+      steps: createFinishingSteps(session, inspected, credentials),
+      conclusion: describeOutcome(stack, inspected, newerSnapshot),
+    };
   }
-  return { title: describeRecovery(stack, servers), steps: createRecoverySteps(session, servers, lost), conclusion };
+
+  // These are slow, so they wait until nothing else is a reason to refuse.
+  const [servers, snapshots] = await Promise.all([readLogs(session, inspected), findNewestSnapshot(stack, options)]);
+  const reassessment = assess(servers);
+  if (reassessment.action === "refuse") {
+    throw createRefusal(stack, [...reassessment.reasons, ...describeSnapshots(stack, servers, snapshots)]);
+  }
+
+  const newerSnapshot = findNewerSnapshot(servers, snapshots);
+  return {
+    title: describeRecovery(stack, servers, snapshots),
+    steps: createRecoverySteps(session, servers, { lost, credentials, newerSnapshot }),
+    conclusion: describeOutcome(stack, servers, newerSnapshot),
+    fingerprint: JSON.stringify([summarizeRoles(servers), isSplit(servers), newerSnapshot]),
+  };
 }
 
 function createRefusal({ name }: Stack, reasons: readonly string[]): Error {
@@ -55,7 +77,7 @@ function createRefusal({ name }: Stack, reasons: readonly string[]): Error {
   return new Error([`cannot force quorum in ${name}:`, ...lines, `Nothing was changed (see ${runbook}).`].join("\n"));
 }
 
-function describeRecovery(stack: Stack, servers: readonly Server[]): string {
+function describeRecovery(stack: Stack, servers: readonly Server[], snapshots: SnapshotSearch): string {
   const survivors = withRole(servers, "survivor");
   const source = findMostRecent(survivors)?.name ?? `whichever of ${listNames(survivors)} has the more recent log`;
 
@@ -70,14 +92,22 @@ function describeRecovery(stack: Stack, servers: readonly Server[]): string {
     "",
     ...table.map((line) => `  ${line}`),
     "",
-    "May be lost: acknowledged writes that had not reached a survivor, including the revocation of tokens.",
-    "May take effect: writes that failed or timed out when quorum was lost.",
+    ...describeLosses(stack, servers, snapshots),
     "",
   ].join("\n");
 }
 
-function describeOutcome(stack: Stack, servers: readonly Server[]): string {
-  const lines = [`Quorum is restored in ${stack.name}.`];
+function describeOutcome(stack: Stack, servers: readonly Server[], newerSnapshot: string | undefined): string {
+  const lines = [
+    `Quorum is restored in ${stack.name}.`,
+    "The management, server and agent tokens and the gossip key are those of the stack. Other tokens, including " +
+      `those of applications, are as the survivors last saw them: repeat any later revocation (see ${runbook}).`,
+  ];
+  if (newerSnapshot !== undefined) {
+    lines.push(
+      `A snapshot has newer data than the cluster. Restore it with ${formatRestoreCommand(stack, newerSnapshot)}.`,
+    );
+  }
 
   // After an interruption, the operator may have left out --lost.
   const abandoned = withRole(servers, "abandoned", "unknown");

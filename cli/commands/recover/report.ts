@@ -13,12 +13,16 @@ export interface Report {
   readonly data: { readonly id: string; readonly sizeKiB: number; readonly freeKiB: number } | undefined;
   /** Undefined if Consul is not responding. The leader is an address, or "" if there is none. */
   readonly raft: { readonly leader: string; readonly peers: readonly string[] } | undefined;
-  /** Undefined if Consul is not responding, or does not know the management token yet. */
+  /** Undefined if Consul is not responding or does not know the management token yet, until `readLogs` has run. */
   readonly lastEntry: LogPosition | undefined;
   /** The Raft addresses to which this server can connect. */
   readonly listening: readonly string[];
   /** Whether an earlier run of `recover` changed this server and did not finish. */
   readonly isPending: boolean;
+  /** The ID of a snapshot that such a run found to be newer than the log. */
+  readonly newerSnapshot?: string | undefined;
+  /** The SHA-256 digests of the keys in the server's keyring. */
+  readonly gossipKeys?: readonly string[];
   /** Whether Consul will replace its Raft configuration at the next start. */
   readonly hasPeersFile: boolean;
 }
@@ -45,6 +49,8 @@ export function parseReport(output: string, address: string): Report {
     lastEntry: findLastEntry(getAll("entry")),
     listening: getAll("listening"),
     isPending: get("pending") !== undefined,
+    newerSnapshot: getAll("pending").find((id) => id !== ""),
+    gossipKeys: getAll("gossip-key"),
     hasPeersFile: get("peers-file") !== undefined,
   };
 }

@@ -2,18 +2,33 @@
 
 import { setTimeout as sleep } from "timers/promises";
 import { formatCompactTimestamp } from "../../../lib/timestamp";
-import { findHost, runOnAnyHost } from "../../../lib/transport/transport";
+import { findHost, Host, runOnAnyHost } from "../../../lib/transport/transport";
+import type { Credentials } from "../../deployment/credentials";
 import { showProgress } from "../../framework/output";
 import type { Step } from "../../operation/steps";
 import { assess, assignRoles, listNames, Server, withRole } from "./assess";
+import { installCredentials, revokeAgentTokens, revokeManagementTokens } from "./credentials";
 import { inspectServers, Session } from "./inspect";
 
 /** Consul replays the whole log, writes a snapshot and loads it again. */
 const leaderTimeoutMinutes = 10;
 const pollIntervalMs = 1000;
 
-/** @param lost the servers that the operator has declared lost */
-export function createRecoverySteps(session: Session, servers: readonly Server[], lost: readonly string[]): Step[] {
+/** An agent whose token was rejected syncs again within a minute. */
+const credentialsTimeoutMinutes = 2;
+
+interface Recovery {
+  /** The servers that the operator has declared lost. */
+  readonly lost: readonly string[];
+  readonly credentials: Credentials;
+  readonly newerSnapshot: string | undefined;
+}
+
+export function createRecoverySteps(
+  session: Session,
+  servers: readonly Server[],
+  { lost, credentials, newerSnapshot }: Recovery,
+): Step[] {
   const { control } = session;
   const survivors = withRole(servers, "survivor");
   const reset = withRole(servers, "reset");
@@ -44,6 +59,7 @@ export function createRecoverySteps(session: Session, servers: readonly Server[]
       run: async () => {
         await prepare(survivors, "back-up", backup);
         await prepare(reset, "set-aside", backup);
+        if (newerSnapshot !== undefined) await prepare(survivors, "note-snapshot", newerSnapshot);
       },
     },
     {
@@ -59,13 +75,17 @@ export function createRecoverySteps(session: Session, servers: readonly Server[]
         await waitForLeader(session, survivors, signal);
       },
     },
-    createFinalStep(session, [...survivors, ...reset, ...withRole(servers, "empty").filter(isPending)]),
+    ...createFinalSteps(
+      session,
+      [...survivors, ...reset, ...withRole(servers, "empty").filter(isPending)],
+      credentials,
+    ),
   ];
 }
 
-/** The step that remains if an interrupted run has already restored quorum. */
-export function createFinishingSteps(session: Session, servers: readonly Server[]): Step[] {
-  return [createFinalStep(session, servers.filter(isPending))];
+/** The steps that remain if an interrupted run has already restored quorum. */
+export function createFinishingSteps(session: Session, servers: readonly Server[], credentials: Credentials): Step[] {
+  return createFinalSteps(session, servers.filter(isPending), credentials);
 }
 
 function isPending({ report }: Server): boolean {
@@ -73,17 +93,52 @@ function isPending({ report }: Server): boolean {
 }
 
 /** Empty servers start last. Enough of them would bootstrap a new cluster if no survivor responded. */
-function createFinalStep(session: Session, changed: readonly Server[]): Step {
-  return {
-    title: "Verify that every changed server follows the leader",
-    actions: withRole(changed, "reset", "empty").map(({ name }) => `${name}: start, and replicate from the leader`),
-    run: async (signal) => {
-      await forEachServer(changed, (name) => runFinishScript(session, name, "discard-peers"));
-      await forEachServer(changed, (name) => session.control.start(name));
-      await waitForLeader(session, changed, signal);
-      await forEachServer(changed, (name) => runFinishScript(session, name, "complete"));
+function createFinalSteps(session: Session, changed: readonly Server[], credentials: Credentials): Step[] {
+  return [
+    {
+      title: "Install the current credentials of the stack",
+      actions: [],
+      run: (signal) =>
+        retryWithCredentials("the credentials of the stack are not installed", signal, async () => {
+          const following = (await inspectServers(session)).filter(({ report }) => report?.raft?.leader);
+          await installCredentials(
+            session,
+            credentials,
+            following.map(({ host }) => host),
+          );
+        }),
     },
-  };
+    {
+      title: "Verify that every changed server follows the leader",
+      actions: withRole(changed, "reset", "empty").map(({ name }) => `${name}: start, and replicate from the leader`),
+      run: async (signal) => {
+        await forEachServer(changed, (name) => runFinishScript(session, name, "discard-peers"));
+        await forEachServer(changed, (name) => session.control.start(name));
+        await waitForLeader(session, changed, signal);
+      },
+    },
+    {
+      title: "Revoke earlier management, server and agent tokens",
+      actions: [],
+      run: async (signal) => {
+        await retryWithCredentials("an earlier token is still valid", signal, async () => {
+          const hosts = await Promise.all(changed.map(({ name }) => findHost(session.transport, name)));
+          await revokeTokens(session, credentials, hosts);
+        });
+        await forEachServer(changed, (name) => runFinishScript(session, name, "complete"));
+      },
+    },
+  ];
+}
+
+async function revokeTokens(session: Session, credentials: Credentials, hosts: readonly Host[]): Promise<void> {
+  const users = [
+    ...(await revokeManagementTokens(session, credentials, hosts)),
+    ...(await revokeAgentTokens(session, credentials, hosts)),
+  ];
+  if (users.length > 0) {
+    throw new Error(`it is in use on ${users.join(", ")}. Run \`pulumi up --refresh\` on the stack that manages them`);
+  }
 }
 
 function formatPeers(survivors: readonly Server[]): string {
@@ -91,30 +146,55 @@ function formatPeers(survivors: readonly Server[]): string {
   return JSON.stringify(peers);
 }
 
-/** The plan may have waited for confirmation while a server came back. */
-async function assertUnchanged(session: Session, planned: readonly Server[], lost: readonly string[]): Promise<void> {
-  const summarize = (servers: readonly Server[]): string =>
-    servers.map(({ name, role }) => `${name} ${role}`).join() + formatPeers(withRole(servers, "survivor"));
+/** What the steps depend on. */
+export function summarizeRoles(servers: readonly Server[]): string {
+  return servers.map(({ name, role }) => `${name} ${role}`).join() + formatPeers(withRole(servers, "survivor"));
+}
 
+/** A server may have come back while the plan was reading logs and snapshots. */
+async function assertUnchanged(session: Session, planned: readonly Server[], lost: readonly string[]): Promise<void> {
   const current = assignRoles(await inspectServers(session), lost);
-  if (assess(current).action !== "recover" || summarize(current) !== summarize(planned)) {
+  if (assess(current).action !== "recover" || summarizeRoles(current) !== summarizeRoles(planned)) {
     throw new Error("the state of the servers has changed since the plan was shown. Nothing was changed.");
   }
 }
 
-async function waitForLeader(session: Session, servers: readonly Server[], signal: AbortSignal): Promise<void> {
-  const deadline = Date.now() + leaderTimeoutMinutes * 60_000;
+function waitForLeader(session: Session, servers: readonly Server[], signal: AbortSignal): Promise<void> {
+  const verify = (): Promise<void> => forEachServer(servers, (name) => runFinishScript(session, name, "verify"));
+  const hint = "Read its log with `npm run logs`. If its data is corrupt, add --lost and its name";
+
+  return retry(
+    verify,
+    leaderTimeoutMinutes,
+    signal,
+    (reason) => `no leader after ${leaderTimeoutMinutes} minutes: ${reason}. ${hint}.`,
+  );
+}
+
+function retryWithCredentials(failure: string, signal: AbortSignal, attempt: () => Promise<void>): Promise<void> {
+  return retry(
+    attempt,
+    credentialsTimeoutMinutes,
+    signal,
+    (reason) => `quorum is restored, but ${failure}: ${reason}.`,
+  );
+}
+
+async function retry(
+  attempt: () => Promise<void>,
+  timeoutMinutes: number,
+  signal: AbortSignal,
+  describeTimeout: (reason: string) => string,
+): Promise<void> {
+  const deadline = Date.now() + timeoutMinutes * 60_000;
 
   for (;;) {
     try {
-      await forEachServer(servers, (name) => runFinishScript(session, name, "verify"));
+      await attempt();
       return;
     } catch (cause) {
       const { message } = cause as Error;
-      if (Date.now() >= deadline) {
-        const hint = "Read its log with `npm run logs`. If its data is corrupt, add --lost and its name";
-        throw new Error(`no leader after ${leaderTimeoutMinutes} minutes: ${message}. ${hint}.`, { cause });
-      }
+      if (Date.now() >= deadline) throw new Error(describeTimeout(message), { cause });
 
       showProgress(`waiting: ${message}`, true);
       await sleep(pollIntervalMs, undefined, { signal });

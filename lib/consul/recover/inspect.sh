@@ -8,7 +8,7 @@ find_json_parser
 export API_SECONDS=5
 
 [ -z "${POD_IP:-}" ] || echo "address $POD_IP:8300"
-[ ! -e "$data_dir/recover.pending" ] || echo "pending yes"
+[ ! -e "$data_dir/recover.pending" ] || echo "pending $(grep -Ex '[[:alnum:]_.-]+' "$data_dir/recover.pending" | head -n 1)"
 [ ! -e "$data_dir/raft/peers.json" ] || echo "peers-file yes"
 
 if [ -d "$data_dir/raft" ]; then
@@ -18,6 +18,10 @@ if [ -d "$data_dir/raft" ]; then
   # Consul's user controls this file, so print nothing but an ID.
   echo "id $(grep -Eix '[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}' "$data_dir/node-id" 2>/dev/null | head -n 1)"
 fi
+
+grep -oE '[A-Za-z0-9+/]{22,}={0,2}' "$data_dir/serf/local.keyring" 2>/dev/null | while read -r key; do
+  echo "gossip-key $(printf %s "$key" | sha256sum | cut -d ' ' -f 1)"
+done
 
 # These two endpoints need neither a leader nor a token.
 if leader=$(api_rows status/leader . . 2>/dev/null) && peers=$(api_rows status/peers '*' . 2>/dev/null); then

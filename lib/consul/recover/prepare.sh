@@ -2,9 +2,10 @@
 # prepare.sh ACTION ARGUMENT: changes the current directory, which is the data directory of a stopped server.
 #   back-up DIRECTORY     copies the Raft data to DIRECTORY
 #   set-aside DIRECTORY   moves the Raft data to DIRECTORY, so that the server starts empty
+#   note-snapshot ID      records for the next run that this snapshot is newer than the log
 #   write-peers JSON      makes Consul replace its Raft configuration at the next start
 # recover.pending tells the next run that this one has not finished.
-: >recover.pending
+: >>recover.pending
 
 case $1 in
   back-up)
@@ -23,6 +24,7 @@ case $1 in
     mkdir -p "$2"
     mv raft "$2/"
     ;;
+  note-snapshot) printf '%s\n' "$2" >recover.pending ;;
   write-peers)
     printf '%s\n' "$2" >raft/peers.json.tmp
     sync
