@@ -46,6 +46,8 @@ export function createConsulStack(
   createAddOns(stack, servers, access);
   const leader = protectData(stack, servers, [retired, access?.tokens]);
   const peersSynced = createPeers(stack, servers, { leader, contentsSynced });
+  const updated = pulumi.all([retired, leader, peersSynced]);
+  const released = servers.lock?.releaseAfter(updated);
 
   const { outputs } = servers;
   warnBeforeExpiry(outputs.expiry, settings.certificates.warnDays);
@@ -64,7 +66,7 @@ export function createConsulStack(
     agentToken: outputs.agentToken,
     managementToken: outputs.managementToken,
     // Other stacks must not see a new version until the rollout has finished.
-    consulVersion: pulumi.all([retired, leader, peersSynced]).apply(() => settings.version),
+    consulVersion: pulumi.all([updated, released]).apply(() => settings.version),
     consulImage: retired.apply(() => pulumi.output(getJobImage(settings).name)),
     appEnvironment: pulumi.output(buildAppEnvironment()),
     ...buildAppOutputs(settings, access),

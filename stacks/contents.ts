@@ -69,7 +69,7 @@ export function createContents(
   const dependsOn = pulumi.all([ready, folders.map(({ urn }) => urn), tokens]).apply(([ready]) => ready);
   const { secretKeys = {}, contentsSecrets = {} } = settings;
   const clusterUpdated = pulumi.all([retired, access?.tokens]);
-  const args = { desired, folders, secretKeys, contentsSecrets, tokens, connect, clusterUpdated };
+  const args = { desired, folders, secretKeys, contentsSecrets, tokens, connect, lock: servers.lock, clusterUpdated };
   return new ContentsSync(name, args, { ...scope.opts, dependsOn }).synced;
 }
 

@@ -2,6 +2,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { withRejectionHandlers } from "../components/error-reporting";
 import { Peers } from "../components/peers";
 import { trackRevision } from "../components/revision";
+import type { Send } from "../lib/consul/client";
 import { mayHaveSyncedPeers, syncPeers } from "../lib/consul/peering/sync";
 import { digestOf } from "../lib/contents/model";
 import type { Host } from "../lib/transport/transport";
@@ -40,7 +41,11 @@ export function createPeers(
     if (!isIncluded || !leader) return;
     if (peers === undefined && !(await mayHaveSyncedPeers(transport, leader))) return;
 
-    const { send } = await connect();
+    const client = await connect();
+    const send: Send = async (requests) => {
+      if (requests.some(({ method }) => method !== "GET")) await servers.lock?.takeForSync();
+      return client.send(requests);
+    };
     const changes = await syncPeers(send, peers).catch((error: unknown) => {
       throw new pulumi.RunError(`${name}: ${(error as Error).message}`);
     });

@@ -1,4 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
+import type { UpdateLock } from "../components/servers/update-lock";
 import { Transport } from "../lib/transport/transport";
 import { ConsulOutputs } from "./outputs";
 
@@ -23,6 +24,8 @@ export interface Servers {
   readonly addresses: readonly string[];
   /** Runs commands on the servers, or on agents if this stack does not manage the servers. Undefined for local ones. */
   readonly transport?: Pick<Transport, "list" | "run"> | undefined;
+  /** Undefined for local servers, whose supervisor takes the lock, and for existing ones, which have none. */
+  readonly lock?: UpdateLock | undefined;
   /** The resources that must exist before anything sends a request to the servers. */
   readonly created: pulumi.Output<pulumi.Resource[]>;
   /** Like `created`, but resolves only when every server is healthy and runs the desired configuration. */

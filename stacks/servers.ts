@@ -3,6 +3,7 @@ import { createEcsServers } from "../components/ecs/servers";
 import { createKubernetesServers } from "../components/kubernetes/servers";
 import { getLocalLayout, LocalNode } from "../components/local/nodes";
 import { describeServer } from "../components/server-node";
+import { UpdateLock } from "../components/servers/update-lock";
 import { createBackupBucket } from "../components/snapshots/bucket";
 import { createTrust, Trust } from "../components/trust";
 import { ports, ServerConfig } from "../lib/consul/config";
@@ -10,8 +11,10 @@ import { getRpcVerification } from "../lib/consul/migration";
 import { listServerDnsNames, listServerPods } from "../lib/consul/pod/pod";
 import { isNewer } from "../lib/consul/releases";
 import { createAgentTransport } from "../lib/transport/pod-transport";
+import { createServerSend } from "../lib/transport/server-requests";
 import { ExistingServersSettings, ServersSettings } from "../settings";
 import { listensForPeers } from "../settings/peers";
+import { connectToConsul } from "./contents";
 import { useExistingServers } from "./existing-servers";
 import { consulOutputs } from "./outputs";
 import { Servers } from "./server-types";
@@ -35,7 +38,13 @@ export function createServers(stack: Stack): Servers {
 
   const transport = cluster && createAgentTransport(cluster.getKubectlOptions);
   const externalServers = servers === undefined ? useServersStack(stack) : useExistingServers(stack, servers);
-  return { ...withoutRollout, transport, ...externalServers };
+  const result = { ...withoutRollout, transport, ...externalServers };
+
+  const { serversStack } = settings;
+  const connect = connectToConsul(settings, result);
+  if (serversStack === undefined || connect === undefined) return result;
+
+  return { ...result, lock: new UpdateLock(async (requests) => (await connect()).send(requests), serversStack) };
 }
 
 /** Reads the servers from the outputs of the stack in consul:serversStack. */
@@ -137,15 +146,16 @@ function deployServers(stack: Stack, servers: ManagedServersSettings, config: Se
 
     const args = { settings, config, trust, servers, cloud, roleName, apiForNodes };
     const ecs = createEcsServers(scope.name, args, scope.opts);
-    return { transport: ecs.transport, created: ecs.exist, ready: ecs.ready, retire: ecs.retire };
+    return { transport: ecs.transport, lock: ecs.lock, created: ecs.exist, ready: ecs.ready, retire: ecs.retire };
   }
 
   if (servers.platform === "kubernetes") {
     if (!cluster) throw new Error("consul:cluster must be set to run the servers in Kubernetes");
 
     const transport = stack.podTransportFactory(servers.count, cluster.getKubectlOptions);
-    const { ready, retire } = createKubernetesServers({ cluster, servers, config, trust, transport });
-    return { transport, created: ready, ready, retire };
+    const lock = new UpdateLock(createServerSend(transport), pulumi.getStack());
+    const { ready, retire } = createKubernetesServers({ cluster, servers, config, trust, transport, lock });
+    return { transport, lock, created: ready, ready, retire };
   }
 
   for (const { name, address } of servers.nodes) {

@@ -1,3 +1,5 @@
+export const interruptedExitCode = 130;
+
 /**
  * Resolves on Ctrl-C, SIGTERM or SIGHUP, or when the reader of stdout or stderr closes its pipe. Further signals are
  * ignored, so that they do not cut a cleanup short.

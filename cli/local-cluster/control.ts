@@ -8,18 +8,27 @@ import { createServer, IncomingMessage, request, ServerResponse } from "http";
 import { AddressInfo } from "net";
 import { join } from "path";
 import { createInterface } from "readline";
+import { listHeldLocks, parseLockIds, readInheritedLocks } from "../../lib/consul/operation-lock";
 import type { Credentials } from "../deployment/credentials";
 import type { Deployer } from "../operation/deployer";
 import { readRunState } from "./cluster-directory";
 
-export interface Supervisor extends Pick<Deployer, "hasChanges" | "listResourceNames"> {
-  up(): Promise<void>;
+export interface Supervisor extends Pick<Deployer, "up" | "hasChanges" | "listResourceNames"> {
   /** Does nothing if the node is not running. */
   stopNode(name: string): Promise<void>;
   /** Does nothing if the node is running. */
   startNode(name: string): Promise<void>;
   /** What the cluster runs, which the stack file may differ from. */
   readCredentials(): Promise<Credentials>;
+}
+
+/** The command that has sent a request. */
+export interface Caller {
+  readonly onProgress: (line: string) => void;
+  /** The IDs of the operation locks that it holds. */
+  readonly locks: readonly string[];
+  /** Aborts if it cancels the request. */
+  readonly signal: AbortSignal;
 }
 
 /** The contents of control.json, which only the owner can read. */
@@ -50,32 +59,53 @@ function getControlFile(directory: string): string {
 
 /**
  * Serves a supervisor on loopback until this process exits. Requests run one at a time, and run to the end even if the
- * command that sent them is killed.
+ * command that sent them is killed. It can cancel one by its ID.
  */
 export async function serveSupervisor(
   directory: string,
-  createSupervisor: (onProgress: (line: string) => void) => Supervisor,
+  createSupervisor: (caller: Caller) => Supervisor,
 ): Promise<void> {
   const secret = randomUUID();
   let queue = Promise.resolve();
+  const pending = new Map<string, AbortController>();
 
-  const run = async (operation: keyof Supervisor, node: string, response: ServerResponse): Promise<void> => {
+  const enqueue = (operation: keyof Supervisor, parameters: URLSearchParams, response: ServerResponse): void => {
+    const [id, node] = [parameters.get("id") ?? "", parameters.get("node") ?? ""];
+    const cancellation = new AbortController();
+    pending.set(id, cancellation);
+
     const send = (message: Message) => void response.write(`${JSON.stringify(message)}\n`);
-    try {
-      send({ result: (await createSupervisor((progress) => send({ progress }))[operation](node)) ?? null });
-    } catch (error) {
-      send({ error: (error as Error).message });
-    }
-    response.end();
+    const supervisor = createSupervisor({
+      onProgress: (progress) => send({ progress }),
+      locks: parseLockIds(parameters.get("locks") ?? ""),
+      signal: cancellation.signal,
+    });
+
+    queue = queue.then(async () => {
+      try {
+        send({ result: (await (operation === "up" ? supervisor.up() : supervisor[operation](node))) ?? null });
+      } catch (error) {
+        send({ error: (error as Error).message });
+      }
+      pending.delete(id);
+      response.end();
+    });
   };
 
   const server = createServer(({ url = "", headers }, response) => {
     const [path, query] = url.split("?");
     const operation = operations.find((name) => path === `/${name}`);
-    const node = new URLSearchParams(query).get("node") ?? "";
+    const parameters = new URLSearchParams(query);
+    const isAuthorized = headers.authorization === `Bearer ${secret}`;
 
-    if (operation === undefined || headers.authorization !== `Bearer ${secret}`) response.writeHead(403).end();
-    else queue = queue.then(() => run(operation, node, response));
+    if (isAuthorized && operation !== undefined) {
+      enqueue(operation, parameters, response);
+    } else if (isAuthorized && path === "/cancel") {
+      pending.get(parameters.get("id") ?? "")?.abort();
+      response.end();
+    } else {
+      response.writeHead(403).end();
+    }
   });
   await once(server.listen(0, "127.0.0.1").unref(), "listening");
 
@@ -93,11 +123,16 @@ export function connectToSupervisor(directory: string, onProgress: (line: string
   }
   const { port, secret } = JSON.parse(readFileSync(file, "utf8")) as ControlFile;
 
-  const call = async (operation: keyof Supervisor, node = ""): Promise<unknown> => {
-    const path = `/${operation}?node=${encodeURIComponent(node)}`;
+  const post = async (name: string, parameters: Record<string, string>): Promise<IncomingMessage> => {
+    const path = `/${name}?${new URLSearchParams(parameters).toString()}`;
     const headers = { authorization: `Bearer ${secret}` };
     const sent = request({ host: "127.0.0.1", port, method: "POST", path, headers, agent: false });
     const [response] = (await once(sent.end(), "response")) as [IncomingMessage];
+    return response;
+  };
+
+  const call = async (operation: keyof Supervisor, parameters: Record<string, string> = {}): Promise<unknown> => {
+    const response = await post(operation, parameters);
 
     for await (const line of createInterface({ input: response })) {
       const { progress, result, error } = JSON.parse(line) as Message;
@@ -109,11 +144,26 @@ export function connectToSupervisor(directory: string, onProgress: (line: string
   };
 
   return {
-    up: () => call("up").then(() => undefined),
+    up: async ({ signal } = {}) => {
+      signal?.throwIfAborted();
+      const id = randomUUID();
+      const cancel = () =>
+        void post("cancel", { id }).then(
+          (response) => response.resume(),
+          () => undefined,
+        );
+
+      signal?.addEventListener("abort", cancel);
+      try {
+        await call("up", { id, locks: [...listHeldLocks(), ...readInheritedLocks()].join(",") });
+      } finally {
+        signal?.removeEventListener("abort", cancel);
+      }
+    },
     hasChanges: () => call("hasChanges") as Promise<boolean>,
     listResourceNames: () => call("listResourceNames") as Promise<string[]>,
-    stopNode: (name) => call("stopNode", name).then(() => undefined),
-    startNode: (name) => call("startNode", name).then(() => undefined),
+    stopNode: (name) => call("stopNode", { node: name }).then(() => undefined),
+    startNode: (name) => call("startNode", { node: name }).then(() => undefined),
     readCredentials: () => call("readCredentials") as Promise<Credentials>,
   };
 }

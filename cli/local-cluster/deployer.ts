@@ -4,18 +4,23 @@ import { aclOwners } from "../../lib/consul/acl";
 import { applyAclObjects, Command, removeOtherKeys, useGossipKeys } from "../../lib/consul/commands";
 import { ConfigTree } from "../../lib/consul/config-tree";
 import { ConsulNode, stableJson } from "../../lib/consul/node";
+import { createOperationLock, holdIfAvailable, OperationLock } from "../../lib/consul/operation-lock";
 import { selectRestartConfig } from "../../lib/consul/reload";
 import { QuorumGate } from "../../lib/transport/quorum-gate";
+import { createServerSend } from "../../lib/transport/server-requests";
 import { Host, runOnAnyHost, Transport } from "../../lib/transport/transport";
 import { gate as gateSchema } from "../../settings/servers";
 import { loadPlaintextConfig, parseConfigValue } from "../project/stack-file";
-import type { Supervisor } from "./control";
+import type { Caller, Supervisor } from "./control";
 import { createLocalRunner } from "./local-runner";
 import { ensureManagementToken, revokeOldManagementTokens } from "./management-token";
 import { syncLocalPeers } from "./peers";
 import type { Cluster } from "./supervisor";
 
-type OnProgress = (line: string) => void;
+/** One deployment in progress. */
+interface Update extends Caller {
+  readonly lock: OperationLock;
+}
 
 /** What the cluster runs. Like Pulumi's state, it changes only when a step of an update has succeeded. */
 interface Deployed {
@@ -25,7 +30,7 @@ interface Deployed {
 }
 
 /** Records what a cluster that has just started runs. @returns a function that handles one request */
-export function prepareSupervisor(cluster: Cluster): (onProgress: OnProgress) => Supervisor {
+export function prepareSupervisor(cluster: Cluster): (caller: Caller) => Supervisor {
   const readStackFile = (): string => stableJson(cluster.readSettings());
   const deployed: Deployed = {
     nodes: new Map(cluster.nodes.map((node) => [node.name, node])),
@@ -33,10 +38,15 @@ export function prepareSupervisor(cluster: Cluster): (onProgress: OnProgress) =>
     resourceNames: cluster.spec.resourceNames,
   };
 
-  return (onProgress) => ({
+  return (caller) => ({
     up: async () => {
       const stackFile = readStackFile();
-      await deploy(cluster, deployed.nodes, onProgress);
+      const lock = createLock(cluster, caller);
+      try {
+        await deploy(cluster, deployed.nodes, { ...caller, lock });
+      } finally {
+        await lock.release();
+      }
       Object.assign(deployed, { stackFile, resourceNames: cluster.spec.resourceNames });
     },
     hasChanges: () => Promise.resolve(readStackFile() !== deployed.stackFile),
@@ -54,7 +64,28 @@ export function prepareSupervisor(cluster: Cluster): (onProgress: OnProgress) =>
   });
 }
 
-async function deploy(cluster: Cluster, deployedNodes: Deployed["nodes"], onProgress: OnProgress): Promise<void> {
+function createLock(cluster: Cluster, { onProgress, locks, signal }: Caller): OperationLock {
+  return createOperationLock({
+    // The servers can change during an update.
+    send: (requests) => createServerSend(createTransport(cluster))(requests),
+    cluster: cluster.stack,
+    activity: `deploy ${cluster.stack}`,
+    inherited: locks,
+    onProgress,
+    signal,
+  });
+}
+
+/** @throws if the update was cancelled, or another operation holds the lock */
+async function assertMayChange({ lock, signal }: Update): Promise<void> {
+  await holdIfAvailable(lock);
+  signal.throwIfAborted();
+}
+
+async function deploy(cluster: Cluster, deployedNodes: Deployed["nodes"], update: Update): Promise<void> {
+  const { onProgress, signal } = update;
+
+  await assertMayChange(update);
   await cluster.beginDeployment();
   const { gossipKeys, managementToken, acl } = cluster.spec;
 
@@ -62,12 +93,12 @@ async function deploy(cluster: Cluster, deployedNodes: Deployed["nodes"], onProg
   await cluster.applyAcl();
   await runOnServer(cluster, "cannot install the gossip keys", useGossipKeys(gossipKeys, managementToken));
 
-  const gate = createGate(cluster, onProgress);
   for (const node of cluster.nodes) {
     const previous = deployedNodes.get(node.name);
     if (stableJson(previous ?? {}) === stableJson(node)) continue;
 
-    onProgress(`${node.name}: ${await updateNode(cluster, gate, node, previous)}`);
+    signal.throwIfAborted();
+    onProgress(`${node.name}: ${await updateNode(cluster, update, node, previous)}`);
     deployedNodes.set(node.name, node);
   }
 
@@ -76,6 +107,7 @@ async function deploy(cluster: Cluster, deployedNodes: Deployed["nodes"], onProg
     if (!cluster.nodes.some((node) => node.name === name)) deployedNodes.delete(name);
   }
 
+  await assertMayChange(update);
   await revokeOldManagementTokens(cluster);
 
   const cleanUp = [...applyAclObjects(aclOwners.agents, acl), ...removeOtherKeys(gossipKeys)];
@@ -87,7 +119,7 @@ async function deploy(cluster: Cluster, deployedNodes: Deployed["nodes"], onProg
 /** Updates a node as a deployment would: servers reload if they can, and agents restart. @returns what was done */
 async function updateNode(
   cluster: Cluster,
-  gate: QuorumGate,
+  update: Update,
   node: ConsulNode,
   previous: ConsulNode | undefined,
 ): Promise<string> {
@@ -101,7 +133,8 @@ async function updateNode(
       await cluster.waitFor(`${name} did not reload`, () => cluster.api(name).put("agent/reload"));
       return "reloaded";
     }
-    await gate.waitUntilSafeToStop(`cannot restart ${name}`, name);
+    await createGate(cluster, update).waitUntilSafeToStop(`cannot restart ${name}`, name);
+    await assertMayChange(update);
   }
 
   await cluster.restart(name);
@@ -114,9 +147,15 @@ function getRestartConfig({ files }: ConsulNode): string {
   return stableJson(selectRestartConfig(JSON.parse(config) as ConfigTree));
 }
 
-function createGate(cluster: Cluster, onProgress: OnProgress): QuorumGate {
+function createGate(cluster: Cluster, { onProgress, signal }: Caller): QuorumGate {
   const gate = gateSchema.parse(parseConfigValue(loadPlaintextConfig(cluster.stack), "consul:gate") ?? {});
-  return new QuorumGate({ transport: createTransport(cluster), settings: { gate }, pollIntervalMs: 200, onProgress });
+  return new QuorumGate({
+    transport: createTransport(cluster),
+    settings: { gate },
+    pollIntervalMs: 200,
+    onProgress,
+    signal,
+  });
 }
 
 async function runOnServer(cluster: Cluster, failure: string, command: Command): Promise<void> {

@@ -81,6 +81,7 @@ export class FakeCloud implements Cloud {
       return { output: action === "restart" ? "restarted\n" : "reloaded\n" };
     }
     if (firstCall?.script === "instance/certificate.sh") return { output: fakeCertificateDates() };
+    if (firstCall?.script === "scripts/request.sh") return { output: fakeRequestOutput };
     if (isQuorumProbe(command)) return { output: toJsonLines(createHealthySamples(this.servers, server)) };
     return { output: "" };
   }
@@ -89,15 +90,19 @@ export class FakeCloud implements Cloud {
 /** Creates a fake Kubernetes transport in which every pod is running and every server is a healthy voter. */
 export function createFakePodTransport(count: number, version: string): Transport {
   const names = listServerPods(count, "").map(({ name }) => name);
-  const respond = (server: string, command: Command): CommandResult => ({
-    output: isQuorumProbe(command) ? toJsonLines(createHealthySamples({ names, version }, server)) : "",
-  });
+  const respond = (server: string, command: Command): CommandResult => {
+    if (command[0]?.script === "scripts/request.sh") return { output: fakeRequestOutput };
+    return { output: isQuorumProbe(command) ? toJsonLines(createHealthySamples({ names, version }, server)) : "" };
+  };
   return {
     names,
     list: () => Promise.resolve(names.map((name) => ({ id: name, name, status: "Running" }))),
     run: (pods, command) => Promise.resolve(new Map(pods.map(({ id, name }) => [id, respond(name, command)]))),
   };
 }
+
+/** What request.sh prints for a transaction that succeeds and finds no lock, as if no other operation ever ran. */
+export const fakeRequestOutput = '{"Results":[{"KV":{"Key":"","ModifyIndex":1}}]} 200';
 
 /** Returns what upload.sh prints: a new public key. */
 export function fakeUploadKey(): string {

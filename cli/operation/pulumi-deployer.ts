@@ -1,5 +1,6 @@
 import { ConcurrentUpdateError, LocalWorkspace, Stack, Workspace } from "@pulumi/pulumi/automation";
 import { hostname } from "os";
+import { inheritedLocksVariable, listHeldLocks } from "../../lib/consul/operation-lock";
 import { getProcessIdentity } from "../../lib/process-identity";
 import { runPulumi } from "../deployment/stack";
 import { projectDir } from "../project/paths";
@@ -13,6 +14,10 @@ interface Resource {
 /** How a self-managed backend names the holder of a lock (docs/reference/assumptions/pulumi.md). */
 const lockHolderPattern = /created by .*@(\S+) \(pid (\d+)\)/g;
 
+/** What Pulumi prints after its first SIGINT. */
+const cancellingNotice = "^C received";
+const cancelDelayMs = 3_000;
+
 /**
  * Runs a stack of this project through the Automation API.
  * @param reference a stack name, which may be fully qualified
@@ -23,9 +28,13 @@ export async function createPulumiDeployer(reference: string, onOutput: (line: s
     (await findResources(stack, resources)).map(({ urn }) => urn);
 
   return {
-    up: async ({ exclude = [], refresh = false } = {}) => {
+    up: async ({ exclude = [], refresh = false, signal } = {}) => {
       const excludedUrns = await findUrns(exclude);
-      await runOperation(stack, "up", onOutput, (options) => stack.up({ ...options, refresh, exclude: excludedUrns }));
+      stack.workspace.envVars[inheritedLocksVariable] = listHeldLocks().join(",");
+
+      await runOperation(stack, "up", onOutput, (options) =>
+        forwardAbort(signal, options, (cancellable) => stack.up({ ...cancellable, refresh, exclude: excludedUrns })),
+      );
     },
     hasChanges: async () => {
       const { changeSummary } = await runOperation(stack, "preview", undefined, (options) => stack.preview(options));
@@ -86,6 +95,39 @@ async function runOperation<T>(
     return await withLock(stack, run);
   } catch (cause) {
     throw new Error(`\`pulumi ${name} -s ${stack.name}\` failed: ${explainFailure(stack, cause, output)}`, { cause });
+  }
+}
+
+/**
+ * Sends Pulumi one SIGINT when the signal aborts. A Ctrl-C in a terminal has reached it already, and a second SIGINT
+ * would end it without saving its state. So this first gives it time to say that it is cancelling.
+ */
+async function forwardAbort<T>(
+  signal: AbortSignal | undefined,
+  options: OperationOptions,
+  run: (options: OperationOptions & { readonly signal: AbortSignal }) => Promise<T>,
+): Promise<T> {
+  signal?.throwIfAborted();
+
+  const cancel = new AbortController();
+  let isCancelling = false;
+  let timer: NodeJS.Timeout | undefined;
+  const onOutput = (text: string): void => {
+    isCancelling ||= text.includes(cancellingNotice);
+    options.onOutput(text);
+  };
+  const onAbort = (): void => {
+    timer = setTimeout(() => {
+      if (!isCancelling) cancel.abort();
+    }, cancelDelayMs);
+  };
+
+  signal?.addEventListener("abort", onAbort);
+  try {
+    return await run({ ...options, onOutput, signal: cancel.signal });
+  } finally {
+    signal?.removeEventListener("abort", onAbort);
+    clearTimeout(timer);
   }
 }
 

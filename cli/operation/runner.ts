@@ -4,7 +4,7 @@ import { holdIfAvailable, LockUnavailableError, OperationLock } from "../../lib/
 import { throwAsUsageError, UsageError } from "../framework/command";
 import { decideOnPlan, PlanOptions } from "../framework/confirm";
 import { adaptInvocations, showProgress } from "../framework/output";
-import { abandonOnAbort, waitForInterrupt } from "../framework/signals";
+import { abandonOnAbort, interruptedExitCode, waitForInterrupt } from "../framework/signals";
 import { createClusterLock, LockedCluster } from "./cluster-lock";
 import { formatPlan, Plan, PlanStatus, Report } from "./steps";
 
@@ -15,6 +15,8 @@ export interface Operation {
   readonly clusters: readonly LockedCluster[];
   /** Repairs a cluster without a leader, so it runs without the lock for as long as the cluster cannot store it. */
   readonly repairs?: boolean;
+  /** For a command with its own output: what to report if it is interrupted before it has a plan. */
+  readonly interrupted?: Report;
   /** Changes nothing. `lock` is undefined in a plan that is only shown. With --yes, it is called once, under the lock. */
   plan(context: { readonly signal: AbortSignal; readonly lock: OperationLock | undefined }): Promise<Plan>;
 }
@@ -33,7 +35,6 @@ interface Run {
   plan: Plan;
 }
 
-export const interruptedExitCode = 130;
 const resumeHint = "Run the same command again to resume.";
 
 /**
@@ -49,8 +50,8 @@ export async function runOperation(
   const startedAt = Date.now();
   const finished = new AbortController();
   const interrupted = watchForInterrupt(finished.signal);
-  const plan = { title: operation.name, steps: [], conclusion: "" };
-  const run: Run = { operation, options, write, interrupted, plan };
+  const unplanned = { title: operation.name, steps: [], conclusion: "" };
+  const run: Run = { operation, options, write, interrupted, plan: unplanned };
 
   let status: PlanStatus;
   try {
@@ -63,8 +64,9 @@ export async function runOperation(
     if (!interrupted.aborted) finished.abort();
   }
 
-  const { exitCode, lines, json } = run.plan.output?.report(status) ?? createReport(run.plan, status, startedAt);
-  const printed = options.json ? [JSON.stringify(json, null, 2)] : lines;
+  const ownReport = run.plan === unplanned ? operation.interrupted : run.plan.output?.report(status);
+  const { exitCode, lines, json } = ownReport ?? createReport(run.plan, status, startedAt);
+  const printed = options.json && json !== undefined ? [JSON.stringify(json, null, 2)] : lines;
   if (printed.length > 0) write(adaptInvocations(`${printed.join("\n")}\n`));
   return exitCode;
 }

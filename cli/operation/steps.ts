@@ -10,7 +10,7 @@ export interface Step {
 
 export type PlanStatus = "planned" | "declined" | "interrupted" | "done";
 
-/** What a command prints on stdout: `json` with --json, and otherwise `lines`. */
+/** What a command prints on stdout: `json` with --json, unless it is undefined, and otherwise `lines`. */
 export interface Report {
   readonly exitCode: number;
   readonly lines: readonly string[];

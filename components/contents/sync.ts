@@ -10,6 +10,7 @@ import { withRejectionHandlers } from "../error-reporting";
 import { logProgress } from "../progress";
 import { resolveOutput } from "../resolve-output";
 import { trackRevision } from "../revision";
+import type { UpdateLock } from "../servers/update-lock";
 import type { ContentsFolder } from "./folder";
 import { beforeChange, throwRunError } from "./hooks";
 
@@ -29,6 +30,7 @@ export interface ContentsSyncArgs {
   readonly tokens: SecretInputs;
   /** Undefined for a local cluster, which `npm start` syncs. */
   readonly connect: (() => Promise<ConsulClient>) | undefined;
+  readonly lock?: UpdateLock | undefined;
   /**
    * Resolves when the rest of the cluster is updated. The sync waits for it: it fails if someone has changed a managed
    * key in Consul, and that failure must not interrupt a server rollout.
@@ -62,10 +64,11 @@ export class ContentsSync extends pulumi.ComponentResource {
 
     let syncing: Promise<void> | undefined;
     const syncOnce = async (): Promise<void> => (syncing ??= connect && runSync(name, await connect(), args));
+    const syncInHook = (): Promise<void> => args.lock?.releaseOnFailure(syncOnce) ?? syncOnce();
     const hooks =
       connect &&
       beforeChange<Inputs>(`${name}:sync`, (old, next) =>
-        pulumi.runtime.isDryRun() ? reportPreview(name, desired, previousRevision(old, args), next) : syncOnce(),
+        pulumi.runtime.isDryRun() ? reportPreview(name, desired, previousRevision(old, args), next) : syncInHook(),
       );
     super(ContentsSync.type, name, inputs, { ...opts, hooks });
 
@@ -87,6 +90,7 @@ async function runSync(name: string, client: ConsulClient, args: ContentsSyncArg
 
   const { written, kept } = await sync(client, resolveSecrets(args.desired, values), {
     tokens: values.tokens,
+    beforeWrite: async () => args.lock?.takeForSync(),
     progress: (message) => logProgress(`${name}: ${message}`),
   });
   if (written.length + kept.length > 0) await pulumi.log.info(`${name}: ${formatResult(written, kept)}`);

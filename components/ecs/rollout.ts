@@ -18,7 +18,7 @@ import { ApplyMode, ServerUpdater } from "./server-updater";
 import { createEcsTransport, EcsTransportArgs } from "./transport";
 import { UserDataRepair } from "./user-data-repair";
 
-export interface EcsRolloutArgs extends EcsTransportArgs, Pick<RolloutArgs, "trust" | "pollIntervalMs"> {
+export interface EcsRolloutArgs extends EcsTransportArgs, Pick<RolloutArgs, "trust" | "lock" | "pollIntervalMs"> {
   readonly cloud: Cloud;
   readonly name: string;
   readonly settings: RolloutArgs["settings"] & Pick<Settings, "downloadMirror" | "downloadSha256" | "backups">;
@@ -54,7 +54,7 @@ export class EcsRollout extends Rollout {
     const hookName = `${this.args.name}-${server}-quorum-gate`;
     this.userDataRepair.register(server, userData);
 
-    return createResourceHook(hookName, async ({ oldInputs = {}, newInputs = {} }) => {
+    return this.createHook(hookName, async ({ oldInputs = {}, newInputs = {} }) => {
       const oldTags = (oldInputs.tags ?? {}) as Tags;
       const newTags = (newInputs.tags ?? {}) as Tags;
       const error = validateTargetChange(oldTags, this.target);
@@ -87,6 +87,7 @@ export class EcsRollout extends Rollout {
   async waitUntilSafeToStop(server: string, oldTags: Tags, change: string): Promise<void> {
     const rotationStep = this.getRotationStep(oldTags);
 
+    await this.args.lock?.take();
     await this.gate.waitUntilSafeToStop(`cannot update ${server} (${change})`, server, async (cluster, hosts) => {
       for (const version of new Set(cluster.versions.values())) {
         const error = validateVersionChange(version, this.args.settings.version);
@@ -94,6 +95,7 @@ export class EcsRollout extends Rollout {
       }
       return { reasons: (await rotationStep?.(this.gate.filterActiveHosts(hosts, server))) ?? [] };
     });
+    await this.args.lock?.confirm();
 
     if (this.gate.isSkipped(server)) {
       await pulumi.log.warn(`${server} is listed in consul:gate.skip: updating it without the usual health checks`);
@@ -153,6 +155,7 @@ export class EcsRollout extends Rollout {
     const effect = getUpdateEffect(oldTags, newTags, stoppingInputs);
     if (effect === "none") return;
 
+    await this.args.lock?.take();
     await this.renewal.waitUntilValid();
     // Certificates from a new CA must wait until all nodes trust it. Each server then gets its own in its turn, below.
     if (!changesSigningCa(oldTags, this.target)) await this.renewal.renewExpiring();
@@ -214,6 +217,7 @@ export class EcsRollout extends Rollout {
     const drifted = outdated.filter((name) => updatedServers.includes(name));
     if (drifted.length === 0) return;
 
+    await this.args.lock?.take();
     await this.renewal.waitUntilValid();
     for (const server of drifted) {
       const desired = userData[names.indexOf(server)];

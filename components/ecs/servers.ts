@@ -8,17 +8,20 @@ import { Cloud } from "../../lib/alicloud/cloud";
 import { ServerConfig } from "../../lib/consul/config";
 import { getInstanceLayout } from "../../lib/consul/instance/layout";
 import { encodeUserData, renderUserData, UserData } from "../../lib/consul/instance/user-data";
+import { createServerSend } from "../../lib/transport/server-requests";
 import { Transport } from "../../lib/transport/transport";
 import { EcsServersSettings, Settings } from "../../settings";
 import { listPeerCidrs } from "../../settings/peers";
 import { waitUntilRegistered } from "../resolve-output";
 import { describeServer } from "../server-node";
 import { defaultPollIntervalMs } from "../servers/args";
+import { UpdateLock } from "../servers/update-lock";
 import { Trust } from "../trust";
 import { getConfigTags, Tags } from "./instance-diff";
 import { createPlacementGuard, getSystemDiskCategory } from "./placement-guard";
 import { EcsRollout } from "./rollout";
 import { createSecurityGroup } from "./security-group";
+import { createEcsTransport } from "./transport";
 
 export interface EcsServersArgs {
   readonly settings: Settings;
@@ -34,6 +37,7 @@ export interface EcsServersArgs {
 
 export interface EcsServers {
   readonly transport: Transport;
+  readonly lock: UpdateLock;
   /** Depend on this to wait until the instances exist. */
   readonly exist: pulumi.Output<pulumi.Resource[]>;
   /** Depend on this to wait until every server is a healthy voter that runs its desired configuration. */
@@ -74,19 +78,12 @@ export function createEcsServers(
   const datacenterTag = { key: "consul-datacenter", value: datacenter };
   const tags = { ...servers.tags, [datacenterTag.key]: datacenterTag.value };
 
-  const rollout = new EcsRollout({
-    name,
-    cloud,
-    servers: servers.nodes.map((node) => node.name),
-    vpcId: servers.vpcId,
-    tag: datacenterTag,
-    settings,
-    trust,
-    pollIntervalMs: defaultPollIntervalMs,
-  });
+  const access = { cloud, servers: servers.nodes.map((node) => node.name), vpcId: servers.vpcId, tag: datacenterTag };
+  const lock = new UpdateLock(createServerSend(createEcsTransport(access)), pulumi.getStack());
+  const rollout = new EcsRollout({ ...access, name, settings, trust, lock, pollIntervalMs: defaultPollIntervalMs });
 
   const guard = createPlacementGuard(name, servers, settings.gate.skip, (server) =>
-    rollout.waitUntilSafeToStop(server, {}, "instance or disk replacement"),
+    lock.releaseOnFailure(() => rollout.waitUntilSafeToStop(server, {}, "instance or disk replacement")),
   );
   const peerCidrs = listPeerCidrs(settings);
   const securityGroup = createSecurityGroup(
@@ -103,6 +100,7 @@ export function createEcsServers(
   );
   return {
     transport: rollout.transport,
+    lock,
     exist: pulumi.output<pulumi.Resource[]>([parent]),
     ready: ready.apply((): pulumi.Resource[] => [parent]),
     retire: (after) => rollout.cleanUpOldSecrets(pulumi.all([ready, after])),

@@ -5,7 +5,6 @@ import { stableJson } from "../../lib/consul/node";
 import { serverSnapshotDirs } from "../../lib/consul/snapshots/snapshots";
 import { RolloutTarget, validateTargetChange } from "../../lib/consul/upgrade";
 import { Host, runOnAnyHost } from "../../lib/transport/transport";
-import { createResourceHook } from "../hook";
 import { logProgress } from "../progress";
 import { RolloutArgs } from "../servers/args";
 import { Rollout } from "../servers/rollout";
@@ -40,7 +39,7 @@ export class PodRollout extends Rollout {
   createUpdateHook(name: string): pulumi.ResourceHook {
     const isPreview = pulumi.runtime.isDryRun();
 
-    return createResourceHook(name, async ({ oldInputs, newInputs }) => {
+    return this.createHook(name, async ({ oldInputs, newInputs }) => {
       const [before, after] = [oldInputs, newInputs] as [StatefulSetInputs, StatefulSetInputs];
       const deployed = before.metadata.annotations ?? {};
 
@@ -51,6 +50,7 @@ export class PodRollout extends Rollout {
 
       if (isPreview) return;
 
+      await this.args.lock?.take();
       await this.checkMigrationStep(deployed);
       if (stableJson(before.spec) === stableJson(after.spec)) return;
 
@@ -89,6 +89,7 @@ export class PodRollout extends Rollout {
       return { reasons };
     };
     await this.gate.waitUntilHealthy(updateBlocked, undefined, prepare, { beforeRestart: true });
+    await this.args.lock?.confirm();
     logProgress("servers: all are healthy voters");
   }
 

@@ -13,6 +13,7 @@ import { Transport } from "../../lib/transport/transport";
 import { KubernetesServersSettings } from "../../settings";
 import { describeServer } from "../server-node";
 import { defaultPollIntervalMs } from "../servers/args";
+import type { UpdateLock } from "../servers/update-lock";
 import { Trust } from "../trust";
 import { buildFieldRefEnvVar } from "./app-environment";
 import { ClusterAccess } from "./cluster";
@@ -36,6 +37,7 @@ export interface KubernetesServersArgs {
   readonly servers: KubernetesServersSettings;
   readonly config: ServerConfig;
   readonly transport: Transport;
+  readonly lock: UpdateLock;
   readonly trust: Trust;
 }
 
@@ -56,11 +58,11 @@ const watchdogMount: Mount = {
 
 /** Runs the Consul servers as a StatefulSet, with their data in PersistentVolumeClaims that outlive it. */
 export function createKubernetesServers(args: KubernetesServersArgs): KubernetesServers {
-  const { cluster, servers, trust, transport, config } = args;
+  const { cluster, servers, trust, transport, lock, config } = args;
   const { settings } = cluster;
   const component = createComponent("KubernetesServers", "server", cluster);
   const { name, namespace, labels, parent } = component;
-  const rollout = new PodRollout({ transport, settings, trust, pollIntervalMs: defaultPollIntervalMs });
+  const rollout = new PodRollout({ transport, settings, trust, lock, pollIntervalMs: defaultPollIntervalMs });
 
   const identity = { name: "$(POD_NAME)", address: "$(POD_IP)" };
   const podNames = trust.servers.map((server) => server.name);

@@ -4,6 +4,7 @@ import { Server } from "../../lib/consul/quorum";
 import { Transport } from "../../lib/transport/transport";
 import { Settings } from "../../settings";
 import { Trust } from "../trust";
+import type { UpdateLock } from "./update-lock";
 
 /** Arguments shared by all parts of a rollout. */
 export interface RolloutArgs {
@@ -28,6 +29,8 @@ export interface RolloutArgs {
   readonly revokeTokens: pulumi.Input<Command>;
   /** Called with the servers that block the quorum gate, before it polls again. The platform may repair them. */
   readonly repair?: (servers: readonly Server[]) => Promise<void>;
+  /** Keeps other operations out while servers change. */
+  readonly lock?: UpdateLock | undefined;
   /** Milliseconds between polls of servers that are not ready. */
   readonly pollIntervalMs: number;
 }

@@ -113,6 +113,8 @@ export class CertificateRenewal {
     const skew = await this.checkClockSkew();
     if (skew.seconds > 0) return;
 
+    await this.args.lock?.take();
+
     const failures: string[] = [];
     for (const status of due) {
       const failure = await this.installCertificate(status);

@@ -5,6 +5,7 @@ import { buildTrustPattern } from "../../lib/consul/config";
 import { getRolloutTarget, RolloutTarget } from "../../lib/consul/upgrade";
 import { QuorumGate } from "../../lib/transport/quorum-gate";
 import { findOutdatedAgents, Host, runOnAnyHost, Transport } from "../../lib/transport/transport";
+import { createResourceHook } from "../hook";
 import { logProgress } from "../progress";
 import { resolveOutput } from "../resolve-output";
 import { RolloutArgs } from "./args";
@@ -49,6 +50,7 @@ export class Rollout {
 
     const done = pulumi.all([this.baseArgs.revokeTokens, after]).apply(async ([revokeCommand]) => {
       if (isPreview) return;
+      await this.baseArgs.lock?.confirm();
       if (this.baseArgs.settings.migration) await warnAboutRemainingSteps(this.migrationGuardArgs);
 
       await revokeOldManagementTokens(this.baseArgs, (errorTitle, check) =>
@@ -60,6 +62,12 @@ export class Rollout {
     });
     // The inputs are secret, but the fact that the cleanup has finished is not.
     return pulumi.unsecret(done);
+  }
+
+  /** Creates a hook that may take the lock. */
+  protected createHook(name: string, callback: (args: pulumi.ResourceHookArgs) => Promise<void>): pulumi.ResourceHook {
+    const { lock } = this.baseArgs;
+    return createResourceHook(name, (args) => lock?.releaseOnFailure(() => callback(args)) ?? callback(args));
   }
 
   /**

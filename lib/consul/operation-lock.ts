@@ -68,6 +68,15 @@ export function listHeldLocks(): string[] {
   return [...heldIds];
 }
 
+/** The IDs of the locks of the command that started this process. */
+export function readInheritedLocks(): string[] {
+  return parseLockIds(process.env[inheritedLocksVariable]);
+}
+
+export function parseLockIds(text = ""): string[] {
+  return text.split(",").filter((id) => id !== "");
+}
+
 /** Sends nothing until `hold` is called. */
 export function createOperationLock(args: LockArgs): OperationLock {
   return new Lease(args);

@@ -7,9 +7,10 @@ import { isTransient } from "../consul/client";
 const retryMilliseconds = 60_000;
 
 /** Repeats an operation for up to a minute after its first transient failure. */
-export async function retryTransient<T>(operation: () => Promise<T>): Promise<T> {
+export async function retryTransient<T>(operation: () => Promise<T>, signal?: AbortSignal): Promise<T> {
   let deadline: number | undefined;
   for (;;) {
+    signal?.throwIfAborted();
     try {
       return await operation();
     } catch (error) {

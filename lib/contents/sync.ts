@@ -19,6 +19,8 @@ import { isWrite, Step } from "./step";
 export interface SyncOptions extends ObserveOptions, PlanOptions, Pick<ApplyOptions, "tokens"> {
   /** Receives the first plan before anything is written, and can reject it by throwing. */
   readonly review?: (steps: readonly Step[]) => void;
+  /** Called before each attempt that writes items, and can prevent it by throwing. */
+  readonly beforeWrite?: () => Promise<void>;
   readonly progress?: (message: string) => void;
 }
 
@@ -59,6 +61,8 @@ export async function sync(
 
     // Conflicts were rejected above, so a remaining reason says why an item is not deleted.
     for (const step of plan.steps) if (step.reason !== undefined) kept.set(idOf(step), step);
+
+    if (plan.steps.some(isWrite)) await options.beforeWrite?.();
 
     const writtenBefore = written.size;
     const total = writtenBefore + plan.steps.filter(isWrite).length;

@@ -119,6 +119,8 @@ export class QuorumGate {
     const startedAt = Date.now();
 
     for (;;) {
+      // A check can change something, such as the leader.
+      signal?.throwIfAborted();
       const { reasons, final = false, retryImmediately = false } = await check().catch(toFailedCheck);
       signal?.throwIfAborted();
       if (reasons.length === 0) return;

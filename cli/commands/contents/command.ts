@@ -6,7 +6,7 @@ import type { TransportOptions } from "../../deployment/server-transport";
 import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
 import { collectValues, resolveStack, withDeploymentOptions } from "../../framework/options";
 import { showProgress } from "../../framework/output";
-import { waitForInterrupt } from "../../framework/signals";
+import { interruptedExitCode } from "../../framework/signals";
 
 const description = `Manage KV and config entries as code. See docs/operations/contents.md.
 
@@ -45,24 +45,19 @@ export function createContentsCommand(cloud?: TransportOptions["cloud"]): Subcom
         .addHelpText("after", examples),
 
     async ({ args: [action, operands], options, write }) => {
-      const { parseOperands, runAction } = await import("./run");
+      const { parseOperands, runPush, runReadOnly } = await import("./run");
       const target = parseOperands(action, operands, options.stack);
       const stack = await resolveStack(target.stack, options.stack);
 
-      const running = runAction(action, { ...target, stack }, { ...options, cloud }).catch(throwAsUsageError);
-      const reports = await Promise.race([waitForInterrupt(), running]);
-      showProgress("", true);
-      if (typeof reports === "string") {
-        showProgress(`${action} was interrupted. It is safe to run it again`);
-        return 130;
-      }
+      const args = [
+        { ...target, stack },
+        { ...options, cloud },
+      ] as const;
+      const running = action === "push" ? runPush(...args, write) : runReadOnly(action, ...args, write);
+      const exitCode = await running.catch(throwAsUsageError);
 
-      const json = reports.map((report) => report.json);
-      const lines = options.json
-        ? [JSON.stringify(json.length === 1 ? json[0] : json, null, 2)]
-        : reports.flatMap((report) => report.lines);
-      write(`${lines.join("\n")}\n`);
-      return Math.max(...reports.map(({ status }) => status));
+      if (exitCode === interruptedExitCode) showProgress(`${action} was interrupted. It is safe to run it again`);
+      return exitCode;
     },
   );
 }

@@ -1,12 +1,16 @@
 // Parses the operands of `contents`, loads the stack and its folders, and runs `pull`, `diff` or `push`.
 
+import type { Send } from "../../../lib/consul/client";
 import { formatSection } from "../../../lib/contents/format";
 import { TransportOptions } from "../../deployment/server-transport";
-import { readStack, StackOptions } from "../../deployment/stack";
+import { readStack, Stack, StackOptions } from "../../deployment/stack";
 import { UsageError } from "../../framework/command";
 import { showProgress } from "../../framework/output";
+import { abandonOnAbort, interruptedExitCode, waitForInterrupt } from "../../framework/signals";
+import { runOperation } from "../../operation/runner";
+import type { Report as CommandReport, Plan, Step } from "../../operation/steps";
 import { listStackNames } from "../../project/stack-file";
-import { connect, loadFolders, Report } from "./context";
+import { connect, Context, loadFolders, Report } from "./context";
 import { diff } from "./diff";
 import { pull } from "./pull";
 import { push } from "./push";
@@ -21,12 +25,17 @@ interface Target {
   readonly paths: readonly string[];
 }
 
+type ResolvedTarget = Target & { readonly stack: string };
+
 interface ActionOptions extends StackOptions, TransportOptions {
+  readonly json?: boolean;
   readonly names?: boolean;
   readonly overwrite?: boolean;
   readonly prune?: boolean;
   readonly without?: readonly string[];
 }
+
+const interrupted: CommandReport = { exitCode: interruptedExitCode, lines: [], json: undefined };
 
 const pathHint = "A PATH is relative to the folder and starts with kv, entries, queries or services";
 
@@ -56,21 +65,84 @@ function isStackOperand(operand: string): boolean {
   return !looksLikePath || listStackNames().includes(operand);
 }
 
-/** @returns one report per folder */
-export async function runAction(
-  action: Action,
-  target: Target & { readonly stack: string },
+/** Runs `pull` or `diff`, which change nothing in Consul. @returns the exit code */
+export async function runReadOnly(
+  action: Exclude<Action, "push">,
+  target: ResolvedTarget,
   options: ActionOptions,
-): Promise<Report[]> {
-  const stack = await readStack(target.stack, options);
+  write: (text: string) => void,
+): Promise<number> {
+  const run = async (): Promise<Report[]> => {
+    const context = openContext(await readStack(target.stack, options), action, target, options);
+    return action === "pull" ? pull(context, options.overwrite === true) : diff(context, options.names === true);
+  };
+
+  const reports = await Promise.race([waitForInterrupt(), run()]);
+  showProgress("", true);
+  if (typeof reports === "string") return interruptedExitCode;
+
+  const { exitCode, lines, json } = mergeReports(reports);
+  write(`${options.json ? JSON.stringify(json, null, 2) : lines.join("\n")}\n`);
+  return exitCode;
+}
+
+/** Asks no question, because the PATHs already say what to overwrite. @returns the exit code */
+export async function runPush(
+  target: ResolvedTarget,
+  options: ActionOptions,
+  write: (text: string) => void,
+): Promise<number> {
+  const stack = await Promise.race([waitForInterrupt(), readStack(target.stack, options)]);
+  if (typeof stack === "string") return interruptedExitCode;
+
+  const context = openContext(stack, "push", target, options);
+  let reports: Report[] = [];
+  const step: Step = {
+    title: `Push ${target.paths.join(", ")}`,
+    actions: [],
+    run: async (signal) => {
+      // A push can be cut off at any point, so it is enough to keep it from sending more.
+      const send: Send = (requests) => abandonOnAbort(signal, () => context.client.send(requests));
+      const pushing = () => push({ ...context, client: { ...context.client, send } }, options.prune === true);
+      reports = await abandonOnAbort(signal, pushing).finally(() => showProgress("", true));
+    },
+  };
+
+  const plan: Plan = {
+    title: step.title,
+    steps: [step],
+    conclusion: "",
+    output: {
+      preview: [],
+      question: undefined,
+      report: (status) => (status === "done" ? mergeReports(reports) : interrupted),
+    },
+  };
+  const operation = {
+    name: "contents push",
+    clusters: [{ stack, options }],
+    plan: () => Promise.resolve(plan),
+    interrupted,
+  };
+  return runOperation(operation, { yes: true, json: options.json }, write);
+}
+
+function openContext(stack: Stack, action: Action, target: Target, options: ActionOptions): Context {
   const desired = loadFolders(stack, target.folder, action === "pull");
   for (const line of formatSection("Check these files:", desired.warnings)) showProgress(line);
 
   const client = connect(stack, options);
   const context = { client, desired, selection: select(desired, target.paths, options.without ?? []) };
   showProgress(`reading the contents of ${stack.name}`);
+  return context;
+}
 
-  if (action === "pull") return pull(context, options.overwrite === true);
-  if (action === "diff") return diff(context, options.names === true);
-  return push(context, options.prune === true);
+/** @param reports one per folder */
+function mergeReports(reports: readonly Report[]): CommandReport {
+  const json = reports.map((report) => report.json);
+  return {
+    exitCode: Math.max(...reports.map(({ status }) => status)),
+    lines: reports.flatMap(({ lines }) => lines),
+    json: json.length === 1 ? json[0] : json,
+  };
 }

@@ -7,6 +7,7 @@ import { managedLabel } from "../../../lib/consul/peering/model";
 import { retryTransient } from "../../../lib/contents/retry";
 import { NonRetryableError } from "../../../lib/transport/transport";
 import { showProgress } from "../../framework/output";
+import { abandonOnAbort } from "../../framework/signals";
 import { readPeering } from "./inspect";
 import type { Side, Sides } from "./sides";
 
@@ -19,21 +20,21 @@ const establishSeconds = 30;
 const stateChangeSeconds = 120;
 
 /** Deletes both ends. Consul keeps the stream and the direction of a peering that is only established again. */
-export async function deletePeerings({ acceptor, dialer }: Sides): Promise<void> {
+export async function deletePeerings({ acceptor, dialer }: Sides, signal: AbortSignal): Promise<void> {
   for (const side of [acceptor, dialer]) {
-    await retryTransient(() => sendOne(side, { method: "DELETE", path: `peering/${side.peer.name}` }));
+    await retryTransient(() => sendOne(side, { method: "DELETE", path: `peering/${side.peer.name}` }), signal);
   }
 
   // Consul removes the imported instances first, in the background.
-  await Promise.all([waitForState(acceptor, undefined), waitForState(dialer, undefined)]);
+  await Promise.all([waitForState(acceptor, undefined, signal), waitForState(dialer, undefined, signal)]);
 }
 
-export async function exchangeToken({ acceptor, dialer }: Sides): Promise<void> {
+export async function exchangeToken({ acceptor, dialer }: Sides, signal: AbortSignal): Promise<void> {
   const deadline = Date.now() + establishSeconds * 1000;
 
   for (;;) {
     // A token can be used only once, and a failed attempt may have used it.
-    const token = await retryTransient(() => post(acceptor, "token", {}));
+    const token = await retryTransient(() => post(acceptor, "token", {}), signal);
     const { PeeringToken } = token as { PeeringToken: string };
 
     try {
@@ -43,7 +44,7 @@ export async function exchangeToken({ acceptor, dialer }: Sides): Promise<void> 
       if (cause instanceof NonRetryableError) throw cause;
       if (Date.now() < deadline) {
         showProgress(`${dialer.stack.name} has not reached ${acceptor.stack.name} yet`, true);
-        await sleep(2 * pollIntervalMs);
+        await sleep(2 * pollIntervalMs, undefined, { signal });
         continue;
       }
 
@@ -57,22 +58,22 @@ export async function exchangeToken({ acceptor, dialer }: Sides): Promise<void> 
   }
 }
 
-export async function waitUntilActive({ acceptor, dialer }: Sides): Promise<void> {
-  await Promise.all([waitForState(acceptor, "ACTIVE"), waitForState(dialer, "ACTIVE")]);
+export async function waitUntilActive({ acceptor, dialer }: Sides, signal: AbortSignal): Promise<void> {
+  await Promise.all([waitForState(acceptor, "ACTIVE", signal), waitForState(dialer, "ACTIVE", signal)]);
 }
 
 /** @param wanted undefined waits until the peering is gone */
-async function waitForState(side: Side, wanted: string | undefined): Promise<void> {
+async function waitForState(side: Side, wanted: string | undefined, signal: AbortSignal): Promise<void> {
   const deadline = Date.now() + stateChangeSeconds * 1000;
 
   for (;;) {
-    const state = (await readPeering(side))?.State;
+    const state = (await abandonOnAbort(signal, () => readPeering(side)))?.State;
     if (state === wanted) return;
 
     const summary = `${side.stack.name}: the peering with ${side.peer.name} is ${state ?? "missing"}`;
     if (Date.now() >= deadline) throw new Error(`${summary} after ${stateChangeSeconds} s ${runbookHint}`);
     showProgress(summary, true);
-    await sleep(pollIntervalMs);
+    await sleep(pollIntervalMs, undefined, { signal });
   }
 }
 

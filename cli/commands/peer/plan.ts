@@ -89,7 +89,7 @@ function planDeletion(sides: Sides, ends: readonly End[], stale: readonly string
       ...(stale.length > 0 ? [`outdated: ${stale.join(", ")}`] : []),
       "imported instances are unavailable until the new peering is active",
     ],
-    run: () => deletePeerings(sides),
+    run: (signal) => deletePeerings(sides, signal),
   };
 }
 
@@ -106,12 +106,12 @@ function planCreation(sides: Sides): Step[] {
         `${dialer.stack.name} dials port ${ports.grpc} of ${acceptor.stack.name}`,
         ...(blocked.length > 0 ? [`warning: \`cidrs\` in ${acceptor.stack.name} omits ${blocked.join(", ")}`] : []),
       ],
-      run: () => exchangeToken(sides),
+      run: (signal) => exchangeToken(sides, signal),
     },
     {
       title: "Wait until both sides are active",
       actions: [formatExports(acceptor), formatExports(dialer)],
-      run: () => waitUntilActive(sides),
+      run: (signal) => waitUntilActive(sides, signal),
     },
   ];
 }

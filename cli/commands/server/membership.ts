@@ -29,10 +29,24 @@ export async function readMembership(session: Session): Promise<Membership> {
   const membership = await findMembership(session);
   if (membership !== undefined) return membership;
 
+  const stopped = await listStoppedServers(session, session.transport.names);
+  if (stopped.length > 0) {
+    throw new Error(
+      `no server reports a leader, and Consul is stopped on ${stopped.join(", ")}. Start it with \`npm run server -- ` +
+        `restart ${stopped.join(" ")} --stack ${session.stack.name}\`, then try again (see docs/runbooks/quorum-lost.md)`,
+    );
+  }
+
   throw new Error(
     `no server reports a leader. Check \`npm run status -- --stack ${session.stack.name}\`, and try again if an ` +
       "election was under way (see docs/runbooks/quorum-lost.md)",
   );
+}
+
+/** A server without a host is not among them, because it cannot be started. */
+export async function listStoppedServers({ control }: Session, servers: readonly string[]): Promise<string[]> {
+  const areStopped = await Promise.all(servers.map((server) => control.isStopped(server).catch(() => false)));
+  return servers.filter((_, index) => areStopped[index]);
 }
 
 async function readViews(transport: Transport, hosts: readonly Host[]): Promise<Membership[]> {

@@ -146,7 +146,7 @@ function createRecreateStep(move: Move): Step {
 
       const hosts = await moved.transport.list();
       const wasDeleted = hosts.some(({ name, status }) => name === server && status === "missing");
-      await deployer.up({ exclude: listExcludedUrns(move), refresh: wasDeleted });
+      await deployer.up({ exclude: listExcludedUrns(move), refresh: wasDeleted, signal });
 
       // The supervisor does not start a node that has been stopped.
       if (isLocal) await moved.control.start(server);
@@ -164,7 +164,7 @@ function createDeployStep({ server, moved, targets, lastEdits }: Move): Step {
     run: async (signal) => {
       if (lastEdits.length > 0) editStackFile(stack.name, lastEdits);
 
-      for (const { deployer } of targets) await deployer.up();
+      for (const { deployer } of targets) await deployer.up({ signal });
       await createGate(moved, signal, [server]).waitUntilHealthy("not all servers are healthy");
     },
   };

@@ -151,7 +151,7 @@ function createDeployStep(
       if (edits.length > 0) editStackFile(stack.name, edits);
       if (isEcs) await createUnprotectStep(targets, servers).run(signal);
 
-      for (const { deployer } of targets) await deployer.up();
+      for (const { deployer } of targets) await deployer.up({ signal });
       await createGate(remaining, signal).waitUntilHealthy("not all remaining servers are healthy");
     },
   };

@@ -1,5 +1,6 @@
 // Rebuilds a server from its peers, on the same host and disk.
 
+import { holdIfAvailable } from "../../../lib/consul/operation-lock";
 import { formatCompactTimestamp } from "../../../lib/timestamp";
 import { showProgress } from "../../framework/output";
 import type { Plan, Step } from "../../operation/steps";
@@ -48,6 +49,9 @@ function createResetStep(session: Session, errorTitle: string, server: string): 
       await createGate(session, signal).waitUntilNotNeeded(errorTitle, [server]);
       await control.stop(server);
       await evictServer(session, server, signal);
+
+      if (session.lock) await holdIfAvailable(session.lock);
+      signal.throwIfAborted();
 
       const name = `replaced-${formatCompactTimestamp(new Date())}`;
       const output = await control.runInDataDirectory(server, "instance/set-data-aside.sh", [name]);

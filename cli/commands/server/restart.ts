@@ -1,29 +1,64 @@
 import type { Plan, Step } from "../../operation/steps";
-import { findMembership, Membership } from "./membership";
+import { findMembership, listStoppedServers, Membership } from "./membership";
+import { clearRestarted, readRestarted, saveRestarted } from "./restart-progress";
 import { assertControllable, createGate, formatSkipReminder, Session } from "./session";
 
 /** @param names if empty, all servers that gate.skip does not list */
 export async function planRestart(session: Session, names: readonly string[]): Promise<Plan> {
-  const { stack, transport, control } = session;
+  const { stack, transport } = session;
   const servers = names.length > 0 ? names : transport.names.filter((name) => !stack.settings.gate.skip.includes(name));
   if (servers.length === 0) throw new Error("consul:gate.skip lists every server. Name the servers to restart");
   await assertControllable(session, servers);
 
-  const [membership, areStopped] = await Promise.all([
-    findMembership(session),
-    Promise.all(servers.map((server) => control.isStopped(server))),
-  ]);
-  const stopped = servers.filter((_, index) => areStopped[index]);
-  const running = servers.filter((server) => !stopped.includes(server));
+  const [membership, stopped] = await Promise.all([findMembership(session), listStoppedServers(session, servers)]);
 
-  const steps = sortForRestart(running, membership).map((server) => createRestartStep(session, server));
-  if (stopped.length > 0) steps.unshift(createStartStep(session, stopped));
+  // A server that is unhealthy after its restart is restarted again.
+  const recorded = membership === undefined ? [] : await readRestarted(session, servers);
+  const done = recorded.filter((server) => isHealthy(membership, server) && !stopped.includes(server));
+  const remaining = servers.filter((server) => !stopped.includes(server) && !done.includes(server));
 
-  return {
-    title: `Restart ${servers.join(", ")} in ${stack.name}`,
-    steps,
-    conclusion: `Restarted ${servers.join(", ")}.${formatSkipReminder(session, servers)}`,
+  const restarted = [...done];
+  const record = (names: readonly string[]): Promise<void> => {
+    restarted.push(...names);
+    return saveRestarted(session, servers, restarted);
   };
+
+  const steps = sortForRestart(remaining, membership).map((server) => createRestartStep(session, server, record));
+  if (stopped.length > 0) steps.unshift(followWith(createStartStep(session, stopped), () => record(stopped)));
+
+  const lastStep = followWith(steps.pop() ?? createWaitStep(session, servers), (signal) => finish(session, signal));
+  const subject = `${servers.join(", ")} in ${stack.name}`;
+  return {
+    title:
+      done.length > 0
+        ? `Resume the restart of ${subject}. Already restarted: ${done.join(", ")}`
+        : `Restart ${subject}`,
+    steps: [...steps, lastStep],
+    conclusion: `Restarted ${servers.join(", ")}.${formatSkipReminder(session, servers)}`,
+    // An election changes the order, and nothing that the user has agreed to.
+    fingerprint: JSON.stringify({ servers, stopped, remaining }),
+  };
+}
+
+function followWith(step: Step, next: Step["run"]): Step {
+  return {
+    ...step,
+    run: async (signal) => {
+      await step.run(signal);
+      await next(signal);
+    },
+  };
+}
+
+function finish(session: Session, signal: AbortSignal): Promise<void> {
+  return createGate(session, signal).waitUntilUnblocked("cannot record the end of the restart", undefined, async () => {
+    await clearRestarted(session);
+    return { reasons: [] };
+  });
+}
+
+function isHealthy(membership: Membership | undefined, server: string): boolean {
+  return membership?.health.some(({ Name, Healthy }) => Name === server && Healthy) === true;
 }
 
 /** An unhealthy server would block the others. The leader is last, so that leadership moves only once. */
@@ -45,7 +80,20 @@ export function createStartStep(session: Session, servers: readonly string[]): S
   };
 }
 
-function createRestartStep(session: Session, server: string): Step {
+function createWaitStep(session: Session, servers: readonly string[]): Step {
+  return {
+    title: "Wait until all servers are healthy voters",
+    actions: [],
+    run: (signal) => createGate(session, signal, servers).waitUntilHealthy("not all servers are healthy"),
+  };
+}
+
+/** @param record notes that these servers need no further restart */
+function createRestartStep(
+  session: Session,
+  server: string,
+  record: (servers: readonly string[]) => Promise<void>,
+): Step {
   return {
     title: `Restart ${server}`,
     actions: [
@@ -62,6 +110,8 @@ function createRestartStep(session: Session, server: string): Step {
       else await gate.waitUntilNotNeeded(errorTitle, [server]);
 
       await session.control.stop(server);
+      // While it is stopped, so that a second run knows about it whenever this one is killed.
+      await record([server]);
       await startServers(session, [server], signal);
     },
   };

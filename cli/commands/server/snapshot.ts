@@ -4,6 +4,7 @@ import { saveOnServer } from "../../../lib/consul/snapshots/files";
 import { serverSnapshotDirs } from "../../../lib/consul/snapshots/snapshots";
 import type { Stack } from "../../deployment/stack";
 import { showProgress } from "../../framework/output";
+import { abandonOnAbort } from "../../framework/signals";
 import type { Step } from "../../operation/steps";
 import { getLocalSnapshotDir, prepareLocalSnapshots } from "../snapshot/data-loss";
 import { createGate, Session } from "./session";
@@ -22,13 +23,17 @@ export function createSnapshotStep(session: Session, errorTitle: string, doomed:
       await gate.waitUntilNotNeeded(errorTitle, doomed);
 
       const avoid = [...doomed, ...stack.settings.gate.skip];
-      const { leader, clusterId } = await readCluster(transport, { waitSeconds: leaderWaitSeconds, avoid });
+      const { leader, clusterId } = await abandonOnAbort(signal, () =>
+        readCluster(transport, { waitSeconds: leaderWaitSeconds, avoid }),
+      );
       prepareLocalSnapshots(stack, clusterId);
 
       // A follower forwards the request, which is less reliable.
       const hosts = gate.filterActiveHosts(await transport.list(), ...doomed);
       const host = hosts.find(({ name }) => name === leader?.name) ?? hosts[0];
-      const file = host && (await saveOnServer(transport, host, getSnapshotDirectory(stack), "safety"));
+      const file =
+        host &&
+        (await abandonOnAbort(signal, () => saveOnServer(transport, host, getSnapshotDirectory(stack), "safety")));
       if (file === undefined) throw new Error(`${errorTitle}: no server reported a snapshot`);
 
       showProgress(`  saved ${file.id}`);

@@ -8,6 +8,8 @@ import { createFakeTransports as createPlainTransports, readRegion, RegionCloud 
 
 const { REGION_FILE = "", REAL_CONSUL_ADDRESS, REAL_CONSUL_TOKEN_FILE = "" } = process.env;
 
+const realScripts = ["contents/exchange.sh", "peering/has-key.sh", "scripts/request.sh"];
+
 class ConsulRegionCloud extends RegionCloud {
   override run(ids: readonly string[], command: Command): Promise<ReadonlyMap<string, CommandResult>> {
     const script = command[0]?.script;
@@ -17,7 +19,7 @@ class ConsulRegionCloud extends RegionCloud {
       const output = `leader ${readRegion(REGION_FILE).leader ?? ""}\n`;
       return Promise.resolve(new Map(ids.map((id) => [id, { output }])));
     }
-    if (script !== "contents/exchange.sh" && script !== "peering/has-key.sh") return super.run(ids, command);
+    if (script === undefined || !realScripts.includes(script)) return super.run(ids, command);
 
     const run = createLocalRunner([{ name: "real", address: REAL_CONSUL_ADDRESS }], REAL_CONSUL_TOKEN_FILE);
     const hosts = ids.map((id) => ({ id, name: "real", status: "Running" }));

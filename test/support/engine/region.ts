@@ -3,6 +3,7 @@ import {
   createFakePodTransport,
   createHealthySamples,
   fakeCertificateDates,
+  fakeRequestOutput,
   fakeUploadKey,
   summarizeCommand,
 } from "../../../cli/mocks/fake-cloud";
@@ -138,6 +139,7 @@ function simulateCommand(region: Region, id: string, command: Command): CommandR
   if (script === "instance/quorum.sh") return { output: simulateQuorumProbe(region, instance, Number(first)) };
   if (script === "instance/certificate.sh" && first === "dates") return { output: fakeCertificateDates() };
   if (script === "instance/upload.sh") return { output: fakeUploadKey() };
+  if (script === "scripts/request.sh") return { output: fakeRequestOutput };
   if (script === "snapshots/cluster.sh") {
     return { output: region.clusterId === undefined ? "" : `id ${region.clusterId}\n` };
   }
