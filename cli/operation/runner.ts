@@ -1,6 +1,7 @@
 // Runs every command that changes a cluster: shows its plan, asks, takes the lock, plans again, and runs the steps.
 
-import { holdIfAvailable, LockUnavailableError, OperationLock } from "../../lib/consul/operation-lock";
+import { holdIfAvailable, LockedError, LockUnavailableError, OperationLock } from "../../lib/consul/operation-lock";
+import { retryTransient } from "../../lib/contents/retry";
 import { throwAsUsageError, UsageError } from "../framework/command";
 import { decideOnPlan, PlanOptions } from "../framework/confirm";
 import { adaptInvocations, showProgress } from "../framework/output";
@@ -123,13 +124,18 @@ async function takeLock({ operation, interrupted }: Run, lock: OperationLock): P
     return;
   }
 
-  // The command knows best what is wrong with the cluster. If it finds nothing, an election may have ended by now.
+  // The command knows best what is wrong with the cluster. If it finds nothing, this may be an election.
   await operation.plan({ signal: interrupted, lock: undefined });
-  await lock.hold().catch((cause: unknown) => {
-    if (!(cause instanceof LockUnavailableError)) throwAsUsageError(cause);
-    throw new UsageError(`cannot take the lock: ${cause.message}. Nothing was changed. Check \`npm run status\``, {
-      cause,
+
+  const hold = () =>
+    lock.hold().catch((error: unknown) => {
+      throw error instanceof LockUnavailableError ? error.cause : error;
     });
+  await retryTransient(hold, interrupted).catch((cause: unknown) => {
+    if (cause instanceof LockedError) throwAsUsageError(cause);
+
+    const { message } = cause as Error;
+    throw new UsageError(`cannot take the lock: ${message}. Nothing was changed. Check \`npm run status\``, { cause });
   });
 }
 

@@ -3,7 +3,7 @@
 
 import { createLocalRunner } from "../../../cli/local-cluster/local-runner";
 import type { Command } from "../../../lib/consul/commands";
-import type { CommandResult } from "../../../lib/transport/transport";
+import type { CommandResult, Transport } from "../../../lib/transport/transport";
 import { createFakeTransports as createPlainTransports, readRegion, RegionCloud } from "./region";
 
 const { REGION_FILE = "", REAL_CONSUL_ADDRESS, REAL_CONSUL_TOKEN_FILE = "" } = process.env;
@@ -20,13 +20,33 @@ class ConsulRegionCloud extends RegionCloud {
       return Promise.resolve(new Map(ids.map((id) => [id, { output }])));
     }
     if (script === undefined || !realScripts.includes(script)) return super.run(ids, command);
-
-    const run = createLocalRunner([{ name: "real", address: REAL_CONSUL_ADDRESS }], REAL_CONSUL_TOKEN_FILE);
-    const hosts = ids.map((id) => ({ id, name: "real", status: "Running" }));
-    return run(hosts, command);
+    return runOnRealConsul(REAL_CONSUL_ADDRESS, ids, command);
   }
 }
 
+function runOnRealConsul(address: string, ids: readonly string[], command: Command): ReturnType<Transport["run"]> {
+  const run = createLocalRunner([{ name: "real", address }], REAL_CONSUL_TOKEN_FILE);
+  const hosts = ids.map((id) => ({ id, name: "real", status: "Running" }));
+  return run(hosts, command);
+}
+
+function createPodTransport(count: number): Transport {
+  const pods = (createPlainTransports()[1] as (count: number) => Transport)(count);
+
+  return {
+    ...pods,
+    run: (hosts, command) => {
+      if (REAL_CONSUL_ADDRESS === undefined || command[0]?.script !== "scripts/request.sh")
+        return pods.run(hosts, command);
+      return runOnRealConsul(
+        REAL_CONSUL_ADDRESS,
+        hosts.map(({ id }) => id),
+        command,
+      );
+    },
+  };
+}
+
 export function createFakeTransports(): readonly unknown[] {
-  return [new ConsulRegionCloud(REGION_FILE), createPlainTransports()[1]];
+  return [new ConsulRegionCloud(REGION_FILE), createPodTransport];
 }

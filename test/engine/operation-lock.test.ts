@@ -1,0 +1,132 @@
+import { deepEqual, equal, match, ok } from "assert/strict";
+import { mkdtempSync, rmSync } from "fs";
+import { tmpdir } from "os";
+import { join } from "path";
+import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { eventually } from "../../hack/harness/health";
+import { shellQuote } from "../../lib/consul/commands";
+import { operationLockKey, operationPrefix } from "../../lib/consul/operation-lock";
+import { Project, requirePulumi } from "../support/engine/project";
+import { drainLog, updateRegion } from "../support/engine/region";
+
+// The real engine with fake instances and pods, which store the lock in a real Consul cluster.
+
+describe("the operation lock in `pulumi up`", function () {
+  this.timeout(900_000);
+  const directory = mkdtempSync(join(tmpdir(), "operation-lock-"));
+  const projects: Project[] = [];
+  let cluster: Cluster;
+
+  const request = <T>(method: string, path: string, body?: object): Promise<T> =>
+    eventually(path, () => cluster.api("server-1").request<T>(method, path, JSON.stringify(body)));
+  const unlock = () => request("DELETE", `kv/${operationLockKey}`);
+  const isLocked = async (): Promise<boolean> => {
+    const read = [{ KV: { Verb: "get-tree", Key: operationPrefix } }];
+    return ((await request<{ Results: unknown[] | null }>("PUT", "txn", read)).Results ?? []).length > 0;
+  };
+
+  /** Runs `work` while an operator on another host holds and renews the lock. */
+  async function whileLocked(work: () => Promise<void>): Promise<void> {
+    const holder = { id: "remote", user: "ana", host: "laptop", pid: 7, activity: "server restart" };
+    const renew = () => request("PUT", `kv/${operationLockKey}`, { ...holder, renewed: new Date().toISOString() });
+
+    let renewal = renew();
+    await renewal;
+    const timer = setInterval(() => (renewal = renew()), 10_000);
+    try {
+      await work();
+    } finally {
+      clearInterval(timer);
+      await renewal;
+      await unlock();
+    }
+  }
+
+  async function deploy(stack: string): Promise<Project> {
+    const project = new Project(stack);
+    projects.push(project);
+    project.useFakeServers("consul-region");
+    project.editConfig((config) => delete config["consul:backups"]);
+    await project.expectSuccess(`pulumi stack init ${stack} && ${project.up}`);
+
+    project.envVars.REAL_CONSUL_ADDRESS = cluster.node("server-1").address;
+    project.envVars.REAL_CONSUL_TOKEN_FILE = cluster.tokenFile;
+    return project;
+  }
+
+  before(async function () {
+    await requirePulumi(this);
+    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig("127.211.1", 3, 1) });
+  });
+  after(async () => {
+    await (cluster as Cluster | undefined)?.stop();
+    for (const project of projects) project.remove();
+    rmSync(directory, { recursive: true, force: true });
+  });
+
+  describe("on ECS", () => {
+    let project: Project;
+    const drainChanges = () => drainLog(project.regionFile).filter((event) => !/certificate|stale-cred/.test(event));
+
+    before(async () => (project = await deploy("prod-servers")));
+
+    it("is needed only for a change, and released afterwards", async () => {
+      drainChanges();
+      await whileLocked(async () => {
+        await project.expectSuccess(project.up);
+
+        project.editConfig((config) => (config["consul:logLevel"] = "debug"));
+        match(await project.expectFailure(project.up), /prod-servers is locked by ana@laptop \(pid 7\)/);
+        deepEqual(drainChanges(), []);
+      });
+
+      const updating = project.expectSuccess(project.up);
+      await Promise.all([updating, eventually("never locked", async () => ok(await isLocked()), 600)]);
+      equal(await isLocked(), false);
+    });
+
+    it("is inherited from the command that starts the update, which can also cancel it", async () => {
+      // The gate waits for this server.
+      updateRegion(project.regionFile, ({ instances }) => {
+        for (const instance of Object.values(instances)) instance.isConsulStopped = instance.name === "consul-3";
+      });
+      project.editConfig((config) => (config["consul:logLevel"] = "warn"));
+
+      const command = `
+        const { createOperationLock } = require("./lib/consul/operation-lock");
+        const { createServerSend } = require("./lib/transport/server-requests");
+        const { createLocalRunner } = require("./cli/local-cluster/local-runner");
+        const { createPulumiDeployer } = require("./cli/operation/pulumi-deployer");
+
+        const host = { id: "real", name: "real", status: "Running", address: process.env.REAL_CONSUL_ADDRESS };
+        const run = createLocalRunner([host], process.env.REAL_CONSUL_TOKEN_FILE);
+        const send = createServerSend({ list: async () => [host], run });
+        const lock = createOperationLock({ send, cluster: "prod", activity: "rotate", onProgress: console.log });
+        const interrupted = new AbortController();
+
+        lock.hold().then(async () => {
+          const deployer = await createPulumiDeployer("prod-servers", (line) => {
+            console.log(line);
+            if (line.includes("waiting: ")) interrupted.abort();
+          });
+          await deployer.up({ signal: interrupted.signal }).catch(() => console.log("the update has ended"));
+          await lock.hold();
+          await lock.release();
+        });`;
+      const text = await project.expectSuccess(`node --require ./lib/typescript-loader.js -e ${shellQuote(command)}`);
+
+      ok(drainChanges().some((event) => event.includes("apply.sh")));
+      match(text, /\^C received; cancelling[^]*the update has ended/);
+      equal(await isLocked(), false);
+    });
+  });
+
+  it("keeps the pods of the servers from being replaced", async () => {
+    const project = await deploy("dev");
+    project.editConfig((config) => (config["consul:gossip"] = { alsoAccepted: [2] }));
+
+    await whileLocked(async () => match(await project.expectFailure(project.up), /dev is locked by ana@laptop/));
+    await project.expectSuccess(project.up);
+    equal(await isLocked(), false);
+  });
+});
