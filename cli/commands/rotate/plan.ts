@@ -98,10 +98,7 @@ function createPhaseStep(phase: Phase, targets: Targets, edit: (edits: readonly 
     actions: [...formatFileEdits(stack, phase.edits), `deploy ${formatTargets(targets)}`, ...formatWarnings(phase)],
     run: async (signal) => {
       edit(phase.edits);
-      for (const { deployer } of targets) {
-        signal.throwIfAborted();
-        await deployer.up();
-      }
+      for (const { deployer } of targets) await deployer.up({ signal });
     },
   };
 }

@@ -100,8 +100,8 @@ function createFinishStep(noun: string, stale: string, targets: Targets, options
   return {
     title: `Verify that the old ${noun} no longer works`,
     actions: agents.length > 0 ? [`deploy ${stack.name}`] : [],
-    run: async () => {
-      if (agents.length > 0) await deployer.up();
+    run: async (signal) => {
+      if (agents.length > 0) await deployer.up({ signal });
 
       const updated = await readStack(stack.reference ?? stack.name, { ...options, component: stack.component });
       if (!(await queryStaleCredentials(updated, options)).includes(stale)) return;
