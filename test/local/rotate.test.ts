@@ -148,7 +148,7 @@ describe("rotate, on a local cluster", function () {
     const before = readStackFile();
     writeFileSync(local.project.stackFile, before.replace(/managementGeneration: \d+/, "managementGeneration: 1"));
 
-    await rejects(connect().up(), /revoked by a later rotation/);
+    await rejects(connect().up(), /older than the deployment.* set tokens.managementGeneration to /);
 
     writeFileSync(local.project.stackFile, before);
     await connect().up();
