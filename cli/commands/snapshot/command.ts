@@ -3,7 +3,7 @@ import { defineCommand, formatExamples, Subcommand } from "../../framework/comma
 import { withPlanOptions } from "../../framework/confirm";
 import { withDeploymentOptions } from "../../framework/options";
 import { adaptInvocations, showProgress } from "../../framework/output";
-import { waitForInterrupt } from "../../framework/signals";
+import { interruptedExitCode, waitForInterrupt } from "../../framework/signals";
 import { actions } from "./actions";
 import type { SessionOptions } from "./session";
 
@@ -64,7 +64,7 @@ export function createSnapshotCommand(overrides: Pick<SessionOptions, "cloud" | 
 
     async ({ args: [action, operand], options, write }) => {
       const { runAction } = await import("./run");
-      const { interruptedExitCode, runOperation } = await import("../../operation/runner");
+      const { runOperation } = await import("../../operation/runner");
       const { Workspace } = await import("./workspace");
 
       const workspace = new Workspace();

@@ -1,7 +1,8 @@
 // Adapts the actions that change the cluster to the runner, with the output of `snapshot`.
 
 import { showProgress } from "../../framework/output";
-import { interruptedExitCode, Operation } from "../../operation/runner";
+import { interruptedExitCode } from "../../framework/signals";
+import { Operation } from "../../operation/runner";
 import { Plan, PlanStatus } from "../../operation/steps";
 import { Report, Session } from "./session";
 
