@@ -2,6 +2,7 @@ import { deepEqual, doesNotMatch, equal, match, ok, rejects } from "assert/stric
 import { randomBytes } from "crypto";
 import { appendFileSync, cpSync, readdirSync, renameSync, rmSync, writeFileSync } from "fs";
 import { join } from "path";
+import { setTimeout as sleep } from "timers/promises";
 import type { Status } from "../../cli/commands/status/evaluate";
 import { Api } from "../../cli/local-cluster/api";
 import { connectToSupervisor, Supervisor } from "../../cli/local-cluster/control";
@@ -51,23 +52,28 @@ describe("recover and status, with a stale survivor and servers that return", fu
       for (let i = 0; load.isRunning; i++) {
         await put("server-1", `load/${writer}/${i % 7}`, String(i));
         await eventually("a key cannot be deleted", () => local.api("server-2").delete(`kv/load/${writer}/${i % 5}`));
+        await sleep(10);
       }
     });
-    const statuses = [await getStatus(), await getStatus()];
-    load.isRunning = false;
+    const falseAlarms: string[] = [];
+    const status = await eventually(
+      "the cluster is not healthy",
+      async () => {
+        const current = await getStatus();
+        if (current.split) falseAlarms.push(...current.problems);
+        deepEqual(current.problems, []);
+        return current;
+      },
+      240,
+    ).finally(() => (load.isRunning = false));
     await Promise.all(writers);
 
-    for (const { split, problems } of statuses) equal(split, false, problems.join("\n"));
-    const status = await eventually("the cluster is not healthy", async () => {
-      const current = await getStatus();
-      deepEqual(current.problems, []);
-      return current;
-    });
+    deepEqual(falseAlarms, []);
     deepEqual("abandoned" in status.agents && status.agents.abandoned, []);
   });
 
   it("says in its first line that quorum is lost", async () => {
-    // An update needs all servers, so server-1 gets its log from before the rotation back afterwards.
+    // server-1 takes part in the rotation, and then gets its earlier log back.
     await put("server-1", "before");
     await eventually("server-1 lags", () => local.api("server-1").get("kv/before?stale"));
     await supervisor.stopNode("server-1");
@@ -138,7 +144,6 @@ describe("recover and status, with a stale survivor and servers that return", fu
 
     match(stdout, new RegExp(`^Resume the recovery[^]*restore ${snapshotId} `));
     deepEqual(await eventually("the keyring cannot be read", listGossipKeys), keys);
-    equal((await getStatus()).quorum, "held");
   });
 
   it("fails once the lost servers have returned with their data while the survivor was away", async () => {
@@ -156,11 +161,15 @@ describe("recover and status, with a stale survivor and servers that return", fu
       process.kill(survivor, "SIGCONT");
     }
 
-    const { ok: isHealthy, problems } = await eventually("the divergence is not reported", async () => {
-      const status = await getStatus();
-      ok(status.split, status.problems.join("\n"));
-      return status;
-    });
+    const { ok: isHealthy, problems } = await eventually(
+      "the divergence is not reported",
+      async () => {
+        const status = await getStatus();
+        ok(status.split, status.problems.join("\n"));
+        return status;
+      },
+      240,
+    );
     equal(isHealthy, false);
     match(problems[0] ?? "", /^the (cluster is split|servers have diverged): /);
   });

@@ -306,6 +306,44 @@ describe("evaluating the status of a deployment", () => {
     doesNotMatch(problem.slice(problem.indexOf(";")), /\$\(id\)/);
   });
 
+  it("says whether quorum is lost or unknown, and reports nothing that needs a leader", () => {
+    const format = (change: Partial<QueriedServer>, sample?: Overrides["sample"]): string => {
+      const server = ({ name }: QueriedServer) => (name === "consul-1" ? {} : { ...change, facts: undefined });
+      const facts = () => ({ snapshot: undefined, snapshotTaken: undefined });
+      return formatStatus(evaluateStatus(stack, buildResults({ server, facts, ...(sample && { sample }) }), now));
+    };
+    const stopped = { host: { id: "i", name: "", status: "Stopped" }, view: undefined };
+    const loseLeader: Overrides["sample"] = (sample) =>
+      void Object.assign(sample, { leader: "", health: null, raft: null });
+
+    match(format(stopped), /^prod .*: UNHEALTHY, quorum is lost, /);
+    match(
+      format(stopped, loseLeader),
+      /^prod .*: UNHEALTHY, quorum is lost, [^]*\nVoters +unknown\n[^]*\nSnapshot +unknown\n/,
+    );
+    doesNotMatch(format(stopped, loseLeader), /no snapshot has been taken/);
+    match(
+      format({ view: { problem: "timed out" } }, loseLeader),
+      /^prod .*: UNHEALTHY, quorum may be lost, [^]*\nLeader +unknown\n/,
+    );
+  });
+
+  it("does not take an election for lost quorum", () => {
+    const results = buildResults();
+    const servers = createProbedServers((sample, _name, index) => {
+      if (index > 0) Object.assign(sample, { leader: "", health: null, raft: null });
+    });
+    const electing = results.servers.map((server, i) => ({ ...server, view: servers[i]?.view }));
+
+    equal(evaluateStatus(stack, { ...results, servers: electing }, now).quorum, "held");
+  });
+
+  it("is not healthy if the servers' data could not be compared", () => {
+    const consistency = { conflicts: [], failures: ["cannot compare"], omissions: [] };
+
+    deepEqual(evaluateStatus(stack, { ...buildResults(), consistency }, now).problems, ["cannot compare"]);
+  });
+
   it("reports lost data before any other problem", () => {
     const results = { ...buildResults({ server: stopServer("consul-2") }), dataProblems: ["the data is gone"] };
     equal(evaluateStatus(stack, results, now).problems[0], "the data is gone");

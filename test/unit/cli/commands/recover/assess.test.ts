@@ -63,6 +63,16 @@ describe("recover: the decision to force quorum", () => {
     equal(getAction([leading(1), gone(2), gone(3)]), "finish");
   });
 
+  it("ends a split if the returned side is declared lost, although its log is more recent", () => {
+    const survivor = running(1, { raft: { leader: getAddress(1), peers: [getAddress(1)] } });
+    const returned = [2, 3].map((n) =>
+      running(n, { raft: { leader: getAddress(2), peers }, lastEntry: { term: 9, index: 99 } }),
+    );
+
+    equal(getAction([survivor, ...returned], ["s2", "s3"]), "recover");
+    for (const lost of [[], ["s1"], ["s2"]]) match(getReasons([survivor, ...returned], lost), /different leaders/);
+  });
+
   it("refuses if a majority has data", () => {
     match(getReasons([running(1), running(2), gone(3)]), /2 of 3 servers .* port 8300/);
     match(getReasons([running(1), running(2, { raft: undefined }), gone(3)]), /s2 is not responding. Start it/);
