@@ -68,21 +68,23 @@ function findConsul({ directory, settings }: Stack): string {
 /** Never fails, because a recovery must not depend on the snapshots. */
 export async function findNewestSnapshot(stack: Stack, options: SessionOptions): Promise<SnapshotSearch> {
   const workspace = new Workspace();
+  const finished = new AbortController();
   const timeout = { gaps: [`they were not read within ${snapshotTimeoutSeconds} seconds`] };
 
   try {
     return await Promise.race([
-      searchSnapshots(openSession(stack, options, workspace)),
+      searchSnapshots(openSession(stack, options, workspace), finished.signal),
       sleep(snapshotTimeoutSeconds * 1000, timeout, { ref: false }),
     ]);
   } catch (error) {
     return { gaps: [(error as Error).message] };
   } finally {
+    finished.abort();
     await workspace.close();
   }
 }
 
-async function searchSnapshots(session: SnapshotSession): Promise<SnapshotSearch> {
+async function searchSnapshots(session: SnapshotSession, signal: AbortSignal): Promise<SnapshotSearch> {
   const { snapshots, warnings } = await listSnapshots(session);
   const recordedId = readRecordedClusterId(session.stack);
   const gaps = [...warnings];
@@ -93,7 +95,7 @@ async function searchSnapshots(session: SnapshotSession): Promise<SnapshotSearch
     // Several may have been taken in the same second.
     const time = Number(stored.taken ?? 0);
     if (time < newestTime) break;
-    session.workspace.throwIfClosed();
+    signal.throwIfAborted();
 
     const snapshot = await downloadSnapshot(session.workspace, stored).catch(() => undefined);
     if (snapshot === undefined) gaps.push(`${stored.id} cannot be read`);
