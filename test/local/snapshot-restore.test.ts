@@ -183,7 +183,7 @@ describe("a restore into a running cluster", function () {
     for (const entry of ["service-router/web", "service-intentions/db"]) await consul.call("DELETE", `config/${entry}`);
     await consul.put("config", { Kind: "service-defaults", Name: "web", Protocol: "tcp" });
     await consul.call("DELETE", `query/${query.ID}`);
-    await consul.call("POST", "query", { Service: { Service: "cache" } });
+    await consul.call("POST", "query", { Name: "cache", Service: { Service: "cache" } });
     await register("db-1", "db", 1);
     await register("cache-1", "cache", 6379);
     const changed = await readAll();
@@ -202,6 +202,7 @@ describe("a restore into a running cluster", function () {
       Name: "ci",
       Rules: 'key_prefix "" { policy = "read" }',
     });
+    await consul.put("kv/config/limit", "readable");
     const token = await consul.createToken("ci", { Policies: [{ Name: "ci" }] });
     const id = await consul.save();
     for (const path of [`token/${token.AccessorID}`, `policy/${policy.ID}`]) await consul.call("DELETE", `acl/${path}`);

@@ -100,6 +100,7 @@ describe("a restore into a standby", function () {
     clusters.push((source = await SnapshotCluster.start(join(directory, "source"), buildConfig("127.198.1", "dc1"))));
     clusters.push((standby = await SnapshotCluster.start(join(directory, "standby"), config)));
 
+    tokens.standby = (await standby.createToken("own")).SecretID;
     beforePeering = await standby.save();
     await fillSource();
     await connectPeers();
@@ -122,7 +123,6 @@ describe("a restore into a standby", function () {
   });
 
   it("removes what the restore of another cluster's file added when it is undone", async () => {
-    tokens.standby = (await standby.createToken("own")).SecretID;
     const policies = await standby.listNames("acl/policies");
 
     const { text, json } = await standby.restore(file, { restoreDeletedAcls: true });

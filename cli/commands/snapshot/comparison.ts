@@ -90,8 +90,8 @@ export async function compareWithCluster(
   const mode = live.acl ? selectAclImport(isOwn, replacesLostCluster, options) : "none";
   const acl = selectAclObjects(saved.acl ?? [], live.acl ?? [], mode, added);
 
-  const mayImportSource = !isOwn && !isFullState && capture.summary.counts.peerings > 0;
-  const deadImports = mayImportSource ? await retryTransient(() => findDeadImports(client.send, summary)) : [];
+  const findImports = () => findDeadImports(client.send, summary, capture.summary);
+  const deadImports = isOwn || isFullState ? [] : await retryTransient(findImports);
 
   const method = { replacesLostCluster, isFullState, isFailover };
   return { snapshot, capture, scope, ...method, keys, saved, live, acl, undone, deadImports };

@@ -1,7 +1,6 @@
 // Compares the config entries and prepared queries of a snapshot with the cluster's.
 
 import { canonicalJson, digestOf, idOf, Json, omit } from "../../contents/model";
-import { isTemplate } from "../../contents/stores/queries";
 import { Request } from "../client";
 import { failoverQueryName } from "../peering/model";
 import { Change, pairByName, selectAction } from "./change";
@@ -51,14 +50,8 @@ function encodeEntry(entry: Json): string {
 }
 
 function listQueryChanges(savedQueries: readonly Json[], liveQueries: readonly Json[], scope: ObjectScope): Change[] {
-  const savedIds = new Set(savedQueries.map(({ ID }) => ID));
-  const sharedIds = new Set(liveQueries.map(({ ID }) => ID).filter((id) => savedIds.has(id)));
-
-  // A query that is created again gets a new ID, so one without a name is recognized by its content.
-  const getName = (query: Json): string => {
-    if (query.Name !== "" || isTemplate(query)) return String(query.Name);
-    return sharedIds.has(query.ID) ? String(query.ID) : `(unnamed ${digestOf(stripQuery({ ...query, Token: "" }))})`;
-  };
+  // Only the catch-all template can have neither a name nor a session.
+  const getName = ({ Name, Session, ID }: Json): string => String(Name === "" && Session ? ID : Name);
   const isPresentState = (query: Json | undefined): boolean => {
     if (query === undefined) return false;
     return Boolean(query.Session) || (failsOverToPeer(query) && query.Name === failoverQueryName);

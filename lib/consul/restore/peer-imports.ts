@@ -1,10 +1,10 @@
 // Consul keeps serving the instances of a dead peer as healthy. After a failover, that peer is the snapshot's source.
 
+import { isDeepStrictEqual } from "util";
 import { getAll, Request, Send } from "../client";
 import { Peering } from "../peering/model";
 import { SnapshotSummary } from "../snapshots/summary";
 import { deregister } from "./node-changes";
-import { NodeListing } from "./objects";
 
 export interface DeadImport {
   readonly peer: string;
@@ -13,21 +13,23 @@ export interface DeadImport {
 }
 
 /** Finds the peers that are disconnected, and whose imported nodes are those of the snapshot. */
-export async function findDeadImports(send: Send, source: SnapshotSummary): Promise<DeadImport[]> {
-  const [peerings = []] = await getAll<Peering[]>(send, ["peerings"]);
-  const peers = peerings.filter(({ State }) => State !== "ACTIVE").map(({ Name }) => Name);
-  const imports = await getAll<NodeListing[]>(
+export async function findDeadImports(
+  send: Send,
+  source: SnapshotSummary,
+  live: SnapshotSummary,
+): Promise<DeadImport[]> {
+  const imports = [...live.importedNodes].filter(([, nodes]) =>
+    [...nodes].some(([name, node]) => isDeepStrictEqual(source.nodes.get(name), node)),
+  );
+  const peerings = await getAll<Peering>(
     send,
-    peers.map((peer) => `catalog/nodes?peer=${encodeURIComponent(peer)}`),
+    imports.map(([peer]) => `peering/${encodeURIComponent(peer)}`),
   );
 
-  const isOfSource = ({ Node, ID, Address }: NodeListing): boolean => {
-    const saved = source.nodes.get(Node.toLowerCase());
-    return saved?.ID === ID && saved.Address === Address;
-  };
-  return peers.flatMap((peer, i) => {
-    const nodes = imports[i] ?? [];
-    if (!nodes.some(isOfSource)) return [];
-    return [{ peer, requests: nodes.map(({ Node }) => deregister({ Node, PeerName: peer })) }];
-  });
+  return imports
+    .filter((_, i) => peerings[i] !== undefined && peerings[i].State !== "ACTIVE")
+    .map(([peer, nodes]) => ({
+      peer,
+      requests: [...nodes.keys()].map((Node) => deregister({ Node, PeerName: peer })),
+    }));
 }

@@ -13,8 +13,10 @@ export interface SnapshotSummary extends ClusterIdentity {
   /** The Consul version of each server in the catalog. */
   readonly serverVersions: readonly string[];
   readonly services: ReadonlySet<string>;
-  /** The catalog's nodes, by name in lower case. */
-  readonly nodes: ReadonlyMap<string, NodeIdentity>;
+  /** The catalog's own nodes. */
+  readonly nodes: Nodes;
+  /** The same for the nodes that were imported from each peer. */
+  readonly importedNodes: ReadonlyMap<string, Nodes>;
   readonly sessionIds: readonly string[];
   /** The kinds of its config entries, which the HTTP API cannot list. */
   readonly entryKinds: ReadonlySet<string>;
@@ -23,7 +25,10 @@ export interface SnapshotSummary extends ClusterIdentity {
   readonly lockedKeys: number;
 }
 
-export interface NodeIdentity {
+/** By name in lower case. */
+type Nodes = ReadonlyMap<string, NodeIdentity>;
+
+interface NodeIdentity {
   readonly ID: string;
   readonly Address: string;
 }
@@ -52,12 +57,18 @@ export async function summarizeSnapshot(file: string): Promise<SnapshotSummary> 
   const serverVersions: string[] = [];
   const [services, entryKinds] = [new Set<string>(), new Set<string>()];
   const nodes = new Map<string, NodeIdentity>();
+  const importedNodes = new Map<string, Map<string, NodeIdentity>>();
   const sessionIds: string[] = [];
   let lockedKeys = 0;
 
   function addRegistration({ ID, Node, Address, Service, Datacenter, PeerName }: ValueMap): void {
-    if (toText(PeerName) !== "") return;
-    nodes.set(toText(Node).toLowerCase(), { ID: toText(ID), Address: toText(Address) });
+    const [peer, nodeName] = [toText(PeerName), toText(Node).toLowerCase()];
+    const node = { ID: toText(ID), Address: toText(Address) };
+    if (peer !== "") {
+      importedNodes.set(peer, (importedNodes.get(peer) ?? new Map<string, NodeIdentity>()).set(nodeName, node));
+      return;
+    }
+    nodes.set(nodeName, node);
 
     const name = toText(toMap(Service).Service);
     if (name !== "") services.add(name);
@@ -89,5 +100,17 @@ export async function summarizeSnapshot(file: string): Promise<SnapshotSummary> 
   const typeCounts = Object.entries(countedTypes).map(([name, type]) => [name, countsByType.get(type) ?? 0]);
   const counts = { ...Object.fromEntries(typeCounts), services: services.size } as SnapshotCounts;
   const digest = hash.digest("hex");
-  return { ...identity, meta, digest, serverVersions, services, nodes, sessionIds, entryKinds, counts, lockedKeys };
+  return {
+    ...identity,
+    meta,
+    digest,
+    serverVersions,
+    services,
+    nodes,
+    importedNodes,
+    sessionIds,
+    entryKinds,
+    counts,
+    lockedKeys,
+  };
 }
