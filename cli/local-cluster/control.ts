@@ -8,6 +8,7 @@ import { createServer, IncomingMessage, request, ServerResponse } from "http";
 import { AddressInfo } from "net";
 import { join } from "path";
 import { createInterface } from "readline";
+import { text } from "stream/consumers";
 import { listHeldLocks, parseLockIds, readInheritedLocks } from "../../lib/consul/operation-lock";
 import type { Credentials } from "../deployment/credentials";
 import type { Deployer } from "../operation/deployer";
@@ -73,6 +74,8 @@ export async function serveSupervisor(
     const [id, node] = [parameters.get("id") ?? "", parameters.get("node") ?? ""];
     const cancellation = new AbortController();
     pending.set(id, cancellation);
+    // Tells the command that it can cancel from now on.
+    response.flushHeaders();
 
     const send = (message: Message) => void response.write(`${JSON.stringify(message)}\n`);
     const supervisor = createSupervisor({
@@ -131,9 +134,7 @@ export function connectToSupervisor(directory: string, onProgress: (line: string
     return response;
   };
 
-  const call = async (operation: keyof Supervisor, parameters: Record<string, string> = {}): Promise<unknown> => {
-    const response = await post(operation, parameters);
-
+  const readResult = async (response: IncomingMessage): Promise<unknown> => {
     for await (const line of createInterface({ input: response })) {
       const { progress, result, error } = JSON.parse(line) as Message;
       if (error !== undefined) throw new Error(error);
@@ -143,23 +144,30 @@ export function connectToSupervisor(directory: string, onProgress: (line: string
     throw new Error(`the local cluster in ${directory} has stopped: start it with npm start`);
   };
 
-  return {
-    up: async ({ signal } = {}) => {
-      signal?.throwIfAborted();
-      const id = randomUUID();
-      const cancel = () =>
-        void post("cancel", { id }).then(
-          (response) => response.resume(),
-          () => undefined,
-        );
+  const call = async (operation: keyof Supervisor, parameters: Record<string, string> = {}): Promise<unknown> =>
+    readResult(await post(operation, parameters));
 
-      signal?.addEventListener("abort", cancel);
-      try {
-        await call("up", { id, locks: [...listHeldLocks(), ...readInheritedLocks()].join(",") });
-      } finally {
-        signal?.removeEventListener("abort", cancel);
-      }
-    },
+  const up: Supervisor["up"] = async ({ signal } = {}) => {
+    signal?.throwIfAborted();
+    const id = randomUUID();
+    const response = await post("up", { id, locks: [...listHeldLocks(), ...readInheritedLocks()].join(",") });
+
+    // If this fails, the supervisor has stopped, which the response reports.
+    const cancel = () =>
+      void post("cancel", { id })
+        .then(text)
+        .catch(() => undefined);
+    if (signal?.aborted) cancel();
+    signal?.addEventListener("abort", cancel);
+    try {
+      await readResult(response);
+    } finally {
+      signal?.removeEventListener("abort", cancel);
+    }
+  };
+
+  return {
+    up,
     hasChanges: () => call("hasChanges") as Promise<boolean>,
     listResourceNames: () => call("listResourceNames") as Promise<string[]>,
     stopNode: (name) => call("stopNode", { node: name }).then(() => undefined),

@@ -71,6 +71,7 @@ function createLock(cluster: Cluster, { onProgress, locks, signal }: Caller): Op
     cluster: cluster.stack,
     activity: `deploy ${cluster.stack}`,
     inherited: locks,
+    isRepair: true,
     onProgress,
     signal,
   });

@@ -1,5 +1,5 @@
 import type { Send } from "../../lib/consul/client";
-import { createOperationLock, OperationLock } from "../../lib/consul/operation-lock";
+import { createOperationLock, LockArgs, OperationLock } from "../../lib/consul/operation-lock";
 import { execLimits } from "../../lib/transport/batch-requests";
 import { createRemoteClient } from "../../lib/transport/consul-client";
 import { createAgentTransport } from "../../lib/transport/pod-transport";
@@ -18,13 +18,12 @@ export interface LockedCluster {
 /** One lock over all the clusters of an operation. Sends nothing until `hold` is called. */
 export function createClusterLock(
   clusters: readonly LockedCluster[],
-  activity: string,
-  signal: AbortSignal,
+  args: Pick<LockArgs, "activity" | "isRepair" | "signal">,
 ): OperationLock {
   const locks = clusters.flatMap((cluster) => {
     const send = connect(cluster);
     if (send === undefined) return [];
-    return [createOperationLock({ send, cluster: cluster.stack.name, activity, signal, onProgress: showProgress })];
+    return [createOperationLock({ ...args, send, cluster: cluster.stack.name, onProgress: showProgress })];
   });
 
   return {

@@ -109,8 +109,9 @@ async function applyUnderLock(run: Run, confirmed: Plan | undefined): Promise<Pl
 }
 
 function openLock({ operation, interrupted }: Run): OperationLock {
+  const { clusters, name, repairs } = operation;
   try {
-    return createClusterLock(operation.clusters, operation.name, interrupted);
+    return createClusterLock(clusters, { activity: name, isRepair: repairs, signal: interrupted });
   } catch (error) {
     throwAsUsageError(error);
   }

@@ -34,6 +34,7 @@ export class UpdateLock {
       cluster,
       activity: `pulumi up -s ${pulumi.getStack()}`,
       inherited: readInheritedLocks(),
+      isRepair: true,
       onProgress: (line) => void pulumi.log.info(line),
       signal: this.ended.signal,
     });
@@ -50,7 +51,8 @@ export class UpdateLock {
     const deadline = Date.now() + syncWaitMs;
     for (;;) {
       try {
-        return await this.take();
+        await this.take();
+        return;
       } catch (error) {
         const { cause } = error as Error;
         if (!(cause instanceof LockedError) || Date.now() >= deadline) throw error;

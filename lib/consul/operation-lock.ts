@@ -34,6 +34,8 @@ export interface LockArgs {
   readonly activity: string;
   /** The IDs of the locks of the command that started this operation. While one of them is in place, it suffices. */
   readonly inherited?: readonly string[];
+  /** A repair may go through an outage of any length, so it loses the lock only if that is seen to be taken or removed. */
+  readonly isRepair?: boolean | undefined;
   readonly onProgress: (line: string) => void;
   /** Ends the wait for an abandoned lease. */
   readonly signal?: AbortSignal | undefined;
@@ -121,7 +123,10 @@ class Lease implements OperationLock {
   }
 
   async keepAcross<T>(work: () => Promise<T>): Promise<T> {
-    await this.enqueue(() => Promise.resolve(clearTimeout(this.timer)));
+    await this.enqueue(() => {
+      clearTimeout(this.timer);
+      return Promise.resolve();
+    });
     try {
       return await work();
     } finally {
@@ -222,7 +227,7 @@ class Lease implements OperationLock {
       // Nobody can take the lock while there is no leader, and afterwards a contender must wait for a whole lease.
       const { message } = error as Error;
       const hasExpired = this.getAge() >= this.leaseMs && !message.includes("No cluster leader");
-      if (hasExpired) this.lose(`it has expired: ${message}`);
+      if (hasExpired && !this.args.isRepair) this.lose(`it has expired: ${message}`);
       else this.scheduleRenewal(this.leaseMs / pollsPerLease);
     }
   }

@@ -32,7 +32,7 @@ describe("the operation lock in `pulumi up`", function () {
 
     let renewal = renew();
     await renewal;
-    const timer = setInterval(() => (renewal = renew()), 10_000);
+    const timer = setInterval(() => void (renewal = renew()), 10_000);
     try {
       await work();
     } finally {

@@ -2,6 +2,7 @@ import { deepEqual, doesNotMatch, equal, match, notEqual, ok, rejects } from "as
 import { once } from "events";
 import { hostname } from "os";
 import { join } from "path";
+import { setTimeout as sleep } from "timers/promises";
 import { ApiError } from "../../cli/local-cluster/api";
 import { connectToSupervisor, Supervisor } from "../../cli/local-cluster/control";
 import { createLocalRunner } from "../../cli/local-cluster/local-runner";
@@ -25,6 +26,7 @@ const lockPath = `kv/${operationLockKey}`;
 describe("the operation lock", function () {
   this.timeout(600_000);
   let local: LocalProject;
+  let directory: string;
   let supervisor: Supervisor;
   let send: Send;
   const opened: OperationLock[] = [];
@@ -81,7 +83,7 @@ describe("the operation lock", function () {
     this.timeout(1_800_000); // Consul may have to be built first
     local = await startLocalProject("127.211.0");
 
-    const directory = join(local.project.workDir, ".local/cluster-local");
+    directory = join(local.project.workDir, ".local/cluster-local");
     supervisor = connectToSupervisor(directory, () => undefined);
     send = createServerSend({
       list: () => Promise.resolve(servers.map((name) => ({ id: name, name, status: "Running" }))),
@@ -158,16 +160,23 @@ describe("the operation lock", function () {
       match((await readKey(lockPath)) ?? "", /laptop/);
     });
 
-    it("is lost if it cannot be renewed in time", async () => {
+    it("is lost if it cannot be renewed in time, except by a repair", async () => {
       let isReachable = true;
-      const lock = open({
-        send: (requests) => (isReachable ? send(requests) : Promise.reject(new Error("no route"))),
-        leaseMs: 1000,
-      });
-      await take(lock);
+      const unreliable: Send = (requests) => (isReachable ? send(requests) : Promise.reject(new Error("no route")));
 
-      isReachable = false;
-      await eventually("it is still held", () => rejects(lock.hold(), /it has expired: no route/));
+      for (const isRepair of [false, true]) {
+        const lock = open({ send: unreliable, leaseMs: 500, isRepair });
+        await take(lock);
+
+        isReachable = false;
+        await sleep(600);
+        if (isRepair) await lock.hold();
+        else await rejects(lock.hold(), /it has expired: no route/);
+
+        isReachable = true;
+        await lock.release();
+        await eventually("no leader", () => api().delete(lockPath));
+      }
     });
 
     it("is written again after a restore has replaced it", async () => {
@@ -203,6 +212,26 @@ describe("the operation lock", function () {
 
       deepEqual(readPids(), before);
       equal(await readKey("kv/locked"), undefined);
+    });
+
+    it("can be waited for by an update, which its command can cancel", async () => {
+      await put(lockPath, describeRemoteHolder(-86_400_000));
+      const interrupted = new AbortController();
+      const waiting = connectToSupervisor(directory, (line) => {
+        if (line.includes("looks abandoned")) interrupted.abort();
+      });
+
+      await rejects(waiting.up({ signal: interrupted.signal }), /aborted/);
+      match((await readKey(lockPath)) ?? "", /laptop/);
+    });
+
+    it("is kept and released while the management token is rotated", async () => {
+      const token = local.readFile("management-token");
+
+      const { status, stderr } = await run("rotate", "management-token", "--yes");
+      equal(status, 0, stderr);
+      notEqual(local.readFile("management-token"), token);
+      equal(await readKey(lockPath), undefined);
     });
 
     it("lets one of two concurrent replacements run", async () => {

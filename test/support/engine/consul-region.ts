@@ -31,13 +31,14 @@ function runOnRealConsul(address: string, ids: readonly string[], command: Comma
 }
 
 function createPodTransport(count: number): Transport {
-  const pods = (createPlainTransports()[1] as (count: number) => Transport)(count);
+  const pods = createPlainTransports()[1](count);
 
   return {
     ...pods,
     run: (hosts, command) => {
-      if (REAL_CONSUL_ADDRESS === undefined || command[0]?.script !== "scripts/request.sh")
+      if (REAL_CONSUL_ADDRESS === undefined || command[0]?.script !== "scripts/request.sh") {
         return pods.run(hosts, command);
+      }
       return runOnRealConsul(
         REAL_CONSUL_ADDRESS,
         hosts.map(({ id }) => id),
