@@ -28,6 +28,8 @@ export interface Command {
   readonly onInterrupted?: (run: Run, health: Health) => Promise<void>;
 }
 
+/** Of a plan, which is printed all at once, only the heading counts. */
+const progressLine = /^Step |^Restore |^ *[a-z]/;
 /** A command prints these only while it holds the lock: a step, or the plan of a restore. */
 const stepLine = /^Step \d+ of|^Restore .* from /;
 
@@ -108,7 +110,7 @@ function runUntilSignal(model: Model, args: readonly string[], signal: NodeJS.Si
   const seen = new Set<string>();
 
   return runCli(model, args, (text, kill) => {
-    if (seen.has(text) || seen.add(text).size !== line) return;
+    if (!progressLine.test(text) || seen.has(text) || seen.add(text).size !== line) return;
     model.log(`${signal} at line ${line}: ${text.trim()}`);
     kill(signal);
   });

@@ -25,7 +25,8 @@ export async function loseQuorumAndRecover(model: Model, operation: Operation): 
   equal((await readHealth(model)).ok, false);
 
   const runs: Run[] = [];
-  const isRefusal = (run: Run): boolean => !hasLostDisks && run.status === 2 && /more recent|newer/.test(run.stderr);
+  const isRefusal = (run: Run): boolean =>
+    !hasLostDisks && run.status === 2 && run.stderr.includes("has a more recent log");
   const run = await operate(model, operation, {
     args: ["recover", ...(hasLostDisks ? [] : lost.flatMap((server) => ["--lost", server]))],
     lineCount: 6,
@@ -48,7 +49,7 @@ export async function loseQuorumAndRecover(model: Model, operation: Operation): 
     return keepsEveryWrite;
   }
   const output = runs.map(formatRun).join("\n");
-  match(output, /lost/i);
+  match(output, /be lost: acknowledged writes/);
   ok(newerSnapshot === undefined || output.includes(newerSnapshot), `the newer snapshot is not mentioned:\n${output}`);
   return losesUnreplicatedWrites(lostAt);
 }

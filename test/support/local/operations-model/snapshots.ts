@@ -50,13 +50,18 @@ async function restore(model: Model, operation: Operation, request: Restore): Pr
 
   // Unless `status` reports it, an interrupted restore has changed either nothing or everything.
   const onInterrupted = async (run: Run, { problems }: Health): Promise<void> => {
-    if (prefix !== undefined || problems.some((problem) => /restore of/.test(problem))) unfinished.push(run);
+    if (prefix !== undefined || problems.some((problem) => /^a restore /.test(problem))) unfinished.push(run);
     else await checkData(model, keepsEveryWrite, createRule(request, [run]));
   };
   const mayFail = ({ status, stdout }: Run): boolean =>
     prefix !== undefined && status === 1 && stdout.includes("changed after the plan");
 
-  const run = await operate(model, operation, { args, lineCount: 12, onInterrupted, mayFail });
+  const run = await operate(model, operation, {
+    args,
+    lineCount: prefix === undefined ? 10 : 7,
+    onInterrupted,
+    mayFail,
+  });
   if (unfinished.length > 0) model.count("resumed restore");
 
   if (prefix === undefined) {
