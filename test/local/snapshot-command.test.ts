@@ -199,6 +199,23 @@ describe("the snapshot command on a local cluster", function () {
     deepEqual([await isValid(revoked), await isValid(created)], [false, true]);
   });
 
+  it("leaves no trace of a restore of all state that Consul rejects", async () => {
+    const id = await consul.save();
+
+    const attempt = consul.run((session) => {
+      const runWithDamage: Transport["run"] = (hosts, command, seconds) => {
+        const [action, workDir = ""] = command[0]?.args ?? [];
+        if (action === "apply") writeFileSync(join(workDir, "saved.snap"), "damaged");
+        return session.transport.run(hosts, command, seconds);
+      };
+      const transport = { ...session.transport, run: runWithDamage };
+      return restore({ ...session, transport }, id, { yes: true, fullState: true });
+    });
+
+    await rejects(attempt, /nothing was restored: server-\d: Consul did not restore the snapshot/);
+    deepEqual(await consul.findProblems(), []);
+  });
+
   it("brings back only the keys under a prefix, with their flags and bytes", async () => {
     const names = ["a b?#%", "folder/", "%E4%B8%AD", "latin-%E9", ...Array.from({ length: 70 }, (_, i) => `n/${i}`)];
     await mapConcurrently(names, 8, (name) => putKey(`app/${name.replace(/[ ?#]|%$/g, encodeURIComponent)}`, name));

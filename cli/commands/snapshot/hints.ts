@@ -12,6 +12,7 @@ export function describeUnfinishedRestore(pending: PendingRestore | undefined, s
   const { id, from, stage, args = from === undefined ? [id] : ["--from", `${from}${id}.snap`] } = pending;
   const finish = `finish it with \`${formatRestoreCommand(args, stack)}\``;
   if (stage === undefined) return `a restore has not been verified: ${finish}`;
+  if (stage === "starting") return `a restore is unfinished, and has not taken effect: ${finish}`;
   if (stage === "reconciling") return `a restore is unfinished, and revoked tokens may be valid: ${finish}`;
 
   const undo = `undo it with \`${formatUndoCommand(pending, stack)}\``;

@@ -7,7 +7,12 @@ import { OperationLock } from "../../../lib/consul/operation-lock";
 import { aclId } from "../../../lib/consul/restore/acl-objects";
 import { applySelection } from "../../../lib/consul/restore/acl-selection";
 import { listAdminTokens, reconcileAcls, reconcileCluster } from "../../../lib/consul/restore/reconcile";
-import { PendingRestore, putAdditions, putPendingRestore } from "../../../lib/consul/restore/records";
+import {
+  parsePendingRestore,
+  PendingRestore,
+  putAdditions,
+  putPendingRestore,
+} from "../../../lib/consul/restore/records";
 import { pendingRestoreKey } from "../../../lib/consul/snapshots/cluster";
 import { createSnapshotId, snapshotTimeoutSeconds } from "../../../lib/consul/snapshots/files";
 import { retryTransient } from "../../../lib/contents/retry";
@@ -56,7 +61,7 @@ async function restoreState(
 ): Promise<Report> {
   const { transport, directory } = session;
   const { snapshot } = job.comparison;
-  const { leader } = await waitForCluster(session);
+  const { leader, pendingRestore: earlierRecord } = await waitForCluster(session);
   await keepSource(snapshot);
 
   // Raft stores its own, uncompressed copy on the same disk, next to the safety snapshot.
@@ -67,13 +72,22 @@ async function restoreState(
   const neededBytes = sizes.reduce((sum, size) => sum + size, snapshot.summary.meta.Size);
   await uploadFile(session, snapshot.file, { host: leader, path: `${workDir.path}/saved.snap` }, neededBytes);
 
+  async function giveUp(reason: string): Promise<never> {
+    const path = `kv/${pendingRestoreKey}`;
+    await sendAll(session, [
+      earlierRecord === "" ? { method: "DELETE", path } : { method: "PUT", path, body: earlierRecord },
+    ]);
+    await workDir.remove();
+    throw new Error(`nothing was restored: ${reason}`);
+  }
+
   for (let attempt = 1; attempt <= maxAttempts; attempt++) {
     const safetyId = createSnapshotId(leader.name, "safety");
     const pending = createPendingRestore(job, workDir.name, safetyId);
     await uploadReconciliation(session, job, pending, leader, workDir.path);
 
     signal.throwIfAborted();
-    await sendAll(session, [putPendingRestore({ ...pending, stage: "writing" })]);
+    await sendAll(session, [putPendingRestore({ ...pending, stage: "starting" })]);
     workDir.release();
 
     showProgress(`taking a safety snapshot and restoring on ${leader.name}`);
@@ -81,15 +95,16 @@ async function restoreState(
     const result = await lock.keepAcross(() => runOnHost(transport, leader, command, snapshotTimeoutSeconds));
 
     if ("problem" in result) {
-      throw new Error(`${leader.name}: ${result.problem}. Run the command again to resume the restore`);
+      const problem = `${leader.name}: ${result.problem}`;
+      const record = result.ran ? parsePendingRestore((await waitForCluster(session)).pendingRestore) : undefined;
+      if (record?.run === pending.run && record.stage === "starting") return giveUp(problem);
+      throw new Error(`${problem}. Run the command again to resume the restore`);
     }
     if (!result.output.includes("acls-changed")) return report(session, job, pending, result.output, signal);
     showProgress("a policy, role or auth method changed in the meantime");
   }
 
-  await workDir.remove();
-  await sendAll(session, [{ method: "DELETE", path: `kv/${pendingRestoreKey}` }]);
-  throw new Error("nothing was restored, because ACL policies or roles keep changing. Stop what changes them first");
+  return giveUp("ACL policies or roles keep changing. Stop what changes them first");
 }
 
 /** Reads the present once more, and stores the requests that bring it back on the leader. */

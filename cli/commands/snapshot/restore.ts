@@ -39,7 +39,7 @@ export async function restore(session: Session, target: string | Source, options
     const fingerprint = await identifyHistory(session, cluster, options);
 
     const pending = parsePendingRestore(cluster.pendingRestore);
-    const isWritten = pending !== undefined && pending.stage !== "writing" && hasFlags(pending, flags);
+    const isWritten = pending !== undefined && isInEffect(pending) && hasFlags(pending, flags);
     if (isWritten && snapshot === undefined && target === pending.id) return proposeToFinish(session, pending);
 
     snapshot ??= await fetchTarget(session, target, findEmptyClusterId(session, cluster));
@@ -59,6 +59,10 @@ export async function restore(session: Session, target: string | Source, options
   }
 
   return createOperation(session, "restore", ({ lock }) => propose(lock));
+}
+
+function isInEffect({ stage }: PendingRestore): boolean {
+  return stage === undefined || stage === "reconciling";
 }
 
 function isExistingFile(target: string | Source): boolean {

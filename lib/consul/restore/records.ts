@@ -20,8 +20,11 @@ const pendingRestoreSchema = z.object({
   /** The URL of the bucket, if `--from` chose its latest snapshot. Only earlier releases write it. */
   from: z.string().optional(),
   hasPeerings: z.boolean().optional(),
-  /** Absent once everything is written, and only the verification remains. */
-  stage: z.enum(["writing", "reconciling"]).optional(),
+  /**
+   * `writing` while data is written. Consul's own restore is `starting` until it takes effect, and then `reconciling`.
+   * Absent once only the verification remains.
+   */
+  stage: z.enum(["writing", "starting", "reconciling"]).optional(),
   /** The cluster's Raft index before the first attempt. */
   index: z.number().optional(),
 });

@@ -61,7 +61,7 @@ reconcile() {
 get_stage() {
   send GET 'kv/consul-snapshot/restore?raw&consistent'
   case $response in
-    *"${work##*/}"*'"stage":"writing"'*) echo writing ;;
+    *"${work##*/}"*'"stage":"starting"'*) echo starting ;;
     *"${work##*/}"*'"stage":"reconciling"'*) echo reconciling ;;
     *"${work##*/}"*) echo written ;;
     *' 200' | *' 404') echo absent ;;
@@ -79,7 +79,8 @@ replay_tokens() {
 
   comm -13 "$work/captured.tokens" "$work/applied.tokens" >"$work/changed"
   while IFS=$tab read -r accessor token; do
-    printf %s "$token" >"$work/token"
+    # A policy or role that was created again has a new ID, so only its name is kept.
+    printf %s "$token" | sed 's/{"ID": *"[^"]*", */{/g' >"$work/token"
     case $(api_request GET "acl/token/$accessor?consistent") in
       *' 200') path=acl/token/$accessor ;;
       *) path=acl/token ;;
@@ -109,7 +110,7 @@ case $1 in
     result=$(request_snapshot -T "$work/saved.snap" -w ' %{http_code}' | tr '\n' ' ')
     # The response can be lost in an election. The restore has taken effect if it has replaced the record.
     stage=$(get_stage)
-    [ "$stage" != writing ] || { rm -rf "$work" && fail "Consul did not restore the snapshot: $result"; }
+    [ "$stage" != starting ] || fail "Consul did not restore the snapshot: $result"
 
     # Nothing may be written to a closed pipe before the end.
     reconcile >"$work/output"
