@@ -1,5 +1,8 @@
 import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { once } from "events";
+import { mkdtempSync, rmSync } from "fs";
+import { tmpdir } from "os";
+import { join } from "path";
 import { eventually } from "../../hack/harness/health";
 import { testedVersion } from "../support/consul-binary";
 import { openPage } from "../support/docs/page";
@@ -11,6 +14,7 @@ import { createStacks, Stacks } from "../support/e2e/stacks";
 import { consulNamespace } from "../support/e2e/testbed";
 import { appNamespace, createAppNamespace } from "../support/e2e/workload";
 import { deployWriter, expectNoLostWrites, listAcknowledged, waitForWrite, writerApp } from "../support/e2e/write-load";
+import { saveOtherCluster } from "../support/local/snapshot-cluster";
 
 // Runs the day-two commands against servers in pods, under write load. The tests share one deployment, but each can
 // also run alone.
@@ -325,6 +329,30 @@ describe("day-two commands, with servers in Kubernetes", function () {
       await underWriteLoad(async () => {
         match(await cli("snapshot restore latest --kv-prefix config/ --yes"), /^Restored 1 key /m);
       });
+    });
+
+    it("fails over another cluster's data with a server's Consul binary, and undoes that", async () => {
+      const directory = mkdtempSync(join(tmpdir(), "consul-e2e-failover-"));
+      try {
+        const file = await saveOtherCluster(directory, "other", "127.215.3");
+        const command = `node cli/bin.js snapshot restore dev --from ${file} --ignore-datacenter --yes`;
+
+        const startedAt = Date.now();
+        const { status, stdout, stderr } = await stacks.start(`CONSUL_BIN=${directory}/missing ${command}`).result;
+        console.log(`      restored and verified in ${((Date.now() - startedAt) / 1000).toFixed(1)} s`);
+
+        equal(status, 0, stdout + stderr);
+        match(stderr, /throwaway Consul on consul-server-\d/);
+        deepEqual(
+          [await consul("kv get -keys other/ | wc -l"), await consul("config list -kind service-defaults")],
+          ["10000", "orders"],
+        );
+
+        await cli(`snapshot restore ${/To undo this: .* restore (\S+)/.exec(stdout)?.[1] ?? ""} --yes`);
+        equal(await consul("kv get config/a"), "1");
+      } finally {
+        rmSync(directory, { recursive: true });
+      }
     });
 
     it("reports the loss of all volumes, and restores from the CronJob's volume", async () => {

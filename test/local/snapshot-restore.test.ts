@@ -1,13 +1,15 @@
 import { deepEqual, doesNotMatch, equal, match, notEqual, ok, rejects } from "assert/strict";
 import { generateKeyPairSync, randomUUID } from "crypto";
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "fs";
+import { existsSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
-import { join } from "path";
+import { delimiter, join } from "path";
 import { restore } from "../../cli/commands/snapshot/restore";
 import { Session } from "../../cli/commands/snapshot/session";
+import { Stack } from "../../cli/deployment/stack";
 import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { eventually } from "../../hack/harness/health";
 import { summarizeSnapshot } from "../../lib/consul/snapshots/summary";
+import { Transport } from "../../lib/transport/transport";
 import { ManualConsul, serverHcl } from "../support/local/manual-consul";
 import { KvEntry, SnapshotCluster } from "../support/local/snapshot-cluster";
 import { runSnapshotProcess } from "../support/snapshot-actions";
@@ -214,6 +216,36 @@ describe("a restore into a running cluster", function () {
     await consul.restore(String(json.safetySnapshot));
     deepEqual([await consul.isValid(token.SecretID), await consul.isValid(own.SecretID)], [false, true]);
     ok(!(await consul.listNames("acl/policies")).includes("ci"));
+  });
+
+  it("uses a server's Consul binary if this machine has none, and sends a large change to ECS as a file", async () => {
+    await consul.put("kv/large", Buffer.alloc(400_000));
+    await consul.put("config", { Kind: "service-defaults", Name: "saved" });
+    const file = await consul.save(join(directory, "large.snap"));
+    for (const path of ["kv/large", "config/service-defaults/saved"]) await consul.call("DELETE", path);
+
+    // The local servers find their binary on PATH. The command runs as for a deployed stack, with an unusable one.
+    const { PATH = "", CONSUL_BIN = "" } = process.env;
+    symlinkSync(consul.cluster.consul, join(directory, "consul"));
+    Object.assign(process.env, { PATH: `${directory}${delimiter}${PATH}`, CONSUL_BIN: join(directory, "missing") });
+    const scripts: string[] = [];
+    const attempt = consul.run((session) => {
+      const run: Transport["run"] = (hosts, command, seconds) => {
+        scripts.push(...command.map(({ script }) => script));
+        return session.transport.run(hosts, command, seconds);
+      };
+      const settings = { ...session.stack.settings, servers: { platform: "ecs" } } as Stack["settings"];
+      const stack = { ...session.stack, settings, directory: undefined };
+      return restore({ ...session, stack, transport: { ...session.transport, run } }, file, { yes: true }).then(
+        (operation) => ({ ...operation, clusters: [session] }),
+      );
+    });
+    const { exitCode } = await attempt.finally(() => Object.assign(process.env, { PATH, CONSUL_BIN }));
+
+    deepEqual([exitCode, (await consul.readKey("large"))?.length], [0, 400_000]);
+    ok((await consul.listNames("config/service-defaults")).includes("saved"));
+    ok(scripts.includes("snapshots/sandbox.sh"));
+    await consul.call("DELETE", "kv/large");
   });
 
   it("keeps its source and every undo point", async () => {

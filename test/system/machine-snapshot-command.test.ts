@@ -14,16 +14,14 @@ import { fetchSnapshot } from "../../cli/commands/snapshot/select";
 import { verify } from "../../cli/commands/snapshot/verify";
 import { createServerTransport } from "../../cli/deployment/server-transport";
 import { Stack, StackOutputs } from "../../cli/deployment/stack";
-import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { takeFirstSnapshot } from "../../components/snapshots/first-snapshot";
 import { takeUpgradeSnapshot } from "../../components/snapshots/upgrade-snapshot";
-import { chunk } from "../../lib/collections";
 import { readCluster } from "../../lib/consul/snapshots/cluster";
 import { serverSnapshotDirs } from "../../lib/consul/snapshots/snapshots";
 import { loadSettings } from "../../settings";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { FakeBucket } from "../support/fake-bucket";
-import { SnapshotCluster } from "../support/local/snapshot-cluster";
+import { saveOtherCluster } from "../support/local/snapshot-cluster";
 import { runSnapshotAction, SnapshotAction } from "../support/snapshot-actions";
 import { createNetwork, Machine, Network } from "../support/system/machine";
 import { MachineCloud } from "../support/system/machine-cloud";
@@ -136,21 +134,6 @@ describe("the snapshot command on machines", function () {
     };
   }
 
-  async function saveOtherCluster(): Promise<string> {
-    const config = { ...loopbackConfig("127.215.2", 3, 1), "consul:datacenter": stack.settings.datacenter };
-    const other = await SnapshotCluster.start(join(directory, "other"), config);
-    try {
-      const operations = Array.from({ length: 10_000 }, (_, i) => ({
-        KV: { Verb: "set", Key: `other/${i}`, Value: randomBytes(50).toString("base64") },
-      }));
-      for (const transaction of chunk(operations, 64)) await other.put("txn", transaction);
-      await other.put("config", { Kind: "service-defaults", Name: "orders" });
-      return await other.save(join(directory, "other.snap"));
-    } finally {
-      await other.cluster.stop();
-    }
-  }
-
   it("takes the first scheduled snapshot, and one before an upgrade", async () => {
     await consul("kv put config/a secret-value-1");
     const transport = getTransport();
@@ -225,7 +208,7 @@ describe("the snapshot command on machines", function () {
   });
 
   it("fails over 10,000 keys with a server's Consul binary, and sends them as a file", async () => {
-    const file = await saveOtherCluster();
+    const file = await saveOtherCluster(directory, stack.settings.datacenter, "127.215.2");
     const { CONSUL_BIN } = process.env;
     const [startedAt, calls] = [Date.now(), cloud.calls.length];
 

@@ -1,6 +1,8 @@
 // A local cluster for tests of `snapshot`, with helpers that repeat their requests during an election.
 
 import { equal, ok } from "assert/strict";
+import { randomBytes } from "crypto";
+import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { findDataProblems } from "../../../cli/commands/snapshot/data-loss";
 import { restore, RestoreOptions } from "../../../cli/commands/snapshot/restore";
@@ -9,7 +11,8 @@ import { save } from "../../../cli/commands/snapshot/save";
 import { Source } from "../../../cli/commands/snapshot/source";
 import { createServerTransport } from "../../../cli/deployment/server-transport";
 import { readStack, Stack } from "../../../cli/deployment/stack";
-import { Cluster, startCluster } from "../../../cli/local-cluster/supervisor";
+import { Cluster, loopbackConfig, startCluster } from "../../../cli/local-cluster/supervisor";
+import { chunk } from "../../../lib/collections";
 import { ActionResult, runSnapshotAction, SnapshotAction } from "../snapshot-actions";
 
 export interface Token {
@@ -118,5 +121,25 @@ export class SnapshotCluster {
 
   async isValid(secret: string): Promise<boolean> {
     return (await this.request("GET", "acl/token/self?consistent", undefined, secret)).status === 200;
+  }
+}
+
+/**
+ * Takes a snapshot of a cluster with 10,000 keys under `other/` and a config entry for `orders`.
+ * @param prefix the first three octets of its addresses
+ * @returns the file
+ */
+export async function saveOtherCluster(directory: string, datacenter: string, prefix: string): Promise<string> {
+  const config = { ...loopbackConfig(prefix, 3, 1), "consul:datacenter": datacenter };
+  const other = await SnapshotCluster.start(join(directory, "other"), config);
+  try {
+    const operations = Array.from({ length: 10_000 }, (_, i) => ({
+      KV: { Verb: "set", Key: `other/${i}`, Value: randomBytes(50).toString("base64") },
+    }));
+    for (const transaction of chunk(operations, 64)) await other.put("txn", transaction);
+    await other.put("config", { Kind: "service-defaults", Name: "orders" });
+    return await other.save(join(directory, "other.snap"));
+  } finally {
+    await other.cluster.stop();
   }
 }
