@@ -102,8 +102,9 @@ async function searchSnapshots(session: SnapshotSession, signal: AbortSignal): P
     if (snapshot === undefined || isForeignCluster(snapshot.summary, recordedId)) continue;
 
     const lastEntry = { term: snapshot.summary.meta.Term, index: snapshot.summary.meta.Index };
-    if (newest === undefined || comparePositions(lastEntry, newest.lastEntry) > 0)
+    if (newest === undefined || comparePositions(lastEntry, newest.lastEntry) > 0) {
       newest = { id: stored.id, lastEntry };
+    }
     newestTime = time;
   }
   return { newest, gaps };

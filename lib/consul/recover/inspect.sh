@@ -8,7 +8,8 @@ find_json_parser
 export API_SECONDS=5
 
 [ -z "${POD_IP:-}" ] || echo "address $POD_IP:8300"
-[ ! -e "$data_dir/recover.pending" ] || echo "pending $(grep -Ex '[[:alnum:]_.-]+' "$data_dir/recover.pending" | head -n 1)"
+[ ! -e "$data_dir/recover.pending" ] ||
+  echo "pending $(grep -Ex '[[:alnum:]_.-]+' "$data_dir/recover.pending" | head -n 1)"
 [ ! -e "$data_dir/raft/peers.json" ] || echo "peers-file yes"
 
 if [ -d "$data_dir/raft" ]; then

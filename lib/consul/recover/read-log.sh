@@ -37,13 +37,16 @@ cat >config.json <<CONFIG
 }
 CONFIG
 # Some versions would not find this store, and report an empty log.
-if [ -d data/raft/wal ] && [ ! -e data/raft/raft.db ]; then echo '{ "raft_logstore": { "backend": "wal" } }' >wal.json; fi
+if [ -d data/raft/wal ] && [ ! -e data/raft/raft.db ]; then
+  echo '{ "raft_logstore": { "backend": "wal" } }' >wal.json
+fi
 "$consul" agent -config-dir=. </dev/null >log 2>&1 &
 pid=$!
 
 deadline=$(($(date +%s) + 60))
 until "$consul" info -http-addr=unix://http.sock -token-file=token </dev/null >stats 2>/dev/null; do
-  kill -0 "$pid" 2>/dev/null || { echo "Consul cannot load it: $(grep . log | tail -n 1 | cut -c 1-200)" >&2 && exit 1; }
+  kill -0 "$pid" 2>/dev/null ||
+    { echo "Consul cannot load it: $(grep . log | tail -n 1 | cut -c 1-200)" >&2 && exit 1; }
   [ "$(date +%s)" -lt "$deadline" ] || { echo "Consul did not load it within 60 s" >&2 && exit 1; }
   sleep 1
 done

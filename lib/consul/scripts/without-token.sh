@@ -130,6 +130,7 @@ awk -F '\t' -v anonymous_writes="$anonymous_writes" '
   !(tolower($2) in has_agent) && anonymous_writes != "true" { next }
   $4 == "true" || $5 == "kubernetes" || $6 == "kubernetes" { next }
   !seen[$1]++ { print ($1 in wildcard ? "wildcard-token" : "without-token"), $1 }
-  !($1 in wildcard) && tolower($2) in has_agent && count++ < 25 { print "abandoned", $2, $3 }' wildcard members instances
+  !($1 in wildcard) && tolower($2) in has_agent && count++ < 25 { print "abandoned", $2, $3 }
+' wildcard members instances
 
 if [ ! -s responses ] || grep -qv ' 200$' responses; then give_up 'cannot list the instances of every service'; fi
