@@ -12,7 +12,8 @@ import { disturbances, generateSequence, kinds, Operation } from "../support/loc
 // step. The seed fixes every choice, but not the timing of elections and signals.
 
 const { MODEL_SEED, MODEL_LENGTH, MODEL_VERBOSE } = process.env;
-const seed = MODEL_SEED ?? "1";
+/** The default saves, revokes credentials, kills a restore while it writes, recovers, and only then undoes it. */
+const seed = MODEL_SEED ?? "15185";
 const length = Number(MODEL_LENGTH ?? kinds.length);
 
 /** Changes settings and may pass the lock on, so that every snapshot differs from the present. */

@@ -30,7 +30,7 @@ export async function startContenders(cluster: ModelCluster, signal: AbortSignal
     const { agent, session } = contender;
     const acquire = () => put<boolean>(agent, `kv/${lockKey}?acquire=${session}`, session).catch(() => false);
 
-    while (!signal.aborted && !(await acquire())) await sleep(250);
+    while (!signal.aborted && !(await acquire())) await sleep(500);
     holders.add(contender);
   };
 

@@ -31,8 +31,8 @@ export interface Writer {
   accept(verified: Values): void;
 }
 
-const intervalMs = 100;
-const ringSize = 20;
+const intervalMs = 200;
+const ringSize = 8;
 
 /** Appends to `app/log/` and overwrites the keys in `app/ring/`. */
 export function startWriter(cluster: ModelCluster, signal: AbortSignal): Writer {
