@@ -76,6 +76,10 @@ const table = {
   "local/mirror-image": { tier: "full", needs: ["crane"] },
   "local/html-report": { tier: "full", needs: ["chromium"], alone: true },
 
+  "local/operations-model": { tier: "ci" },
+  "local/recover": { tier: "ci" },
+  "local/operation-lock": { tier: "ci" },
+  "local/rotate-revert": { tier: "ci" },
   "local/contents-command": { tier: "ci" },
   "local/snapshot-command": { tier: "ci" },
   "local/snapshot-restore": { tier: "ci" },

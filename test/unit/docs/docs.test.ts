@@ -186,8 +186,9 @@ describe("documents and comments", () => {
   });
 
   it("refer to the earlier systems by the names in docs/reference/test-coverage.md", () => {
-    // `seed:` is an option of fast-check.
-    deepEqual(grep(/\bseeds?\b(?!:)/i, listProseFiles()), []);
+    // `seed:` is an option of fast-check, and the model of operations has a random seed too.
+    const files = listProseFiles().filter((file) => !file.includes("operations-model"));
+    deepEqual(grep(/\bseeds?\b(?!:)/i, files), []);
   });
 
   it("mention only files that exist", () => {
