@@ -23,6 +23,19 @@ import { runSnapshotProcess } from "../support/snapshot-actions";
 const servers = ["server-1", "server-2", "server-3"];
 const config = loopbackConfig("127.163.0", 3, 1);
 
+/** Returns the peak memory of the throwaway Consul whose files are in a directory, or 0 if there is none. */
+function readSandboxPeakKib(directory: string): number {
+  const peaks = (process.platform === "linux" ? readdirSync("/proc") : []).map((pid) => {
+    try {
+      const isSandbox = readFileSync(`/proc/${pid}/cmdline`, "utf8").includes(`${directory}/consul-alicloud-snapshot-`);
+      return isSandbox ? Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1] ?? 0) : 0;
+    } catch {
+      return 0;
+    }
+  });
+  return Math.max(0, ...peaks);
+}
+
 describe("the snapshot command on a local cluster", function () {
   this.timeout(900_000);
   const directory = mkdtempSync(join(tmpdir(), "consul-snapshot-command-"));
@@ -403,21 +416,25 @@ describe("the snapshot command on a local cluster", function () {
 
     async function runMeasured(...args: string[]): Promise<void> {
       const startedAt = Date.now();
+      let sandboxKib = 0;
+      const timer = setInterval(() => (sandboxKib = Math.max(sandboxKib, readSandboxPeakKib(directory))), 100);
       const { code, stderr } = await runProcess(args, undefined, ["--import", reportMemory]);
+      clearInterval(timer);
       equal(code, 0, stderr);
 
-      const megabytes = (Number(/RSS (\d+)\n$/.exec(stderr)?.[1]) * 1024) / 1e6;
-      console.log(
-        `      ${args[0]}: ${((Date.now() - startedAt) / 1000).toFixed(0)} s, ${megabytes.toFixed(0)} MB RSS`,
+      const [own = NaN, sandbox = NaN] = [Number(/RSS (\d+)\n$/.exec(stderr)?.[1]), sandboxKib].map((kib) =>
+        Math.round((kib * 1024) / 1e6),
       );
-      ok(megabytes < 500, `${megabytes} MB`);
+      const seconds = Math.round((Date.now() - startedAt) / 1000);
+      console.log(`      ${args[0]}: ${seconds} s, ${own} MB RSS, throwaway Consul ${sandbox} MB`);
+      ok(own < 500, `${own} MB`);
     }
 
     await runMeasured("list");
     await runMeasured("save", file);
     ok(statSync(file).size > 500e6);
     await runMeasured("verify", file);
-    await consul.request("DELETE", "kv/large/1?recurse");
+    await consul.request("DELETE", "kv/large/?recurse");
     await runMeasured("restore", file, "--yes");
 
     equal((JSON.parse((await consul.request("GET", "kv/large/?keys")).text) as string[]).length, 1000);

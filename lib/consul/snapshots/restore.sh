@@ -22,7 +22,7 @@ record_acls() {
 # send METHOD PATH [FILE]: sets `response`. Waits for a leader. If the server's own token is denied, as it can be right
 # after the restore, tries those in WORK/tokens.
 send() {
-  for attempt in $(seq 120); do
+  for _ in $(seq 120); do
     for token in "$(cat "$CONSUL_HTTP_TOKEN_FILE")" $(cat "$work/tokens" 2>/dev/null); do
       printf %s "$token" >"$work/caller"
       response=$(CONSUL_HTTP_TOKEN_FILE=$work/caller api_request "$@") || response=' 000'
