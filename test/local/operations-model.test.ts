@@ -1,7 +1,7 @@
-import { deepEqual, ok } from "assert/strict";
+import { fail, ok } from "assert/strict";
 import { eventually } from "../../hack/harness/health";
 import { ModelCluster, startModelCluster } from "../support/local/operations-model/cluster";
-import { keepsEveryWrite } from "../support/local/operations-model/data-rules";
+import { DataRule, keepsEveryWrite } from "../support/local/operations-model/data-rules";
 import { checkData, listViolations, Model, settingKeys, startModel } from "../support/local/operations-model/model";
 import { runOperation } from "../support/local/operations-model/operations";
 import { readHealth } from "../support/local/operations-model/operator";
@@ -25,19 +25,32 @@ async function useCluster(model: Model, { choose }: Operation): Promise<void> {
   await checkData(model, keepsEveryWrite);
 }
 
-async function runStep(model: Model, operation: Operation): Promise<void> {
-  await useCluster(model, operation);
-  const rule = await runOperation(model, operation);
+/** A violation fails the test whatever `status` says, so its verdict is only added to the message. */
+async function checkInvariants(model: Model, rule: DataRule): Promise<void> {
+  const violations = await listViolations(model, rule);
+  if (violations.length === 0) return;
 
-  const [violations, health] = await Promise.all([listViolations(model, rule), readHealth(model)]);
-  const verdict = health.ok ? "status is healthy nevertheless" : `status reports: ${health.problems.join("\n")}`;
-  ok(violations.length === 0, [...violations, verdict].join("\n"));
-  if (health.ok) return;
+  const { ok: isHealthy, problems } = await readHealth(model);
+  fail([...violations, isHealthy ? "status is healthy nevertheless" : "status reports:", ...problems].join("\n"));
+}
 
-  await eventually("status is not healthy", async () => {
+function waitUntilHealthy(model: Model): Promise<void> {
+  return eventually("status is not healthy", async () => {
     const { ok: isHealthy, problems } = await readHealth(model);
     ok(isHealthy, problems.join("\n"));
   });
+}
+
+async function runStep(model: Model, operation: Operation, isLast: boolean): Promise<void> {
+  await useCluster(model, operation);
+  await checkInvariants(model, await runOperation(model, operation));
+
+  // `status` takes seconds, so it follows only what changes nodes or may leave something unfinished.
+  const { kind, disturbance } = operation;
+  if (isLast || disturbance !== "none" || /^(rotate|replace|restart|recover)/.test(kind)) {
+    await waitUntilHealthy(model);
+    await checkInvariants(model, keepsEveryWrite);
+  }
 }
 
 describe("day-two commands in a random sequence", function () {
@@ -68,13 +81,12 @@ describe("day-two commands in a random sequence", function () {
       const { kind, disturbance } = operation;
       record(`${index + 1}. ${kind}${disturbance === "none" ? "" : `, with ${disturbance}`}`);
 
-      await runStep(model, operation).catch((error: unknown) => {
+      await runStep(model, operation, index === length - 1).catch((error: unknown) => {
         const heading = `MODEL_SEED=${seed} MODEL_LENGTH=${index + 1} failed:`;
         throw new Error([heading, ...lines, "", (error as Error).stack].join("\n"));
       });
       count(kind);
     }
-    deepEqual(await listViolations(model, keepsEveryWrite), []);
     console.log(`      seed ${seed}, ${length} operations: ${JSON.stringify(counts)}`);
 
     // A command can end before its signal or the second operator arrives, but not those of the default sequence.

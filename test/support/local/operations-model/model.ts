@@ -38,8 +38,6 @@ export async function startModel(
   const writer = startWriter(cluster, signal);
   // No prefix is ever empty, which `restore --kv-prefix` rejects.
   await writer.write("app/config/db/constant", "put");
-  // As many as one deck can revoke before it creates any.
-  const userTokens = [await createToken(cluster), await createToken(cluster), await createToken(cluster)];
 
   return {
     cluster,
@@ -49,7 +47,7 @@ export async function startModel(
       startWatcher(cluster, agents[1], "app/config/db/", signal),
     ],
     contenders: await startContenders(cluster, signal),
-    credentials: { current: readCredentials(cluster), userTokens, revoked: [] },
+    credentials: { current: readCredentials(cluster), userTokens: [await createToken(cluster)], revoked: [] },
     snapshots: [],
     oldStackFiles: [],
     ...report,

@@ -59,6 +59,8 @@ export async function runOperation(model: Model, operation: Operation): Promise<
 
 async function revokeToken({ cluster, credentials }: Model, { choose }: Operation): Promise<void> {
   const { userTokens, revoked } = credentials;
+  if (userTokens.length === 0) userTokens.push(await createToken(cluster));
+
   const token = choose(userTokens);
   await eventually("a token cannot be revoked", () => cluster.api(servers[0]).delete(`acl/token/${token.AccessorID}`));
 

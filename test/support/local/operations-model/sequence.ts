@@ -16,21 +16,21 @@ interface Card {
 const rotations = ["rotate gossip", "rotate agent-token", "rotate management-token", "rotate ca"] as const;
 
 const cards = {
-  save: { copies: 6, disturbances: [] },
-  restore: { copies: 8, after: ["save"] },
-  "restore prefix": { copies: 4, after: ["save"] },
-  undo: { copies: 5, after: ["restore"] },
-  "rotate gossip": { copies: 2 },
-  "rotate agent-token": { copies: 2 },
-  "rotate management-token": { copies: 3 },
+  save: { copies: 8, disturbances: [] },
+  restore: { copies: 10, after: ["save"] },
+  "restore prefix": { copies: 6, after: ["save"] },
+  undo: { copies: 6, after: ["restore"] },
+  "rotate gossip": { copies: 1 },
+  "rotate agent-token": { copies: 1 },
+  "rotate management-token": { copies: 2 },
   "rotate ca": { copies: 1 },
-  "create token": { copies: 3, disturbances: [] },
-  "revoke token": { copies: 3, disturbances: [] },
-  "revert stack file": { copies: 3, after: rotations, disturbances: [] },
-  replace: { copies: 2 },
-  restart: { copies: 2 },
+  "create token": { copies: 6, disturbances: [] },
+  "revoke token": { copies: 6, disturbances: [] },
+  "revert stack file": { copies: 2, after: rotations, disturbances: [] },
+  replace: { copies: 1 },
+  restart: { copies: 1 },
   // Without a leader, there is no lock to keep a second operator out.
-  recover: { copies: 2, disturbances: ["SIGKILL", "SIGINT"] },
+  recover: { copies: 1, disturbances: ["SIGKILL", "SIGINT"] },
 } satisfies Record<string, Card>;
 
 export type Kind = keyof typeof cards;
