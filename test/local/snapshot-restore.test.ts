@@ -89,8 +89,10 @@ describe("a restore into a running cluster", function () {
       await rebuildAgent("127.215.0.31");
 
       await consul.put("kv/config/limit", "bad");
-      const [{ ModifyIndex = 0 } = {}] = await consul.get<KvEntry[]>("kv/config/limit");
-      watched = consul.request("GET", `kv/config/limit?raw&index=${ModifyIndex}&wait=10m`).then(({ text }) => text);
+      const [entry] = await consul.get<KvEntry[]>("kv/config/limit");
+      watched = consul
+        .request("GET", `kv/config/limit?raw&index=${entry?.ModifyIndex ?? 0}&wait=10m`)
+        .then(({ text }) => text);
       ({ text } = await consul.restore(id));
     });
 

@@ -58,7 +58,8 @@ export async function findDataProblems(stack: Stack, transport: Pick<Transport, 
   const live = await readCluster(transport, { waitSeconds: 0, avoid }).catch(() => undefined);
   if (live === undefined) return [];
 
-  if (live.pendingRestore !== "")
+  if (live.pendingRestore !== "") {
     return [describeUnfinishedRestore(parsePendingRestore(live.pendingRestore), stack.name)];
+  }
   return isForeignCluster(live, readRecordedClusterId(stack)) ? [formatDataLoss(stack.name)] : [];
 }

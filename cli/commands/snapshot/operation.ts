@@ -51,10 +51,12 @@ function toPlan(title: string, proposal: Proposal): Plan {
     if (result) return result;
 
     const unchanged = { changed: false, ...json };
-    if (status === "planned")
+    if (status === "planned") {
       return { exitCode: 0, lines: ["Dry run: nothing was changed."], json: { ok: true, ...unchanged } };
-    if (status === "declined")
+    }
+    if (status === "declined") {
       return { exitCode: 1, lines: ["Cancelled: nothing was changed."], json: { ok: false, ...unchanged } };
+    }
 
     const message = `${title} was interrupted. Run the same command again to resume`;
     return { exitCode: interruptedExitCode, lines: [message], json: { ok: false, error: message, ...json } };

@@ -34,18 +34,16 @@ export async function readSavedObjects(
 }
 
 async function loadSnapshot(session: Session, snapshot: Snapshot, series: number, leader: Host): Promise<Sandbox> {
-  let problem: string;
-  try {
-    const binary = await findBinary(session, series);
+  const binary = await findBinary(session, series);
+  if (binary !== undefined) {
     showProgress("loading the snapshot into a throwaway Consul");
-    // Not awaited here, because a server would fail to load the snapshot too.
     return startSandbox(binary, snapshot, session.workspace);
-  } catch (error) {
-    problem = (error as Error).message;
   }
 
   const host = (await listActiveHosts(session)).find(({ id }) => id !== leader.id) ?? leader;
-  showProgress(`loading the snapshot into a throwaway Consul on ${host.name}, because ${problem}`);
+  showProgress(
+    `loading the snapshot into a throwaway Consul on ${host.name}, because this machine has none of its version`,
+  );
   return startSandboxOnServer(session, host, snapshot).catch((cause: unknown) => {
     const hint = "To load it on this machine instead, set CONSUL_BIN to a Consul of the servers' version";
     throw new Error(`cannot load ${snapshot.id} on ${(cause as Error).message}. ${hint}`, { cause });
@@ -53,12 +51,11 @@ async function loadSnapshot(session: Session, snapshot: Snapshot, series: number
 }
 
 /** Another release series could drop fields of the snapshot, or add some that the servers reject. */
-async function findBinary({ stack }: Session, series: number): Promise<string> {
+async function findBinary({ stack }: Session, series: number): Promise<string | undefined> {
   const running = stack.directory === undefined ? undefined : readRunState(stack.directory)?.binary;
   if (running !== undefined) return running;
 
   const build = () => Promise.reject(new Error("not built"));
   const found = await findConsul(stack.settings, { build }).catch(() => undefined);
-  if (found && getSeriesIndex(found.version) === series) return found.binary;
-  throw new Error("this machine has no Consul of the servers' version");
+  return found && getSeriesIndex(found.version) === series ? found.binary : undefined;
 }

@@ -30,7 +30,8 @@ export interface AclObject {
   readonly isAdmin: boolean;
 }
 
-const globalManagementPolicyId = "00000000-0000-0000-0000-000000000001";
+const builtInIdPrefix = "00000000-0000-0000-0000-";
+const globalManagementPolicyId = `${builtInIdPrefix}000000000001`;
 
 /** Returns a name that is unique among objects of all kinds. */
 export function aclId({ kind, name }: AclObject): string {
@@ -82,7 +83,7 @@ function toAclObject(kind: AclKind, fields: Json): AclObject {
 
 /** Whether the API can create the object. Consul creates its built-in ones, and only a login creates a login token. */
 export function canCreate({ kind, id, value }: AclObject): boolean {
-  if (id.startsWith("00000000-0000-0000-0000-")) return false;
+  if (id.startsWith(builtInIdPrefix)) return false;
   if (kind !== "token") return true;
 
   // Consul rejects a token that has less than a minute left.
@@ -114,8 +115,9 @@ function toRequest(wanted: AclObject | undefined, current: AclObject | undefined
   }
 
   const path = `acl/${current.kind}/${current.id}`;
-  if (wanted === undefined)
-    return current.id.startsWith("00000000-0000-0000-0000-") ? undefined : { method: "DELETE", path };
+  if (wanted === undefined) {
+    return current.id.startsWith(builtInIdPrefix) ? undefined : { method: "DELETE", path };
+  }
 
   // A token that Consul created from its configuration has a random accessor ID.
   const [before, after] = [current, wanted].map(({ value }) => canonicalJson(omit(value, "AccessorID")));
