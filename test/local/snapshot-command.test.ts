@@ -11,7 +11,9 @@ import { restore } from "../../cli/commands/snapshot/restore";
 import { restoreKeys } from "../../cli/commands/snapshot/restore-keys";
 import { save } from "../../cli/commands/snapshot/save";
 import { Session } from "../../cli/commands/snapshot/session";
+import { createServerTransport } from "../../cli/deployment/server-transport";
 import { Cluster, loopbackConfig } from "../../cli/local-cluster/supervisor";
+import { eventually } from "../../hack/harness/health";
 import { LoadGenerator } from "../../hack/harness/load";
 import { mapConcurrently } from "../../lib/collections";
 import { Transport } from "../../lib/transport/transport";
@@ -430,6 +432,13 @@ describe("the snapshot command on a local cluster", function () {
       ok(own < 500, `${own} MB`);
     }
 
+    await eventually("status compares the keys", async () => {
+      const transport = createServerTransport(consul.stack);
+      const results = await transport.run(await transport.list(), [
+        { script: "diagnostics/consistency.sh", args: [""] },
+      ]);
+      match(JSON.stringify([...results.values()]), /too-large keys/);
+    });
     await runMeasured("list");
     await runMeasured("save", file);
     ok(statSync(file).size > 500e6);

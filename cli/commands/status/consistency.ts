@@ -65,7 +65,7 @@ export async function queryConsistency(
   return {
     conflicts: findings.filter(({ isConflict }) => isConflict).map(({ message }) => message),
     failures: findings.filter(({ isConflict }) => !isConflict).map(({ message }) => message),
-    omissions: isTooLarge ? ["the servers' keys were not compared, because their Raft snapshots exceed 64 MiB"] : [],
+    omissions: isTooLarge ? ["the servers' keys were not compared, because the data is too large"] : [],
   };
 }
 

@@ -13,8 +13,9 @@ directory=$(mktemp -d)
 trap 'rm -rf "$directory"' EXIT
 cd "$directory" || exit
 
-# Consul builds a response in memory.
+# Consul builds a response in memory. Its heap counts too, because recent writes are in no snapshot yet.
 max_snapshots_kib=65536
+max_heap_kib=262144
 
 give_up() {
   echo "unknown $1"
@@ -83,7 +84,9 @@ if [ -z "$leader" ]; then
 fi
 
 size=$(du -sk "$data_dir/raft/snapshots" 2>/dev/null | cut -f 1)
-if [ "${size:-0}" -gt "$max_snapshots_kib" ]; then
+heap=$(api_rows agent/metrics 'Gauges.*' Name Value 2>/dev/null |
+  awk '$1 ~ /runtime\.alloc_bytes$/ { printf "%.0f\n", $2 / 1024; exit }')
+if [ "${size:-0}" -gt "$max_snapshots_kib" ] || [ "${heap:-0}" -gt "$max_heap_kib" ]; then
   echo "too-large keys"
 else
   compare keys 'kv/?recurse&' Key ModifyIndex Value
