@@ -89,7 +89,7 @@ describe("day-two commands in a random sequence", function () {
     }
     console.log(`      seed ${seed}, ${length} operations: ${JSON.stringify(counts)}`);
 
-    // A command can end before its signal or the second operator arrives, but not those of the default sequence.
+    // A command can end before the line of its signal, but not those of the default sequence.
     if (MODEL_SEED === undefined && length >= kinds.length) {
       for (const outcome of [...kinds, ...disturbances]) ok(outcome in counts, `the sequence had no ${outcome}`);
     }

@@ -46,7 +46,8 @@ export async function runCli(
   };
 
   const progress: { text: string; at: number }[] = [];
-  createInterface({ input: child.stderr ?? process.stdin }).on("line", (text) => {
+  ok(child.stderr);
+  createInterface({ input: child.stderr }).on("line", (text) => {
     progress.push({ text, at: performance.now() });
     onProgress(text, kill);
   });
@@ -144,7 +145,8 @@ async function runWithSecondOperator(
   ok(!haveOverlapped(first, second), `two commands ran at the same time:\n${both}`);
   ok(second.status === 0 || second.status === 2, both);
 
-  if (rejected.length === 1) model.count("second operator");
+  model.count("second operator");
+  if (rejected.length === 1) model.count("rejected by the lock");
   return [first.status === 2 ? undefined : first, second];
 }
 

@@ -1,7 +1,9 @@
 // An application that writes keys all the time, and the record of what Consul has acknowledged to it.
 
 import { setTimeout as sleep } from "timers/promises";
-import { elementAt, eventually } from "../../../../hack/harness/health";
+import type { Api } from "../../../../cli/local-cluster/api";
+import { retryUntilSuccess } from "../../../../cli/local-cluster/processes";
+import { elementAt } from "../../../../hack/harness/health";
 import { agents, connectAsApp, ModelCluster } from "./cluster";
 
 export type Values = ReadonlyMap<string, string>;
@@ -32,6 +34,7 @@ export interface Writer {
 }
 
 const intervalMs = 200;
+const outageTimeoutMs = 600_000;
 const ringSize = 8;
 
 /** Appends to `app/log/` and overwrites the keys in `app/ring/`. */
@@ -39,7 +42,7 @@ export function startWriter(cluster: ModelCluster, signal: AbortSignal): Writer 
   let history = { verified: new Map() as Values, writes: [] as Write[] };
   let clock = 0;
   let attempts = 0;
-  const nextApi = () => connectAsApp(cluster, elementAt(agents, attempts++ % agents.length));
+  const nextApi = (): Api => connectAsApp(cluster, elementAt(agents, attempts++ % agents.length));
 
   const write: Writer["write"] = async (key, action) => {
     const value = action === "put" ? String(++clock) : undefined;
@@ -48,7 +51,11 @@ export function startWriter(cluster: ModelCluster, signal: AbortSignal): Writer 
       await (value === undefined ? nextApi().delete(`kv/${key}`) : nextApi().put(`kv/${key}`, value));
       return { key, value, sentAt };
     };
-    history.writes.push(await eventually(`a write of ${key} is not acknowledged`, attempt, 300));
+
+    const deadline = performance.now() + outageTimeoutMs;
+    const giveUp = (cause: Error): Error | undefined =>
+      signal.aborted || performance.now() > deadline ? new Error(`cannot write ${key}`, { cause }) : undefined;
+    history.writes.push(await retryUntilSuccess(attempt, giveUp));
   };
 
   let isPaused = false;
@@ -58,14 +65,20 @@ export function startWriter(cluster: ModelCluster, signal: AbortSignal): Writer 
       await sleep(intervalMs);
     }
   };
-  let writing = writeUntilPaused();
+  const resume = (): Promise<void> => {
+    isPaused = false;
+    const result = writeUntilPaused();
+    // The next pause reports a failure.
+    result.catch(() => undefined);
+    return result;
+  };
+  let writing = resume();
 
   const pause: Writer["pause"] = async (work) => {
     isPaused = true;
     await writing;
     await work();
-    isPaused = false;
-    writing = writeUntilPaused();
+    writing = resume();
   };
 
   return {
