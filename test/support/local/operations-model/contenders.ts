@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { eventually } from "../../../../hack/harness/health";
 import { agents, connectAsApp, ModelCluster, readEntries, toValues } from "./cluster";
 
-export const lockKey = "jobs/leader";
+const lockKey = "jobs/leader";
 
 export interface Contenders {
   /** Ends the holder's session, and waits until the other contender has the lock. */

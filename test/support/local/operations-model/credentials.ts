@@ -26,17 +26,17 @@ export interface Credentials {
 }
 
 /** For the CA, returns a certificate that it has issued, and its key. */
-function readCredential({ readFile }: ModelCluster, kind: CredentialKind): string {
+function readCredential(cluster: ModelCluster, kind: CredentialKind): string {
   switch (kind) {
     case "gossip":
-      return (JSON.parse(readFile("agent-1/secrets/gossip.keyring")) as string[]).join();
+      return (JSON.parse(cluster.readFile("agent-1/secrets/gossip.keyring")) as string[]).join();
     case "agent-token":
-      return (JSON.parse(readFile("agent-1/secrets/secrets.json")) as { acl: { tokens: { agent: string } } }).acl.tokens
-        .agent;
+      return (JSON.parse(cluster.readFile("agent-1/secrets/secrets.json")) as { acl: { tokens: { agent: string } } })
+        .acl.tokens.agent;
     case "management-token":
-      return readFile("management-token");
+      return cluster.readFile("management-token");
     case "ca":
-      return readFile("server-1/secrets/server.pem") + readFile("server-1/secrets/server-key.pem");
+      return cluster.readFile("server-1/secrets/server.pem") + cluster.readFile("server-1/secrets/server-key.pem");
   }
 }
 

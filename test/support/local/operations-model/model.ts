@@ -81,7 +81,10 @@ export function checkData({ cluster, writer, watchers }: Model, ...rules: DataRu
 
 function checkWatcher(watcher: Watcher, actual: Values): Promise<void> {
   const expected = new Map([...actual].filter(([key]) => key.startsWith(watcher.prefix)));
-  const compare = (): Promise<void> => Promise.resolve(deepEqual(watcher.values, expected));
+  const compare = (): Promise<void> => {
+    deepEqual(watcher.values, expected);
+    return Promise.resolve();
+  };
   return eventually(`the watcher on ${watcher.agent} has outdated values`, compare, 60);
 }
 

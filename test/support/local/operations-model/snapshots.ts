@@ -50,7 +50,7 @@ async function restore(model: Model, operation: Operation, request: Restore): Pr
 
   // Unless `status` reports it, an interrupted restore has changed either nothing or everything.
   const onInterrupted = async (run: Run, { problems }: Health): Promise<void> => {
-    if (prefix !== undefined || problems.some((problem) => /^a restore /.test(problem))) unfinished.push(run);
+    if (prefix !== undefined || problems.some((problem) => problem.startsWith("a restore "))) unfinished.push(run);
     else await checkData(model, keepsEveryWrite, createRule(request, [run]));
   };
   const mayFail = ({ status, stdout }: Run): boolean =>
