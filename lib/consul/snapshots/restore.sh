@@ -7,7 +7,7 @@
 # The files in WORK are secret. The output is not.
 # @include scripts/json.sh
 # @include snapshots/save.sh
-export API_SECONDS=60 LC_ALL=C
+export API_SECONDS=60
 tab=$(printf '\t')
 
 # record_acls NAME: lists the tokens in WORK/NAME.tokens, and all other ACL objects in WORK/NAME.rules.
@@ -16,7 +16,6 @@ record_acls() {
   case $(api_request GET acl/policies) in *' 401') : >"$work/$1.rules" && : >"$work/$1.tokens" && return ;; esac
   for kind in policies roles auth-methods binding-rules; do api_call GET "acl/$kind?consistent"; done >"$work/$1.rules"
   api_rows 'acl/tokens?consistent' '*' AccessorID @json >"$work/$1.tokens"
-  sort -o "$work/$1.tokens" "$work/$1.tokens"
 }
 
 # send METHOD PATH [FILE]: sets `response`. Waits for a leader. If the server's own token is denied, as it can be right
@@ -69,15 +68,18 @@ get_stage() {
   esac
 }
 
+# subtract FILE OTHER: prints the lines of FILE that OTHER lacks. Not every BusyBox has comm.
+subtract() { awk 'FILENAME == ARGV[1] { seen[$0]; next } !($0 in seen)' "$2" "$1"; }
+
 # WORK/requests has the tokens as they were at `record`. This repeats the changes between then and `apply`.
 replay_tokens() {
   for name in captured applied; do cut -f 1 "$work/$name.tokens" >"$work/$name.ids"; done
-  for accessor in $(comm -23 "$work/captured.ids" "$work/applied.ids"); do
+  for accessor in $(subtract "$work/captured.ids" "$work/applied.ids"); do
     response=$(api_request DELETE "acl/token/$accessor")
     case $response in *' 200' | *'not found'* | *' 404') ;; *) fail "cannot revoke token $accessor: $response" ;; esac
   done
 
-  comm -13 "$work/captured.tokens" "$work/applied.tokens" >"$work/changed"
+  subtract "$work/applied.tokens" "$work/captured.tokens" >"$work/changed"
   while IFS=$tab read -r accessor token; do
     # A policy or role that was created again has a new ID, so only its name is kept.
     printf %s "$token" | sed 's/{"ID": *"[^"]*", */{/g' >"$work/token"
