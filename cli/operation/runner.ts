@@ -68,6 +68,7 @@ export async function runOperation(
   const ownReport = run.plan === unplanned ? operation.interrupted : run.plan.output?.report(status);
   const { exitCode, lines, json } = ownReport ?? createReport(run.plan, status, startedAt);
   const printed = options.json && json !== undefined ? [JSON.stringify(json, null, 2)] : lines;
+  showProgress("", true);
   if (printed.length > 0) write(adaptInvocations(`${printed.join("\n")}\n`));
   return exitCode;
 }

@@ -39,7 +39,7 @@ export async function saveRestarted(
 ): Promise<void> {
   const progress: Progress = { servers, restarted, updatedAt: Date.now() };
   await send(session, { method: "PUT", path, body: JSON.stringify(progress) }).catch((error: unknown) => {
-    showProgress(`  cannot record the progress: ${(error as Error).message}`);
+    showProgress(`  cannot record the progress, so a second run may repeat a restart: ${(error as Error).message}`);
   });
 }
 

@@ -1,6 +1,5 @@
 // Adapts the actions that change the cluster to the runner, with the output of `snapshot`.
 
-import { showProgress } from "../../framework/output";
 import { interruptedExitCode } from "../../framework/signals";
 import { Operation } from "../../operation/runner";
 import { Plan, PlanStatus } from "../../operation/steps";
@@ -47,7 +46,6 @@ function toPlan(title: string, proposal: Proposal): Plan {
   let result: Report | undefined;
 
   function report(status: PlanStatus): Report {
-    showProgress("", true);
     if (result) return result;
 
     const unchanged = { changed: false, ...json };

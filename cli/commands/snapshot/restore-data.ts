@@ -80,6 +80,7 @@ async function restoreData(
     exitCode: failed.count === 0 ? 0 : 1,
     lines: [
       ...report.lines,
+      "Writes that others made after the plan were kept.",
       ...formatAffected(skipped, "item", "changed after the plan and kept. Run the command again to overwrite"),
       ...formatAffected(failed, "item", "could not be restored"),
     ],
