@@ -61,8 +61,8 @@ async function leaveBehind(model: Model, operation: Operation, server: string): 
   await killServers(model.cluster, [server]);
   await model.writer.write(choose(settingKeys), "put");
 
-  const credential = choose([undefined, "agent-token", "management-token"]);
-  if (credential !== undefined) {
+  const credential = choose(["none", "agent-token", "management-token"]);
+  if (credential !== "none") {
     await operate(model, { ...operation, disturbance: "none" }, { args: ["rotate", credential], lineCount: 0 });
   }
   return choose([true, false]) ? saveSnapshot(model) : undefined;
