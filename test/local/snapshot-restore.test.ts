@@ -74,6 +74,10 @@ describe("a restore into a running cluster", function () {
     let activeRoot: string;
     let watched: Promise<string>;
     let text: string;
+    let createIndex: number | undefined;
+
+    const readCreateIndex = async () =>
+      (await consul.get<{ CreateIndex: number }[]>("catalog/service/web"))[0]?.CreateIndex;
 
     before(async () => {
       await consul.put("kv/config/limit", "good");
@@ -87,6 +91,7 @@ describe("a restore into a running cluster", function () {
       holder = await consul.lock("jobs/leader", "B");
       activeRoot = await rotateAgentsCa();
       await rebuildAgent("127.215.0.31");
+      createIndex = await readCreateIndex();
 
       await consul.put("kv/config/limit", "bad");
       const [entry] = await consul.get<KvEntry[]>("kv/config/limit");
@@ -109,7 +114,10 @@ describe("a restore into a running cluster", function () {
 
     it("keeps the current CA", async () => equal(await readActiveRoot(), activeRoot));
 
-    it("keeps the address of a rebuilt machine", async () => deepEqual(await readAddresses("web"), ["127.215.0.31"]));
+    it("keeps the registration of a rebuilt machine", async () => {
+      // The agent would correct the address at its next sync, but only by registering again.
+      deepEqual([await readAddresses("web"), await readCreateIndex()], [["127.215.0.31"], createIndex]);
+    });
 
     it("leaves a lock alone with --kv-prefix too", async () => {
       holder = (await consul.readHolder("jobs/leader")) ?? "";
@@ -338,7 +346,12 @@ describe("a restore into a running cluster", function () {
     }
 
     for (const fullState of [false, true]) {
-      equal((await consul.restore(file, { fullState })).exitCode, 0);
+      const { exitCode } = await consul.restore(file, { fullState });
+
+      equal(exitCode, 0);
+      // Each new leader checks whether the cluster needs a CA.
+      await consul.cluster.restart(await consul.cluster.waitForLeader());
+      await consul.cluster.waitUntilReady();
       deepEqual([await consul.readKey("from-plain"), await consul.findProblems()], ["plain", []]);
     }
   });

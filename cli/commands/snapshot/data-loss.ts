@@ -52,11 +52,14 @@ export function prepareLocalSnapshots(stack: Stack, clusterId: string): void {
   writeFileSync(getLocalRecordFile(directory, stack), clusterId);
 }
 
-/** Returns the problems that `status` reports about the data. Empty if the cluster has no leader to query. */
+/** An election may begin after `status` has seen the leader. */
+const leaderWaitSeconds = 10;
+
+/** Returns the problems that `status` reports about the data of a cluster that has a leader. */
 export async function findDataProblems(stack: Stack, transport: Pick<Transport, "list" | "run">): Promise<string[]> {
-  const avoid = stack.settings.gate.skip;
-  const live = await readCluster(transport, { waitSeconds: 0, avoid }).catch(() => undefined);
-  if (live === undefined) return [];
+  const options = { waitSeconds: leaderWaitSeconds, avoid: stack.settings.gate.skip };
+  const live = await readCluster(transport, options).catch((error: unknown) => error as Error);
+  if (live instanceof Error) return [`cannot check for lost data or an unfinished restore: ${live.message}`];
 
   if (live.pendingRestore !== "") {
     return [describeUnfinishedRestore(parsePendingRestore(live.pendingRestore), stack.name)];
