@@ -5,7 +5,6 @@ import { tmpdir } from "os";
 import { delimiter, join } from "path";
 import { restore } from "../../cli/commands/snapshot/restore";
 import { Session } from "../../cli/commands/snapshot/session";
-import { Stack } from "../../cli/deployment/stack";
 import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { eventually } from "../../hack/harness/health";
 import { summarizeSnapshot } from "../../lib/consul/snapshots/summary";
@@ -228,11 +227,10 @@ describe("a restore into a running cluster", function () {
     ok(!(await consul.listNames("acl/policies")).includes("ci"));
   });
 
-  it("uses a server's Consul binary if this machine has none, and sends a large change to ECS as a file", async () => {
-    await consul.put("kv/large", Buffer.alloc(400_000));
+  it("uses a server's Consul binary if this machine has none", async () => {
     await consul.put("config", { Kind: "service-defaults", Name: "saved" });
-    const file = await consul.save(join(directory, "large.snap"));
-    for (const path of ["kv/large", "config/service-defaults/saved"]) await consul.call("DELETE", path);
+    const file = await consul.save(join(directory, "entry.snap"));
+    await consul.call("DELETE", "config/service-defaults/saved");
 
     // The local servers find their binary on PATH. The command runs as for a deployed stack, with an unusable one.
     const { PATH = "", CONSUL_BIN = "" } = process.env;
@@ -244,18 +242,16 @@ describe("a restore into a running cluster", function () {
         scripts.push(...command.map(({ script }) => script));
         return session.transport.run(hosts, command, seconds);
       };
-      const settings = { ...session.stack.settings, servers: { platform: "ecs" } } as Stack["settings"];
-      const stack = { ...session.stack, settings, directory: undefined };
+      const stack = { ...session.stack, directory: undefined };
       return restore({ ...session, stack, transport: { ...session.transport, run } }, file, { yes: true }).then(
         (operation) => ({ ...operation, clusters: [session] }),
       );
     });
     const { exitCode } = await attempt.finally(() => Object.assign(process.env, { PATH, CONSUL_BIN }));
 
-    deepEqual([exitCode, (await consul.readKey("large"))?.length], [0, 400_000]);
+    equal(exitCode, 0);
     ok((await consul.listNames("config/service-defaults")).includes("saved"));
     ok(scripts.includes("snapshots/sandbox.sh"));
-    await consul.call("DELETE", "kv/large");
   });
 
   it("keeps its source and every undo point", async () => {

@@ -12,7 +12,7 @@ import { showProgress } from "../../framework/output";
 import { formatCount } from "./format";
 import { countKeyWrites, KeyPlan } from "./plan";
 import { Session, waitForCluster } from "./session";
-import { bucketThresholdBytes, reserveWorkDir, uploadFile, usesCloudAssistant } from "./transfer";
+import { bucketThresholdBytes, reserveWorkDir, uploadFile } from "./transfer";
 
 /** Writes the keys that a plan has listed. Stops between two batches if `signal` aborts. */
 export async function writePlannedKeys(
@@ -33,13 +33,12 @@ export async function writePlannedKeys(
 }
 
 /**
- * Cloud Assistant carries about 10 KB per command, and has a daily quota. So a large batch of requests is copied to a
- * server as one file, and sent from there.
+ * Copies a large batch of requests to a server as one file, and sends it from there. A remote command carries little:
+ * on ECS about 10 KB, with a daily quota.
  * @param totalBytes about how much all batches together need, compressed
  */
 export function createBulkSend(session: Session, totalBytes = 0): Send {
   const { client, stack, transport, workspace } = session;
-  if (!usesCloudAssistant(session)) return client.send;
 
   async function runFromFile(script: string): Promise<string> {
     const { leader } = await waitForCluster(session);

@@ -11,7 +11,7 @@ import { Session } from "./session";
 import { reserveWorkDir, uploadFile } from "./transfer";
 
 /** What Consul needs to load a snapshot (docs/reference/measurements.md), with a margin. */
-const memory = { baseBytes: 128 << 20, bytesPerStateByte: 4 };
+const memory = { baseBytes: 128 << 20, bytesPerStateByte: 2, bytesPerKey: 2048 };
 
 /** Loads a snapshot into a throwaway Consul on a server, with that server's binary. */
 export async function startSandboxOnServer(session: Session, host: Host, snapshot: Snapshot): Promise<Sandbox> {
@@ -29,7 +29,8 @@ export async function startSandboxOnServer(session: Session, host: Host, snapsho
   const token = randomUUID();
   const ports = { http, server: http + 1, serf_lan: http + 2 };
   const files = { token, config: JSON.stringify(buildSandboxConfig(summary, `${workDir.path}/data`, token, ports)) };
-  const neededKib = Math.ceil((memory.baseBytes + memory.bytesPerStateByte * summary.meta.Size) / 1024);
+  const dataBytes = memory.bytesPerStateByte * summary.meta.Size + memory.bytesPerKey * summary.counts.keys;
+  const neededKib = Math.ceil((memory.baseBytes + dataBytes) / 1024);
 
   const script = "snapshots/sandbox.sh";
   const { managementToken } = stack.outputs;

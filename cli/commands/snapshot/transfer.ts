@@ -172,7 +172,7 @@ function showCopied(activity: string, copied: number, total: number): void {
   if (copied > 0) showProgress(`${activity}: ${formatBytes(copied)} of ${formatBytes(total)}`, true);
 }
 
-export function usesCloudAssistant({ stack }: Session): boolean {
+function usesCloudAssistant({ stack }: Session): boolean {
   return stack.settings.servers?.platform === "ecs";
 }
 
