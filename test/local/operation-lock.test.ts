@@ -81,7 +81,7 @@ describe("the operation lock", function () {
 
   before(async function () {
     this.timeout(1_800_000); // Consul may have to be built first
-    local = await startLocalProject("127.211.0");
+    local = await startLocalProject("127.216.0");
 
     directory = join(local.project.workDir, ".local/cluster-local");
     supervisor = connectToSupervisor(directory, () => undefined);
