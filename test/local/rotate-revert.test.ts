@@ -6,7 +6,7 @@ import { createLocalRunner } from "../../cli/local-cluster/local-runner";
 import { eventually } from "../../hack/harness/health";
 import { runOnHost } from "../../lib/transport/transport";
 import { Project } from "../support/engine/project";
-import { CliResult, LocalProject, startCli, superviseProject } from "../support/local/local-project";
+import { CliResult, LocalProject, readStackFileAt, startCli, superviseProject } from "../support/local/local-project";
 
 const prefix = "127.213.0";
 
@@ -18,8 +18,7 @@ describe("rotate, followed by a reverted stack file or a restart", function () {
 
   before(async () => {
     const project = new Project("local");
-    const template = readFileSync(project.stackFile, "utf8");
-    original = template.replaceAll("127.22.0", prefix).replace(/^.*agent-[23].*\n/gm, "");
+    original = readStackFileAt(project, prefix).replace(/^.*agent-[23].*\n/gm, "");
     writeFileSync(project.stackFile, original);
     local = await superviseProject(project, "local");
   });

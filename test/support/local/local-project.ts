@@ -74,10 +74,15 @@ export interface LocalProject {
   stop(): Promise<void>;
 }
 
+/** Returns the local stack file, with the nodes moved to addresses that start with `prefix`. */
+export function readStackFileAt({ stackFile }: Project, prefix: string): string {
+  return readFileSync(stackFile, "utf8").replaceAll("127.22.0", prefix);
+}
+
 /** @param prefix the first three octets of the nodes' addresses */
 export function startLocalProject(prefix: string): Promise<LocalProject> {
   const project = new Project("local");
-  writeFileSync(project.stackFile, readFileSync(project.stackFile, "utf8").replaceAll("127.22.0", prefix));
+  writeFileSync(project.stackFile, readStackFileAt(project, prefix));
 
   return superviseProject(project, "local");
 }
