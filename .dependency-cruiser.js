@@ -1,4 +1,4 @@
-// Enforces the layers of docs/reference/development.md: a folder may import only from the layers below it.
+// Enforces the layers of docs/contributing/development.md: a folder may import only from the layers below it.
 "use strict";
 
 require("./lib/typescript-loader");

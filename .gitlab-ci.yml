@@ -68,7 +68,7 @@ node:
 weekly:
   # Equivalent to .github/workflows/weekly.yml. Runs on its own pipeline schedule (41 18 * * 0) with the variable
   # WEEKLY=yes. GitLab emails the schedule's owner if the pipeline fails. Requires a privileged runner that allows
-  # five-hour jobs. See docs/reference/assumptions/pipelines.md#gitlab.
+  # five-hour jobs. See docs/contributing/assumptions/pipelines.md#gitlab.
   stage: check
   timeout: 5h
   interruptible: false

@@ -5,7 +5,7 @@ import { suggestRamPrefix } from "../settings/backups";
 /** Errors from Kubernetes, ECS (RunInstances), RAM and OSS for a name or an IP address that is already in use. */
 const conflictError = /already ?exist|already allocated|AlreadyUsed|Duplicated/i;
 
-/** Errors from ECS for an image or instance type that does not exist or is out of stock (docs/reference/assumptions/cloud.md). */
+/** Errors from ECS for an image or instance type that does not exist or is out of stock (docs/contributing/assumptions/cloud.md). */
 const unavailableError = /InvalidImageId|InvalidResourceType|InvalidInstanceType|NoStock|NotOnSale/;
 
 /**

@@ -2,7 +2,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { setMaxListeners } from "events";
 
 // Workarounds for problems that make a failed or killed update hang. They use public APIs
-// only. See docs/reference/assumptions/pulumi.md, "Loading the program".
+// only. See docs/contributing/assumptions/pulumi.md, "Loading the program".
 
 /**
  * Attaches a rejection handler to each output. No error is suppressed: the output still fails for all its consumers.

@@ -13,7 +13,7 @@ date. Needs faketime, which is installed with apt-get if this runs as root.`;
 function passesAhead(script: string): boolean {
   console.log(`== ${script}, 14 months ahead`);
 
-  // Node's timers use the monotonic clock: docs/reference/assumptions/pipelines.md#simulated-clock.
+  // Node's timers use the monotonic clock: docs/contributing/assumptions/pipelines.md#simulated-clock.
   const args = ["--exclude-monotonic", "-f", clockOffset, "npm", "--silent", "run", script];
   return spawnSync("faketime", args, { cwd: programDir, stdio: "inherit" }).status === 0;
 }

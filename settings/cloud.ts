@@ -24,7 +24,7 @@ const envFallbacks = {
 export const cloudKeys = [...Object.keys(envFallbacks), "endpoints", "assumeRole", "assumeRoleWithOidc"];
 
 /**
- * Resolves the alicloud provider's configuration as the provider does (docs/reference/assumptions/cloud.md). Each value independently
+ * Resolves the alicloud provider's configuration as the provider does (docs/contributing/assumptions/cloud.md). Each value independently
  * comes from the stack configuration, the environment or the CLI profile, in that order.
  * @param config values by full key, such as alicloud:region. Blocks are JSON-encoded.
  */

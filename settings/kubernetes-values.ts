@@ -4,7 +4,7 @@ import { list, oneOf, secret, stringMap, text } from "./values";
 
 // Reusable schemas for Kubernetes values: quantities, images, tolerations and pod metadata.
 
-/** The multiplier of each Kubernetes quantity suffix (docs/reference/assumptions/kubernetes.md). */
+/** The multiplier of each Kubernetes quantity suffix (docs/contributing/assumptions/kubernetes.md). */
 const decimalSuffixes = { n: 1e-9, u: 1e-6, m: 1e-3, "": 1, k: 1e3, M: 1e6, G: 1e9, T: 1e12, P: 1e15, E: 1e18 };
 const binarySuffixes = { Ki: 2 ** 10, Mi: 2 ** 20, Gi: 2 ** 30, Ti: 2 ** 40, Pi: 2 ** 50, Ei: 2 ** 60 };
 const multipliers: Readonly<Record<string, number>> = { ...decimalSuffixes, ...binarySuffixes };

@@ -1,7 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import type { ConsulOutputs } from "./outputs";
 
-/** Adds the `readme` output: Markdown that Pulumi Cloud shows on the stack's page (docs/reference/assumptions/pulumi.md). */
+/** Adds the `readme` output: Markdown that Pulumi Cloud shows on the stack's page (docs/contributing/assumptions/pulumi.md). */
 export function withReadme(outputs: ConsulOutputs): ConsulOutputs & { readme: pulumi.Output<string> } {
   const stack = pulumi.getStack();
   const { environment, datacenter, consulVersion, serverNames, serverUrls } = outputs;

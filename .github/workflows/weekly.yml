@@ -1,7 +1,7 @@
 # Runs `.ci/run --full` every week, plus the tests against HashiCorp's official Consul releases, to give early warning of
 # an approaching expiry date or a breaking Consul release.
 #
-# If a run fails, GitHub notifies the user who last changed `cron`. See docs/reference/assumptions/pipelines.md for what GitHub
+# If a run fails, GitHub notifies the user who last changed `cron`. See docs/contributing/assumptions/pipelines.md for what GitHub
 # documents about schedules.
 name: weekly
 on:

@@ -323,7 +323,7 @@ export class Cluster {
 
   /**
    * Waits until every node sees all nodes as alive. A node that misses a gossip message learns of it only in its next
-   * full state exchange, up to 60 s later (docs/reference/assumptions/consul.md).
+   * full state exchange, up to 60 s later (docs/contributing/assumptions/consul.md).
    */
   async waitForGossip(): Promise<void> {
     const names = this.nodes.map(({ name }) => name).sort();

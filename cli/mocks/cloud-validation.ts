@@ -1,5 +1,5 @@
 // Alibaba Cloud's validation rules for resource inputs, so that offline runs reject what the real API would reject.
-// See "What the cloud refuses" in docs/reference/assumptions/cloud.md.
+// See "What the cloud refuses" in docs/contributing/assumptions/cloud.md.
 
 const resourceNamePattern = /^\p{L}[\p{L}\p{N}:_.-]{1,127}$/u;
 

@@ -11,7 +11,7 @@ interface Resource {
   readonly protect?: boolean;
 }
 
-/** How a self-managed backend names the holder of a lock (docs/reference/assumptions/pulumi.md). */
+/** How a self-managed backend names the holder of a lock (docs/contributing/assumptions/pulumi.md). */
 const lockHolderPattern = /created by .*@(\S+) \(pid (\d+)\)/g;
 
 /** What Pulumi prints after its first SIGINT. */

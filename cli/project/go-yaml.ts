@@ -1,7 +1,7 @@
 import { Document, isScalar, LineCounter, parseAllDocuments, Scalar, ScalarTag, visit } from "yaml";
 
 // Parses YAML the way the Pulumi CLI does, which uses Go's gopkg.in/yaml.v3. The rules and their sources are in
-// docs/reference/assumptions/pulumi.md#stack-files.
+// docs/contributing/assumptions/pulumi.md#stack-files.
 
 /** A parsed value. Integers are bigints, so that they are not rounded. Timestamps are strings in Go's format. */
 export type YamlValue = null | boolean | bigint | number | string | readonly YamlValue[] | YamlMap;

@@ -7,7 +7,7 @@ import { packaged, programDir, projectDir } from "./paths";
 import { createPlaceholder } from "./placeholder";
 
 // The only reader of Pulumi.yaml and the stack files. It gives every command the same configuration that `pulumi up`
-// would see: docs/reference/assumptions/pulumi.md#stack-files.
+// would see: docs/contributing/assumptions/pulumi.md#stack-files.
 
 /** A stack's configuration, merged from its stack file and Pulumi.yaml. */
 export interface StackFile {

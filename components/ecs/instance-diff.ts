@@ -24,7 +24,7 @@ const effectDescriptions: Readonly<Record<UpdateEffect, string>> = {
   stop: "the instance will stop and start",
 };
 
-/** Instance inputs that can change while it runs (docs/reference/assumptions/cloud.md). Any other change may stop the instance. */
+/** Instance inputs that can change while it runs (docs/contributing/assumptions/cloud.md). Any other change may stop the instance. */
 const onlineInputs = new Set([
   "tags",
   "volumeTags",

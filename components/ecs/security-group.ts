@@ -83,7 +83,7 @@ function allowIngress(
   rule: Omit<SecurityGroupRuleArgs, "type">,
   opts: pulumi.CustomResourceOptions,
 ): void {
-  // Without nicType the provider sends "<nil>", and its documented default is wrong in a VPC (docs/reference/assumptions/cloud.md).
+  // Without nicType the provider sends "<nil>", and its documented default is wrong in a VPC (docs/contributing/assumptions/cloud.md).
   const common = { type: "ingress", policy: "accept", priority: 1, nicType: "intranet" };
   new SecurityGroupRule(name, { ...rule, ...common, portRange: `${port}/${port}` }, opts);
 }

@@ -11,7 +11,7 @@ export interface EcsTransportArgs {
   readonly tag: { readonly key: string; readonly value: string };
 }
 
-/** See "Cloud Assistant" in docs/reference/assumptions/cloud.md. */
+/** See "Cloud Assistant" in docs/contributing/assumptions/cloud.md. */
 const outdatedAssistantHint =
   "if no server has ever accepted a command, the image's Cloud Assistant agent may be too old to support metadata " +
   "tokens: set consul:servers.metadataTokens to optional";

@@ -8,7 +8,7 @@ import { ServerUpdater } from "./server-updater";
 
 /**
  * Repairs an instance that has booted without running its user data. ECS does not promise that user data survives an
- * image change (docs/reference/assumptions/cloud.md). The quorum gate finds such an instance before it stops another server, also in a
+ * image change (docs/contributing/assumptions/cloud.md). The quorum gate finds such an instance before it stops another server, also in a
  * later `pulumi up`.
  */
 export class UserDataRepair {

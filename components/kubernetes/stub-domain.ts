@@ -27,7 +27,7 @@ const emptyIpv6Answers = `    template IN AAAA {
  * - `cancel` stops retrying after two timeouts of 2 s, so that the stale answer arrives before clients give up at 5 s.
  *
  * Be careful when adding an option. An unknown one crashes CoreDNS at its next start, which takes down the cluster's
- * DNS. CoreDNS 1.9.2 supports all options used here (docs/reference/assumptions/cloud.md).
+ * DNS. CoreDNS 1.9.2 supports all options used here (docs/contributing/assumptions/cloud.md).
  */
 export function renderStubDomain({ address, port, ipv6 = false }: StubDomain): string {
   return `consul:${port} {

@@ -31,7 +31,7 @@ interface ExistingAclObject {
   readonly description: string;
 }
 
-/** Errors that mean the request itself is invalid. Same as in acl.sh (docs/reference/assumptions/consul.md, "ACLs and tokens"). */
+/** Errors that mean the request itself is invalid. Same as in acl.sh (docs/contributing/assumptions/consul.md, "ACLs and tokens"). */
 const invalidRequestPattern = /: (\d+ )?(Failed to parse ACL rules|Invalid )|: 400 /;
 
 /**

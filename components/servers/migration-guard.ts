@@ -110,7 +110,7 @@ function restartsServers(step: GuardedStep): boolean {
 
 /**
  * An agent keeps syncing while it leaves, and can register its node again without a serfHealth check. The leader
- * repairs that only while it remembers the member, and a restarted server does not (docs/reference/assumptions/consul.md).
+ * repairs that only while it remembers the member, and a restarted server does not (docs/contributing/assumptions/consul.md).
  */
 function findLeavingNodes(step: GuardedStep, { leaving }: NodeInventory): string[] {
   if (!restartsServers(step) || leaving.length === 0) return [];

@@ -9,7 +9,7 @@ import { createRegionalProvider } from "../providers";
 import { createPrivateBucket } from "./private-bucket";
 import { attachPolicy, createPolicy, renderServiceTrustPolicy } from "./ram";
 
-// See "Cross-region replication" in docs/reference/assumptions/cloud.md.
+// See "Cross-region replication" in docs/contributing/assumptions/cloud.md.
 
 export interface ReplicaArgs {
   readonly backups: BackupsSettings;

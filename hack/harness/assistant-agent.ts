@@ -1,5 +1,5 @@
 // A fake of the Cloud Assistant agent. Its rules come from the agent's source and the API metadata
-// (docs/reference/assumptions/cloud.md), not from lib/alicloud.
+// (docs/contributing/assumptions/cloud.md), not from lib/alicloud.
 import { spawn } from "child_process";
 import { InvocationResult } from "../../lib/alicloud/ecs-client";
 

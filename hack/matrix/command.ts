@@ -17,7 +17,7 @@ import { allCells, formatCellId, MatrixRunner } from "./runner";
 import { detailColumns, formatDetails, recordOutcomes } from "./table";
 
 export const matrixHelp = `\`matrix\` runs every operation under every fault, each on its own cluster, in about two hours \
-on two cores. It prints the details of each cell, and records the outcomes in docs/reference/fault-matrix.md. \
+on two cores. It prints the details of each cell, and records the outcomes in docs/contributing/fault-matrix.md. \
 Network and disk faults need root on Linux. The files of a failed cell are kept in .local/matrix.
 
 Operations: ${Object.keys(operations).join(", ")}
@@ -30,7 +30,7 @@ interface MatrixOptions {
   readonly json?: boolean;
 }
 
-const outcomesFile = join(programDir, "docs/reference/fault-matrix.md");
+const outcomesFile = join(programDir, "docs/contributing/fault-matrix.md");
 
 const log = (line: string) => console.error(line);
 

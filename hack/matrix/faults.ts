@@ -11,7 +11,7 @@ import { outdatedAgent, targetServer, targetServerUid, Testbed, TestbedOptions }
 
 /** A failure that is present when an operation starts, or that occurs while it runs. */
 export interface Fault {
-  /** Also identifies the fault's row in docs/reference/fault-matrix.md. */
+  /** Also identifies the fault's row in docs/contributing/fault-matrix.md. */
   readonly title: string;
   /** Exactly what is injected, for the documentation. */
   readonly description: string;

@@ -8,7 +8,7 @@ import { Testbed, TestbedOptions } from "./testbed";
 
 /** A maintenance operation on a running cluster. */
 export interface Operation {
-  /** Also identifies the operation's column in docs/reference/fault-matrix.md. */
+  /** Also identifies the operation's column in docs/contributing/fault-matrix.md. */
   readonly title: string;
   /** Exactly what is done, for the documentation. */
   readonly description: string;

@@ -1,4 +1,4 @@
-// Keeps the table of outcomes in docs/reference/fault-matrix.md, which is between two markers.
+// Keeps the table of outcomes in docs/contributing/fault-matrix.md, which is between two markers.
 
 import type { CellResult } from "./cell";
 import { faults } from "./faults";
@@ -57,7 +57,7 @@ function locateTable(document: string): [start: number, end: number] {
   const end = document.indexOf(endMarker);
   if (start < 0 || end < start) {
     throw new Error(
-      `docs/reference/fault-matrix.md is missing the table markers. Add the lines ${startMarker} and ${endMarker}`,
+      `docs/contributing/fault-matrix.md is missing the table markers. Add the lines ${startMarker} and ${endMarker}`,
     );
   }
   return [start + startMarker.length, end];

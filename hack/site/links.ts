@@ -103,5 +103,5 @@ export function buildSidebar(readmePath: string, markdown: string): SidebarGroup
  */
 export function keepLanguage(page: string, link: string): string {
   const { folder } = languages.zh;
-  return page.startsWith(folder) && link.startsWith("/reference/") ? `/${folder}${link.slice(1)}` : link;
+  return page.startsWith(folder) && /^\/(reference|contributing)\//.test(link) ? `/${folder}${link.slice(1)}` : link;
 }

@@ -1,5 +1,5 @@
 // Decides which agents to restart next. Kubernetes rolls the DaemonSet too, but it picks nodes at random and counts
-// a NotReady node against maxUnavailable. See docs/reference/assumptions/kubernetes.md, "DaemonSet rollouts".
+// a NotReady node against maxUnavailable. See docs/contributing/assumptions/kubernetes.md, "DaemonSet rollouts".
 import { isSafeToRestart, Placement } from "./placement";
 import { AgentPod } from "./pod-status";
 

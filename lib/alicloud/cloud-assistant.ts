@@ -1,4 +1,4 @@
-// Runs commands within the limits of Cloud Assistant (docs/reference/assumptions/cloud.md), so that callers get their whole output.
+// Runs commands within the limits of Cloud Assistant (docs/contributing/assumptions/cloud.md), so that callers get their whole output.
 import { randomUUID } from "crypto";
 import { gunzipSync } from "zlib";
 import { mapConcurrently } from "../collections";

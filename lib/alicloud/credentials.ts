@@ -30,7 +30,7 @@ export function resolveCredentials(config: CloudConfig): Credential {
   }));
 }
 
-/** Uses the first configured source, in the provider's order of precedence (docs/reference/assumptions/cloud.md). */
+/** Uses the first configured source, in the provider's order of precedence (docs/contributing/assumptions/cloud.md). */
 function resolveBaseCredentials(config: CloudConfig): Credential {
   const library = require("@alicloud/credentials") as CredentialsModule;
   const { default: Credential, Config, DefaultCredentialsProvider, URICredentialsProvider } = library;

@@ -2,7 +2,7 @@ import { CloudConfig } from "./config";
 
 export type Product = "ecs" | "vpc" | "sts" | "bss" | "cs" | "ram";
 
-/** Regions whose ECS endpoint does not follow the `ecs.<region>` pattern (docs/reference/assumptions/cloud.md). */
+/** Regions whose ECS endpoint does not follow the `ecs.<region>` pattern (docs/contributing/assumptions/cloud.md). */
 const legacyEcsEndpoints: Readonly<Record<string, string>> = {
   "cn-hangzhou": "ecs-cn-hangzhou",
   "cn-hangzhou-finance": "ecs",

@@ -1,4 +1,4 @@
-// Limits of regions and zones that no API reports (docs/reference/assumptions/cloud.md).
+// Limits of regions and zones that no API reports (docs/contributing/assumptions/cloud.md).
 
 /** RunInstances cannot encrypt a system disk here. policy/rules.ts has a copy, because the pack imports nothing. */
 export const zonesWithoutSystemDiskEncryption: readonly string[] = ["ap-southeast-1a", "cn-hongkong-d"];

@@ -201,7 +201,7 @@ function buildServerConfig(config: ServerConfig, layout: NodeLayout) {
       cleanup_dead_servers: true,
       last_contact_threshold: "200ms",
       max_trailing_logs: 250,
-      // With a lower value, a server that restarts after a crash is a non-voter for 15 seconds (docs/reference/assumptions/consul.md).
+      // With a lower value, a server that restarts after a crash is a non-voter for 15 seconds (docs/contributing/assumptions/consul.md).
       min_quorum: config.serverCount,
       server_stabilization_time: "10s",
     },

@@ -37,7 +37,7 @@ export function getRpcVerification(migration: Migration | undefined): RpcVerific
 
 /**
  * Whether this stack's nodes enable ACLs at this stage of the migration. They cannot always do so from the start: a
- * node with ACLs denies every request until a server with ACLs has been the leader (docs/reference/assumptions/consul.md).
+ * node with ACLs denies every request until a server with ACLs has been the leader (docs/contributing/assumptions/consul.md).
  */
 export function areAclsEnabled({ tls, acl }: Migration): boolean {
   return acl !== "none" || tls === "use";

@@ -16,7 +16,7 @@ export function normalizeSpringServiceName(name: string): string {
 }
 
 /**
- * Returns what Spring Cloud Consul needs for each `spring.application.name` (docs/reference/assumptions/consul.md). Every prefix ends
+ * Returns what Spring Cloud Consul needs for each `spring.application.name` (docs/contributing/assumptions/consul.md). Every prefix ends
  * in a separator, so `orders` cannot read the keys of `orders-api`.
  */
 export function getSpringPermissions(names: readonly string[]): PresetPermissions {

@@ -201,7 +201,7 @@ function precedesStop(query: QuorumQuery): boolean {
  *
  * In every sample, every other server must be a healthy voter, be alive in the gossip pool of each peer, and report
  * that it has caught up with the leader. Counting alive members is not enough: a restarted server is alive for some
- * time before it has a vote or the data (docs/reference/assumptions/consul.md). The candidate must not be down either, because changing
+ * time before it has a vote or the data (docs/contributing/assumptions/consul.md). The candidate must not be down either, because changing
  * it would hide the problem that it already has.
  */
 export function checkQuorum(allServers: readonly Server[], query: QuorumQuery = {}): QuorumResult {

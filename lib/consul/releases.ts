@@ -1,4 +1,4 @@
-// Known Consul releases and the features that they support. Sources are listed in docs/reference/assumptions/consul.md.
+// Known Consul releases and the features that they support. Sources are listed in docs/contributing/assumptions/consul.md.
 
 /** The default Consul version. */
 export const pinnedVersion = "1.22.7";

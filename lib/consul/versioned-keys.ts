@@ -1,7 +1,7 @@
 import { ConfigTree, omitKeys } from "./config-tree";
 import { isNewer } from "./releases";
 
-/** The Consul version that introduced each key. Older versions fail to start if it is set (docs/reference/assumptions/consul.md). */
+/** The Consul version that introduced each key. Older versions fail to start if it is set (docs/contributing/assumptions/consul.md). */
 const introducedIn = {
   "acl.tokens.config_file_service_registration": "1.15.0",
   "ports.grpc_tls": "1.14.0",

@@ -4,7 +4,7 @@ import { chunk } from "../collections";
 import { ConsulError, parseResponse, Request, Response, Send } from "../consul/client";
 import { LiveItem, toKeyValue } from "./model";
 
-/** Consul's limits for one transaction (docs/reference/assumptions/consul.md). */
+/** Consul's limits for one transaction (docs/contributing/assumptions/consul.md). */
 export const transactionLimits = { operations: 128, bytes: 500_000 };
 
 /** Transactions per exchange. Bounds the temporary files on the node, and lets progress be reported. */

@@ -148,7 +148,7 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
       assert.match(members, new RegExp(`^${name} +${address}:8301 +alive`, "m"));
     }
 
-    // A snapshot that a follower forwards to the leader can fail with a connection reset (docs/reference/assumptions/consul.md).
+    // A snapshot that a follower forwards to the leader can fail with a connection reset (docs/contributing/assumptions/consul.md).
     const saved = await eventually("the snapshot is not saved", () => runConsul("snapshot", "save", "/tmp/test.snap"));
     assert.match(saved, /Saved and verified snapshot/);
   });

@@ -79,7 +79,7 @@ describe("documented commands on a local cluster", function () {
       placeholders: async () => ({ "ID-OF-A-NEW-SERVER": await findFollowerId() }),
       expected: /Success/,
     },
-    // A follower's connection to the leader can be reset (docs/reference/assumptions/consul.md).
+    // A follower's connection to the leader can be reset (docs/contributing/assumptions/consul.md).
     "consul snapshot save before.snap": { expected: /Saved and verified snapshot/, retry: true },
     "consul snapshot inspect FILE": { placeholders: () => Promise.resolve({ FILE: "before.snap" }), expected: /KVS/ },
     "consul snapshot restore FILE": {

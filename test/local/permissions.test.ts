@@ -81,7 +81,7 @@ const attempts: Readonly<Record<string, Attempt>> = {
   "read a node's configuration": get("agent/self"),
   "have an agent leave, or put it into maintenance": ({ agent }) => agent.put("agent/maintenance?enable=false"),
   "have a server leave, or put it into maintenance": put("agent/maintenance?enable=false"),
-  // A stale read is not forwarded to the leader, which can reset the connection (docs/reference/assumptions/consul.md).
+  // A stale read is not forwarded to the leader, which can reset the connection (docs/contributing/assumptions/consul.md).
   "take a snapshot": get("snapshot?stale"),
   "read its own token": get("acl/token/self"),
   "list tokens": get("acl/tokens"),

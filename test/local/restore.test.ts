@@ -113,7 +113,7 @@ describe("snapshot and restore, on a real cluster", function () {
 
   /**
    * A new cluster has a leader before it has a Connect CA, and a restore in between breaks the CA
-   * (docs/reference/assumptions/consul.md). A consistent read succeeds only after the leader has finished initializing.
+   * (docs/contributing/assumptions/consul.md). A consistent read succeeds only after the leader has finished initializing.
    */
   async function waitForConnectCa(server: string): Promise<void> {
     await cluster.waitFor("the Connect CA is not initialized", async () => {

@@ -214,7 +214,7 @@ describe("disaster recovery runbook (docs/operations/snapshots.md)", function ()
     const listTokens = `${withManagementToken} consul acl token list | grep -E 'AccessorID|Description' | sort`;
     const before = await getMachine("consul-1").run(listTokens);
     match(before, /Agents/);
-    // Retry, because Raft briefly rejects snapshots after a leader change (docs/reference/assumptions/consul.md).
+    // Retry, because Raft briefly rejects snapshots after a leader change (docs/contributing/assumptions/consul.md).
     await getMachine("consul-3").waitUntil(`${withManagementToken} consul snapshot save /root/taken.snap`);
     const file = await getMachine("consul-3").run("base64 -w 0 /root/taken.snap");
     await putKey("too-late");

@@ -1,7 +1,7 @@
 import { withOwnToken } from "../../../lib/consul/hints";
 import { formatSeries, getMaxUpgradeSeries, getSeriesIndex, isNewer } from "../../../lib/consul/releases";
 
-/** A known cause of data loss or failure during an upgrade. See docs/reference/assumptions/consul.md for the sources. */
+/** A known cause of data loss or failure during an upgrade. See docs/contributing/assumptions/consul.md for the sources. */
 export interface KnownIssue {
   readonly problem: string;
   readonly workaround: string;

@@ -57,7 +57,7 @@ export async function createOssUploader(
 }
 
 function getUploadHint(errorCode: string, region: string): string {
-  // Affects buckets in mainland China for accounts that activated OSS on or after 20 March 2025 (docs/reference/assumptions/cloud.md).
+  // Affects buckets in mainland China for accounts that activated OSS on or after 20 March 2025 (docs/contributing/assumptions/cloud.md).
   if (errorCode.startsWith("PublicEndpointForbidden")) {
     return (
       "this account can access buckets in mainland China only through a custom domain or the internal endpoint. " +

@@ -9,7 +9,7 @@ export interface SigningKey {
   readonly fingerprint: string;
 }
 
-/** HashiCorp's release signing key. Its source is documented in docs/reference/assumptions/consul.md. */
+/** HashiCorp's release signing key. Its source is documented in docs/contributing/assumptions/consul.md. */
 export const hashicorpKey: SigningKey = {
   armored: readFileSync(join(__dirname, "hashicorp.asc"), "utf8"),
   fingerprint: "C874 011F 0AB4 0511 0D02 1055 3436 5D94 72D7 468F",

@@ -145,7 +145,7 @@ function getHeader({ res }: { readonly res: { readonly headers: object } }, name
 }
 
 function getHint(errorCode: string, permission: string, region: string): string {
-  // Affects buckets in mainland China for accounts that activated OSS on or after 20 March 2025 (docs/reference/assumptions/cloud.md).
+  // Affects buckets in mainland China for accounts that activated OSS on or after 20 March 2025 (docs/contributing/assumptions/cloud.md).
   if (errorCode.startsWith("PublicEndpointForbidden")) {
     return (
       ". Pass --oss-endpoint with the bucket's custom domain, or, on an instance in the region, " +

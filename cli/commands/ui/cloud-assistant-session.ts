@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { decodeFrame, encodeFrame, frameTypes } from "./session-frame";
 
 // Port forwarding through a Cloud Assistant session, using the protocol of Alibaba Cloud's ali-instance-cli
-// (docs/reference/assumptions/cloud.md#cloud-assistant). That tool is not used because it listens on all local interfaces and its
+// (docs/contributing/assumptions/cloud.md#cloud-assistant). That tool is not used because it listens on all local interfaces and its
 // sessions end after ten minutes.
 
 /** The subset of the `ws` package that is used here. The package ships without types. */

@@ -1,4 +1,4 @@
-// The frames that a Session Manager client exchanges with Cloud Assistant (docs/reference/assumptions/cloud.md#cloud-assistant).
+// The frames that a Session Manager client exchanges with Cloud Assistant (docs/contributing/assumptions/cloud.md#cloud-assistant).
 // Integers are little-endian:
 //
 //   bytes     field

@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # autopilot.sh SERVERS: sets autopilot's MinQuorum to the number of servers. Consul reads min_quorum from its
-# configuration file only when the cluster is bootstrapped (docs/reference/assumptions/consul.md).
+# configuration file only when the cluster is bootstrapped (docs/contributing/assumptions/consul.md).
 # @include scripts/json.sh
 settings=$(api_rows operator/autopilot/configuration '*' @key @json)
 if printf '%s\n' "$settings" | grep -qxF "$(printf 'MinQuorum\t%s' "$1")"; then exit 0; fi

@@ -11,7 +11,7 @@ fail() {
   exit 1
 }
 
-# The serial is the disk ID without "d-". Device names are not stable (docs/reference/assumptions/cloud.md).
+# The serial is the disk ID without "d-". Device names are not stable (docs/contributing/assumptions/cloud.md).
 find_disk() {
   for link in "/dev/disk/by-id/virtio-$serial" "/dev/disk/by-id/nvme-Alibaba_Cloud_Elastic_Block_Storage_$serial"; do
     [ -b "$link" ] && readlink -f "$link" && return

@@ -113,7 +113,7 @@ ${renderServiceSection(version, node.command.join(" "), recordRunningConfig)}`;
  * Makes `consul leave` permanent. A server that rejoined would be a voter again when its instance is deleted.
  *
  * A server exits with status 0 only after leaving. SIGTERM and crashes give other statuses, so `Restart=always` still
- * covers them (docs/reference/assumptions/cloud.md). This is a drop-in because any change to consul.service restarts every server.
+ * covers them (docs/contributing/assumptions/cloud.md). This is a drop-in because any change to consul.service restarts every server.
  */
 const leaveDropIn = `[Unit]
 ConditionPathExists=!${leftMarker}

@@ -64,7 +64,7 @@ export function encodeUserDataForBoot(userData: UserData): string {
 
 /**
  * Renders a server's user data as a cloud-init boothook. cloud-init fetches and runs it on every boot, before
- * sysinit.target, so anything that has to wait runs in a systemd unit instead (docs/reference/assumptions/cloud.md).
+ * sysinit.target, so anything that has to wait runs in a systemd unit instead (docs/contributing/assumptions/cloud.md).
  * @throws if the result exceeds the ECS size limit
  */
 export function renderUserData(server: ServerInstanceConfig): UserData {

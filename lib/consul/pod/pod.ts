@@ -25,7 +25,7 @@ export function buildPodCommand(node: Pick<ConsulNode, "command" | "files">): st
 
 /**
  * Returns a probe command that succeeds while the node has a leader. It checks the body, because without a leader
- * Consul responds with 200 and an empty string (docs/reference/assumptions/consul.md).
+ * Consul responds with 200 and an empty string (docs/contributing/assumptions/consul.md).
  */
 export function buildLeaderProbe(url: string): string[] {
   return ["/bin/sh", "-c", `curl -sf --max-time 4 ${url}/v1/status/leader | grep -q :`];

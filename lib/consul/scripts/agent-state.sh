@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # Prepares an agent's data directory, in a pod and on an instance. Only a damaged node-id keeps Consul from starting: it
-# skips its other files if it cannot parse them, and the keyring is reinstalled at every start (docs/reference/assumptions/consul.md).
+# skips its other files if it cannot parse them, and the keyring is reinstalled at every start (docs/contributing/assumptions/consul.md).
 # @include scripts/node-id.sh
 
 # write_durably FILE CONTENT: after a power loss, the file has either its old or its new content.

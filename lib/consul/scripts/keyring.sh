@@ -17,7 +17,7 @@ until leader=$(api_body GET status/leader 2>/dev/null) && [ "${leader#*:}" != "$
   sleep 1
 done
 
-# Each keyring request queries all members over gossip, which takes 13 s with 1,000 members (docs/reference/assumptions/consul.md).
+# Each keyring request queries all members over gossip, which takes 13 s with 1,000 members (docs/contributing/assumptions/consul.md).
 API_SECONDS=60
 deadline=$(($(date +%s) + ${KEYRING_DEADLINE:-300}))
 body=$(mktemp)

@@ -57,7 +57,7 @@ install_token() {
 }
 
 # A new leader recreates the token that it was started with if that does not exist, but leaves an existing one as it is.
-# So a revoked token must exist, without permissions (docs/reference/assumptions/consul.md).
+# So a revoked token must exist, without permissions (docs/contributing/assumptions/consul.md).
 revoke_previous_tokens() {
   while read -r token; do
     read_token "$token"

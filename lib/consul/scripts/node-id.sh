@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # remove_damaged_node_id DIRECTORY: Consul writes node-id without fsync, so a power loss can leave it empty, truncated
-# or filled with NUL bytes. It then exits at every start (docs/reference/assumptions/consul.md).
+# or filled with NUL bytes. It then exits at every start (docs/contributing/assumptions/consul.md).
 remove_damaged_node_id() {
   [ -e "$1/node-id" ] || return 0
 

@@ -3,7 +3,7 @@
 # things.
 #
 # It looks after service instances whose token was revoked. An agent syncs a check with the token that registered the
-# service, so the servers reject every later update (docs/reference/assumptions/consul.md, "ACLs and tokens"). The loop reports the
+# service, so the servers reject every later update (docs/contributing/assumptions/consul.md, "ACLs and tokens"). The loop reports the
 # status with the agent's own token instead. Unless tokens.agentsWriteServices is set, that token can only remove
 # instances and checks from the catalog. If a change was a mistake, anti-entropy reverts it.
 #

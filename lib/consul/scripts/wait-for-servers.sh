@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # Part of sweep.sh. An agent cannot start without a certificate from the servers, and Consul doubles the delay between
-# its requests, up to ten minutes. It would therefore return long after the servers do (docs/reference/assumptions/consul.md).
+# its requests, up to ten minutes. It would therefore return long after the servers do (docs/contributing/assumptions/consul.md).
 
 # is_unreachable HOST:PORT: the invalid telnet option makes curl disconnect without sending anything, so the server logs
 # no error. Only a failed lookup, a refused connection and a timeout count. A curl without telnet finds no outage.

@@ -1,6 +1,6 @@
 #!/bin/sh
 # watchdog.sh NODE DATA_DIRECTORY SECRETS_FILE MARKER: stops a server that cannot store the Raft log. Such a server
-# keeps answering heartbeats, so it would serve its frozen catalog to every stale read (docs/reference/assumptions/consul.md).
+# keeps answering heartbeats, so it would serve its frozen catalog to every stale read (docs/contributing/assumptions/consul.md).
 #
 # It acts only if a majority of the voters, not counting this one, is alive and has every entry that this one has. So it
 # never stops a server that the others depend on, even if all disks fill together.

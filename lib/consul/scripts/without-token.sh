@@ -5,7 +5,7 @@
 #   anonymous-writes true       if a request without a token may register some service
 #   wildcard-token SERVICE      in that case, for each service that only a token for all services may write
 #   token-audit-failed REASON   if a query fails or takes too long
-# Consul itself evaluates each token (docs/reference/assumptions/consul.md, "ACLs and tokens"). Nodes without an agent are skipped,
+# Consul itself evaluates each token (docs/contributing/assumptions/consul.md, "ACLs and tokens"). Nodes without an agent are skipped,
 # because operators register those.
 # @include scripts/json.sh
 find_json_parser

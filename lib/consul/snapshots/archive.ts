@@ -5,7 +5,7 @@ import { decode, findValueEnd, toMap, ValueMap } from "./msgpack";
 import { collect, readTar } from "./tar";
 
 // A snapshot is a gzipped tar archive of meta.json, state.bin and SHA256SUMS. state.bin is a MessagePack header, then
-// records: a type byte and one MessagePack value each. See "Transactions and snapshots" in docs/reference/assumptions/consul.md.
+// records: a type byte and one MessagePack value each. See "Transactions and snapshots" in docs/contributing/assumptions/consul.md.
 // This program only reads the format.
 
 /** The record types that this program interprets. Consul never renumbers them. It skips all others. */

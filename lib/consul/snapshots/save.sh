@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # Functions for taking a snapshot on demand. Run them on the leader: a request that another server forwards can fail
-# with a connection reset (docs/reference/assumptions/consul.md).
+# with a connection reset (docs/contributing/assumptions/consul.md).
 
 fail() { printf '%s\n' "$1" >&2 && exit 1; }
 

@@ -29,7 +29,7 @@ export function checkLfsPointer(text: string): void {
   }
 }
 
-/** See "Key names" in docs/reference/assumptions/consul.md. */
+/** See "Key names" in docs/contributing/assumptions/consul.md. */
 const invalidKeys: readonly (readonly [RegExp, string])[] = [
   [/^$/, "is empty"],
   [/^\s|\s$/, "starts or ends with a space"],

@@ -21,7 +21,7 @@ const idPrefixes: Readonly<Record<string, string>> = {
   "alicloud:vpc/switch:Switch": "vsw",
 };
 
-/** Inputs that force a replacement; "*" means all. docs/reference/assumptions/cloud.md lists those of instances. */
+/** Inputs that force a replacement; "*" means all. docs/contributing/assumptions/cloud.md lists those of instances. */
 const immutableInputs: Readonly<Record<string, readonly string[]>> = {
   [instanceResource]: ["availabilityZone", "systemDiskCategory"],
   "alicloud:ecs/ecsDisk:EcsDisk": ["zoneId", "kmsKeyId"],

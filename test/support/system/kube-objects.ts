@@ -38,7 +38,7 @@ export const realNodes: readonly Manifest[] = Array.from({ length: 11 }, (_, ind
   );
 });
 
-/** Two virtual nodes (ECI), with label and taint as ACK sets them (docs/reference/assumptions/cloud.md, "ACK"). */
+/** Two virtual nodes (ECI), with label and taint as ACK sets them (docs/contributing/assumptions/cloud.md, "ACK"). */
 export const virtualNodes: readonly Manifest[] = ["cn-hangzhou-h", "cn-hangzhou-i"].map((zone, index) => {
   const labels = { type: "virtual-kubelet", "kubernetes.io/role": "agent", "topology.kubernetes.io/zone": zone };
   const capacity = { cpu: "960", memory: "3840Gi", pods: "5000" };

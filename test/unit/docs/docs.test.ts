@@ -62,9 +62,9 @@ describe("the manual", () => {
     deepEqual(secret.sort(), [...secretOutputs].sort());
   });
 
-  it("lists exactly the npm scripts in docs/reference/development.md, and names no unknown one", () => {
+  it("lists exactly the npm scripts in docs/contributing/development.md, and names no unknown one", () => {
     const { scripts } = JSON.parse(read("package.json")) as { scripts: Record<string, string> };
-    const tasks = parseTableRows(extractSection(read("docs/reference/development.md"), "## Tasks")).map(([task]) =>
+    const tasks = parseTableRows(extractSection(read("docs/contributing/development.md"), "## Tasks")).map(([task]) =>
       (extractCodeSpans(task)[0] ?? "").replace(/^npm (run )?/, ""),
     );
     // Only npm runs `prepare`.
@@ -165,7 +165,7 @@ describe("documents and comments", () => {
       // Records of what was tested with a version remain true after an upgrade.
       "docs/reference/test-coverage.md",
       "docs/reference/measurements.md",
-      "docs/reference/assumptions/consul.md",
+      "docs/contributing/assumptions/consul.md",
 
       "hack/bench/results.md",
       "lib/consul/releases.ts",

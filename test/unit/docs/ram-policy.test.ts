@@ -35,7 +35,7 @@ function listFiles(directory: string, extension: string): string[] {
 /** The permissions that each kind of resource needs, by its name in Pulumi: `ecs.Instance`. */
 const needs = new Map(
   parseTableRows(
-    extractSection(read("docs/reference/assumptions/cloud.md"), "## API actions that the provider calls"),
+    extractSection(read("docs/contributing/assumptions/cloud.md"), "## API actions that the provider calls"),
   ).map(([resource, calls]) => {
     const [kind = ""] = extractCodeSpans(resource);
     const service = kind.split(".")[0] ?? "";
@@ -54,7 +54,7 @@ describe("docs/ram-policy.json", () => {
     );
     ok(kinds.size > 8);
     const missing = [...kinds, "cs.getClusterCredential"].flatMap((kind) =>
-      (needs.get(kind) ?? [`the calls for ${kind} in docs/reference/assumptions/cloud.md`]).filter(
+      (needs.get(kind) ?? [`the calls for ${kind} in docs/contributing/assumptions/cloud.md`]).filter(
         (right) => !allowed(right),
       ),
     );

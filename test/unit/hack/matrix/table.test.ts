@@ -7,7 +7,7 @@ import { operations } from "../../../../hack/matrix/operations";
 import { parseOutcomes, recordOutcomes } from "../../../../hack/matrix/table";
 
 describe("the table of the fault matrix", () => {
-  const document = readFileSync(join(programDir, "docs/reference/fault-matrix.md"), "utf8");
+  const document = readFileSync(join(programDir, "docs/contributing/fault-matrix.md"), "utf8");
 
   it("is formatted as the command writes it", () => {
     equal(recordOutcomes(document, []), document);

@@ -33,7 +33,7 @@ describe("the documentation site", () => {
       ["README.md", "docs/operations/dns.md", "/operations/dns.html"],
       ["README.md", "README.zh-CN.md", "/zh/"],
       ["docs/operations/dns.md", "../runbooks/README.md#by-alert", "/runbooks/#by-alert"],
-      ["docs/reference/assumptions/consul.md", "../../../README.md", "/"],
+      ["docs/contributing/assumptions/consul.md", "../../../README.md", "/"],
       ["docs/zh/operations/dns.md", "../../pictures/a.zh-CN.svg", "/pictures/a.zh-CN.svg"],
       ["docs/zh/operations/dns.md", "logs.md", "/zh/operations/logs.html"],
       ["docs/operations/dns.md", "#here", "#here"],

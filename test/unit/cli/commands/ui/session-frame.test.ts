@@ -2,7 +2,7 @@ import assert from "assert/strict";
 import fc from "fast-check";
 import { decodeFrame, encodeFrame, frameTypes } from "../../../../../cli/commands/ui/session-frame";
 
-// Both vectors were checked with Alibaba Cloud's client (docs/reference/assumptions/cloud.md#cloud-assistant). It writes the first for
+// Both vectors were checked with Alibaba Cloud's client (docs/contributing/assumptions/cloud.md#cloud-assistant). It writes the first for
 // this frame, and reads the same frame from the second, which adds the session ID "s-1" and the instance ID "i-23".
 const hello = { type: frameTypes.output, payload: Buffer.from("hello") };
 const withoutIds = Buffer.from("01000000312e303100000068e5cf8b01000001000000000000000500000068656c6c6f", "hex");
