@@ -1,4 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
+import { packaged } from "../lib/hints";
 import { version } from "../package.json";
 import { createAdoptCommand } from "./commands/adopt/command";
 import { createCompletionCommand } from "./commands/completion/command";
@@ -23,7 +24,6 @@ import { createUiCommand } from "./commands/ui/command";
 import { createVerifyCommand } from "./commands/verify/command";
 import { formatExamples, runCliAndExit, Subcommand } from "./framework/command";
 import { ignoreExistingState } from "./project/git-ignore";
-import { packaged } from "./project/paths";
 
 // Each command.ts holds only a definition and imports its implementation when it runs. Loading Pulumi takes most of a
 // second, which --help and usage errors should not wait for.

@@ -1,5 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 import { AsyncResource } from "async_hooks";
+import { formatDocsPath } from "../lib/hints";
 import { suggestRamPrefix } from "../settings/backups";
 
 /** Errors from Kubernetes, ECS (RunInstances), RAM and OSS for a name or an IP address that is already in use. */
@@ -63,7 +64,7 @@ export function formatCreateHint(type: string, name: string, inputs: Inputs, err
     `  - If Pulumi's warning about pending operations lists ${name}, an interrupted \`pulumi up\` left it behind.`,
     `    ${fix}, then run \`pulumi up\` again.`,
     `  - Otherwise it does not belong to this stack. Do not delete it. ${alternative}`.trimEnd(),
-    "See docs/runbooks/up-interrupted.md#delete-orphaned-resources",
+    `See ${formatDocsPath("runbooks/up-interrupted.md#delete-orphaned-resources")}`,
   ].join("\n");
 }
 
@@ -72,7 +73,7 @@ function formatUnavailableHint(inputs: Inputs): string {
   return (
     `Cannot create ${instanceName}: image ${imageId} does not exist, or instance type ${instanceType} is unavailable ` +
     `in ${availabilityZone}. Set another imageId or instanceType for ${instanceName} in consul:servers.nodes and run ` +
-    "`pulumi up` again. The other servers are not affected. See docs/runbooks/server-down.md"
+    `\`pulumi up\` again. The other servers are not affected. See ${formatDocsPath("runbooks/server-down.md")}`
   );
 }
 
@@ -93,7 +94,7 @@ function describeConflict(type: string, name: string, inputs: Inputs): Conflict 
 
 /** For the names that are not scoped to a region, which a standby stack can share with its primary. */
 function suggestOtherName(type: string, { bucket, roleName, policyName }: Inputs): string | undefined {
-  const manual = "(docs/operations/multi-region.md)";
+  const manual = `(${formatDocsPath("operations/multi-region.md")})`;
   if (type === "alicloud:oss/bucket:Bucket") {
     return (
       `Bucket names are unique across all accounts and regions: replace ${String(bucket)} with another name. ` +

@@ -9,6 +9,7 @@ import { findSigner, LegacySigner, normalizeBundle } from "../lib/consul/legacy-
 import { ManagementTokens } from "../lib/consul/management-token";
 import { areAclsEnabled } from "../lib/consul/migration";
 import { encodeGossipKey, parseUuid7Time } from "../lib/consul/secrets";
+import { formatDocsPath } from "../lib/hints";
 import { Settings } from "../settings";
 import { createRandomHex, createRandomToken } from "./random";
 
@@ -246,12 +247,12 @@ function loadLegacySigner(caBundle: string, caKey: string, warnDays: number): Om
   if (daysLeft <= 0) {
     throw new pulumi.RunError(
       `consul:migration.legacyTls.caBundle: the legacy CA expired on ${date}, so no node would accept a ` +
-        "certificate that it signs. Replace it first (docs/operations/migration.md#expired-ca)",
+        `certificate that it signs. Replace it first (${formatDocsPath("operations/migration.md#expired-ca")})`,
     );
   }
   if (daysLeft < warnDays) {
     void pulumi.log.warn(
-      `the legacy CA expires on ${date}: set consul:migration.tls to use before then (docs/operations/migration.md)`,
+      `the legacy CA expires on ${date}: set consul:migration.tls to use before then (${formatDocsPath("operations/migration.md")})`,
     );
   }
 

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { formatDocsPath } from "../lib/hints";
 import { extraConfig } from "./extra-config";
 import { bytes, image, podMetadata, resources, secretName, tolerations } from "./kubernetes-values";
 import { rule } from "./validation";
@@ -73,7 +74,7 @@ const ingress = z
       if (block.class === "nginx" || block.annotations !== undefined) return;
       report(
         ["class"],
-        "a class other than nginx requires servers.ui.ingress.annotations, to use HTTPS to the servers and restrict source addresses (docs/operations/kubernetes-servers.md)",
+        `a class other than nginx requires servers.ui.ingress.annotations, to use HTTPS to the servers and restrict source addresses (${formatDocsPath("operations/kubernetes-servers.md")})`,
       );
     }),
   );

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { findSigner, parseCertificates, parsePrivateKey } from "../lib/consul/legacy-ca";
+import { formatDocsPath } from "../lib/hints";
 import { rule } from "./validation";
 import { flag, ipv4, list, oneOf, secret, text } from "./values";
 
@@ -69,7 +70,7 @@ export const migration = z
       if (tls === "offer" && legacyTls && legacyTls.caKey === undefined) {
         report(
           ["legacyTls", "caKey"],
-          'required until migration.tls is "use": the legacy nodes accept only certificates from their own CA (docs/operations/migration.md)',
+          `required until migration.tls is "use": the legacy nodes accept only certificates from their own CA (${formatDocsPath("operations/migration.md")})`,
         );
       }
     }),

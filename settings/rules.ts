@@ -2,6 +2,7 @@ import { getRegionOfZone } from "../lib/alicloud/regions";
 import { areAclsEnabled } from "../lib/consul/migration";
 import { listServerPods } from "../lib/consul/pod/pod";
 import { isNewer, oldestSupportedVersion, supportsPolicyBinding } from "../lib/consul/releases";
+import { formatDocsPath } from "../lib/hints";
 import { getRamNames, getServersRegion, parseRrsaClusterId } from "./backups";
 import { clusterAccessError, cluster as clusterSchema } from "./cluster";
 import { managedTagCount } from "./ecs-servers";
@@ -60,7 +61,7 @@ function validateExistingServers(settings: ParsedSettings, report: IssueReporter
   if (backups !== undefined) {
     report(
       ["backups"],
-      "not supported with existing servers: run `consul snapshot save` on them instead (docs/operations/existing-servers.md)",
+      `not supported with existing servers: run \`consul snapshot save\` on them instead (${formatDocsPath("operations/existing-servers.md")})`,
     );
   }
   if (gate.skip.length > 0) {
@@ -119,7 +120,7 @@ function validateMigrationAcls({ migration, apps, logins, monitoring }: ParsedSe
     if (!block) continue;
     report(
       [key],
-      'requires ACLs, which are disabled until consul:migration.tls is "use" (docs/operations/migration.md)',
+      `requires ACLs, which are disabled until consul:migration.tls is "use" (${formatDocsPath("operations/migration.md")})`,
     );
   }
 }
@@ -277,7 +278,7 @@ function validateGateSkip({ servers, gate }: ParsedSettings, report: IssueReport
   if (skipped.size > failureTolerance) {
     report(
       ["gate", "skip"],
-      `must list at most ${failureTolerance} of ${nodes.length} servers: the rest cannot elect a leader without quorum. To recover from quorum loss, see docs/runbooks/quorum-lost.md`,
+      `must list at most ${failureTolerance} of ${nodes.length} servers: the rest cannot elect a leader without quorum. To recover from quorum loss, see ${formatDocsPath("runbooks/quorum-lost.md")}`,
     );
   }
 }
@@ -332,7 +333,7 @@ function validateBackupBucket(
     if (backups.rrsa === undefined) {
       report(
         ["backups", "bucket"],
-        "requires backups.rrsa (providerArn and issuerUrl of the cluster's OIDC provider): the snapshot pod needs RRSA to assume a RAM role (docs/operations/snapshots.md)",
+        `requires backups.rrsa (providerArn and issuerUrl of the cluster's OIDC provider): the snapshot pod needs RRSA to assume a RAM role (${formatDocsPath("operations/snapshots.md")})`,
       );
     }
     // An instance reads its region from the metadata service. A pod cannot.

@@ -1,4 +1,5 @@
 import { distance } from "fastest-levenshtein";
+import { formatDocsPath } from "../lib/hints";
 import { JsonSchema, listSettings } from "./json-schema";
 import { formatPath, Path } from "./validation";
 
@@ -31,7 +32,7 @@ export function describeUnknownKey(block: Path, key: string, root: JsonSchema): 
   const closestSiblings = findClosest(key, siblings);
   const suggestions = closestSiblings.length > 0 ? closestSiblings : findClosest(key, allSettings);
 
-  if (suggestions.length === 0) return "unknown setting; see docs/reference/settings.md";
+  if (suggestions.length === 0) return `unknown setting; see ${formatDocsPath("reference/settings.md")}`;
   return `unknown setting: did you mean ${suggestions.map((name) => `\`${name}\``).join(" or ")}?`;
 }
 

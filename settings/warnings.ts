@@ -1,5 +1,6 @@
 import { canEncryptSystemDisk, isMainlandChina } from "../lib/alicloud/regions";
 import { getVulnerabilityWarning, officialSources } from "../lib/consul/releases";
+import { formatCommand, formatDocsPath } from "../lib/hints";
 import type { Settings } from "./schema";
 
 /** Returns one line for each setting that is valid but risky, with its key, its value and the fix. */
@@ -16,26 +17,26 @@ export function collectWarnings(settings: Settings, region = ""): string[] {
 
   if (isMainlandChina(region) && downloadsConsul && usesDefaultMirror) {
     warnings.push(
-      `consul:downloadMirror ${downloadMirror} is slow or unreachable from ${region}. Run \`npm run mirror\` to copy Consul to your own bucket (docs/operations/mainland-china.md)`,
+      `consul:downloadMirror ${downloadMirror} is slow or unreachable from ${region}. Run \`${formatCommand("mirror")}\` to copy Consul to your own bucket (${formatDocsPath("operations/mainland-china.md")})`,
     );
   }
 
   if (isMainlandChina(region) && pullsFromImageRegistry(settings) && imageRegistry === officialSources.imageRegistry) {
     warnings.push(
-      `consul:imageRegistry ${imageRegistry} is on Docker Hub, which is slow or unreachable from ${region}. Run \`npm run mirror -- --image\` to copy the image to your own registry (docs/operations/mainland-china.md)`,
+      `consul:imageRegistry ${imageRegistry} is on Docker Hub, which is slow or unreachable from ${region}. Run \`${formatCommand("mirror", "--image")}\` to copy the image to your own registry (${formatDocsPath("operations/mainland-china.md")})`,
     );
   }
 
   if (downloadsConsul && !usesDefaultMirror && downloadSha256 === "") {
     warnings.push(
-      `consul:downloadMirror ${downloadMirror} is verified only against its own SHA256SUMS. Set consul:downloadSha256 to the checksum that \`npm run mirror\` prints after verifying HashiCorp's signature`,
+      `consul:downloadMirror ${downloadMirror} is verified only against its own SHA256SUMS. Set consul:downloadSha256 to the checksum that \`${formatCommand("mirror")}\` prints after verifying HashiCorp's signature`,
     );
   }
 
   const joinsLegacyServers = servers !== undefined && migration !== undefined && migration.servers.length > 0;
   if (joinsLegacyServers && migration.acl === "deny") {
     warnings.push(
-      "consul:migration.acl deny: the new servers deny requests without a token. If the legacy cluster allows them, set it to none or allow before you run `pulumi up` (docs/operations/migration.md)",
+      `consul:migration.acl deny: the new servers deny requests without a token. If the legacy cluster allows them, set it to none or allow before you run \`pulumi up\` (${formatDocsPath("operations/migration.md")})`,
     );
   }
 
@@ -48,7 +49,7 @@ function collectEncryptionWarnings({ servers }: Settings): string[] {
 
   return servers.nodes.flatMap(({ zone, systemDiskEncrypted }, i) =>
     systemDiskEncrypted && !canEncryptSystemDisk(zone)
-      ? `consul:servers.nodes[${i}].zone ${zone} cannot encrypt the system disk of a new instance. Use another zone, or set systemDiskEncrypted: false on this server to store its TLS key and tokens unencrypted (docs/reference/security.md)`
+      ? `consul:servers.nodes[${i}].zone ${zone} cannot encrypt the system disk of a new instance. Use another zone, or set systemDiskEncrypted: false on this server to store its TLS key and tokens unencrypted (${formatDocsPath("reference/security.md")})`
       : [],
   );
 }

@@ -1,4 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
+import { formatDocsPath } from "../lib/hints";
 
 /** When each credential expires or is due for rotation, in RFC 3339 format. Empty for a stack with existing servers. */
 export interface Expiry {
@@ -21,9 +22,15 @@ export function countDaysLeft(expiry: Expiry): Record<keyof Expiry, number> {
 }
 
 const warnings: Readonly<Record<keyof Expiry, { readonly event: string; readonly fix: string }>> = {
-  ca: { event: "the CA certificate expires", fix: "Rotate the CA (docs/runbooks/certificate-expired.md)" },
+  ca: {
+    event: "the CA certificate expires",
+    fix: `Rotate the CA (${formatDocsPath("runbooks/certificate-expired.md")})`,
+  },
   serverCertificate: { event: "a server certificate expires", fix: "Run `pulumi up` to renew it" },
-  gossipKey: { event: "the gossip key is due for rotation", fix: "Rotate it (docs/operations/rotate.md)" },
+  gossipKey: {
+    event: "the gossip key is due for rotation",
+    fix: `Rotate it (${formatDocsPath("operations/rotate.md")})`,
+  },
 };
 
 /** Warns about each credential that has fewer than `warnDays` days left, in previews too. */

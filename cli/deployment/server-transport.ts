@@ -4,6 +4,7 @@ import { ecsApi } from "../../lib/alicloud/ecs-api";
 import { withOwnToken } from "../../lib/consul/hints";
 import { aclDir, dataMount, etcDir } from "../../lib/consul/instance/layout";
 import { podLayout } from "../../lib/consul/pod/pod";
+import { formatCommand } from "../../lib/hints";
 import { KubectlOptions } from "../../lib/transport/kubectl";
 import { createPodTransport } from "../../lib/transport/pod-transport";
 import { Transport } from "../../lib/transport/transport";
@@ -96,7 +97,7 @@ function createLocalTransport({ directory = "", name: stackName }: Stack, nodes:
     list: () => {
       const runningNodes = readRunState(directory)?.nodes;
       if (!runningNodes) {
-        const message = `no local cluster is running in ${directory}: start it with npm start -- --stack ${stackName}`;
+        const message = `no local cluster is running in ${directory}: start it with ${formatCommand("start", `--stack ${stackName}`)}`;
         return Promise.reject(new Error(message));
       }
 

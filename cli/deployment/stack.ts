@@ -4,6 +4,7 @@ import { existsSync, readFileSync } from "fs";
 import { join } from "path";
 import { promisify } from "util";
 import { CloudConfig } from "../../lib/alicloud/config";
+import { formatCommand, packaged } from "../../lib/hints";
 import { loadCloudConfig, loadSettings, parseSettings, PlainSettings } from "../../settings";
 import type { Expiry } from "../../stacks/expiry";
 import { outputsVersion } from "../../stacks/outputs";
@@ -11,7 +12,7 @@ import { ClusterDirectory, readRunState } from "../local-cluster/cluster-directo
 import { LocalProviders } from "../local-cluster/providers";
 import { undoReverts } from "../local-cluster/stack-settings";
 import { runProgram } from "../mocks/run-program";
-import { packaged, projectDir } from "../project/paths";
+import { projectDir } from "../project/paths";
 import {
   hasStackFile,
   loadPlaintextConfig,
@@ -205,7 +206,9 @@ async function readLocalStack(name: string, { dir, config: overrides = {} }: Sta
   const directory = dir ?? join(projectDir, ".local", `cluster-${name}`);
   const { stateFile, tokenFile } = new ClusterDirectory(directory);
   if (!existsSync(stateFile)) {
-    throw new Error(`no local cluster found in ${directory}: start one with npm start -- --stack ${name}`);
+    throw new Error(
+      `no local cluster found in ${directory}: start one with ${formatCommand("start", `--stack ${name}`)}`,
+    );
   }
 
   const runningVersion = readRunState(directory)?.version;

@@ -1,5 +1,4 @@
 import { Command, CommanderError, CommandUnknownOpts, OptionValues } from "@commander-js/extra-typings";
-import { adaptInvocations } from "./output";
 
 /** Where a command writes. Results go to `write` (stdout); errors and progress go to stderr. */
 export interface Streams {
@@ -96,7 +95,7 @@ function reportError(error: unknown, program: Command, argv: readonly string[], 
     const helpCommand = command === undefined ? `${program.name()} --help` : formatHelpCommand(program, command.name());
     message = `${message.replace(/^error: /, "")}\nRun \`${helpCommand}\` for usage.`;
   }
-  streams.writeError(adaptInvocations(`${(command ?? program).name()}: ${message}\n`));
+  streams.writeError(`${(command ?? program).name()}: ${message}\n`);
 
   // A script that parses the output must get JSON on failure too.
   if (command !== undefined && isJsonRequested(command, argv, error)) {

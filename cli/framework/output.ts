@@ -1,17 +1,7 @@
-import { packaged } from "../project/paths";
 import type { Progress } from "../tools/progress";
 
-const npmAlias =
-  /npm (?:run )?(start|init|doctor|preview|verify|status|exec|logs|snapshot|rotate|server|peer|recover|debug|contents|due|adopt|ui|compose|mirror)\b(?: --(?= |$))?/g;
-
-/** Rewrites `npm run COMMAND -- …` in a message for an installed package, where the npm aliases do not exist. */
-export function adaptInvocations(text: string): string {
-  return packaged ? text.replace(npmAlias, "npx consul-alicloud $1") : text;
-}
-
 /** Prints progress to stderr. On a terminal, the next line overwrites a transient one. */
-export const showProgress: Progress = (text, transient = false) => {
-  const line = adaptInvocations(text);
+export const showProgress: Progress = (line, transient = false) => {
   const { stderr } = process;
 
   if (stderr.isTTY) {

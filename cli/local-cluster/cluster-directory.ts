@@ -6,6 +6,7 @@ import type { AclObject } from "../../lib/consul/acl";
 import { getKeyringPaths } from "../../lib/consul/gossip";
 import { ConsulNode, stableJson } from "../../lib/consul/node";
 import { supportsConfigKey } from "../../lib/consul/versioned-keys";
+import { formatCommand } from "../../lib/hints";
 import { ignoreClusterFiles, ignoreInGit, isNodeDirectory } from "../project/git-ignore";
 import type { ConsulBinary } from "../tools/consul-binary";
 import { getProcessIdentity } from "../../lib/process-identity";
@@ -29,7 +30,7 @@ export interface RunState {
   readonly binary: string | undefined;
 }
 
-const resetHint = "delete the cluster's keys and data with npm start -- --reset";
+const resetHint = `delete the cluster's keys and data with ${formatCommand("start", "--reset")}`;
 
 /** Reports what is running in a cluster's directory. Returns undefined if no supervisor is running there. */
 export function readRunState(directory: string): RunState | undefined {

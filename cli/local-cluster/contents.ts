@@ -10,7 +10,6 @@ import { sync } from "../../lib/contents/sync";
 import { ExchangeArgs, execLimits } from "../../lib/transport/batch-requests";
 import { createRemoteClient } from "../../lib/transport/consul-client";
 import { loadSettings } from "../../settings";
-import { adaptInvocations } from "../framework/output";
 import { readProject } from "../project/stack-file";
 import { createLocalRunner } from "./local-runner";
 import type { Cluster, Step } from "./supervisor";
@@ -88,7 +87,7 @@ export function createContentsSteps(
       return formatResult(written, kept);
     } catch (error) {
       // The commands that resolve a conflict need the cluster, so it keeps running.
-      if (error instanceof PlanRejectedError && !isCheck) return `NOT SYNCED: ${adaptInvocations(error.message)}`;
+      if (error instanceof PlanRejectedError && !isCheck) return `NOT SYNCED: ${error.message}`;
       throw error;
     }
   };

@@ -10,6 +10,7 @@ import { join } from "path";
 import { createInterface } from "readline";
 import { text } from "stream/consumers";
 import { listHeldLocks, parseLockIds, readInheritedLocks } from "../../lib/consul/operation-lock";
+import { formatCommand } from "../../lib/hints";
 import type { Credentials } from "../deployment/credentials";
 import type { Deployer } from "../operation/deployer";
 import { readRunState } from "./cluster-directory";
@@ -122,7 +123,9 @@ export async function serveSupervisor(
 export function connectToSupervisor(directory: string, onProgress: (line: string) => void): Supervisor {
   const file = getControlFile(directory);
   if (!readRunState(directory) || !existsSync(file)) {
-    throw new Error(`no local cluster is running in ${directory}: start it with npm start, and wait until it is ready`);
+    throw new Error(
+      `no local cluster is running in ${directory}: start it with ${formatCommand("start")}, and wait until it is ready`,
+    );
   }
   const { port, secret } = JSON.parse(readFileSync(file, "utf8")) as ControlFile;
 
@@ -141,7 +144,7 @@ export function connectToSupervisor(directory: string, onProgress: (line: string
       if (progress === undefined) return result;
       onProgress(progress);
     }
-    throw new Error(`the local cluster in ${directory} has stopped: start it with npm start`);
+    throw new Error(`the local cluster in ${directory} has stopped: start it with ${formatCommand("start")}`);
   };
 
   const call = async (operation: keyof Supervisor, parameters: Record<string, string> = {}): Promise<unknown> =>

@@ -2,9 +2,10 @@
 
 import { holdIfAvailable, LockedError, LockUnavailableError, OperationLock } from "../../lib/consul/operation-lock";
 import { retryTransient } from "../../lib/contents/retry";
+import { formatCommand } from "../../lib/hints";
 import { throwAsUsageError, UsageError } from "../framework/command";
 import { decideOnPlan, PlanOptions } from "../framework/confirm";
-import { adaptInvocations, showProgress } from "../framework/output";
+import { showProgress } from "../framework/output";
 import { abandonOnAbort, interruptedExitCode, waitForInterrupt } from "../framework/signals";
 import { createClusterLock, LockedCluster } from "./cluster-lock";
 import { formatPlan, Plan, PlanStatus, Report } from "./steps";
@@ -69,7 +70,7 @@ export async function runOperation(
   const { exitCode, lines, json } = ownReport ?? createReport(run.plan, status, startedAt);
   const printed = options.json && json !== undefined ? [JSON.stringify(json, null, 2)] : lines;
   showProgress("", true);
-  if (printed.length > 0) write(adaptInvocations(`${printed.join("\n")}\n`));
+  if (printed.length > 0) write(`${printed.join("\n")}\n`);
   return exitCode;
 }
 
@@ -137,7 +138,10 @@ async function takeLock({ operation, interrupted }: Run, lock: OperationLock): P
     if (cause instanceof LockedError) throwAsUsageError(cause);
 
     const { message } = cause as Error;
-    throw new UsageError(`cannot take the lock: ${message}. Nothing was changed. Check \`npm run status\``, { cause });
+    throw new UsageError(
+      `cannot take the lock: ${message}. Nothing was changed. Check \`${formatCommand("status")}\``,
+      { cause },
+    );
   });
 }
 
@@ -155,7 +159,7 @@ function showPlan({ plan, options, write }: Run): void {
   if (lines.length === 0) return;
 
   const isResult = !options.json && (plan.output === undefined || options.dryRun === true);
-  if (isResult) write(adaptInvocations(`${lines.join("\n")}\n`));
+  if (isResult) write(`${lines.join("\n")}\n`);
   else showProgress(lines.join("\n"));
 }
 

@@ -1,9 +1,10 @@
 import { existsSync, readdirSync, readFileSync } from "fs";
 import { join } from "path";
+import { packaged } from "../../lib/hints";
 import { jsonSchema } from "../../settings";
 import type { JsonSchema } from "../../settings/json-schema";
 import { parseGoYaml, YamlMap, YamlValue } from "./go-yaml";
-import { packaged, programDir, projectDir } from "./paths";
+import { programDir, projectDir } from "./paths";
 import { createPlaceholder } from "./placeholder";
 
 // The only reader of Pulumi.yaml and the stack files. It gives every command the same configuration that `pulumi up`

@@ -6,6 +6,7 @@ import { homedir } from "os";
 import { delimiter, dirname, join, resolve } from "path";
 import { promisify } from "util";
 import { isNewer, oldestSupportedVersion, pinnedVersion, validateRelease } from "../../lib/consul/releases";
+import { formatCommand } from "../../lib/hints";
 import { buildGoTool, consulTool, getCacheHome, readGoToolVersion } from "./go-build";
 import type { Progress } from "./progress";
 import { downloadFile, findChecksum, releaseFiles, sha256 } from "./release";
@@ -36,7 +37,7 @@ export interface FindConsulOptions {
 const unknownVersion = "(unknown version)";
 
 const installHint =
-  "download a release from a reachable mirror with npm start -- --config downloadMirror=URL, " +
+  `download a release from a reachable mirror with ${formatCommand("start", "--config downloadMirror=URL")}, ` +
   "or use an installed binary with CONSUL_BIN=FILE";
 
 /** Extracts the release settings from a stack's configuration. */

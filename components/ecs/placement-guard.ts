@@ -1,6 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { findMovedServers, formatPlacementTag, ServerPlacement } from "../../lib/consul/instance/placement";
 import { fingerprint, splitFingerprints } from "../../lib/consul/secrets";
+import { formatCommand, formatDocsPath } from "../../lib/hints";
 import { EcsServersSettings } from "../../settings";
 import { createResourceHook } from "../hook";
 
@@ -61,8 +62,8 @@ function rejectReplacement(change: string, servers: readonly string[], lost: rea
 
   throw new pulumi.RunError(
     `cannot ${change} of ${rejected.join(", ")}: this would replace the instance or its disk without a quorum ` +
-      "check. Undo the change. Then move the server with `npm run server -- replace`, or add servers with new names " +
-      "and the new settings and remove the old ones (docs/operations/servers.md). To recreate a lost server with the new settings, add it to consul:gate.skip",
+      `check. Undo the change. Then move the server with \`${formatCommand("server", "replace")}\`, or add servers with new names ` +
+      `and the new settings and remove the old ones (${formatDocsPath("operations/servers.md")}). To recreate a lost server with the new settings, add it to consul:gate.skip`,
   );
 }
 

@@ -5,6 +5,7 @@ import { ApplyResult, growFileSystem, installConsul, parseApplyResult } from "..
 import { encodeUserData, encodeUserDataForBoot, UserData } from "../../lib/consul/instance/user-data";
 import { applyUserData } from "../../lib/consul/instance/user-data-upload";
 import { serverConnectivityHint } from "../../lib/consul/quorum";
+import { formatDocsPath } from "../../lib/hints";
 import { CommandResult, findHost, Host, runOnAnyHost, runOnHost, Transport } from "../../lib/transport/transport";
 import { Settings } from "../../settings";
 import { logProgress } from "../progress";
@@ -132,7 +133,7 @@ export class ServerUpdater {
       if (isPermanent || Date.now() >= deadline) {
         const hint = ran ? getFailedCommandHint(instance, problem) : getUnreachableHint(instance, problem);
         throw new pulumi.RunError(
-          `failed to update ${name} (${id}): ${problem}. ${hint}\nSee docs/runbooks/rollout-blocked.md#errors-after-the-gate`,
+          `failed to update ${name} (${id}): ${problem}. ${hint}\nSee ${formatDocsPath("runbooks/rollout-blocked.md#errors-after-the-gate")}`,
         );
       }
 

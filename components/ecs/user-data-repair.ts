@@ -2,6 +2,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { parseView, probeQuorum } from "../../lib/consul/commands";
 import { UserData } from "../../lib/consul/instance/user-data";
 import { getSamples, ProbeResult, Server } from "../../lib/consul/quorum";
+import { formatDocsPath } from "../../lib/hints";
 import { findHost, runOnHost, Transport } from "../../lib/transport/transport";
 import { resolveOutput } from "../resolve-output";
 import { ServerUpdater } from "./server-updater";
@@ -37,7 +38,7 @@ export class UserDataRepair {
       await pulumi.log.warn(
         `${name} (${host.id}) booted without running its user data: storing it again and running it now. Either an ` +
           "image change dropped it, or the image's cloud-init cannot read it " +
-          "(docs/runbooks/troubleshooting.md#an-instance-has-no-consul-units)",
+          `(${formatDocsPath("runbooks/troubleshooting.md#an-instance-has-no-consul-units")})`,
       );
       // Consul is not installed there, so there is nothing to stop and no quorum to check.
       await this.updater.applyConfig(name, await resolveOutput(userData), "restart", () => Promise.resolve());

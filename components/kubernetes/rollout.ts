@@ -4,6 +4,7 @@ import { applyAclObjects, podCertificateDates } from "../../lib/consul/commands"
 import { stableJson } from "../../lib/consul/node";
 import { serverSnapshotDirs } from "../../lib/consul/snapshots/snapshots";
 import { RolloutTarget, validateTargetChange } from "../../lib/consul/upgrade";
+import { formatDocsPath } from "../../lib/hints";
 import { Host, runOnAnyHost } from "../../lib/transport/transport";
 import { logProgress } from "../progress";
 import { RolloutArgs } from "../servers/args";
@@ -119,7 +120,7 @@ export class PodRollout extends Rollout {
     throw new pulumi.RunError(
       `${updateBlocked}: the certificates of ${expiredServers.join(", ")} have expired, so new pods could not ` +
         "connect to them. Add all servers to consul:gate.skip and follow " +
-        "docs/runbooks/certificate-expired.md#renew-expired-certificates-in-kubernetes",
+        formatDocsPath("runbooks/certificate-expired.md#renew-expired-certificates-in-kubernetes"),
     );
   }
 

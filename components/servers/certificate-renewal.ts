@@ -1,6 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { setTimeout as sleep } from "timers/promises";
 import { CertificateDates, parseCertificateDates, renewCertificate } from "../../lib/consul/commands";
+import { formatDocsPath } from "../../lib/hints";
 import { runWithOneTimeKey } from "../../lib/transport/batch-requests";
 import { Host, runOnHost } from "../../lib/transport/transport";
 import { logProgress } from "../progress";
@@ -78,7 +79,7 @@ export class CertificateRenewal {
       `${name} (${id}) is ${formatTime(slowest.now)}. The local time, where \`pulumi up\` runs, is ` +
       `${formatTime(Date.now() / 1000)}. The certificates were not installed on any server. Correct the wrong clock. ` +
       "If it is the local one, also reissue the certificates by changing consul:certificates.serverDays " +
-      "(docs/runbooks/clock-skew.md)";
+      `(${formatDocsPath("runbooks/clock-skew.md")})`;
     return { seconds, error };
   }
 
@@ -129,7 +130,7 @@ export class CertificateRenewal {
     }
     if (failures.length > 0) {
       throw new pulumi.RunError(
-        `${failures.join("; ")}. Fix this and run \`pulumi up\` again (docs/runbooks/certificate-expired.md)`,
+        `${failures.join("; ")}. Fix this and run \`pulumi up\` again (${formatDocsPath("runbooks/certificate-expired.md")})`,
       );
     }
   }

@@ -7,6 +7,7 @@ import { MigrationStep, planMigrationStep } from "../../lib/consul/migration-ste
 import { auditTokens, describeTokenUncertainty, parseTokenAudit, TokenAudit } from "../../lib/consul/token-audit";
 import { getAllowedNetworks, getRolloutTarget, RolloutTarget } from "../../lib/consul/upgrade";
 import { formatMissingTokenWarning } from "../../lib/consul/without-token";
+import { formatDocsPath } from "../../lib/hints";
 import { cidrContains } from "../../settings/ip";
 import { logProgress } from "../progress";
 import { RolloutArgs } from "./args";
@@ -46,7 +47,7 @@ export async function checkMigrationStep(args: MigrationGuardArgs, deployed: Par
   const lines = [
     "cannot take this step of the migration:",
     ...blockers.map((blocker) => `  ${blocker}`),
-    "Fix this and run `pulumi up` again, or revert the settings (docs/operations/migration.md#rejected-steps).",
+    `Fix this and run \`pulumi up\` again, or revert the settings (${formatDocsPath("operations/migration.md#rejected-steps")}).`,
   ];
   throw new pulumi.RunError(lines.join("\n"));
 }
@@ -155,7 +156,7 @@ function describeOrphans({ orphans }: NodeInventory): string[] {
   if (orphans.length === 0) return [];
   return [
     `these nodes have no agent and no serfHealth check, so their instances are served even if they are dead: ` +
-      `${formatNodes(orphans)}. Deregister them (docs/operations/migration.md#rejected-steps)`,
+      `${formatNodes(orphans)}. Deregister them (${formatDocsPath("operations/migration.md#rejected-steps")})`,
   ];
 }
 
@@ -163,7 +164,7 @@ function describeScriptChecks({ scriptChecks }: NodeInventory): string[] {
   if (scriptChecks.length === 0) return [];
   return [
     `the new agents do not run these script checks: ${formatNames(scriptChecks)}. Replace each with an HTTP, TCP, ` +
-      "gRPC or TTL check before you replace its agent (docs/operations/migration.md#what-is-preserved)",
+      `gRPC or TTL check before you replace its agent (${formatDocsPath("operations/migration.md#what-is-preserved")})`,
   ];
 }
 

@@ -1,4 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
+import { formatDocsPath } from "../../lib/hints";
 import { GateFailure, QuorumGate } from "../../lib/transport/quorum-gate";
 import { logProgress } from "../progress";
 import { RolloutArgs } from "./args";
@@ -26,7 +27,7 @@ export function createRolloutGate(args: RolloutArgs, renewal: CertificateRenewal
         failure.message,
         "Fix this and run `pulumi up` again to resume.",
         suggestGateSkip(failure, settings.gate.skip),
-        "See docs/runbooks/rollout-blocked.md",
+        `See ${formatDocsPath("runbooks/rollout-blocked.md")}`,
       ];
       return new pulumi.RunError(lines.filter((line) => line !== undefined).join("\n"));
     },

@@ -1,8 +1,9 @@
+import { formatDocsPath } from "../hints";
 import { DaemonSetRef } from "./daemon-set";
 import { Agent, Plan } from "./plan";
 
 const maxListed = 10;
-const permissionsPage = "docs/operations/change-settings.md#permissions";
+const permissionsPage = formatDocsPath("operations/change-settings.md#permissions");
 
 export const nodesDeniedWarning =
   "cannot list and watch Kubernetes nodes, so a NotReady node is recognized only once its agent's pod fails to " +
@@ -42,7 +43,7 @@ export function formatSkippedWarning(skipped: readonly Agent[]): string {
     "did not wait for the agents on these nodes:",
     ...listAgents(skipped),
     "Kubernetes starts the current agent on each node when it recovers. If a node is gone for good, remove it with " +
-      "`kubectl delete node NODE`. See docs/runbooks/node-not-ready.md",
+      `\`kubectl delete node NODE\`. See ${formatDocsPath("runbooks/node-not-ready.md")}`,
   ].join("\n");
 }
 
@@ -65,14 +66,14 @@ export function formatFailure(failed: readonly Agent[], plan: Plan, { namespace,
   if (isCanary && nextPod !== undefined) {
     lines.push(`If only that node is at fault, first try another canary: \`${kubectl} delete pod ${nextPod}\`.`);
   }
-  return [...lines, "See docs/runbooks/bad-upgrade.md#roll-back-an-agent-rollout"].join("\n");
+  return [...lines, `See ${formatDocsPath("runbooks/bad-upgrade.md#roll-back-an-agent-rollout")}`].join("\n");
 }
 
 export function formatStall(detail: string, { namespace, name }: DaemonSetRef): string {
   return (
     `the agent rollout is making no progress (${detail}). For the cause, see the events in ` +
     `\`kubectl -n ${namespace} describe daemonset ${name}\`, and look for NotReady nodes in \`kubectl get nodes\`. ` +
-    "Then run `pulumi up` again to resume. See docs/runbooks/node-not-ready.md"
+    `Then run \`pulumi up\` again to resume. See ${formatDocsPath("runbooks/node-not-ready.md")}`
   );
 }
 

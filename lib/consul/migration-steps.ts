@@ -1,5 +1,6 @@
 // The order of the steps of a migration, and which of them can cut off a node (docs/operations/migration.md).
 
+import { formatDocsPath } from "../hints";
 import { normalizeBundle } from "./legacy-ca";
 import { Migration } from "./migration";
 import { fingerprint, splitFingerprints } from "./secrets";
@@ -70,13 +71,13 @@ export function validateMigrationChange(fromTag: string | undefined, toTag: stri
   if (allowsLegacyNodes(from) && to.stage === "done") {
     return (
       "cannot remove consul:migration yet, because the servers would reject each other during the update: first set " +
-      "consul:migration.tls to use and run `pulumi up` (docs/operations/migration.md)"
+      `consul:migration.tls to use and run \`pulumi up\` (${formatDocsPath("operations/migration.md")})`
     );
   }
   if (allowsLegacyNodes(from) && from.legacyCa !== "" && to.legacyCa === "") {
     return (
       "the servers still present certificates signed by the legacy CA: keep consul:migration.legacyTls.caBundle " +
-      "until `pulumi up` has succeeded with consul:migration.tls set to use (docs/operations/migration.md)"
+      `until \`pulumi up\` has succeeded with consul:migration.tls set to use (${formatDocsPath("operations/migration.md")})`
     );
   }
 
@@ -84,7 +85,7 @@ export function validateMigrationChange(fromTag: string | undefined, toTag: stri
   if (trustsOnlyOwnCa && allowsLegacyNodes(to) && to.legacyCa !== "") {
     return (
       "no node trusts the legacy CA: to roll back, first set consul:migration.legacyTls with consul:migration.tls " +
-      "set to use and run `pulumi up` (docs/operations/migration.md)"
+      `set to use and run \`pulumi up\` (${formatDocsPath("operations/migration.md")})`
     );
   }
   return undefined;

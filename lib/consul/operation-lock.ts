@@ -2,6 +2,7 @@
 // with check-and-set. A Consul session would not do: it belongs to a node, and operations stop and replace nodes.
 
 import { setTimeout as sleep } from "timers/promises";
+import { formatDocsPath } from "../hints";
 import { ConsulError, parseResponse, Send } from "./client";
 import { describeThisProcess, formatHolder, hasExited, LockHolder, parseHolder } from "./lock-holder";
 
@@ -206,7 +207,7 @@ class Lease implements OperationLock {
   private createLockedError(holder: LockHolder): LockedError {
     return new LockedError(
       `${this.args.cluster} is locked by ${formatHolder(holder)}. Wait for it to finish, then try again. If it was ` +
-        `killed, try again in ${this.leaseMs / 1000} s (see docs/operations/servers.md#one-operation-at-a-time)`,
+        `killed, try again in ${this.leaseMs / 1000} s (see ${formatDocsPath("operations/servers.md#one-operation-at-a-time")})`,
     );
   }
 

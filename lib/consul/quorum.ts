@@ -1,6 +1,7 @@
 // The rules of the quorum gate. Decides, from what the servers report about themselves and each other, whether the
 // cluster is healthy and whether a server is safe to stop.
 
+import { formatCommand, formatDocsPath } from "../hints";
 import { inServerShell } from "./hints";
 import { leftMarker } from "./instance/layout";
 
@@ -139,7 +140,7 @@ export const serverConnectivityHint =
 
 const diskAndNetworkHint = `check that its disk is not full and that ${serverConnectivityHint}`;
 const journalHint = "check its logs with `journalctl -u consul -u consul-disk`";
-const brokenDiskHint = "check `dmesg` on its host, and repair or replace the disk (docs/runbooks/disk-full.md)";
+const brokenDiskHint = `check \`dmesg\` on its host, and repair or replace the disk (${formatDocsPath("runbooks/disk-full.md")})`;
 
 /** Why Consul does not respond on a running host, by `Sample.unit`. */
 const unitStateDiagnoses: Readonly<Record<string, Omit<Blocker, "server">>> = {
@@ -148,14 +149,14 @@ const unitStateDiagnoses: Readonly<Record<string, Omit<Blocker, "server">>> = {
   dead: { message: "has not started Consul yet", hint: journalHint },
   "disk-full": {
     message: "was stopped because its data disk is full",
-    hint: "free space or inodes, or expand the disk; Consul then starts automatically (docs/runbooks/disk-full.md)",
+    hint: `free space or inodes, or expand the disk; Consul then starts automatically (${formatDocsPath("runbooks/disk-full.md")})`,
   },
   "disk-read-only": { message: "was stopped because its data disk is read-only", hint: brokenDiskHint },
   "disk-error": { message: "was stopped because writes to its data disk fail", hint: brokenDiskHint },
   "disk-hung": { message: "was stopped because writes to its data disk hang", hint: brokenDiskHint },
   stuck: {
     message: "was stopped because it did not store the Raft log",
-    hint: "check Consul's log for errors from Raft; Consul restarts within 5 minutes (docs/runbooks/disk-full.md)",
+    hint: `check Consul's log for errors from Raft; Consul restarts within 5 minutes (${formatDocsPath("runbooks/disk-full.md")})`,
   },
   left: {
     message: "has left the cluster",
@@ -253,7 +254,8 @@ function describeDownHost(server: Server): Blocker {
   const host: HostState = server.host ?? { id: "", status: "" };
   if (host.status === "missing") return { server: server.name, message: `has no host: ${host.id}` };
 
-  if (host.status === "Ended") return { server: server.name, message: "has exited", hint: "restart `npm start`" };
+  if (host.status === "Ended")
+    return { server: server.name, message: "has exited", hint: `restart \`${formatCommand("start")}\`` };
 
   const canStart = host.status === "Stopped" && host.restartCommand !== undefined;
   const hint = canStart ? `start it: \`${host.restartCommand}\`` : undefined;
@@ -455,7 +457,7 @@ function checkLeader(peers: readonly Server[], query: QuorumQuery): QuorumResult
     const blocker: Blocker = {
       server: "",
       message: `the legacy server at ${leaderAddress ?? ""} is the leader and rejects this stack's management token`,
-      hint: "transfer leadership to a new server first, see docs/operations/migration.md",
+      hint: `transfer leadership to a new server first, see ${formatDocsPath("operations/migration.md")}`,
     };
     return { ok: false, final: true, reasons: [blocker] };
   }

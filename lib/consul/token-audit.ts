@@ -1,3 +1,4 @@
+import { formatDocsPath } from "../hints";
 import { Command } from "./commands";
 import { formatNames } from "./legacy-nodes";
 
@@ -37,6 +38,6 @@ export function describeTokenUncertainty({ failure, wildcardOnly }: TokenAudit):
   return [
     `cannot tell whether these services use an ACL token: ${formatNames(wildcardOnly)}. Only a token for all ` +
       "services covers them, and Consul does not record which token registered a service. Add each to consul:apps " +
-      "(docs/operations/migration.md)",
+      `(${formatDocsPath("operations/migration.md")})`,
   ];
 }

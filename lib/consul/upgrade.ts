@@ -1,5 +1,6 @@
 // Validates changes that must be made in steps: Consul upgrades and rotations of the CA, gossip key and tokens.
 
+import { formatDocsPath } from "../hints";
 import { formatGossipTag, GossipGenerations, validateGossipKeyChange } from "./gossip";
 import { Migration } from "./migration";
 import { formatMigrationTag, validateMigrationChange } from "./migration-steps";
@@ -85,7 +86,7 @@ export function validateVersionChange(from: string, to: string): string | undefi
     return (
       `cannot downgrade Consul from ${from} to ${to}: its data may be in a newer format. Set consul:version to ` +
       `${from} or later. To roll back, create a new cluster and restore a snapshot that was taken with ${to} ` +
-      "(docs/runbooks/bad-upgrade.md#roll-back-a-consul-upgrade)"
+      `(${formatDocsPath("runbooks/bad-upgrade.md#roll-back-a-consul-upgrade")})`
     );
   }
   if (getSeriesIndex(to) > getMaxUpgradeSeries(from)) {

@@ -1,3 +1,5 @@
+import { formatDocsPath } from "../hints";
+
 /**
  * Returns the values that without-token.sh printed with this label, with JSON escapes decoded. `output` may also
  * contain lines from other scripts.
@@ -13,6 +15,6 @@ export function formatMissingTokenWarning(services: readonly string[]): string {
   return (
     `services without an ACL token: ${services.join(", ")}. Add each to consul:apps before you remove ` +
     "consul:migration. After that, Consul denies their registrations and check updates, and their instances drop out " +
-    "of service discovery (docs/operations/migration.md)"
+    `of service discovery (${formatDocsPath("operations/migration.md")})`
   );
 }

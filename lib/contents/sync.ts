@@ -5,6 +5,7 @@
 import { ConsulClient, ConsulError, isTransient } from "../consul/client";
 import { shellQuote } from "../consul/commands";
 import { escapeControlCharacters } from "../escape";
+import { formatCommand } from "../hints";
 import { ApplyOptions, applySteps, dependsOnOtherEntry, WriteResult } from "./apply";
 import type { DesiredState } from "./desired";
 import { formatChanges, formatList, formatResult, toChange } from "./format";
@@ -103,8 +104,10 @@ function checkPlan(desired: DesiredState, { steps, managed }: Plan, { named = []
       "the sync stopped because it would overwrite values that it did not write (- in Consul, + in the folder):",
       formatChanges(conflicts.map(toChange), desired.secrets),
       "Resolve each conflict, then run the sync again:",
-      `  keep Consul's value:     npm run contents -- pull ${target} --overwrite`,
-      ...(first.collision?.canForce === false ? [] : [`  use the folder's value:  npm run contents -- push ${target}`]),
+      `  keep Consul's value:     ${formatCommand("contents", `pull ${target} --overwrite`)}`,
+      ...(first.collision?.canForce === false
+        ? []
+        : [`  use the folder's value:  ${formatCommand("contents", `push ${target}`)}`]),
       "  stop managing it:        add its path to the folder's .consulignore",
     ].join("\n"),
   );

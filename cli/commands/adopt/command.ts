@@ -1,4 +1,5 @@
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import { formatDocsPath } from "../../../lib/hints";
 import { defineCommand, formatExamples, Subcommand } from "../../framework/command";
 import { projectDir } from "../../project/paths";
 import type { Environment } from "./connection";
@@ -11,7 +12,7 @@ servers with new ones, and one that keeps your servers and adds agents. A plan w
 existing file is never overwritten.
 
 Connects to every member to read its configuration. The token needs read access to agent, node, service, session, key, \
-keyring, acl, peering and operator (docs/operations/adopt.md). What cannot be read is reported as unknown.
+keyring, acl, peering and operator (${formatDocsPath("operations/adopt.md")}). What cannot be read is reported as unknown.
 
 Reads the same CONSUL_* environment variables as the consul CLI.`;
 

@@ -8,6 +8,7 @@ import {
   pinnedVersion,
   validateRelease,
 } from "../../../lib/consul/releases";
+import { formatCommand, formatDocsPath } from "../../../lib/hints";
 import { findAgentsOnlyBlockers, findMigrationBlockers, listServerGossipPorts } from "./blockers";
 import { Cluster, findOldestServerVersion, usesTls } from "./cluster";
 import { findLosses, Loss } from "./losses";
@@ -98,7 +99,10 @@ function planServerMigration(cluster: Cluster, stack: string): AdoptionPlan {
   ];
 
   if (cluster.config?.encrypted !== false) {
-    steps.push({ what: `Rotate the gossip key: npm run rotate -- gossip --stack ${stack}`, applications: noImpact });
+    steps.push({
+      what: `Rotate the gossip key: ${formatCommand("rotate", `gossip --stack ${stack}`)}`,
+      applications: noImpact,
+    });
   }
   if (cluster.acls !== false) {
     steps.push({ what: "Revoke the old tokens", applications: "requests with an old token are denied" });
@@ -114,7 +118,7 @@ function planServerMigration(cluster: Cluster, stack: string): AdoptionPlan {
   return {
     way: "takeover",
     about: "Migrate to new servers, preserving KV data, ACLs and config entries",
-    document: "docs/operations/migration.md",
+    document: formatDocsPath("operations/migration.md"),
     version,
     obstacles: findMigrationBlockers(cluster),
     limits: [],
@@ -155,7 +159,7 @@ function planAgentsOnly(cluster: Cluster, stack: string): AdoptionPlan {
   return {
     way: "stay",
     about: "Keep your existing servers, and deploy only agents, DNS and monitoring",
-    document: "docs/operations/existing-servers.md",
+    document: formatDocsPath("operations/existing-servers.md"),
     version: chooseInitialVersion(oldestVersion),
     obstacles: findAgentsOnlyBlockers(cluster),
     limits: findAgentsOnlyLimits(cluster),
@@ -168,7 +172,7 @@ function planLegacyCa(cluster: Cluster, stack: string): Step[] {
   if (usesTls(cluster) !== true) return [];
 
   const what =
-    "Let your CA sign the new servers' first certificates (docs/operations/migration.md#clusters-with-tls): " +
+    `Let your CA sign the new servers' first certificates (${formatDocsPath("operations/migration.md#clusters-with-tls")}): ` +
     `\`pulumi config set -s ${stack} --secret --path consul:migration.legacyTls.caKey <consul-agent-ca-key.pem\``;
   return [{ what, applications: noImpact }];
 }
@@ -201,11 +205,13 @@ function planAclPreparation({ acls, anonymousDiscovery }: Cluster, createsAgentT
 
   const actions: string[] = [];
   if (!createsAgentToken) {
-    actions.push("Create a token for the agents, with the rules in docs/operations/existing-servers.md#tokens");
+    actions.push(
+      `Create a token for the agents, with the rules in ${formatDocsPath("operations/existing-servers.md#tokens")}`,
+    );
   }
   if (anonymousDiscovery !== true) {
     actions.push(
-      "Let the anonymous token read nodes and services (docs/operations/existing-servers.md#tokens). " +
+      `Let the anonymous token read nodes and services (${formatDocsPath("operations/existing-servers.md#tokens")}). ` +
         "Otherwise the new agents resolve no DNS names",
     );
   }

@@ -1,8 +1,8 @@
 import { isIPv4 } from "net";
 import { ports } from "../../../lib/consul/config";
 import { escapeControlCharacters } from "../../../lib/escape";
+import { formatPortableDocsPath, packaged } from "../../../lib/hints";
 import { schema } from "../../../settings";
-import { packaged } from "../../project/paths";
 import { listServerGossipPorts } from "./blockers";
 import { Cluster, coversName, usesTls } from "./cluster";
 import type { AdoptionPlan } from "./plan";
@@ -67,7 +67,7 @@ function renderLegacyTls(cluster: Cluster, ca: string | undefined): string[] {
   if (tls === false) return [];
   if (tls === undefined) {
     return [
-      `    legacyTls: ${renderPlaceholder("see docs/operations/migration.md, or remove if the servers have no TLS")}`,
+      `    legacyTls: ${renderPlaceholder(`see ${formatPortableDocsPath("operations/migration.md")}, or remove if the servers have no TLS`)}`,
     ];
   }
 

@@ -2,13 +2,14 @@
 // external services) between Consul and the folders that declare them.
 
 import { Argument, Command } from "@commander-js/extra-typings";
+import { formatDocsPath } from "../../../lib/hints";
 import type { TransportOptions } from "../../deployment/server-transport";
 import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
 import { collectValues, resolveStack, withDeploymentOptions } from "../../framework/options";
 import { showProgress } from "../../framework/output";
 import { interruptedExitCode } from "../../framework/signals";
 
-const description = `Manage KV and config entries as code. See docs/operations/contents.md.
+const description = `Manage KV and config entries as code. See ${formatDocsPath("operations/contents.md")}.
 
   pull  copy from Consul into the folder
   diff  show how Consul differs from the folder

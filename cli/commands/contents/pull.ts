@@ -20,6 +20,7 @@ import { runtimeStateReason } from "../../../lib/contents/runtime-state";
 import { listObjects } from "../../../lib/contents/stores";
 import { encodeKey } from "../../../lib/contents/stores/keys";
 import { getKeys } from "../../../lib/contents/transactions";
+import { formatDocsPath } from "../../../lib/hints";
 import { showProgress } from "../../framework/output";
 import type { Context, Report } from "./context";
 
@@ -224,7 +225,7 @@ function writeAndReport(
       omitted.map(({ path, reason }) => `${path}: ${reason}`),
     ),
     ...formatSection(
-      "These may contain secrets. Before you commit them, see Secrets in docs/operations/contents.md:",
+      `These may contain secrets. Before you commit them, see Secrets in ${formatDocsPath("operations/contents.md")}:`,
       secrets,
     ),
     ...formatSection(

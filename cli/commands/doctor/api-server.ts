@@ -1,4 +1,5 @@
 import { AccessDeniedError, ApiError, CredentialsError } from "../../../lib/alicloud/errors";
+import { formatCommand } from "../../../lib/hints";
 import type { PlainSettings } from "../../../settings";
 import { createConsulStack } from "../../../stacks/consul";
 import { resolveClusterAccess } from "../../deployment/cluster-access";
@@ -72,6 +73,6 @@ async function listResources(stack: string, settings: PlainSettings): Promise<re
     return run.resources;
   } catch (error) {
     const [reason] = (error as Error).message.split("\n");
-    throw new BlockedError(`the program fails: ${reason}`, "Run `npm run preview` for the details.");
+    throw new BlockedError(`the program fails: ${reason}`, `Run \`${formatCommand("preview")}\` for the details.`);
   }
 }

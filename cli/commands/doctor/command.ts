@@ -1,4 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
+import { formatDocsPath } from "../../../lib/hints";
 import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
 import { collectValues, componentOption, resolveStack, stackOption } from "../../framework/options";
 import { showProgress, stdoutHasColours } from "../../framework/output";
@@ -7,7 +8,7 @@ const description = `Check a stack's settings, Alibaba Cloud account and Kuberne
 estimate the monthly cost. Reports every problem in one run, each with its fix. Read-only.
 
 A check that lacks a permission, or that depends on a failed check, is reported as unknown. The stack need not be \
-deployed. See docs/operations/doctor.md.`;
+deployed. See ${formatDocsPath("operations/doctor.md")}.`;
 
 const examples = formatExamples(
   [

@@ -1,4 +1,5 @@
 import { AccessDeniedError } from "../../../lib/alicloud/errors";
+import { formatDocsPath } from "../../../lib/hints";
 import { Check, Finding, unknown } from "./check";
 
 /** A check cannot continue, because of a problem that another check reports. */
@@ -39,7 +40,7 @@ function describeError(error: unknown): Finding {
   const denied = [error, (error as Error).cause].find((candidate) => candidate instanceof AccessDeniedError);
   if (denied) {
     const { permission } = denied;
-    const fix = `Allow ${permission} in a RAM policy of these credentials. See docs/operations/doctor.md#permissions.`;
+    const fix = `Allow ${permission} in a RAM policy of these credentials. See ${formatDocsPath("operations/doctor.md#permissions")}.`;
     return { ...unknown(`not checked: the credentials lack ${permission}`, fix), permission };
   }
 

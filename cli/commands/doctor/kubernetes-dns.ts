@@ -1,4 +1,5 @@
 import { dnsServiceName } from "../../../components/kubernetes/dns";
+import { formatDocsPath } from "../../../lib/hints";
 import { fail, Finding, ok, unknown, warn } from "./check";
 import { findObject, KubernetesContext, listObjects } from "./kubernetes-context";
 
@@ -13,7 +14,7 @@ export async function checkCorednsImport({ api, settings, objects }: KubernetesC
   const { configMap, configMapNamespace, key } = settings.dns;
   const name = `${configMapNamespace}/${configMap}`;
   const configMaps = `/api/v1/namespaces/${configMapNamespace}/configmaps`;
-  const alternative = "or set consul:dns.coredns to snippet (docs/operations/dns.md)";
+  const alternative = `or set consul:dns.coredns to snippet (${formatDocsPath("operations/dns.md")})`;
 
   if ((await findObject(api, `${configMaps}/${encodeURIComponent(configMap)}`)) === undefined) {
     return [fail(`the ConfigMap ${name} does not exist`, `Create it and import it in the Corefile, ${alternative}`)];

@@ -1,3 +1,4 @@
+import { formatDocsPath } from "../../../lib/hints";
 import { hasStatus } from "../../../lib/kubernetes/api";
 import { fail, Finding, ok, unknown } from "./check";
 import { findObject, KubernetesContext, orUnknown, unique } from "./kubernetes-context";
@@ -21,7 +22,7 @@ export async function checkConsulNamespace({ api, cluster, objects }: Kubernetes
   return [
     fail(
       `the stack would create the namespace ${namespace}, but it exists and is not managed by Pulumi`,
-      "Set consul:cluster.createNamespace to false (docs/operations/shared-cluster.md), or choose another consul:cluster.namespace",
+      `Set consul:cluster.createNamespace to false (${formatDocsPath("operations/shared-cluster.md")}), or choose another consul:cluster.namespace`,
     ),
   ];
 }

@@ -1,4 +1,5 @@
 import { groupBy } from "../../../lib/collections";
+import { formatDocsPath } from "../../../lib/hints";
 import { fail, Finding, ok, warn } from "./check";
 import { discoverKinds, findObject, KubernetesContext, listObjects, ObjectMeta, unique } from "./kubernetes-context";
 import { PodSpec } from "./kubernetes-objects";
@@ -36,7 +37,7 @@ export async function checkHostPorts({ api, cluster, objects }: KubernetesContex
     fail(
       `${owner} uses the host ports ${unique(pods.flatMap(({ ports }) => ports)).join(", ")} in ${pods.length} ` +
         `pod${pods.length === 1 ? "" : "s"}, so no agent can start on those nodes`,
-      "Move it to other ports or remove it. If it is a Consul agent, see docs/operations/existing-servers.md",
+      `Move it to other ports or remove it. If it is a Consul agent, see ${formatDocsPath("operations/existing-servers.md")}`,
     ),
   );
 }

@@ -1,7 +1,7 @@
 import { styleText } from "util";
 import type { Money } from "../../../lib/alicloud/account-queries";
 import { escapeControlCharacters } from "../../../lib/escape";
-import { adaptInvocations } from "../../framework/output";
+import { formatDocsPath } from "../../../lib/hints";
 import { Check, CheckStatus } from "./check";
 
 /** The output of `--json`. */
@@ -32,8 +32,7 @@ const minSecretLength = 4;
 
 export function createReport({ stack, checks, skip, allowUnknown, monthlyCost, secrets }: Results): Report {
   const masked = secrets.filter(({ length }) => length >= minSecretLength).sort((a, b) => b.length - a.length);
-  const clean = (text: string) =>
-    adaptInvocations(masked.reduce((result, secret) => result.replaceAll(secret, "[secret]"), text));
+  const clean = (text: string) => masked.reduce((result, secret) => result.replaceAll(secret, "[secret]"), text);
 
   const count = (wanted: CheckStatus) => checks.filter(({ status }) => status === wanted).length;
   const summary = { ok: count("ok"), warn: count("warn"), fail: count("fail"), unknown: count("unknown") };
@@ -47,7 +46,7 @@ export function createReport({ stack, checks, skip, allowUnknown, monthlyCost, s
       message: clean(message),
       ...(fix === undefined ? {} : { fix: clean(fix) }),
       ...(permission === undefined ? {} : { permission }),
-      docs: `docs/operations/doctor.md#${id}`,
+      docs: formatDocsPath(`operations/doctor.md#${id}`),
     })),
     summary,
     skipped: skip,

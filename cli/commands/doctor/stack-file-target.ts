@@ -1,3 +1,4 @@
+import { formatDocsPath } from "../../../lib/hints";
 import { parseSettings, PlainSettings, schema, SettingsError } from "../../../settings";
 import { dns } from "../../../settings/cluster";
 import { decodeSettings } from "../../../settings/load";
@@ -51,7 +52,7 @@ export function describeIssues(issues: SettingsError["issues"], source: string):
   return issues.map((issue) => {
     // SettingsError masks secrets and shortens long values.
     const [, ...lines] = new SettingsError([issue]).message.split("\n");
-    return fail(lines.join(" ").trim(), `Correct it in ${source}. See docs/reference/settings.md.`);
+    return fail(lines.join(" ").trim(), `Correct it in ${source}. See ${formatDocsPath("reference/settings.md")}.`);
   });
 }
 

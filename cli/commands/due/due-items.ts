@@ -1,3 +1,4 @@
+import { formatDocsPath } from "../../../lib/hints";
 import type { Settings } from "../../../settings";
 import type { Expiry } from "../../../stacks/expiry";
 
@@ -91,5 +92,5 @@ function getNextGossipSettings({ gossip }: DueSettings): string {
 }
 
 function describeNextStep(settings: string): string {
-  return `the next step is to set ${settings} (docs/operations/change-settings.md)`;
+  return `the next step is to set ${settings} (${formatDocsPath("operations/change-settings.md")})`;
 }

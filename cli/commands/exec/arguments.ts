@@ -1,5 +1,6 @@
 // What `exec` needs to know about a Consul command line. The arguments themselves are never changed.
 
+import { formatCommand } from "../../../lib/hints";
 import { UsageError } from "../../framework/command";
 
 export interface CommandLine {
@@ -23,7 +24,7 @@ export function parseCommandLine(words: readonly string[], server: string | unde
   if (program !== "consul") {
     throw new UsageError(
       'the command must start with "consul", and options must come before it, as in: ' +
-        "npm run exec -- --stack prod -- consul members",
+        formatCommand("exec", "--stack prod -- consul members"),
     );
   }
   if (args[0] === "leave" && server === undefined) {

@@ -1,6 +1,7 @@
 import { readFileSync, statSync } from "fs";
 import { isAbsolute, normalize, sep } from "path";
 import type { Readable } from "stream";
+import { formatCommand } from "../../../lib/hints";
 import { showProgress } from "../../framework/output";
 import { findFileReferences, readsStandardInput } from "./arguments";
 
@@ -65,7 +66,7 @@ function checkSnapshotPath(args: readonly string[]): void {
   if (args[0] !== "snapshot" || args[1] !== "save" || isBelowCurrentDirectory(path)) return;
 
   throw new Error(
-    `${path} would be a file on the server. Use a relative path, or run: npm run snapshot -- save ${path}`,
+    `${path} would be a file on the server. Use a relative path, or run: ${formatCommand("snapshot", `save ${path}`)}`,
   );
 }
 
@@ -73,7 +74,7 @@ function checkSize(bytes: number): void {
   if (bytes <= maxInputBytes) return;
 
   throw new Error(
-    `the input is larger than ${maxInputBytes >> 20} MiB. Split it, or for a snapshot run: npm run snapshot -- restore FILE`,
+    `the input is larger than ${maxInputBytes >> 20} MiB. Split it, or for a snapshot run: ${formatCommand("snapshot", "restore FILE")}`,
   );
 }
 

@@ -1,4 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { formatDocsPath } from "../../../lib/hints";
 import { defineCommand, formatExamples, Subcommand } from "../../framework/command";
 
 const description = `Create a stack for three Consul servers on ECS and an agent on every node of an ACK cluster. \
@@ -6,7 +7,7 @@ Finds the VPC, vSwitches in three zones, free addresses, an image and an instanc
 Pulumi.<stack>.yaml, and runs \`pulumi stack init\`. In an empty directory, it also creates the Pulumi project.
 
 Changes nothing in Alibaba Cloud, and never overwrites a file. In a terminal, it asks for what is missing. See \
-docs/operations/init.md.`;
+${formatDocsPath("operations/init.md")}.`;
 
 const examples = formatExamples(
   [

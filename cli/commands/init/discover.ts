@@ -1,4 +1,5 @@
 import { CloudApi } from "../../../lib/alicloud/api";
+import { formatDocsPath } from "../../../lib/hints";
 import { suggestRamPrefix } from "../../../settings/backups";
 import { UsageError } from "../../framework/command";
 import { showProgress } from "../../framework/output";
@@ -65,7 +66,7 @@ function warnAboutRamNames(datacenter: string, region: string, warn: Warn): void
   warn(
     `the stack ${namesake.stack} in ${namesake.region} also has the datacenter ${datacenter}, and all regions of an ` +
       "account share RAM names. When you add consul:backups, set its ramPrefix to " +
-      `${suggestRamPrefix(datacenter, region)} and choose a new bucket name (docs/operations/multi-region.md)`,
+      `${suggestRamPrefix(datacenter, region)} and choose a new bucket name (${formatDocsPath("operations/multi-region.md")})`,
   );
 }
 

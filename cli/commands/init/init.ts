@@ -3,6 +3,7 @@ import { getKubeconfig } from "../../../lib/alicloud/ack-queries";
 import { CloudApi, createCloudApi } from "../../../lib/alicloud/api";
 import { AccessDeniedError } from "../../../lib/alicloud/errors";
 import { escapeControlCharacters } from "../../../lib/escape";
+import { formatDocsPath } from "../../../lib/hints";
 import { loadCloudConfig, parseSettings } from "../../../settings";
 import { ecsServers } from "../../../settings/ecs-servers";
 import { Streams, UsageError } from "../../framework/command";
@@ -116,7 +117,7 @@ async function getPrivateKubeconfig(
 
 /** Messages quote API responses, which must not be able to control the terminal. */
 function explainError(error: Error): Error {
-  const hint = error instanceof AccessDeniedError ? ". Attach the policy in docs/ram-policy.json" : "";
+  const hint = error instanceof AccessDeniedError ? `. Attach the policy in ${formatDocsPath("ram-policy.json")}` : "";
   const ErrorClass = error instanceof UsageError ? UsageError : Error;
   return new ErrorClass(escapeControlCharacters(error.message) + hint, { cause: error });
 }

@@ -2,6 +2,7 @@ import { AckClusterDetail, listNodePools, NodePool } from "../../../lib/alicloud
 import { CloudApi } from "../../../lib/alicloud/api";
 import { AccessDeniedError } from "../../../lib/alicloud/errors";
 import * as vpc from "../../../lib/alicloud/vpc-queries";
+import { formatDocsPath } from "../../../lib/hints";
 import { cidrContains } from "../../../settings/ip";
 import { Network, VSwitch, Warn } from "./model";
 
@@ -80,7 +81,7 @@ async function checkInternetAccess(
   } catch (error) {
     if (!(error instanceof AccessDeniedError)) throw error;
     warn(
-      `cannot check for a route to the internet: ${error.message}. Without one, see docs/operations/mainland-china.md`,
+      `cannot check for a route to the internet: ${error.message}. Without one, see ${formatDocsPath("operations/mainland-china.md")}`,
     );
     return () => undefined;
   }

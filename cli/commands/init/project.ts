@@ -3,9 +3,10 @@ import { existsSync, readFileSync } from "fs";
 import { createRequire } from "module";
 import { isAbsolute, join, resolve } from "path";
 import { promisify } from "util";
+import { formatDocsPath, packaged } from "../../../lib/hints";
 import { UsageError } from "../../framework/command";
 import { bundledProgramEntry, runsBundledProgram } from "../../project/bundled-program";
-import { packaged, programDir, projectDir } from "../../project/paths";
+import { programDir, projectDir } from "../../project/paths";
 import { readProject } from "../../project/stack-file";
 
 const packageName = "consul-alicloud";
@@ -43,7 +44,7 @@ export function planProjectSetup(): ProjectSetup {
 
     throw new UsageError(
       "this Pulumi project has a program of its own, which would not read the stack file. Run `init` in an empty " +
-        "directory, or pass --dry-run and use the printed settings as arguments of ConsulCluster (docs/operations/library.md)",
+        `directory, or pass --dry-run and use the printed settings as arguments of ConsulCluster (${formatDocsPath("operations/library.md")})`,
     );
   }
 

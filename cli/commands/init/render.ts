@@ -1,7 +1,6 @@
 import { canEncryptSystemDisk, isMainlandChina } from "../../../lib/alicloud/regions";
 import { escapeControlCharacters } from "../../../lib/escape";
-import { adaptInvocations } from "../../framework/output";
-import { packaged } from "../../project/paths";
+import { formatCommand, formatPortableDocsPath, packaged } from "../../../lib/hints";
 import { Plan, Server } from "./model";
 import { NewStack } from "./names";
 
@@ -37,12 +36,12 @@ export function renderStackFile(plan: Plan, role: NewStack["role"], serversStack
   ];
 
   const schemaHint = packaged ? [] : ["# yaml-language-server: $schema=settings/stack-file.schema.json"];
-  const header = "# Written by `init`. All settings are in docs/reference/settings.md.";
+  const header = `# Written by \`init\`. All settings are in ${formatPortableDocsPath("reference/settings.md")}.`;
   return `${[...schemaHint, header, "config:", ...indent(config)].join("\n")}\n`;
 }
 
 function renderMirrorHint(location: string, checksum: string): string {
-  return adaptInvocations(`# Add consul:${location} and consul:${checksum} here, as \`npm run mirror\` prints them.`);
+  return `# Add consul:${location} and consul:${checksum} here, as \`${formatCommand("mirror")}\` prints them.`;
 }
 
 function renderServers({ network, hardware, servers }: Plan, role: NewStack["role"]): string[] {

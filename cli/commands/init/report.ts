@@ -1,6 +1,7 @@
 import { canEncryptSystemDisk } from "../../../lib/alicloud/regions";
 import { escapeControlCharacters } from "../../../lib/escape";
-import { adaptInvocations, formatTable } from "../../framework/output";
+import { formatCommand, formatDocsPath } from "../../../lib/hints";
+import { formatTable } from "../../framework/output";
 import { StackFile } from "./create";
 import { InitOptions, Plan } from "./model";
 import { NewStack } from "./names";
@@ -65,14 +66,13 @@ export function listNextCommands(
     ...(image ? ["--image REGISTRY/NAMESPACE"] : []),
   ];
 
-  const commands = [
+  return [
     ...(filesOnly && install !== undefined ? [`npm install '${install}'`] : []),
     ...(filesOnly ? stacks.map(({ ref }) => `pulumi stack init ${ref}`) : []),
-    ...(mirrorOptions.length > 0 ? [`npm run mirror -- ${mirrorOptions.join(" ")}`] : []),
-    ...stacks.flatMap(({ ref }) => [`npm run doctor -- ${ref}`, `pulumi up -s ${ref}`]),
-    ...stacks.slice(-1).map(({ ref }) => `npm run verify -- ${ref}`),
+    ...(mirrorOptions.length > 0 ? [formatCommand("mirror", mirrorOptions.join(" "))] : []),
+    ...stacks.flatMap(({ ref }) => [formatCommand("doctor", ref), `pulumi up -s ${ref}`]),
+    ...stacks.slice(-1).map(({ ref }) => formatCommand("verify", ref)),
   ];
-  return commands.map(adaptInvocations);
 }
 
 export function formatReport(report: InitReport): string {
@@ -91,7 +91,7 @@ export function formatReport(report: InitReport): string {
     "",
     needsMirror
       ? "This network cannot rely on Docker Hub or HashiCorp's release site. Mirror Consul first, and add the\n" +
-        "settings that `mirror` prints where the stack file says (docs/operations/mainland-china.md):"
+        `settings that \`mirror\` prints where the stack file says (${formatDocsPath("operations/mainland-china.md")}):`
       : "Next:",
     "",
     ...next.map((command) => `  ${command}`),

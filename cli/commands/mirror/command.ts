@@ -1,4 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
+import { formatDocsPath } from "../../../lib/hints";
 import { defineCommand, formatExamples } from "../../framework/command";
 import { mirrorDefaults } from "./defaults";
 
@@ -6,7 +7,7 @@ const description = `Copy a Consul release and its container image to where your
 print the settings to use. HashiCorp's signature is verified before the release is written.
 
 OSS credentials come from the standard Alibaba Cloud credential chain, registry credentials from \`docker login\`. See \
-docs/operations/mainland-china.md for the bucket policy.`;
+${formatDocsPath("operations/mainland-china.md")} for the bucket policy.`;
 
 const examples = formatExamples([
   "consul-alicloud mirror --to oss://example-mirror/consul --region cn-hangzhou",

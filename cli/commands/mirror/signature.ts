@@ -1,5 +1,6 @@
 import { readFileSync } from "fs";
 import { join } from "path";
+import { formatDocsPath } from "../../../lib/hints";
 
 /** A PGP public key and the fingerprint that it is expected to have. */
 export interface SigningKey {
@@ -53,7 +54,7 @@ export async function verifySignature(data: Uint8Array, signature: Uint8Array, k
 
     throw new Error(
       `${(cause as Error).message}; the bundled signing key expired on ${expiry.toISOString().slice(0, 10)}: ` +
-        "replace it with the renewed key, see docs/reference/assumptions/consul.md#versions",
+        `replace it with the renewed key, see ${formatDocsPath("reference/assumptions/consul.md#versions")}`,
       { cause },
     );
   }

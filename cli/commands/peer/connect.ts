@@ -5,13 +5,14 @@ import { parseResponse, Request } from "../../../lib/consul/client";
 import { ports } from "../../../lib/consul/config";
 import { managedLabel } from "../../../lib/consul/peering/model";
 import { retryTransient } from "../../../lib/contents/retry";
+import { formatDocsPath } from "../../../lib/hints";
 import { NonRetryableError } from "../../../lib/transport/transport";
 import { showProgress } from "../../framework/output";
 import { abandonOnAbort } from "../../framework/signals";
 import { readPeering } from "./inspect";
 import type { Side, Sides } from "./sides";
 
-const runbookHint = "(see docs/runbooks/peering-unhealthy.md)";
+const runbookHint = `(see ${formatDocsPath("runbooks/peering-unhealthy.md")})`;
 const pollIntervalMs = 500;
 
 /** A server that has just started needs a few seconds to get the certificate that it presents to peers. */

@@ -1,6 +1,7 @@
 // Finds the two sides of a peering: which entry of consul:peers means the other cluster, and which cluster dials.
 
 import type { Send } from "../../../lib/consul/client";
+import { formatDocsPath } from "../../../lib/hints";
 import { cloudAssistantLimits, execLimits } from "../../../lib/transport/batch-requests";
 import { createRemoteClient } from "../../../lib/transport/consul-client";
 import type { PlainSettings } from "../../../settings";
@@ -60,7 +61,7 @@ export function findPeerEntry(stack: Stack, other: Stack): PeerEntry {
   if (entry) return entry;
   throw new Error(
     `${stack.name} does not declare ${other.name} as a peer. Add an entry named ${names.join(" or ")} to its ` +
-      `consul:peers and run \`pulumi up -s ${stack.name}\` (see docs/operations/peering.md)`,
+      `consul:peers and run \`pulumi up -s ${stack.name}\` (see ${formatDocsPath("operations/peering.md")})`,
   );
 }
 

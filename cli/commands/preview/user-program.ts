@@ -2,12 +2,13 @@ import { createHash } from "crypto";
 import { existsSync } from "fs";
 import { createRequire } from "module";
 import { join, resolve } from "path";
+import { packaged } from "../../../lib/hints";
 import { useFakeTransports } from "../../../stacks/component/transports";
 import { createFakePodTransport } from "../../mocks/fake-cloud";
 import { FixtureProviders, FixtureRun, prodServersOutputs, UnsupportedFixtureError } from "../../mocks/fixtures";
 import { createHealthyCloud, MockProviders, MockResourceResult, runProgram } from "../../mocks/run-program";
 import { runsBundledProgram } from "../../project/bundled-program";
-import { packaged, programDir } from "../../project/paths";
+import { programDir } from "../../project/paths";
 import { readProject } from "../../project/stack-file";
 
 // Runs the program of a project that has installed this package and uses `ConsulCluster`.

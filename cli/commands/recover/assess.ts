@@ -4,6 +4,7 @@
 // such servers elects its own leader, which can overwrite the recovered log. So every server must either take part in
 // the recovery or have no data any more.
 
+import { formatCommand } from "../../../lib/hints";
 import type { Host } from "../../../lib/transport/transport";
 import { crashLoopStatuses } from "../../deployment/pod-hold";
 import { comparePositions, Report } from "./report";
@@ -121,7 +122,7 @@ function listLeaders(servers: readonly Observation[]): string[] {
 
 function describeLeaders(leaders: readonly string[]): string {
   return leaders.length === 1
-    ? `${leaders.join()} is the leader, so quorum is not lost. \`npm run status\` shows what else needs repair`
+    ? `${leaders.join()} is the leader, so quorum is not lost. \`${formatCommand("status")}\` shows what else needs repair`
     : `the servers report different leaders: ${leaders.join(", ")}. If this persists, the cluster has a split brain: ` +
         "pass --lost for each server that returned after an earlier recovery";
 }
@@ -172,7 +173,9 @@ function suggestStart({ status, restartCommand, recreatedAutomatically }: Host):
 function checkSurvivors(servers: readonly Server[]): string[] {
   const survivors = withRole(servers, "survivor");
   if (survivors.length === 0) {
-    return ["no server has Raft data. Recreate the servers, then run `npm run snapshot -- restore latest`"];
+    return [
+      `no server has Raft data. Recreate the servers, then run \`${formatCommand("snapshot", "restore latest")}\``,
+    ];
   }
   if (survivors.length > maxSurvivors) {
     return [`at most ${maxSurvivors} survivors can take part. Pass --lost for those with the oldest logs`];

@@ -1,5 +1,6 @@
 // What a recovery loses, as far as that is known, and what it could not find out.
 
+import { formatCommand } from "../../../lib/hints";
 import type { Stack } from "../../deployment/stack";
 import { formatStackOptions } from "../status/hints";
 import { isSplit, listNames, Server, withRole } from "./assess";
@@ -18,7 +19,7 @@ function findLastKeptEntry(servers: readonly Server[]): LogPosition | undefined 
 }
 
 export function formatRestoreCommand(stack: Stack, snapshotId: string): string {
-  return `\`npm run snapshot -- restore ${snapshotId} ${formatStackOptions(stack)}\``;
+  return `\`${formatCommand("snapshot", `restore ${snapshotId} ${formatStackOptions(stack)}`)}\``;
 }
 
 export function describeLosses(stack: Stack, servers: readonly Server[], snapshots: SnapshotSearch): string[] {

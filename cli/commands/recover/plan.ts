@@ -1,3 +1,4 @@
+import { formatCommand, formatDocsPath } from "../../../lib/hints";
 import { createUnknownServerError } from "../../deployment/server-shell";
 import { readServersStack } from "../../deployment/servers-stack";
 import { readStack, Stack, StackOptions } from "../../deployment/stack";
@@ -16,7 +17,7 @@ export interface RecoverOptions extends StackOptions, StorageOptions {
   readonly lost?: readonly string[] | undefined;
 }
 
-const runbook = "docs/runbooks/quorum-lost.md";
+const runbook = formatDocsPath("runbooks/quorum-lost.md");
 
 const roleDescriptions: Readonly<Record<Role, string>> = {
   survivor: "survivor",
@@ -120,7 +121,9 @@ function describeOutcome(stack: Stack, servers: readonly Server[], newerSnapshot
   const missing = withRole(servers, "gone", "abandoned", "unknown");
   if (missing.length > 0) {
     const command =
-      stack.directory === undefined ? `run \`pulumi up --refresh -s ${stack.name}\`` : "restart `npm start`";
+      stack.directory === undefined
+        ? `run \`pulumi up --refresh -s ${stack.name}\``
+        : `restart \`${formatCommand("start")}\``;
     lines.push(
       `The cluster is not fault tolerant yet. To recreate ${listNames(missing)}, ${command} (see ${runbook}).`,
     );

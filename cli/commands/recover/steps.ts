@@ -1,6 +1,7 @@
 // Carries out Consul's outage recovery: every survivor restarts with the same peers.json. Each step can be repeated.
 
 import { setTimeout as sleep } from "timers/promises";
+import { formatCommand } from "../../../lib/hints";
 import { formatCompactTimestamp } from "../../../lib/timestamp";
 import { findHost, Host, runOnAnyHost } from "../../../lib/transport/transport";
 import type { Credentials } from "../../deployment/credentials";
@@ -161,7 +162,7 @@ async function assertUnchanged(session: Session, planned: readonly Server[], los
 
 function waitForLeader(session: Session, servers: readonly Server[], signal: AbortSignal): Promise<void> {
   const verify = (): Promise<void> => forEachServer(servers, (name) => runFinishScript(session, name, "verify"));
-  const hint = "Read its log with `npm run logs`. If its data is corrupt, add --lost and its name";
+  const hint = `Read its log with \`${formatCommand("logs")}\`. If its data is corrupt, add --lost and its name`;
 
   return retry(
     verify,

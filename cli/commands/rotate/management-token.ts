@@ -1,5 +1,6 @@
 import { join } from "path";
 import { auditTokens, parseTokenAudit } from "../../../lib/consul/token-audit";
+import { formatDocsPath } from "../../../lib/hints";
 import type { Stack } from "../../deployment/stack";
 import type { Targets } from "../../operation/targets";
 import { planManagementTokenRotation } from "./phases";
@@ -10,7 +11,9 @@ export async function inspectManagementToken(targets: Targets, options: RotateOp
   const [{ stack, deployer }] = targets;
   const { settings } = stack;
   if (settings.migration !== undefined) {
-    throw new Error(`${stack.name} is being migrated. Finish the migration first (see docs/operations/migration.md)`);
+    throw new Error(
+      `${stack.name} is being migrated. Finish the migration first (see ${formatDocsPath("operations/migration.md")})`,
+    );
   }
 
   // The resources of components/trust.ts.

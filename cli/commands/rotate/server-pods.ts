@@ -1,4 +1,5 @@
 import { formatBlocker } from "../../../lib/consul/quorum";
+import { formatDocsPath } from "../../../lib/hints";
 import { QuorumGate } from "../../../lib/transport/quorum-gate";
 import { createServerTransport, TransportOptions } from "../../deployment/server-transport";
 import type { Stack } from "../../deployment/stack";
@@ -18,7 +19,7 @@ export async function assertServerPodsHealthy(stack: Stack, options: TransportOp
   if (servers?.platform !== "kubernetes" || gate.skip.length > 0) return;
 
   const title = `the servers of ${stack.name} are not healthy`;
-  const fix = "Nothing was changed. Repair them (see docs/runbooks/server-down.md), then try again";
+  const fix = `Nothing was changed. Repair them (see ${formatDocsPath("runbooks/server-down.md")}), then try again`;
 
   await new QuorumGate({
     transport: createServerTransport(stack, options),

@@ -1,6 +1,7 @@
 // What a rotation acts on, and how far it has come.
 
 import { Command, findStaleCredentials } from "../../../lib/consul/commands";
+import { formatCommand } from "../../../lib/hints";
 import { runOnAnyHost } from "../../../lib/transport/transport";
 import { createServerTransport, TransportOptions } from "../../deployment/server-transport";
 import { readStack, Stack, StackOptions, StackOutputs } from "../../deployment/stack";
@@ -108,7 +109,7 @@ function createFinishStep(noun: string, stale: string, targets: Targets, options
 
       throw new Error(
         `the old ${noun} still works, because some agents have not switched to the new one. ` +
-          `\`npm run status -- ${stack.name}\` names them. Repair them if they are down. Otherwise update the ` +
+          `\`${formatCommand("status", stack.name)}\` names them. Repair them if they are down. Otherwise update the ` +
           "stack or the VM that they belong to.",
       );
     },

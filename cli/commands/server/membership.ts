@@ -2,6 +2,7 @@
 
 import { parseView, probeQuorum } from "../../../lib/consul/commands";
 import { getSamples, Sample } from "../../../lib/consul/quorum";
+import { formatCommand, formatDocsPath } from "../../../lib/hints";
 import { Host, runOnAnyHost, Transport } from "../../../lib/transport/transport";
 import { showProgress } from "../../framework/output";
 import { createGate, Session } from "./session";
@@ -32,14 +33,14 @@ export async function readMembership(session: Session): Promise<Membership> {
   const stopped = await listStoppedServers(session, session.transport.names);
   if (stopped.length > 0) {
     throw new Error(
-      `no server reports a leader, and Consul is stopped on ${stopped.join(", ")}. Start it with \`npm run server -- ` +
-        `restart ${stopped.join(" ")} --stack ${session.stack.name}\`, then try again (see docs/runbooks/quorum-lost.md)`,
+      `no server reports a leader, and Consul is stopped on ${stopped.join(", ")}. Start it with ` +
+        `\`${formatCommand("server", `restart ${stopped.join(" ")} --stack ${session.stack.name}`)}\`, then try again (see ${formatDocsPath("runbooks/quorum-lost.md")})`,
     );
   }
 
   throw new Error(
-    `no server reports a leader. Check \`npm run status -- --stack ${session.stack.name}\`, and try again if an ` +
-      "election was under way (see docs/runbooks/quorum-lost.md)",
+    `no server reports a leader. Check \`${formatCommand("status", `--stack ${session.stack.name}`)}\`, and try again if an ` +
+      `election was under way (see ${formatDocsPath("runbooks/quorum-lost.md")})`,
   );
 }
 

@@ -1,6 +1,7 @@
 // Recreates a server under the same name in another zone. gate.skip lists it from the first edit until it has rejoined,
 // which lets the update replace it, and tells a second run that the move is under way.
 
+import { formatDocsPath } from "../../../lib/hints";
 import { createUnknownServerError } from "../../deployment/server-shell";
 import type { Stack } from "../../deployment/stack";
 import type { Plan, Step } from "../../operation/steps";
@@ -95,7 +96,7 @@ function listPlacementEdits({ stack, transport }: Session, server: string, place
   if (!isNewInstance && !stack.settings.gate.skip.includes(server)) {
     throw new Error(
       `a move changes both the zone and the address of ${server}. For another change, add a server and remove this ` +
-        "one (see docs/operations/servers.md)",
+        `one (see ${formatDocsPath("operations/servers.md")})`,
     );
   }
   return keys.map((key) => ({ path: ["servers", "nodes", index, key], value: placement[key] }));

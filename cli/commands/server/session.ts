@@ -1,4 +1,5 @@
 import { holdIfAvailable, OperationLock } from "../../../lib/consul/operation-lock";
+import { formatDocsPath } from "../../../lib/hints";
 import { QuorumGate } from "../../../lib/transport/quorum-gate";
 import { Transport } from "../../../lib/transport/transport";
 import { createServerControl, ServerControl } from "../../deployment/server-control";
@@ -48,7 +49,7 @@ export function createGate(
     pollIntervalMs,
     signal,
     onProgress: (line) => showProgress(`  ${line}`, true),
-    createError: ({ message }) => new Error(`${message}\nSee docs/runbooks/server-down.md`),
+    createError: ({ message }) => new Error(`${message}\nSee ${formatDocsPath("runbooks/server-down.md")}`),
   });
 }
 
@@ -62,7 +63,7 @@ export async function assertControllable({ stack, transport }: Session, servers:
 
     // A pod in a crash loop and a process that has ended can still be controlled.
     const isDown = stack.settings.servers?.platform === "ecs" ? host.status !== "Running" : host.status === "missing";
-    if (isDown) throw new Error(`${describeStoppedHost(host)} (see docs/runbooks/server-down.md)`);
+    if (isDown) throw new Error(`${describeStoppedHost(host)} (see ${formatDocsPath("runbooks/server-down.md")})`);
   }
 }
 

@@ -1,13 +1,14 @@
 import { Argument, Command } from "@commander-js/extra-typings";
+import { formatDocsPath } from "../../../lib/hints";
 import { defineCommand, formatExamples, Subcommand } from "../../framework/command";
 import { withPlanOptions } from "../../framework/confirm";
 import { withDeploymentOptions } from "../../framework/options";
-import { adaptInvocations, showProgress } from "../../framework/output";
+import { showProgress } from "../../framework/output";
 import { interruptedExitCode, waitForInterrupt } from "../../framework/signals";
 import { actions } from "./actions";
 import type { SessionOptions } from "./session";
 
-const description = `Save, list, restore and verify snapshots. See docs/operations/snapshots.md.
+const description = `Save, list, restore and verify snapshots. See ${formatDocsPath("operations/snapshots.md")}.
 
   save [FILE]        take a snapshot into FILE, or onto the leader and into the bucket
   list               list the snapshots on all servers and in the bucket
@@ -78,7 +79,7 @@ export function createSnapshotCommand(overrides: Pick<SessionOptions, "cloud" | 
         }
         if ("plan" in result) return await runOperation(result, options, write);
 
-        write(`${adaptInvocations(options.json ? JSON.stringify(result.json, null, 2) : result.lines.join("\n"))}\n`);
+        write(`${options.json ? JSON.stringify(result.json, null, 2) : result.lines.join("\n")}\n`);
         return result.exitCode;
       } finally {
         await workspace.close();

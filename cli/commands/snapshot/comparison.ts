@@ -7,6 +7,7 @@ import { DeadImport, findDeadImports } from "../../../lib/consul/restore/peer-im
 import { Addition, PendingRestore, readAdditions } from "../../../lib/consul/restore/records";
 import { isForeignCluster } from "../../../lib/consul/snapshots/cluster";
 import { retryTransient } from "../../../lib/contents/retry";
+import { formatDocsPath } from "../../../lib/hints";
 import { showProgress } from "../../framework/output";
 import { Capture, captureCluster } from "./capture";
 import { isOwnSnapshot, readRecordedClusterId } from "./data-loss";
@@ -127,6 +128,6 @@ function checkDatacenter(
   throw new Error(
     `${id} is of datacenter ${summary.datacenter}, but ${stack.name} is ${datacenter}. Keys, policies, queries and ` +
       `applications that name ${summary.datacenter} would stop working. Use a stack with that consul:datacenter, ` +
-      `or ${option} and update them afterwards (see docs/runbooks/region-lost.md)`,
+      `or ${option} and update them afterwards (see ${formatDocsPath("runbooks/region-lost.md")})`,
   );
 }

@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from "timers/promises";
 import { parsePendingRestore, PendingRestore } from "../../../lib/consul/restore/records";
 import { isForeignCluster, pendingRestoreKey } from "../../../lib/consul/snapshots/cluster";
+import { formatCommand, formatDocsPath } from "../../../lib/hints";
 import { CommandResult } from "../../../lib/transport/transport";
 import { showProgress } from "../../framework/output";
 import { abandonOnAbort } from "../../framework/signals";
@@ -54,7 +55,7 @@ export async function finishRestore(
 function formatPeeringWarning(leader: string, stack: string): string {
   return (
     "exports to peers can stall after a restore until the leader restarts: " +
-    `run \`npm run server -- restart ${leader} --stack ${stack}\` (see docs/runbooks/peering-unhealthy.md)`
+    `run \`${formatCommand("server", `restart ${leader} --stack ${stack}`)}\` (see ${formatDocsPath("runbooks/peering-unhealthy.md")})`
   );
 }
 
@@ -79,7 +80,7 @@ async function waitForServers(
     if (Date.now() >= deadline) {
       throw new Error(
         `the snapshot was restored, but has not reached ${waitingFor}. ` +
-          "Check `npm run status`, then run this command again to finish",
+          `Check \`${formatCommand("status")}\`, then run this command again to finish`,
       );
     }
     showProgress(`waiting for ${waitingFor}`, true);

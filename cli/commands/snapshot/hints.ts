@@ -4,6 +4,7 @@ import { shellQuote } from "../../../lib/consul/commands";
 import { PendingRestore } from "../../../lib/consul/restore/records";
 import { pendingRestoreKey } from "../../../lib/consul/snapshots/cluster";
 import { escapeControlCharacters } from "../../../lib/escape";
+import { formatCommand } from "../../../lib/hints";
 
 /** @param pending undefined if the record cannot be parsed */
 export function describeUnfinishedRestore(pending: PendingRestore | undefined, stack: string): string {
@@ -29,5 +30,5 @@ export function formatUndoCommand(
 /** The arguments come from the KV store, where an application may be able to write. */
 function formatRestoreCommand(args: readonly string[], stack: string): string {
   const words = args.map((word) => (/^[\w./:@=-]+$/.test(word) ? word : shellQuote(word)));
-  return escapeControlCharacters(`npm run snapshot -- restore ${words.join(" ")} --stack ${stack}`, "");
+  return escapeControlCharacters(formatCommand("snapshot", `restore ${words.join(" ")} --stack ${stack}`), "");
 }

@@ -2,6 +2,7 @@
 
 import { KeyScope } from "../../../lib/consul/restore/key-changes";
 import { readKeys } from "../../../lib/consul/snapshots/keys";
+import { formatCommand } from "../../../lib/hints";
 import { PlanOptions } from "../../framework/confirm";
 import { Operation } from "../../operation/runner";
 import { writePlannedKeys } from "./bulk-writes";
@@ -47,7 +48,9 @@ async function checkPrefix({ id, file }: Snapshot, prefix: string): Promise<void
   await savedKeys.return(undefined);
   if (!done) return;
 
-  const hint = prefix.startsWith("/") ? "Omit the leading slash" : "Try an older one: `npm run snapshot -- list`";
+  const hint = prefix.startsWith("/")
+    ? "Omit the leading slash"
+    : `Try an older one: \`${formatCommand("snapshot", "list")}\``;
   throw new Error(`${id} has no key that starts with ${JSON.stringify(prefix)}. ${hint}`);
 }
 

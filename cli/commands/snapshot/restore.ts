@@ -6,6 +6,7 @@ import { OperationLock } from "../../../lib/consul/operation-lock";
 import { parsePendingRestore, PendingRestore } from "../../../lib/consul/restore/records";
 import { isForeignCluster } from "../../../lib/consul/snapshots/cluster";
 import { snapshotTimeoutSeconds } from "../../../lib/consul/snapshots/files";
+import { formatDocsPath } from "../../../lib/hints";
 import { PlanOptions } from "../../framework/confirm";
 import { showProgress } from "../../framework/output";
 import { Operation } from "../../operation/runner";
@@ -131,7 +132,7 @@ function proposeToFinish(session: Session, pending: PendingRestore): Proposal {
       if (pending.stage === "reconciling") {
         throw new Error(
           `Consul has restored ${id}, but the server that was putting the current tokens back is down. Start it, and ` +
-            'run this command again. If it is lost, see "Restore a snapshot manually" in docs/operations/snapshots.md',
+            `run this command again. If it is lost, see "Restore a snapshot manually" in ${formatDocsPath("operations/snapshots.md")}`,
         );
       }
       const report = await finishRestore(session, pending, [], signal);

@@ -3,6 +3,7 @@ import { CorruptSnapshotError } from "../../../lib/consul/snapshots/archive";
 import { isForeignCluster } from "../../../lib/consul/snapshots/cluster";
 import { manualRestoreHint } from "../../../lib/consul/snapshots/compatibility";
 import { SnapshotSummary, summarizeSnapshot } from "../../../lib/consul/snapshots/summary";
+import { formatCommand } from "../../../lib/hints";
 import { UsageError } from "../../framework/command";
 import { showProgress } from "../../framework/output";
 import { readRecordedClusterId } from "./data-loss";
@@ -77,7 +78,7 @@ async function fetchLatest(session: Session, inventory: Inventory): Promise<Snap
   const reason =
     skipped.length > 0
       ? `every snapshot is of a cluster without this stack's data. To use one, pass its ID, such as ${skipped[0]}`
-      : "no snapshot found. Pass a file, or take one with `npm run snapshot -- save`";
+      : `no snapshot found. Pass a file, or take one with \`${formatCommand("snapshot", "save")}\``;
   throw new Error([reason, ...inventory.warnings].join("\n"));
 }
 
@@ -87,7 +88,7 @@ export function findById({ snapshots, warnings }: Inventory, operand: string): S
   const [match, ...others] = exact ? [exact] : snapshots.filter(({ id }) => wanted !== "" && id.startsWith(wanted));
 
   if (match === undefined) {
-    const message = `${operand} is neither a file nor the ID of a snapshot: run \`npm run snapshot -- list\``;
+    const message = `${operand} is neither a file nor the ID of a snapshot: run \`${formatCommand("snapshot", "list")}\``;
     throw new UsageError([message, ...warnings].join("\n"));
   }
   if (others.length > 0) {
@@ -112,7 +113,7 @@ export async function downloadSnapshot(workspace: Workspace, { id, taken, copies
       failures.push(describeReadError(`${id} (${copy.location})`, error));
     }
   }
-  throw new Error(`${failures.join("\n")}\nChoose another snapshot from \`npm run snapshot -- list\``);
+  throw new Error(`${failures.join("\n")}\nChoose another snapshot from \`${formatCommand("snapshot", "list")}\``);
 }
 
 function describeReadError(name: string, error: unknown): string {

@@ -3,6 +3,7 @@ import { ConsulClient, parseResponse, Request } from "../../../lib/consul/client
 import { LiveCluster, readCluster } from "../../../lib/consul/snapshots/cluster";
 import { serverSnapshotDirs } from "../../../lib/consul/snapshots/snapshots";
 import { retryTransient } from "../../../lib/contents/retry";
+import { formatCommand } from "../../../lib/hints";
 import { cloudAssistantLimits, execLimits } from "../../../lib/transport/batch-requests";
 import { createRemoteClient } from "../../../lib/transport/consul-client";
 import { Host, Transport } from "../../../lib/transport/transport";
@@ -76,10 +77,11 @@ export async function waitForCluster({ transport, stack }: Session): Promise<Lea
 
   const options = { waitSeconds: leaderWaitSeconds, avoid: stack.settings.gate.skip };
   const { leader, ...cluster } = await readCluster(transport, options).catch((cause: unknown) => {
-    const hint = "Repair the cluster first: run `npm run status`";
+    const hint = `Repair the cluster first: run \`${formatCommand("status")}\``;
     throw new Error(`cannot reach the leader: ${(cause as Error).message}. ${hint}`, { cause });
   });
-  if (leader === undefined) throw new Error("the leader is not a running server of this stack: run `npm run status`");
+  if (leader === undefined)
+    throw new Error(`the leader is not a running server of this stack: run \`${formatCommand("status")}\``);
 
   return { ...cluster, leader };
 }

@@ -1,5 +1,6 @@
 import { existsSync } from "fs";
 import { CloudConfig } from "../../../lib/alicloud/config";
+import { formatDocsPath } from "../../../lib/hints";
 import { UsageError } from "../../framework/command";
 import { showProgress } from "../../framework/output";
 import { Bucket, isCustomDomain } from "./bucket";
@@ -88,7 +89,7 @@ async function findPrefix(bucket: Bucket): Promise<string> {
 function throwWithHint(cause: unknown): never {
   throw new Error(
     `${(cause as Error).message}\nPass --from oss://BUCKET/PREFIX/ with the source's consul:backups.prefix, and ` +
-      "--from-region or --from-endpoint if the bucket is elsewhere (see docs/operations/multi-region.md)",
+      `--from-region or --from-endpoint if the bucket is elsewhere (see ${formatDocsPath("operations/multi-region.md")})`,
     { cause },
   );
 }

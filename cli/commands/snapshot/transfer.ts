@@ -3,6 +3,7 @@ import { createReadStream } from "fs";
 import { open, stat } from "fs/promises";
 import { renderPlainCommand, ScriptCall } from "../../../lib/consul/commands";
 import { snapshotTimeoutSeconds } from "../../../lib/consul/snapshots/files";
+import { formatDocsPath } from "../../../lib/hints";
 import { cloudAssistantLimits, exchange } from "../../../lib/transport/batch-requests";
 import { Host, runOnAnyHost } from "../../../lib/transport/transport";
 import { showProgress } from "../../framework/output";
@@ -164,7 +165,7 @@ function checkCloudAssistantLimit(bytes: number, bucketProblem: string): void {
 
   throw new Error(
     `${formatBytes(bytes)} must be copied through the backup bucket, but ${bucketProblem}. ` +
-      'Without the bucket, see "Restore a snapshot manually" in docs/operations/snapshots.md',
+      `Without the bucket, see "Restore a snapshot manually" in ${formatDocsPath("operations/snapshots.md")}`,
   );
 }
 

@@ -1,5 +1,6 @@
 import { shellQuote } from "../../../lib/consul/commands";
 import { ports } from "../../../lib/consul/config";
+import { formatCommand } from "../../../lib/hints";
 import { formatTable } from "../../framework/output";
 import type { Member } from "../../local-cluster/api";
 import { Cluster } from "../../local-cluster/supervisor";
@@ -62,7 +63,7 @@ export async function formatWelcome(cluster: Cluster, { members, ui, tokenFile, 
     `  ${consul} members`,
     `  ${consul} operator raft list-peers`,
     "",
-    "Press Ctrl-C to stop. Keys and data are kept for the next start; npm start -- --reset deletes them.",
+    `Press Ctrl-C to stop. Keys and data are kept for the next start; ${formatCommand("start", "--reset")} deletes them.`,
   ].join("\n");
 }
 

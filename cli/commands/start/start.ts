@@ -1,5 +1,5 @@
 import { join } from "path";
-import { adaptInvocations, showProgress } from "../../framework/output";
+import { showProgress } from "../../framework/output";
 import { runUntilInterrupted } from "../../framework/signals";
 import { ClusterDirectory } from "../../local-cluster/cluster-directory";
 import { createContentsSteps } from "../../local-cluster/contents";
@@ -50,7 +50,7 @@ export async function start(options: StartOptions): Promise<number> {
 
     await serveSupervisor(cluster.dir, prepareSupervisor(cluster));
     const overview = await getOverview(cluster);
-    console.log(json ? JSON.stringify(overview, null, 2) : adaptInvocations(await formatWelcome(cluster, overview)));
+    console.log(json ? JSON.stringify(overview, null, 2) : await formatWelcome(cluster, overview));
     exitCodeOnInterrupt = 0;
     return new Promise<never>(() => undefined);
   };

@@ -1,3 +1,4 @@
+import { formatCommand } from "../../../lib/hints";
 import type { Stack } from "../../deployment/stack";
 import { ClusterDirectory } from "../../local-cluster/cluster-directory";
 import { formatStackOptions } from "./hints";
@@ -41,7 +42,7 @@ function formatUnreachableHint(failed: readonly string[], stack: Stack): string 
   // An agent pod has the name of its Kubernetes node. A servers' stack does not know its agents' namespace.
   const namespace = stack.settings.cluster?.namespace ?? "consul";
   const listPods = `kubectl -n ${namespace} get pods -o wide --field-selector spec.nodeName=${node}`;
-  const remove = `npm run exec -- ${formatStackOptions(stack)} -- consul force-leave -prune ${node}`;
+  const remove = formatCommand("exec", `${formatStackOptions(stack)} -- consul force-leave -prune ${node}`);
   return (
     `check \`kubectl get node ${node}\` and \`${listPods}\`, or on an instance \`journalctl -u consul\`. ` +
     `If the node is gone for good, remove it with \`${remove}\``

@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from "timers/promises";
 import { getInstanceLayout } from "../../../lib/consul/instance/layout";
 import { getSamples, Server } from "../../../lib/consul/quorum";
+import { formatCommand } from "../../../lib/hints";
 import type { CommandResult, Host } from "../../../lib/transport/transport";
 import type { ServerTransport } from "../../deployment/server-transport";
 import type { Stack } from "../../deployment/stack";
@@ -117,6 +118,6 @@ function checkFollower(comparison: Comparison, leader: Server | undefined): Find
   }
 
   if (failure === undefined) return undefined;
-  const message = `cannot compare the data of ${name} with the leader's: ${failure}. Run \`npm run status\` again`;
+  const message = `cannot compare the data of ${name} with the leader's: ${failure}. Run \`${formatCommand("status")}\` again`;
   return { id: `${name} unknown`, isConflict: false, message };
 }

@@ -1,6 +1,6 @@
 import { formatMissingTokenWarning } from "../../../lib/consul/without-token";
+import { formatDocsPath } from "../../../lib/hints";
 import type { Stack } from "../../deployment/stack";
-import { adaptInvocations } from "../../framework/output";
 import { findAgentProblems } from "./agents";
 import { withRunbook } from "./hints";
 import { estimateCreationTime, Expiration, findKeyProblems, listKeys } from "./keys";
@@ -74,7 +74,7 @@ export function evaluateStatus(
   const { conflicts = [], failures = [], omissions = [] } = results.consistency ?? {};
 
   let { agents } = results;
-  const toDo = listPeersToConnect(stack, peers).map(adaptInvocations);
+  const toDo = listPeersToConnect(stack, peers);
   toDo.push(...listRotationToDos([stack, namedStack], results.unsynced), ...omissions);
   if (migration && !("problem" in agents)) {
     // During a migration, instances can still be deregistered without a token, so none is orphaned.
@@ -91,17 +91,20 @@ export function evaluateStatus(
   const replicaProblems =
     backups && replica ? findReplicaProblems(replica, backups, estimateCreationTime(outputs), now) : [];
   const problems = [
-    ...withRunbook("docs/runbooks/data-lost.md", results.dataProblems ?? []),
-    ...withRunbook("docs/runbooks/quorum-lost.md#if-a-lost-server-returns", conflicts),
+    ...withRunbook(formatDocsPath("runbooks/data-lost.md"), results.dataProblems ?? []),
+    ...withRunbook(formatDocsPath("runbooks/quorum-lost.md#if-a-lost-server-returns"), conflicts),
     ...serverProblems,
     // A problem of the servers already explains why they cannot be compared.
-    ...withRunbook("docs/runbooks/server-down.md", serverProblems.length === 0 ? failures : []),
+    ...withRunbook(formatDocsPath("runbooks/server-down.md"), serverProblems.length === 0 ? failures : []),
     ...findKeyProblems(keys, certificates.warnDays),
-    ...withRunbook("docs/runbooks/snapshots-failing.md", snapshotProblems),
-    ...withRunbook("docs/operations/multi-region.md", replicaProblems),
-    ...withRunbook("docs/runbooks/peering-unhealthy.md", findPeerProblems(stack, peers, leader !== undefined)),
-    ...withRunbook("docs/runbooks/agents-missing.md", findAgentProblems(agents, version, namedStack)),
-    ...withRunbook("docs/operations/rotate.md", findUnsyncedServiceProblems(results.unsynced)),
+    ...withRunbook(formatDocsPath("runbooks/snapshots-failing.md"), snapshotProblems),
+    ...withRunbook(formatDocsPath("operations/multi-region.md"), replicaProblems),
+    ...withRunbook(
+      formatDocsPath("runbooks/peering-unhealthy.md"),
+      findPeerProblems(stack, peers, leader !== undefined),
+    ),
+    ...withRunbook(formatDocsPath("runbooks/agents-missing.md"), findAgentProblems(agents, version, namedStack)),
+    ...withRunbook(formatDocsPath("operations/rotate.md"), findUnsyncedServiceProblems(results.unsynced)),
   ];
 
   return {
@@ -110,7 +113,7 @@ export function evaluateStatus(
     ...(namedStack.component === undefined ? {} : { component: namedStack.component }),
     datacenter,
     ok: problems.length === 0,
-    problems: problems.map(({ message }) => adaptInvocations(message)),
+    problems: problems.map(({ message }) => message),
     runbooks: problems.map(({ runbook }) => runbook),
     toDo,
     version,

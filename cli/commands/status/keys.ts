@@ -1,4 +1,5 @@
 import { X509Certificate } from "crypto";
+import { formatDocsPath } from "../../../lib/hints";
 import { daysUntil } from "../../../stacks/expiry";
 import type { StackOutputs } from "../../deployment/stack";
 import type { Problem } from "./hints";
@@ -69,9 +70,9 @@ export function findKeyProblems(keys: readonly Expiration[], warnDays: number): 
 }
 
 function selectRunbook({ what }: Expiration): string {
-  if (what === gossipKeyLabel) return "docs/operations/rotate.md";
-  if (what === foreignCaLabel) return "docs/operations/migration.md";
-  return "docs/runbooks/certificate-expired.md#rotate-the-servers-ca";
+  if (what === gossipKeyLabel) return formatDocsPath("operations/rotate.md");
+  if (what === foreignCaLabel) return formatDocsPath("operations/migration.md");
+  return formatDocsPath("runbooks/certificate-expired.md#rotate-the-servers-ca");
 }
 
 function describeRotationDeadline({ daysLeft, expires }: Expiration): string {

@@ -1,3 +1,4 @@
+import { formatCommand } from "../../../lib/hints";
 import { Host, runOnAnyHost, Transport } from "../../../lib/transport/transport";
 import type { Stack } from "../../deployment/stack";
 
@@ -68,5 +69,5 @@ export function formatPeer({ state, importedServices, exportedServices }: PeerSt
 
 function formatConnect({ name, component }: Stack): string {
   const option = component === undefined ? "" : ` --component ${component}`;
-  return `\`npm run peer -- connect ${name} PEER_STACK${option}\``;
+  return `\`${formatCommand("peer", `connect ${name} PEER_STACK${option}`)}\``;
 }

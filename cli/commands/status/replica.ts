@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from "timers/promises";
 import { getOssEndpoint } from "../../../lib/alicloud/endpoints";
 import { parseSnapshotTime } from "../../../lib/consul/snapshots/files";
+import { formatDocsPath } from "../../../lib/hints";
 import type { BackupsSettings } from "../../../settings";
 import type { TransportOptions } from "../../deployment/server-transport";
 import type { Stack } from "../../deployment/stack";
@@ -108,6 +109,6 @@ export function describeRecoveryPoint(listing: ReplicaListing | undefined, now: 
   const { url, region, last } = listing;
   return (
     `The newest snapshot in ${url} (${region}) was taken at ${last}, ${countHours(new Date(last), now)} hours ago. ` +
-    "If the region is down, see docs/runbooks/region-lost.md"
+    `If the region is down, see ${formatDocsPath("runbooks/region-lost.md")}`
   );
 }

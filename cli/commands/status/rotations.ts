@@ -1,5 +1,6 @@
 // What a rotation can leave behind: services that were registered with a revoked token, and an outdated stack file.
 
+import { formatDocsPath } from "../../../lib/hints";
 import { CommandResult, Host, runOnHost, Transport } from "../../../lib/transport/transport";
 import { describeReverts, findReverts } from "../../deployment/generations";
 import type { Stack } from "../../deployment/stack";
@@ -61,7 +62,7 @@ export function listRotationToDos(stacks: readonly Stack[], unsynced: UnsyncedSe
   const gaps = (unsynced?.gaps ?? []).map(
     (gap) =>
       `cannot tell whether a service that was registered with an earlier management token is missing: ${gap} ` +
-      "(docs/operations/rotate.md#services-registered-with-the-management-token)",
+      `(${formatDocsPath("operations/rotate.md#services-registered-with-the-management-token")})`,
   );
   return [...outdatedFiles, ...gaps];
 }

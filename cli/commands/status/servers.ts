@@ -1,5 +1,6 @@
 import { Blocker, checkQuorum, formatBlocker, getSamples, Sample, sampling } from "../../../lib/consul/quorum";
 import { isSameVersion } from "../../../lib/consul/releases";
+import { formatCommand, formatDocsPath } from "../../../lib/hints";
 import type { Stack } from "../../deployment/stack";
 import { formatStackOptions, Problem, withRunbook } from "./hints";
 import { describeExpiration, Expiration, toExpiration } from "./keys";
@@ -52,13 +53,13 @@ export function evaluateServers(stack: Stack, queried: readonly QueriedServer[],
     quorum,
     voters: samples.at(-1)?.raft?.Servers.filter(({ Voter }) => Voter).length ?? 0,
     problems: [
-      ...withRunbook("docs/runbooks/quorum-lost.md", quorum === "held" ? [] : [quorumProblems[quorum]]),
+      ...withRunbook(formatDocsPath("runbooks/quorum-lost.md"), quorum === "held" ? [] : [quorumProblems[quorum]]),
       ...findQuorumProblems(queried, settings, quorum),
       ...servers.flatMap((server) => findServerProblems(server, settings.version, settings.certificates.warnDays)),
       ...queried.flatMap((server) => findFailedUnits(server, stack)),
-      ...withRunbook("docs/runbooks/server-down.md", findMissingCertificates(queried)),
-      ...withRunbook("docs/runbooks/drift.md", findMinQuorumProblems(samples, queried.length)),
-      ...withRunbook("docs/runbooks/server-down.md", findStaleSkips(settings.gate.skip, queried)),
+      ...withRunbook(formatDocsPath("runbooks/server-down.md"), findMissingCertificates(queried)),
+      ...withRunbook(formatDocsPath("runbooks/drift.md"), findMinQuorumProblems(samples, queried.length)),
+      ...withRunbook(formatDocsPath("runbooks/server-down.md"), findStaleSkips(settings.gate.skip, queried)),
     ],
   };
 }
@@ -128,10 +129,10 @@ function findQuorumProblems(
 function selectRunbook(reason: Blocker, servers: readonly QueriedServer[], quorum: QuorumState): string {
   const unit = getSamples(servers.find(({ name }) => name === reason.server)?.view).at(-1)?.unit ?? "";
   const wasStoppedByWatchdog = unit.startsWith("disk-") || unit === "stuck";
-  if (wasStoppedByWatchdog) return "docs/runbooks/disk-full.md";
+  if (wasStoppedByWatchdog) return formatDocsPath("runbooks/disk-full.md");
 
   const hasLeader = quorum === "held" && getLatestSamples(servers).length > 0;
-  return hasLeader ? "docs/runbooks/server-down.md" : "docs/runbooks/quorum-lost.md";
+  return hasLeader ? formatDocsPath("runbooks/server-down.md") : formatDocsPath("runbooks/quorum-lost.md");
 }
 
 function findServerProblems(server: ServerStatus, desiredVersion: string, warnDays: number): Problem[] {
@@ -141,20 +142,20 @@ function findServerProblems(server: ServerStatus, desiredVersion: string, warnDa
   if (version !== undefined && !isSameVersion(version, desiredVersion)) {
     problems.push({
       message: `${name} runs Consul ${version}, expected ${desiredVersion}: run \`pulumi up\``,
-      runbook: "docs/runbooks/bad-upgrade.md#roll-back-a-consul-upgrade",
+      runbook: formatDocsPath("runbooks/bad-upgrade.md#roll-back-a-consul-upgrade"),
     });
   }
   if (certificate && certificate.daysLeft < warnDays) {
     problems.push({
       message: `the ${certificate.what} ${describeExpiration(certificate)}: run \`pulumi up\` to renew it`,
-      runbook: "docs/runbooks/certificate-expired.md",
+      runbook: formatDocsPath("runbooks/certificate-expired.md"),
     });
   }
   if (diskFree !== undefined && diskFree < minDiskFree) {
     const percent = Math.round(diskFree * 100);
     problems.push({
       message: `${name} is low on disk space (${percent}% free): expand the data disk or keep fewer snapshots`,
-      runbook: "docs/runbooks/disk-full.md",
+      runbook: formatDocsPath("runbooks/disk-full.md"),
     });
   }
   return problems;
@@ -163,10 +164,10 @@ function findServerProblems(server: ServerStatus, desiredVersion: string, warnDa
 function findFailedUnits({ name, facts }: QueriedServer, stack: Stack): Problem[] {
   const units = facts?.failedUnits ?? [];
   return units.map((unit) => {
-    const command = `npm run logs -- ${name} --unit ${unit} ${formatStackOptions(stack)}`;
+    const command = formatCommand("logs", `${name} --unit ${unit} ${formatStackOptions(stack)}`);
     const runbook = unit.startsWith("consul-snapshot")
-      ? "docs/runbooks/snapshots-failing.md"
-      : "docs/runbooks/troubleshooting.md#consul-does-not-start-on-a-server";
+      ? formatDocsPath("runbooks/snapshots-failing.md")
+      : formatDocsPath("runbooks/troubleshooting.md#consul-does-not-start-on-a-server");
     return { message: `systemd unit ${unit} failed on ${name}: check \`${command}\``, runbook };
   });
 }

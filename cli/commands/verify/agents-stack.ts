@@ -1,3 +1,4 @@
+import { formatCommand } from "../../../lib/hints";
 import { readStack, Stack } from "../../deployment/stack";
 import { listStackNames, stackConfig } from "../../project/stack-file";
 
@@ -8,7 +9,9 @@ import { listStackNames, stackConfig } from "../../project/stack-file";
 export async function readAgentsStack(stack: Stack): Promise<Stack> {
   const { name, project, settings, directory } = stack;
   if (directory !== undefined) {
-    throw new Error(`${name} is a local cluster, which has no pods. Test it with \`npm start -- --check\``);
+    throw new Error(
+      `${name} is a local cluster, which has no pods. Test it with \`${formatCommand("start", "--check")}\``,
+    );
   }
   if (settings.agents?.platform === "kubernetes") return stack;
 
@@ -21,7 +24,7 @@ export async function readAgentsStack(stack: Stack): Promise<Stack> {
   if (only === undefined) {
     throw new Error(
       `${name} has no agents in Kubernetes, and no stack file in this project names it in consul:serversStack. ` +
-        `Run this command on the agent stack, or check the servers with \`npm run status -- ${name}\``,
+        `Run this command on the agent stack, or check the servers with \`${formatCommand("status", name)}\``,
     );
   }
   if (others.length > 0) {

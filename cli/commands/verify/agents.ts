@@ -1,5 +1,6 @@
 import { findCondition, getNodeName, summarizePod } from "../../../lib/agent-rollout/pod-status";
 import { groupBy } from "../../../lib/collections";
+import { formatDocsPath } from "../../../lib/hints";
 import { isPodReady, Node, Pod } from "./kubernetes";
 import { Check, fail, formatNames, warn } from "./report";
 
@@ -77,8 +78,7 @@ export function describeUnreadyAgents(namespace: string, agents: readonly Agent[
   });
 }
 
-export const imagePullFix =
-  "Check that the nodes can reach the registry, that it has this image, and the registry credentials (docs/operations/mainland-china.md)";
+export const imagePullFix = `Check that the nodes can reach the registry, that it has this image, and the registry credentials (${formatDocsPath("operations/mainland-china.md")})`;
 
 export function isImagePullError(reason: string): boolean {
   return /^(ErrImage|ImagePull|InvalidImageName)/.test(reason);

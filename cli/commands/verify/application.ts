@@ -3,6 +3,7 @@
 import { randomUUID } from "crypto";
 import { ConsulError, parseResponse, Request } from "../../../lib/consul/client";
 import { ports } from "../../../lib/consul/config";
+import { formatDocsPath } from "../../../lib/hints";
 import { Context, retryCheck, sendOne } from "./context";
 import { findServiceAddress } from "./kubernetes";
 import type { TestPod } from "./pods";
@@ -126,7 +127,7 @@ export function checkAnonymousWrite(context: Context, { reader }: Pair): Promise
       return warn(
         "acl",
         `${message}, as the settings say`,
-        "Move to ACLs that deny by default (docs/operations/migration.md)",
+        `Move to ACLs that deny by default (${formatDocsPath("operations/migration.md")})`,
       );
     }
     return fail(
@@ -144,7 +145,7 @@ async function call(context: Context, pod: TestPod, token: string, request: Requ
 }
 
 function describeFailure(context: Context, hop: Hop, pod: TestPod, action: string): (reason: string) => Check {
-  const fix = `Read ${formatLogsCommand(context, pod)}, and look up the error in docs/runbooks/troubleshooting.md`;
+  const fix = `Read ${formatLogsCommand(context, pod)}, and look up the error in ${formatDocsPath("runbooks/troubleshooting.md")}`;
   return (reason) => fail(hop, `the pod on ${pod.agent.node} cannot ${action}: ${reason}`, fix);
 }
 

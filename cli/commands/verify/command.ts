@@ -2,7 +2,7 @@ import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import { constants } from "os";
 import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
 import { collectValues, componentOption, resolveStack, stackOption } from "../../framework/options";
-import { adaptInvocations, showProgress, stdoutHasColours } from "../../framework/output";
+import { showProgress, stdoutHasColours } from "../../framework/output";
 import { waitForInterrupt } from "../../framework/signals";
 
 const description = `Test a deployment from inside its Kubernetes cluster, as an application sees it. A temporary pod \
@@ -69,7 +69,7 @@ export function createVerifyCommand(): Subcommand {
       const report = await verify(target, verifyOptions).catch(throwAsUsageError);
 
       const text = options.json ? `${JSON.stringify(report, null, 2)}\n` : formatReport(report, stdoutHasColours());
-      write(adaptInvocations(text));
+      write(text);
 
       if (report.interrupted) return 128 + constants.signals[signal.reason as NodeJS.Signals];
       return report.ok ? 0 : 1;

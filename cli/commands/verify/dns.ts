@@ -1,4 +1,5 @@
 import { ports } from "../../../lib/consul/config";
+import { formatDocsPath } from "../../../lib/hints";
 import type { Pair } from "./application";
 import { Context, retryCheck } from "./context";
 import { findServiceAddress } from "./kubernetes";
@@ -55,7 +56,7 @@ export function checkAgentDns(context: Context, pair: Pair): Promise<Check> {
 export async function checkClusterDns(context: Context, pair: Pair): Promise<Check> {
   const hop = "cluster-dns";
   const { settings, stack } = context;
-  const addSnippet = `Add the output of \`pulumi stack output -s ${stack} dnsSnippet\` to CoreDNS (docs/operations/dns.md)`;
+  const addSnippet = `Add the output of \`pulumi stack output -s ${stack} dnsSnippet\` to CoreDNS (${formatDocsPath("operations/dns.md")})`;
 
   const attempt = async (): Promise<Check> => {
     const error = await resolveService(context, pair);

@@ -1,5 +1,6 @@
 import { ConsulError, parseResponse } from "../../../lib/consul/client";
 import { ports } from "../../../lib/consul/config";
+import { formatCommand, formatDocsPath } from "../../../lib/hints";
 import { NonRetryableError } from "../../../lib/transport/transport";
 import { explain, Target } from "./context";
 import { Check, fail, formatCount, formatNames, pass } from "./report";
@@ -98,5 +99,5 @@ function formatServersFix({ stack, settings }: Target): string {
   if (settings.servers?.platform === "existing") {
     return "If agent-to-servers failed too, start there. Otherwise run `consul operator raft list-peers` on a server";
   }
-  return `Run \`npm run status -- ${settings.serversStack ?? stack}\`, and see docs/runbooks/server-down.md`;
+  return `Run \`${formatCommand("status", settings.serversStack ?? stack)}\`, and see ${formatDocsPath("runbooks/server-down.md")}`;
 }

@@ -1,3 +1,4 @@
+import { formatDocsPath } from "../../../lib/hints";
 import { hasStatus } from "../../../lib/kubernetes/api";
 import type { Progress } from "../../tools/progress";
 import type { Agent } from "./agents";
@@ -44,9 +45,12 @@ export async function verify(target: Target, options: VerifyOptions): Promise<Re
     };
   } catch (error) {
     if (!hasStatus(error, 401, 403)) throw error;
-    throw new Error(`${error.message}. docs/operations/verify.md lists the Kubernetes permissions that are needed`, {
-      cause: error,
-    });
+    throw new Error(
+      `${error.message}. ${formatDocsPath("operations/verify.md")} lists the Kubernetes permissions that are needed`,
+      {
+        cause: error,
+      },
+    );
   }
 }
 
@@ -86,8 +90,7 @@ async function checkFromPods(context: Context, agents: readonly Agent[], progres
   progress("registering a service", true);
   const credentials = await createCredentials(context, writer.agent.node);
   if (typeof credentials === "string") {
-    const fix =
-      "Check that the servers have a stable leader, and that their disks are not full (docs/runbooks/README.md)";
+    const fix = `Check that the servers have a stable leader, and that their disks are not full (${formatDocsPath("runbooks/README.md")})`;
     return [...checks, fail("register", `cannot create a temporary token and session: ${credentials}`, fix)];
   }
 

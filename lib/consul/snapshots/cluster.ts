@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from "timers/promises";
+import { formatCommand, formatDocsPath } from "../../hints";
 import { Host, NonRetryableError, runOnAnyHost, Transport } from "../../transport/transport";
 
 // Servers that lose all their disks form a new, healthy, empty cluster with the same names, keys and tokens. It differs
@@ -79,8 +80,8 @@ export function isForeignCluster({ clusterId, acceptedId }: ClusterIdentity, rec
 export function formatDataLoss(stack: string): string {
   return (
     "Consul's data is gone: the servers have formed a new, empty cluster, as they do after losing all their disks. " +
-    `Restore it with \`npm run snapshot -- restore latest --stack ${stack}\`, ` +
-    `or keep the new cluster with \`npm run snapshot -- accept-loss --stack ${stack}\` ` +
-    "(see docs/runbooks/data-lost.md)"
+    `Restore it with \`${formatCommand("snapshot", `restore latest --stack ${stack}`)}\`, ` +
+    `or keep the new cluster with \`${formatCommand("snapshot", `accept-loss --stack ${stack}`)}\` ` +
+    `(see ${formatDocsPath("runbooks/data-lost.md")})`
   );
 }

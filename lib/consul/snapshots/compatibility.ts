@@ -1,9 +1,10 @@
+import { formatDocsPath } from "../../hints";
 import { formatSeries, getSeriesIndex } from "../releases";
 import { SnapshotSummary } from "./summary";
 
 type Versions = Pick<SnapshotSummary, "serverVersions">;
 
-export const manualRestoreHint = 'follow "Restore a snapshot manually" in docs/operations/snapshots.md';
+export const manualRestoreHint = `follow "Restore a snapshot manually" in ${formatDocsPath("operations/snapshots.md")}`;
 
 /**
  * Returns the oldest release series that a cluster's servers run.

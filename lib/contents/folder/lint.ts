@@ -3,6 +3,7 @@
 
 import { extname } from "path";
 import { parseAllDocuments } from "yaml";
+import { formatDocsPath } from "../../hints";
 import { looksSecret, textOfItem } from "../mask";
 import type { Item, ItemRef } from "../model";
 import { insertSecrets, referencedSecrets } from "../secrets";
@@ -46,7 +47,7 @@ export function invalidKeyReason({ kind, name }: ItemRef): string | undefined {
 /** Warnings about an item. They never quote its value. */
 export function lintItem(item: Item & { readonly file: string }): string[] {
   const secret = looksSecret(item)
-    ? "may contain a plaintext secret. See Secrets in docs/operations/contents.md"
+    ? `may contain a plaintext secret. See Secrets in ${formatDocsPath("operations/contents.md")}`
     : undefined;
   const isMisspelled = /\$\{\s*pulumi.?secret/i.test(String(insertSecrets(textOfItem(item), {})));
   const reference = isMisspelled

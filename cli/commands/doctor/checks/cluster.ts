@@ -3,6 +3,7 @@
 import { AckClusterDetail, findCluster, listAddons, listNodePools } from "../../../../lib/alicloud/ack-queries";
 import { findVSwitch, listRoutes, VSwitch } from "../../../../lib/alicloud/vpc-queries";
 import { isNewer } from "../../../../lib/consul/releases";
+import { formatDocsPath } from "../../../../lib/hints";
 import type { PlainSettings } from "../../../../settings";
 import { cidrContains, getAddressRange, isCidr } from "../../../../settings/ip";
 import { fail, Finding, ok, unknown, warn } from "../check";
@@ -72,7 +73,7 @@ async function checkCluster(context: Context): Promise<Finding[]> {
     findings.push(warn(`${name} has no public endpoint, which \`pulumi up\` requests from ACK`, fix));
   }
   if (backups?.rrsa !== undefined && !cluster.rrsaEnabled) {
-    const fix = "Enable RRSA on the cluster's Basic Information page. See docs/operations/snapshots.md.";
+    const fix = `Enable RRSA on the cluster's Basic Information page. See ${formatDocsPath("operations/snapshots.md")}.`;
     findings.push(fail(`RRSA is disabled on ${name}, so the snapshot pod cannot upload`, fix));
   }
   return findings;
@@ -143,8 +144,7 @@ async function checkCoreDnsAddon({ api, settings: { dns } }: Context, clusterId:
   const addons = await listAddons(api, clusterId);
 
   if (addons.some(({ name }) => name === "managed-coredns")) {
-    const fix =
-      "Set consul:dns.coredns to snippet, pin dns.clusterIp and add a CustomDNSConfig. See docs/operations/dns.md.";
+    const fix = `Set consul:dns.coredns to snippet, pin dns.clusterIp and add a CustomDNSConfig. See ${formatDocsPath("operations/dns.md")}.`;
     if (dns.coredns === "patch") return fail("CoreDNS is managed by ACK, so it has no ConfigMap to patch", fix);
     if (dns.clusterIp === undefined) {
       return warn("CoreDNS is managed by ACK and needs a fixed address to forward to", fix);

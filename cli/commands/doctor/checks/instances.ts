@@ -12,6 +12,7 @@ import {
   listInstanceTypesInStock,
   listSystemDisksInStock,
 } from "../../../../lib/alicloud/stock-queries";
+import { formatCommand } from "../../../../lib/hints";
 import { fail, Finding, ok, unknown, warn } from "../check";
 import { CloudCheck, requireSettings } from "../context";
 import { attempt, attemptEach, createBlockedError } from "../findings";
@@ -182,7 +183,7 @@ async function checkKeyPair(context: ServersContext): Promise<Finding> {
 async function checkSessionManager({ api }: ServersContext): Promise<Finding> {
   if (await isSessionManagerEnabled(api)) return ok("Session Manager is enabled");
   return warn(
-    "Session Manager is disabled, so `npm run ui` cannot connect and there is no shell on the servers",
+    `Session Manager is disabled, so \`${formatCommand("ui")}\` cannot connect and there is no shell on the servers`,
     "Enable it in the ECS console, under Cloud Assistant > Configure. The setting applies to all regions.",
   );
 }

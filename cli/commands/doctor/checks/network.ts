@@ -6,6 +6,7 @@ import {
   listDefaultRoutes,
   listSnatEntries,
 } from "../../../../lib/alicloud/vpc-queries";
+import { formatCommand, formatDocsPath } from "../../../../lib/hints";
 import { cidrContains, isPrivateCidr } from "../../../../settings/ip";
 import { officialSources } from "../../../../lib/consul/releases";
 import { fail, Finding, ok, unknown } from "../check";
@@ -83,7 +84,7 @@ async function checkDownload(context: ServersContext): Promise<Finding | Finding
   if (bucketRegion !== undefined) {
     return fail(
       `${hostname} is an internal endpoint of ${bucketRegion}, and the servers are in ${region}`,
-      `Create a mirror in ${region} with \`npm run mirror\`, and set consul:downloadMirror to it.`,
+      `Create a mirror in ${region} with \`${formatCommand("mirror")}\`, and set consul:downloadMirror to it.`,
     );
   }
 
@@ -110,7 +111,7 @@ async function checkInternetRoute(context: ServersContext, server: Server, hostn
     .map(({ natGatewayId }) => natGatewayId);
   if (hops.some(({ id }) => gatewayIds.includes(id))) return ok(`a NAT gateway leads to ${hostname}`);
 
-  const useMirror = "or copy Consul to an OSS bucket with `npm run mirror` (docs/operations/mainland-china.md).";
+  const useMirror = `or copy Consul to an OSS bucket with \`${formatCommand("mirror")}\` (${formatDocsPath("operations/mainland-china.md")}).`;
   const otherHop = hops.find(({ type }) => !/^(NatGateway|Ipv4Gateway)$/i.test(type));
   if (otherHop) {
     const message = `${vswitch.id} sends internet traffic to ${otherHop.id}, which doctor cannot follow`;

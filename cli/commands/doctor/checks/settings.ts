@@ -1,3 +1,4 @@
+import { formatCommand, formatDocsPath } from "../../../../lib/hints";
 import type { PlainSettings } from "../../../../settings";
 import { collectWarnings } from "../../../../settings/warnings";
 import { fail, Finding, ok, warn } from "../check";
@@ -28,7 +29,7 @@ export function checkSettings({ settings, findings }: Target): Finding[] {
 
 /** A warning is a statement, followed by its fix. */
 function toFinding(warning: string): Finding {
-  const [, message = warning, fix = "See docs/reference/settings.md"] =
+  const [, message = warning, fix = `See ${formatDocsPath("reference/settings.md")}`] =
     /^(.*?)(?:\. |: (?=upgrade))(.*)$/.exec(warning) ?? [];
   return warn(message, `${fix.charAt(0).toUpperCase()}${fix.slice(1)}.`);
 }
@@ -42,7 +43,7 @@ function checkRegistryLogin({
   const needsLogin = /^crpi-[^/]*\.personal\.cr\.aliyuncs\.com\//.test(imageRegistry);
   if (!cluster || !needsLogin || registryCredentials !== undefined || imagePullSecrets.length > 0) return [];
 
-  const fix = "Unless the repository is public, set consul:registryCredentials. See docs/operations/mainland-china.md.";
+  const fix = `Unless the repository is public, set consul:registryCredentials. See ${formatDocsPath("operations/mainland-china.md")}.`;
   return [warn(`consul:imageRegistry ${imageRegistry} has no login`, fix)];
 }
 
@@ -58,6 +59,6 @@ export function findPlaceholders(settings: PlainSettings | undefined): Map<strin
 export function checkPlaceholders(placeholders: ReadonlyMap<string, string>): Finding[] {
   if (placeholders.size === 0) return [ok("no example values")];
 
-  const fix = "Replace it with your own value, or generate a stack file with `npm run init`.";
+  const fix = `Replace it with your own value, or generate a stack file with \`${formatCommand("init")}\`.`;
   return [...placeholders].map(([path, value]) => fail(`consul:${path} is still the example ${value}`, fix));
 }
