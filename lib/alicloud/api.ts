@@ -64,7 +64,7 @@ async function requireCredentials(credential: Credential): Promise<void> {
   } catch (error) {
     const { code, message } = error as RpcError;
     const isNetworkError = code !== undefined && code !== "ENOENT";
-    if (isNetworkError) throw error;
+    if (isNetworkError || error instanceof CredentialsError) throw error;
     throw new CredentialsError(redactUrls(message).split("\n")[0] ?? "");
   }
 }

@@ -15,8 +15,6 @@ interface ProviderRequest {
 
 interface ProviderInternals {
   doRequest?: (request: ProviderRequest) => Promise<HttpsResponse>;
-  /** In the default chain: the providers that it tries. */
-  providers?: CredentialsProvider[];
   /** In the CLI profile provider: creates the provider for a profile, and recursively for its source profile. */
   getCredentialsProvider?: (configuration: object, profile: string) => CredentialsProvider;
 }
@@ -24,7 +22,7 @@ interface ProviderInternals {
 /** Makes one provider object, and the providers it delegates to, honor HTTPS_PROXY. No other object is affected. */
 export function enableProxy<T extends CredentialsProvider>(provider: T): T {
   const internals = provider as ProviderInternals;
-  const { doRequest, providers = [], getCredentialsProvider } = internals;
+  const { doRequest, getCredentialsProvider } = internals;
 
   if (doRequest) {
     internals.doRequest = (request) => (usesHttpsProxy(request.toRequestURL()) ? send(request) : doRequest(request));
@@ -32,7 +30,6 @@ export function enableProxy<T extends CredentialsProvider>(provider: T): T {
   if (getCredentialsProvider) {
     internals.getCredentialsProvider = (...args) => enableProxy(getCredentialsProvider.apply(provider, args));
   }
-  for (const delegate of providers) enableProxy(delegate);
   return provider;
 }
 

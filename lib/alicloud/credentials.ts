@@ -4,6 +4,7 @@ import { readFileSync } from "fs";
 import { NonRetryableError } from "../transport/transport";
 import { CloudConfig, ProviderBlock } from "./config";
 import { enableProxy } from "./credentials-proxy";
+import { createDefaultProvider } from "./default-credentials";
 import { createRpcClient, RpcError, RpcParams } from "./rpc";
 
 type CredentialsModule = typeof import("@alicloud/credentials");
@@ -33,7 +34,7 @@ export function resolveCredentials(config: CloudConfig): Credential {
 /** Uses the first configured source, in the provider's order of precedence (docs/contributing/assumptions/cloud.md). */
 function resolveBaseCredentials(config: CloudConfig): Credential {
   const library = require("@alicloud/credentials") as CredentialsModule;
-  const { default: Credential, Config, DefaultCredentialsProvider, URICredentialsProvider } = library;
+  const { default: Credential, Config, URICredentialsProvider } = library;
   const { accessKey, secretKey, securityToken, profile, credentialsUri, ecsRoleName, assumeRoleWithOidc } = config;
 
   if (accessKey !== undefined && secretKey !== undefined) {
@@ -58,7 +59,7 @@ function resolveBaseCredentials(config: CloudConfig): Credential {
       OIDCToken: oidcToken ?? readFileSync(String(oidcTokenFile), "utf8"),
     }));
   }
-  return new Credential(null, enableProxy(DefaultCredentialsProvider.builder().build()));
+  return new Credential(null, createDefaultProvider());
 }
 
 /**

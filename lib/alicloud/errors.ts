@@ -3,13 +3,13 @@ import { Action, getPermission } from "./actions";
 import { redactUrls } from "./retry";
 import { RpcError } from "./rpc";
 
+export const credentialsFix =
+  "Set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, or ALIBABA_CLOUD_PROFILE";
+
 /** There are no credentials, or the API rejects them. Every other call will fail too. */
 export class CredentialsError extends NonRetryableError {
   constructor(readonly reason: string) {
-    super(
-      `no valid Alibaba Cloud credentials: ${reason}. ` +
-        "Set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, or ALIBABA_CLOUD_PROFILE",
-    );
+    super(`no valid Alibaba Cloud credentials: ${reason}. ${credentialsFix}`);
   }
 }
 

@@ -1,4 +1,4 @@
-import { AccessDeniedError } from "../../../lib/alicloud/errors";
+import { AccessDeniedError, CredentialsError, credentialsFix } from "../../../lib/alicloud/errors";
 import { formatDocsPath } from "../../../lib/hints";
 import { Check, Finding, unknown } from "./check";
 
@@ -35,6 +35,9 @@ export async function attemptEach<Item>(
 
 function describeError(error: unknown): Finding {
   if (error instanceof BlockedError) return unknown(`not checked: ${error.message}`, error.fix);
+  if (error instanceof CredentialsError) {
+    return unknown(`not checked: no valid Alibaba Cloud credentials: ${error.reason}`, `${credentialsFix}.`);
+  }
 
   // Errors that add context keep the original one as their cause.
   const denied = [error, (error as Error).cause].find((candidate) => candidate instanceof AccessDeniedError);

@@ -61,23 +61,42 @@ export function getExitCode({ ok, summary }: Report): number {
 
 const statusColours = { ok: "green", warn: "yellow", fail: "red", unknown: "cyan" } as const;
 const statusWidth = "unknown  ".length;
+const maxAlikeRows = 3;
+
+/** A result in the text report. It stands for one check, or for several. */
+interface Row extends Pick<Check, "id" | "status" | "message"> {
+  readonly fix?: string | undefined;
+  readonly docs?: string;
+}
 
 export function formatReport(report: Report, colours = false): string {
-  const idWidth = Math.max(...report.checks.map(({ id }) => id.length), 0) + 2;
+  const rows = foldBlockedChecks(report.checks);
+  const idWidth = Math.max(...rows.map(({ id }) => id.length), 0) + 2;
   const indent = " ".repeat(statusWidth + idWidth);
 
-  const lines = report.checks.flatMap(({ id, status, message, fix, docs }, i) => {
+  const lines = rows.flatMap(({ id, status, message, fix, docs }, i) => {
     const label = status.padEnd(statusWidth);
     const result = `${colours ? styleText(statusColours[status], label) : label}${id.padEnd(idWidth)}${escape(message)}`;
 
     // One cause often blocks several checks in a row. Its fix is printed once.
-    const next = report.checks[i + 1];
+    const next = rows[i + 1];
     const isRepeated = status === "unknown" && next?.status === status && next.fix === fix;
     if (fix === undefined || isRepeated) return [result];
-    return [result, `${indent}Fix: ${escape(fix)}`, `${indent}See ${docs}`];
+    return [result, `${indent}Fix: ${escape(fix)}`, ...(docs === undefined ? [] : [`${indent}See ${docs}`])];
   });
 
   return `${[...lines, "", formatSummary(report)].join("\n")}\n`;
+}
+
+/** Replaces the checks that are unknown for the same reason by one row, if there are many. */
+function foldBlockedChecks(checks: Report["checks"]): Row[] {
+  return checks.flatMap((check): Row[] => {
+    const { status, message, fix } = check;
+    const alike = checks.filter((other) => other.status === "unknown" && other.message === message);
+    if (status !== "unknown" || alike.length <= maxAlikeRows) return [check];
+
+    return check === alike[0] ? [{ id: `${alike.length} checks`, status, message, fix }] : [];
+  });
 }
 
 /** Names and messages come from the cloud and the cluster. */

@@ -1,3 +1,5 @@
+import { createDefaultProvider } from "../../../lib/alicloud/default-credentials";
+
 /** A location in an OSS bucket: oss://BUCKET/PREFIX. */
 export interface OssLocation {
   readonly bucket: string;
@@ -20,11 +22,10 @@ export async function createOssUploader(
   region: string,
   endpoint: string | undefined,
 ): Promise<(name: string, body: Uint8Array) => Promise<void>> {
-  // Imported lazily, because only uploads need these packages.
-  const { default: Credential } = await import("@alicloud/credentials");
+  // Imported lazily, because only uploads need this package.
   const { default: Oss } = await import("ali-oss");
 
-  const { accessKeyId = "", accessKeySecret = "", securityToken } = await new Credential().getCredential();
+  const { accessKeyId, accessKeySecret, securityToken } = await createDefaultProvider().getCredentials();
   // Temporary credentials outlast the upload, but the OSS client logs a warning unless it has a refresh function.
   const stsOptions = securityToken
     ? {

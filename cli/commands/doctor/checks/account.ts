@@ -1,7 +1,7 @@
 import { getAccountLimits, getBalance, getCallerArn } from "../../../../lib/alicloud/account-queries";
 import { CloudApi } from "../../../../lib/alicloud/api";
 import { describeInstanceTypes } from "../../../../lib/alicloud/ecs-queries";
-import { CredentialsError } from "../../../../lib/alicloud/errors";
+import { CredentialsError, credentialsFix } from "../../../../lib/alicloud/errors";
 import { isMainlandChina } from "../../../../lib/alicloud/regions";
 import { fail, Finding, ok, unknown, warn } from "../check";
 import { CloudCheck, requireSettings } from "../context";
@@ -16,10 +16,7 @@ export async function checkIdentity(api: CloudApi): Promise<Finding> {
     return ok(`${await getCallerArn(api)} in ${api.region}`);
   } catch (error) {
     if (!(error instanceof CredentialsError)) throw error;
-    return fail(
-      `no valid Alibaba Cloud credentials: ${error.reason}`,
-      "Set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, or ALIBABA_CLOUD_PROFILE.",
-    );
+    return fail(`no valid Alibaba Cloud credentials: ${error.reason}`, `${credentialsFix}.`);
   }
 }
 

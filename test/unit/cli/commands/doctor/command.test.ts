@@ -35,8 +35,22 @@ describe("the doctor command", function () {
       /^fail +placeholders +consul:servers\.vpcId .*\n +Fix: Replace .*\n +See docs\/operations\/doctor\.md#placeholders$/m,
     );
     match(stdout, /^ok +balance +12500\.00 USD available$/m);
-    match(stdout, /^unknown +host-ports +not checked: consul:cluster\.ackClusterId is a placeholder$/m);
+    match(stdout, /^unknown +\d+ checks +not checked: consul:cluster\.ackClusterId is a placeholder$/m);
     match(stdout, /\nprod: \d+ ok, \d+ failed, 0 with warnings, \d+ unknown\. Fix the failures/);
+  });
+
+  it("prints one row for all checks that need the credentials, but keeps each in the JSON", async () => {
+    getFake().account.errors["sts:GetCallerIdentity"] = { status: 400, code: "InvalidSecurityToken.Expired" };
+    const message = "not checked: the identity check failed";
+
+    const { checks } = JSON.parse((await doctor("prod", "--json")).stdout) as Report;
+    const blocked = checks.filter((check) => check.message === message).map(({ id }) => id);
+    ok(blocked.includes("balance") && blocked.includes("cost"));
+
+    const { code, stdout } = await doctor("prod");
+    const rows = stdout.split("\n").filter((line) => line.endsWith(message));
+    equal(code, 1);
+    match(rows.join("\n"), new RegExp(`^unknown +${blocked.length} checks +${message}$`));
   });
 
   it("prints JSON, and leaves out skipped checks", async () => {
