@@ -2,7 +2,6 @@ import { Command } from "@commander-js/extra-typings";
 import { mkdirSync, readFileSync, writeFileSync } from "fs";
 import { join, relative } from "path";
 import { defineCommand } from "../../cli/framework/command";
-import { showProgress } from "../../cli/framework/output";
 import { programDir } from "../../cli/project/paths";
 import type { Timeline } from "../bench/timeline";
 import { formatCatalog, selectEntries } from "../catalog";
@@ -10,7 +9,6 @@ import { drawArchitecture } from "./architecture";
 import { plotLeaderFailure, plotServicePropagation, plotWriteGaps } from "./plots";
 import { recordTerminalSession } from "./recording";
 import { drawRollingUpdate } from "./rolling-update";
-import { captureScreenshots } from "./screenshots";
 
 const resultsFile = "hack/bench/results.md";
 const readProjectFile = (file: string) => readFileSync(join(programDir, file), "utf8");
@@ -59,10 +57,6 @@ export const reproducibleImages: Readonly<Record<string, ImageGenerator>> = {
 
 /** Images captured from a running cluster. They differ on every run. */
 const capturedImages: Readonly<Record<string, ImageGenerator>> = {
-  screens: {
-    title: "screenshots of the Consul UI (requires Chromium on PATH)",
-    generate: () => captureScreenshots(showProgress),
-  },
   recording: { title: "terminal recording of npm start, from launch to Ctrl-C", generate: recordTerminalSession },
 };
 

@@ -206,7 +206,7 @@ export async function plotServicePropagation(results: string): Promise<Chart> {
   const rightmostRows = rows.filter(({ agents }) => agents === maxAgents);
 
   return renderChart("Time until every agent sees a new service: median and range of ten runs", rows.length, 300, {
-    marginLeft: 52,
+    marginLeft: 68,
     marginBottom: 40,
     marginRight: 120,
     x: {

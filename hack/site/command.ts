@@ -10,8 +10,9 @@ import { programDir } from "../../cli/project/paths";
 import { isUserPath } from "../user-folders";
 import { languages, picturesDir, resolveLink, toPagePath } from "./links";
 import { formatRedirect, movedPages } from "./moved-pages";
+import { isSearchable } from "./search";
 import { serve } from "./serve";
-import { findEnglishSource } from "./translated-pages";
+import { japaneseReadme } from "./translated-pages";
 import { uiStrings } from "./ui-strings";
 
 const { setUp } = require("../../cli/setup") as { setUp: (directory: string) => void };
@@ -27,7 +28,7 @@ export function listSiteDocuments(): string[] {
     .map((name) => `docs/${name}`)
     .filter((name) => name.endsWith(".md") && !isUserPath(name));
 
-  return [...readmes, ...docs].sort();
+  return [...readmes, japaneseReadme, ...docs].sort();
 }
 
 function writePage(path: string, text: string): void {
@@ -35,21 +36,30 @@ function writePage(path: string, text: string): void {
   writeFileSync(path, text);
 }
 
+/** `source` tells the config where the page's links start from. */
+function addFrontMatter(file: string, text: string): string {
+  return `---\nsource: ${file}\nsearch: ${isSearchable(file)}\n---\n\n${text}`;
+}
+
 /** Copies the documents and images into the site's folder, because VitePress reads no page outside it. */
 function copyPages(): void {
-  const documents = listSiteDocuments();
-  const readDocument = (file: string) => readFileSync(join(programDir, file), "utf8");
+  const pages = listSiteDocuments().map((file) => ({
+    file,
+    path: toPagePath(file) ?? file,
+    text: readFileSync(join(programDir, file), "utf8"),
+  }));
 
   rmSync(pagesDir, { recursive: true, force: true });
-  for (const file of documents) writePage(join(pagesDir, toPagePath(file) ?? file), readDocument(file));
+  for (const { file, path, text } of pages) writePage(join(pagesDir, path), addFrontMatter(file, text));
 
-  // The Chinese site shows an untranslated page in English. `source` tells the config where its links start from.
-  for (const file of documents.filter((name) => findEnglishSource(name) === undefined)) {
-    const chinesePage = join(pagesDir, languages.zh.folder, toPagePath(file) ?? file);
-    if (existsSync(chinesePage)) continue;
+  // The language menu needs every page on the Chinese site, so an untranslated page is copied there.
+  for (const { file, path, text } of pages) {
+    const chinesePage = join(pagesDir, languages.zh.folder, path);
+    if (path.startsWith(languages.zh.folder) || existsSync(chinesePage)) continue;
 
-    const text = readDocument(file).replace(/^# .*\n/, (title) => `${title}\n${uiStrings.zh.untranslatedNotice}\n`);
-    writePage(chinesePage, `---\nsource: ${file}\n---\n\n${text}`);
+    const notice = file === japaneseReadme ? "" : `\n${uiStrings.zh.untranslatedNotice}\n`;
+    const copy = text.replace(/^# .*\n/m, (title) => title + notice);
+    writePage(chinesePage, addFrontMatter(file, copy));
   }
 
   cpSync(join(programDir, picturesDir), join(pagesDir, "public/pictures"), { recursive: true });
@@ -89,7 +99,7 @@ function parseBasePath(text: string): string {
 }
 
 const description = `Build the documentation site, in English and Chinese, into hack/site/dist. Its npm packages are \
-installed on first use. The READMEs are the front pages, and their table of pages is the sidebar.`;
+installed on first use. The READMEs are the front pages, and the tables of docs/README.md are the sidebar.`;
 
 export const command = defineCommand(
   () =>

@@ -1,6 +1,7 @@
 // Maps the repository's Markdown files, and the links in them, to pages of the documentation site. In the repository,
 // links point to files so that they work on GitHub and in editors. This module does not need the site's dependencies.
 import { posix } from "path";
+import { japaneseReadme } from "./translated-pages";
 
 /** For each language: its site folder, the README that is its home page, and its docs folder in the repository. */
 export const languages = {
@@ -8,14 +9,22 @@ export const languages = {
   zh: { folder: "zh/", readme: "README.zh-CN.md", documents: "docs/zh/" },
 } as const;
 
+/** The index of each docs folder. Its tables are the sidebar. */
+export const indexFile = "README.md";
+const indexPage = "manual.md";
+const japanesePage = "ja.md";
+
 /** The folder with the images in the docs. It is copied to the site. */
 export const picturesDir = "docs/pictures/";
 
 /** Returns the site path of a repository file, such as zh/operations/dns.md, or undefined if the file is not a page. */
 export function toPagePath(file: string): string | undefined {
+  if (file === japaneseReadme) return japanesePage;
+
   // Chinese is checked first because docs/zh/ is inside docs/.
   for (const { folder, readme, documents } of [languages.zh, languages.en]) {
     if (file === readme) return `${folder}index.md`;
+    if (file === documents + indexFile) return folder + indexPage;
     if (file.startsWith(documents) && file.endsWith(".md")) {
       return folder + file.slice(documents.length).replace(/\/README\.md$/, "/index.md");
     }
@@ -25,8 +34,11 @@ export function toPagePath(file: string): string | undefined {
 
 /** Returns the repository file of a page. The inverse of `toPagePath`. */
 export function toSourcePath(page: string): string {
+  if (page === japanesePage) return japaneseReadme;
+
   const { folder, readme, documents } = page.startsWith("zh/") ? languages.zh : languages.en;
   if (page === `${folder}index.md`) return readme;
+  if (page === folder + indexPage) return documents + indexFile;
 
   return documents + page.slice(folder.length).replace(/\/index\.md$/, "/README.md");
 }
@@ -74,31 +86,27 @@ export interface SidebarLink {
   readonly link: string;
 }
 
-/**
- * Builds the sidebar from the table in the last section of a README. Its columns are the part, the topic and the pages.
- * A row without a part belongs to the one above.
- */
-export function buildSidebar(readmePath: string, markdown: string): SidebarGroup<SidebarGroup<SidebarLink>>[] {
-  const lastSection = markdown.split(/^## /m).at(-1) ?? "";
-  const rows = lastSection.split("\n").filter((line) => line.startsWith("|") && line.includes("]("));
-
-  const parts: SidebarGroup<SidebarGroup<SidebarLink>>[] = [];
-  for (const row of rows) {
-    const [, part = "", topic = "", pages = ""] = row.split("|").map((cell) => cell.trim());
+/** Builds the sidebar from the index. Each section with a table is a part, and each row is a topic with its pages. */
+export function buildSidebar(indexPath: string, markdown: string): SidebarGroup<SidebarGroup<SidebarLink>>[] {
+  const parseTopic = (row: string): SidebarGroup<SidebarLink> => {
+    const [, topic = "", pages = ""] = row.split("|").map((cell) => cell.trim());
     const items = [...pages.matchAll(/\[([^\]]+)\]\(([^)]+)\)/g)].map(([, text = "", link = ""]) => ({
       text,
-      link: keepLanguage(toPagePath(readmePath) ?? "", resolveLink(readmePath, link, undefined) ?? ""),
+      link: keepLanguage(toPagePath(indexPath) ?? "", resolveLink(indexPath, link, undefined) ?? ""),
     }));
+    return { text: topic, items };
+  };
 
-    if (part !== "") parts.push({ text: part, items: [] });
-    parts.at(-1)?.items.push({ text: topic, items });
-  }
-  return parts;
+  return markdown.split(/^## /m).flatMap((section) => {
+    const [heading = "", ...lines] = section.split("\n");
+    const rows = lines.filter((line) => line.startsWith("|") && line.includes("]("));
+    return rows.length === 0 ? [] : [{ text: heading, items: rows.map(parseTopic) }];
+  });
 }
 
 /**
- * The reference is in English, but the Chinese site has a copy of it, so that readers keep their sidebar and can search
- * it. Points a link from a Chinese page at that copy.
+ * The reference and the contributors' pages are in English, but the Chinese site has copies, so that readers keep their
+ * sidebar and can search the reference. Points a link from a Chinese page at the copy.
  * @param page the site path of the page that contains the link
  */
 export function keepLanguage(page: string, link: string): string {

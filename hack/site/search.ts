@@ -1,5 +1,11 @@
-// Options for MiniSearch, the site's search engine. VitePress serializes these functions and runs them in the browser, so
-// they must not refer to anything outside themselves.
+// Options for MiniSearch, the site's search engine. VitePress serializes `tokenize` and `boostDocument` and runs them in
+// the browser, so they must not refer to anything outside themselves.
+import { japaneseReadme } from "./translated-pages";
+
+/** The search is for operators. It leaves out the contributors' pages, and those that only summarize or list others. */
+export function isSearchable(file: string): boolean {
+  return file !== japaneseReadme && !/^docs\/(contributing\/|(zh\/)?README\.md$)/.test(file);
+}
 
 /**
  * Splits text into search terms. Chinese has no spaces, so it is split into overlapping pairs of characters. A dictionary
@@ -20,7 +26,6 @@ export const searchOptions = {
    * its runbook, rather than to a page that mentions it or to a destructive step in the middle.
    */
   boostDocument: (id: string, _term: string, { titles }: { titles: readonly string[] }): number => {
-    if (id.includes("/assumptions/")) return 0.5;
     if (titles.length > 0) return 1;
     return id.includes("/runbooks/") ? 5 : 3;
   },

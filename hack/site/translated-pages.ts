@@ -1,7 +1,7 @@
 // Which pages are translated, and where their translations are.
 
-/** The reference is not translated: much of it is generated, or is for contributors. */
-const translatedFolders = /^docs\/(tutorials|operations|runbooks)\/.+\.md$/;
+/** The reference, much of which is generated, and the contributors' pages are not translated. */
+const translatedPages = /^docs\/(README|(tutorials|operations|runbooks)\/.+)\.md$/;
 
 /** A summary rather than a full translation. */
 export const japaneseReadme = "README.ja.md";
@@ -15,5 +15,5 @@ export function findEnglishSource(file: string): string | undefined {
 /** Returns the path of an English page's Chinese translation, or undefined if it is not to have one. */
 export function findChinesePage(englishFile: string): string | undefined {
   if (englishFile === "README.md") return "README.zh-CN.md";
-  return translatedFolders.test(englishFile) ? englishFile.replace("docs/", "docs/zh/") : undefined;
+  return translatedPages.test(englishFile) ? englishFile.replace("docs/", "docs/zh/") : undefined;
 }

@@ -209,6 +209,16 @@ describe("the documentation site in a real browser", function () {
     });
   }
 
+  it("finds no page for contributors", async () => {
+    const { page } = await openPage("");
+    await page.locator(".DocSearch-Button").first().click();
+    await page.locator(".search-input").fill("fault matrix");
+    await page.locator("a.result").first().waitFor();
+
+    equal(await page.locator('a.result[href*="/contributing/"]').count(), 0);
+    await page.close();
+  });
+
   it("fits a phone screen, with wide content scrolling in its own container", async () => {
     const { page, problems } = await openPage("", {
       viewport: { width: 390, height: 844 },

@@ -1,6 +1,6 @@
 import { readFileSync } from "fs";
 import { defineConfig } from "vitepress";
-import { buildSidebar, keepLanguage, languages, resolveLink, slugifyHeading, toSourcePath } from "../links";
+import { buildSidebar, indexFile, keepLanguage, languages, resolveLink, slugifyHeading, toSourcePath } from "../links";
 import { searchOptions, tokenize } from "../search";
 import { uiStrings } from "../ui-strings";
 
@@ -50,11 +50,12 @@ function joinChineseLines(md) {
 }
 
 function buildLocale(language) {
-  const { folder, readme } = languages[language];
+  const { folder, documents } = languages[language];
+  const index = documents + indexFile;
   const { label, lang, title, description, home, theme } = uiStrings[language];
 
   // A topic opens when one of its pages is shown. A part with one topic lists its pages directly.
-  const groups = buildSidebar(readme, readFileSync(`../../${readme}`, "utf8")).map(({ text, items: topics }) => ({
+  const groups = buildSidebar(index, readFileSync(`../../${index}`, "utf8")).map(({ text, items: topics }) => ({
     text,
     items: topics.length === 1 ? topics[0].items : topics.map((topic) => ({ ...topic, collapsed: true })),
   }));

@@ -2,6 +2,7 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { command, listSiteDocuments } from "../../../../hack/site/command";
 import {
   buildSidebar,
+  indexFile,
   keepLanguage,
   languages,
   resolveLink,
@@ -9,6 +10,7 @@ import {
   toSourcePath,
 } from "../../../../hack/site/links";
 import { movedPages } from "../../../../hack/site/moved-pages";
+import { isSearchable } from "../../../../hack/site/search";
 import { uiStrings } from "../../../../hack/site/ui-strings";
 import { readProjectFile } from "../../../support/project-files";
 import { runCommand } from "../../../support/run-command";
@@ -23,7 +25,7 @@ describe("the documentation site", () => {
   });
 
   it("has no page for other files", () => {
-    for (const file of ["README.ja.md", "CHANGELOG.md", "docs/ram-policy.json", "docs", "examples/README.md"]) {
+    for (const file of ["CHANGELOG.md", "docs/ram-policy.json", "docs", "examples/README.md"]) {
       equal(toPagePath(file), undefined, file);
     }
   });
@@ -32,6 +34,8 @@ describe("the documentation site", () => {
     for (const [file, link, expected] of [
       ["README.md", "docs/operations/dns.md", "/operations/dns.html"],
       ["README.md", "README.zh-CN.md", "/zh/"],
+      ["README.md", "README.ja.md", "/ja.html"],
+      ["README.zh-CN.md", "docs/zh/README.md", "/zh/manual.html"],
       ["docs/operations/dns.md", "../runbooks/README.md#by-alert", "/runbooks/#by-alert"],
       ["docs/contributing/assumptions/consul.md", "../../../README.md", "/"],
       ["docs/zh/operations/dns.md", "../../pictures/a.zh-CN.svg", "/pictures/a.zh-CN.svg"],
@@ -52,18 +56,30 @@ describe("the documentation site", () => {
     equal(resolveLink("docs/operations/dns.md", "../../cli/bin.js", undefined), undefined);
   });
 
-  for (const { readme, folder } of Object.values(languages)) {
-    it(`lists every page once, in four parts, in the sidebar built from ${readme}`, () => {
-      const parts = buildSidebar(readme, readProjectFile(readme));
+  for (const { documents, folder } of Object.values(languages)) {
+    const index = documents + indexFile;
+
+    it(`lists every page for operators once, in four parts, in the sidebar built from ${index}`, () => {
+      const parts = buildSidebar(index, readProjectFile(index));
       equal(parts.length, 4);
 
       const sidebarLinks = parts.flatMap(({ items }) => items).flatMap(({ items }) => items.map(({ link }) => link));
       const pageLinks = listSiteDocuments()
-        .filter((file) => file.startsWith("docs/") && !file.startsWith("docs/zh/"))
+        .filter((file) => /^docs\/(?!zh\/|contributing\/|README\.md)/.test(file))
         .map((file) => resolveLink("README.md", file, undefined)?.replace("/", `/${folder}`));
       deepEqual(sidebarLinks.sort(), pageLinks.sort());
     });
   }
+
+  it("leaves the contributors' pages, the index and the Japanese summary out of the search", () => {
+    const hidden = listSiteDocuments().filter((file) => !isSearchable(file));
+
+    ok(hidden.includes("docs/contributing/assumptions/consul.md"));
+    deepEqual(
+      hidden.filter((file) => !file.startsWith("docs/contributing/")),
+      ["README.ja.md", "docs/README.md", "docs/zh/README.md"],
+    );
+  });
 
   it("keeps readers of a Chinese page on the Chinese site when they open the reference", () => {
     equal(keepLanguage("zh/index.md", "/reference/cli.html#init"), "/zh/reference/cli.html#init");

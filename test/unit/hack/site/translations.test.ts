@@ -20,10 +20,13 @@ describe("the committed translations", () => {
     });
   }
 
-  it("cover the README, tutorials, operations and runbooks, and nothing else", () => {
+  it("cover the README, the index, tutorials, operations and runbooks, and nothing else", () => {
     const parts = listTranslations().map((file) => file.split("/")[2] ?? file);
 
-    deepEqual([...new Set(parts)], ["README.ja.md", "README.zh-CN.md", "operations", "runbooks", "tutorials"]);
+    deepEqual(
+      [...new Set(parts)],
+      ["README.ja.md", "README.zh-CN.md", "README.md", "operations", "runbooks", "tutorials"],
+    );
     match(checkTranslation("docs/zh/reference/cli.md").join(), /delete it$/);
   });
 
