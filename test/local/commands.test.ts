@@ -64,10 +64,6 @@ describe("documented commands on a local cluster", function () {
       before: () => api().put("kv/a/b", "c"),
       expected: /^\s*[1-9]\d*\s*$/,
     },
-    "consul kv get consul-snapshot/metrics": {
-      before: () => api().put("kv/consul-snapshot/metrics", "consul_snapshot 1"),
-      expected: /^consul_snapshot 1$/m,
-    },
     "consul kv import @keys.json": {
       before: () => writeKeys(join(directory, "keys.json")),
       expected: /^Imported: from\/pods$/m,

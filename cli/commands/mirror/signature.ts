@@ -54,7 +54,7 @@ export async function verifySignature(data: Uint8Array, signature: Uint8Array, k
 
     throw new Error(
       `${(cause as Error).message}; the bundled signing key expired on ${expiry.toISOString().slice(0, 10)}: ` +
-        `replace it with the renewed key, see ${formatDocsPath("reference/assumptions/consul.md#versions")}`,
+        `replace it with the renewed key, see ${formatDocsPath("contributing/assumptions/consul.md#versions")}`,
       { cause },
     );
   }

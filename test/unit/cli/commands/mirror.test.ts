@@ -181,7 +181,7 @@ describe("the mirror command", function () {
       const key = { armored: copy.publicKey, fingerprint: privateKey.getFingerprint() };
       await rejects(
         verifySignature(sums, (await signing) as Uint8Array, key),
-        /[^;]+; the bundled signing key expired on 2026-01-02: replace it with the renewed key, see docs\/reference\/assumptions\/consul\.md#versions$/,
+        /[^;]+; the bundled signing key expired on 2026-01-02: replace it with the renewed key, see docs\/contributing\/assumptions\/consul\.md#versions$/,
       );
     });
   });
