@@ -49,7 +49,9 @@ function clusterIdentifiers(stack: string, { serversStack, servers }: ClusterSet
 
 function readOtherSettings(file: string): z.output<typeof otherSettings> {
   try {
-    const document = parseDocument(decodeText(readFileSync(file)) ?? "", { merge: true });
+    // Pulumi reads a lone CR as a line break, and the YAML library does not.
+    const text = decodeText(readFileSync(file))?.replace(/\r\n?/g, "\n");
+    const document = parseDocument(text ?? "", { merge: true });
     const config = (document.toJS() as { config?: Record<string, unknown> } | null)?.config ?? {};
     const entries = Object.entries(config).map(([key, value]) => [key.replace(/^consul:/, ""), value]);
     return otherSettings.parse(Object.fromEntries(entries));

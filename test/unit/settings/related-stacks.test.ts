@@ -13,7 +13,7 @@ describe("findRelatedContentsFolders", () => {
     const agentsStack = (folder: string): string =>
       `config:\r\n  consul:serversStack: org/consul/prod\r\n  consul:apps: [{ contents: ${folder} }]`;
     writeFiles(project, {
-      "Pulumi.prod.yaml": "config:\n  contents: main",
+      "Pulumi.prod.yaml": "# CR line endings\rconfig:\r  contents: main",
       "Pulumi.a.yaml": agentsStack("orders"),
       "Pulumi.b.yaml": Buffer.from(`\ufeff${agentsStack("billing")}`, "utf16le"),
       "Pulumi.staging.yaml": "config:\n  consul:contents: staging\n  consul:apps: { secure: x }",
