@@ -34,7 +34,11 @@ export function editStackFile(stack: string, edits: readonly Edit[], directory =
   const source = existsSync(file) ? realpathSync(file) : join(programDir, fileName);
   const original = readFileSync(source);
 
-  let text = new TextDecoder(detectEncoding(original), { fatal: true }).decode(original);
+  const originalText = new TextDecoder(detectEncoding(original), { fatal: true }).decode(original);
+  const hasOnlyCr = originalText.includes("\r") && !originalText.includes("\n");
+
+  // Pulumi reads a lone CR as a line break, and the YAML library does not.
+  let text = originalText.replace(/\r(?!\n)/g, "\n");
   for (const edit of edits) {
     try {
       text = applyEdit(text, edit, directory);
@@ -44,6 +48,8 @@ export function editStackFile(stack: string, edits: readonly Edit[], directory =
       throw new Error(`${message}, then run this command again`, { cause });
     }
   }
+
+  if (hasOnlyCr) text = text.replaceAll("\n", "\r");
 
   const destination = existsSync(file) ? source : file;
   const temporary = `${destination}.${process.pid}.tmp`;

@@ -104,11 +104,19 @@ describe("editing a stack file", () => {
   };
 
   for (const [name, [before, edits, after]] of Object.entries(cases)) {
-    it(`${name}, with either line ending`, () => {
-      assert.equal(edit(before, ...edits), after);
-      assert.equal(edit(before.replaceAll("\n", "\r\n"), ...edits), after.replaceAll("\n", "\r\n"));
+    it(`${name}, with any line ending`, () => {
+      for (const ending of ["\n", "\r\n", "\r"]) {
+        assert.equal(edit(before.replaceAll("\n", ending), ...edits), after.replaceAll("\n", ending));
+      }
     });
   }
+
+  it("edits a file with mixed line endings", () => {
+    assert.equal(
+      edit("# Production\rconfig:\n  consul:gossip:\r    generation: 1\r\n", promote),
+      "# Production\nconfig:\n  consul:gossip:\n    generation: 2\r\n",
+    );
+  });
 
   it("keeps the encoding and the byte-order mark", () => {
     const render = (generation: number) => `\ufeff# 生产环境\nconfig:\n  consul:gossip: { generation: ${generation} }`;
