@@ -70,6 +70,17 @@ export interface Deployment extends Omit<Stack, "name" | "reference" | "outputs"
   readonly outputs: Readonly<Record<string, unknown>>;
 }
 
+/** The Pulumi CLI has failed. */
+class PulumiError extends Error {
+  constructor(
+    command: string,
+    readonly reason: string,
+    cause: unknown,
+  ) {
+    super(`pulumi ${command}: ${reason}`, { cause });
+  }
+}
+
 /** The exported state of a large program can be hundreds of megabytes. */
 const maxPulumiOutputBytes = 512 << 20;
 
@@ -142,7 +153,11 @@ export async function readDeployment(
 
 /** Sets the Pulumi config of this process to that of the stack. */
 async function loadPulumiConfig(stackRef: string): Promise<void> {
-  const json = await runPulumi("config", "--json", "--show-secrets", "--stack", stackRef);
+  const json = await runPulumi("config", "--json", "--show-secrets", "--stack", stackRef).catch(
+    async (cause: unknown) => {
+      throw cause instanceof PulumiError ? new Error(await describeUnreadableStack(stackRef, cause), { cause }) : cause;
+    },
+  );
   const entries = JSON.parse(json) as Record<string, { value?: string }>;
 
   const config: Record<string, string> = { ...readProject().config };
@@ -152,6 +167,18 @@ async function loadPulumiConfig(stackRef: string): Promise<void> {
     config[key.includes(":") ? key : `consul:${key}`] = value;
   }
   pulumi.runtime.setAllConfig(config);
+}
+
+async function describeUnreadableStack(stackRef: string, { reason }: PulumiError): Promise<string> {
+  if (!reason.startsWith("no stack named")) return `cannot read the stack ${stackRef}: ${reason}`;
+
+  const available = await runPulumi("stack", "ls", "--json")
+    .then((json) => (JSON.parse(json) as { name: string }[]).map(({ name }) => name).join(", ") || "none")
+    .catch(() => "unknown");
+  return (
+    `stack ${stackRef} not found in the Pulumi backend; available stacks: ${available}. ` +
+    `Check the backend with \`pulumi whoami --verbose\`, or create the stack with \`pulumi stack init ${stackRef}\``
+  );
 }
 
 function selectComponent(
@@ -259,6 +286,7 @@ export async function runPulumi(...args: string[]): Promise<string> {
 
     const errorOutput = stderr.trim();
     const errorLine = errorOutput.split("\n").find((line) => line.startsWith("error:"));
-    throw new Error(`pulumi ${args.slice(0, 2).join(" ")}: ${errorLine ?? (errorOutput || message)}`, { cause: error });
+    const reason = errorLine?.replace(/^error: */, "") ?? (errorOutput || message);
+    throw new PulumiError(args.slice(0, 2).join(" "), reason, error);
   }
 }

@@ -660,9 +660,15 @@ describe("the status command", () => {
       await rejects(readStack("nope"), /stack file Pulumi\.nope\.yaml not found/);
     });
 
+    it("if the Pulumi backend does not have the stack", async () => {
+      const script = `[ "$2" = ls ] && echo '[{"name":"dev"}]' && exit; echo "error: no stack named 'prod' found" >&2`;
+      fakePulumi(directory, prodConfig(), {}, `${script}; exit 255`);
+      await assertFails(["prod"], /^status: stack prod not found in the Pulumi backend; available stacks: dev\. .*\n$/);
+    });
+
     it("if the Pulumi CLI fails", async () => {
-      fakePulumi(directory, prodConfig(), {}, 'echo "error: no stack named prod found" >&2; exit 255');
-      await assertFails(["prod"], /^status: pulumi config --json: error: no stack named prod found\n$/);
+      fakePulumi(directory, prodConfig(), {}, 'echo "error: incorrect passphrase" >&2; exit 255');
+      await assertFails(["prod"], /^status: cannot read the stack prod: incorrect passphrase\n$/);
     });
 
     it("if the Pulumi CLI is not installed", async () => {
