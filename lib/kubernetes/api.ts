@@ -8,7 +8,7 @@ import { getProxyForUrl } from "proxy-from-env";
 import { buffer } from "stream/consumers";
 import { parse } from "yaml";
 import { gunzipSync } from "zlib";
-import type { KubectlOptions } from "../transport/kubectl";
+import { findKubeconfigFile, KubectlOptions } from "../transport/kubectl";
 
 export interface ApiResponse {
   readonly body: string;
@@ -103,12 +103,13 @@ async function loadKubeconfig(kubeconfig: string | undefined): Promise<KubeConfi
     return config;
   };
 
+  const path = kubeconfig === undefined ? undefined : findKubeconfigFile(kubeconfig);
   try {
-    if (kubeconfig !== undefined && !existsSync(kubeconfig)) return load(kubeconfig, process.cwd());
+    if (kubeconfig !== undefined && path === undefined) return load(kubeconfig, process.cwd());
 
     // The first definition of a name wins, as in kubectl. The library's own merge rejects duplicates.
     const merged = new KubeConfig();
-    for (const file of kubeconfig === undefined ? listDefaultKubeconfigs() : [kubeconfig]) {
+    for (const file of path === undefined ? listDefaultKubeconfigs() : [path]) {
       const config = load(readFileSync(file, "utf8"), dirname(resolve(file)));
       merged.clusters.push(...config.clusters);
       merged.users.push(...config.users);

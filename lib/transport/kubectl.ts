@@ -1,11 +1,12 @@
-import { mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "fs";
+import { homedir, tmpdir } from "os";
+import { join, resolve } from "path";
 import { execute } from "./execute";
 
 /** How to reach a cluster. Without a kubeconfig, the user's own is used. */
 export interface KubectlOptions {
   readonly namespace: string;
+  /** The contents or the path of a kubeconfig file. */
   readonly kubeconfig?: string | undefined;
   readonly context?: string | undefined;
 }
@@ -25,7 +26,26 @@ export interface KubectlRunOptions {
   readonly seconds?: number;
 }
 
-/** If the options contain a kubeconfig, writes it to a temporary file. */
+/**
+ * Pulumi's provider accepts a kubeconfig as a path too.
+ * @returns the absolute path, or undefined if `kubeconfig` is the contents of a file
+ * @throws if it is the path of a file that does not exist
+ */
+export function findKubeconfigFile(kubeconfig: string): string | undefined {
+  const path = resolve(kubeconfig.replace(/^~(?=\/)/, homedir()));
+  if (existsSync(path)) return path;
+
+  const looksLikePath = /[/.]/.test(kubeconfig) && !/[\n:]/.test(kubeconfig);
+  if (!looksLikePath) return undefined;
+
+  // The value is not quoted, because it may be a kubeconfig in base64.
+  throw new Error(
+    "consul:cluster.kubeconfig is neither a kubeconfig nor the path of a file on this machine. " +
+      "Set it with `pulumi config set --secret --path consul:cluster.kubeconfig < FILE`",
+  );
+}
+
+/** If the options have the contents of a kubeconfig, writes them to a temporary file. */
 export function prepareKubectl(cluster: KubectlOptions): KubectlInvocation {
   const { namespace, kubeconfig, context } = cluster;
   const env = { ...process.env };
@@ -38,7 +58,10 @@ export function prepareKubectl(cluster: KubectlOptions): KubectlInvocation {
   process.once("exit", cleanUp);
 
   try {
-    if (kubeconfig !== undefined) {
+    const file = kubeconfig === undefined ? undefined : findKubeconfigFile(kubeconfig);
+    if (file !== undefined) {
+      env.KUBECONFIG = file;
+    } else if (kubeconfig !== undefined) {
       tempDirectory = mkdtempSync(join(tmpdir(), "consul-kubeconfig-"));
       env.KUBECONFIG = join(tempDirectory, "config");
       writeFileSync(env.KUBECONFIG, kubeconfig, { mode: 0o600 });
