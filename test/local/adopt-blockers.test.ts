@@ -70,16 +70,17 @@ describe("adopt", function () {
     return { ...(JSON.parse(stdout) as AdoptResult), stdout, files: readdirSync(directory) };
   }
 
-  /** Waits until each plan has exactly these blockers. Only a plan without any may get a file. */
+  /** Waits until each plan has exactly these blockers. Every plan gets a file, which lists them. */
   const expectBlockers = (expected: { takeover: RegExp[]; stay: RegExp[] }, args: readonly string[] = []) =>
     eventually(
       "adopt reports the blockers",
       async () => {
         const { ways, files } = await adopt(args);
-        for (const { way, obstacles, file, written } of ways) {
+        for (const { way, obstacles, file, written, content } of ways) {
           equal(obstacles.length, expected[way].length, `${way}: ${obstacles.join("\n")}`);
           for (const [index, pattern] of expected[way].entries()) match(obstacles[index] ?? "", pattern);
-          deepEqual([written, files.includes(file)], [obstacles.length === 0, obstacles.length === 0]);
+          deepEqual([written, files.includes(file)], [true, true]);
+          deepEqual(content.match(/(?<=^# - ).*/gm) ?? [], obstacles);
         }
       },
       60,

@@ -17,7 +17,7 @@ export interface AdoptOptions extends ConnectionOptions {
 }
 
 /**
- * Inspects a cluster and writes a stack file for each migration strategy that has no blocker.
+ * Inspects a cluster and writes a stack file for each migration strategy.
  * @returns the report to print
  */
 export async function adoptCluster(
@@ -38,7 +38,7 @@ export async function adoptCluster(
   const strategies = planAdoption(cluster, stack).map((strategy): PlanWithStackFile => {
     const file = `Pulumi.${stack}${strategy.way === "stay" ? "-agents" : ""}.yaml`;
     const content = renderStackFile(cluster, strategy, endpoint.ca);
-    const written = strategy.obstacles.length === 0 && writeIfAbsent(join(directory, file), content);
+    const written = writeIfAbsent(join(directory, file), content);
     return { ...strategy, file, content, written };
   });
 

@@ -8,7 +8,7 @@ import type { AgentApi } from "./inspect-agents";
 const description = `Inspect an existing Consul cluster and plan its migration. The cluster is not changed.
 
 Reports blockers and what would not be preserved. Writes two stack files to start from: one that replaces your \
-servers with new ones, and one that keeps your servers and adds agents. A plan with blockers gets no file, and an \
+servers with new ones, and one that keeps your servers and adds agents. Each file lists its plan's blockers. An \
 existing file is never overwritten.
 
 Connects to every member to read its configuration. The token needs read access to agent, node, service, session, key, \

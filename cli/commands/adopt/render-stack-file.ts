@@ -6,6 +6,7 @@ import { schema } from "../../../settings";
 import { listServerGossipPorts } from "./blockers";
 import { Cluster, coversName, usesTls } from "./cluster";
 import type { AdoptionPlan } from "./plan";
+import { escapeLine } from "./report";
 import { chooseServerApi, findTokenJobProblem } from "./server-api";
 
 const secretHint = "set with pulumi config set --secret --path";
@@ -20,6 +21,10 @@ export function renderStackFile(cluster: Cluster, plan: AdoptionPlan, ca: string
 
   if (!packaged) lines.push("# yaml-language-server: $schema=settings/stack-file.schema.json");
   lines.push(`# See ${document} for the steps. Replace every <placeholder>.`);
+  if (plan.obstacles.length > 0) {
+    lines.push("# Do not deploy this file. Fix these blockers, delete the file and run `adopt` again:");
+    lines.push(...plan.obstacles.map((obstacle) => `# - ${escapeLine(obstacle)}`));
+  }
   if (cluster.unseen.length > 0) {
     lines.push("# Parts of the cluster could not be inspected. See the report of `adopt`.");
   }

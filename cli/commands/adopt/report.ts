@@ -8,7 +8,7 @@ import type { AdoptionPlan } from "./plan";
 export interface PlanWithStackFile extends AdoptionPlan {
   readonly file: string;
   readonly content: string;
-  /** False if the plan has blockers, or if the file already existed and was left unchanged. */
+  /** False if the file already existed and was left unchanged. */
   readonly written: boolean;
 }
 
@@ -143,9 +143,9 @@ function formatPlan(plan: PlanWithStackFile): string[] {
 }
 
 function formatFileStatus({ written, obstacles }: PlanWithStackFile): string {
-  if (written) return "created";
-  if (obstacles.length > 0) return "not written; fix the blockers and run adopt again";
-  return "already exists and was not overwritten; use --stack to choose another name";
+  if (!written) return "already exists and was not overwritten; use --stack to choose another name";
+  if (obstacles.length > 0) return "created, but do not deploy it: fix the blockers, delete it and run adopt again";
+  return "created";
 }
 
 function formatLoss({ what, fix, items, complete }: Loss): string[] {

@@ -121,6 +121,16 @@ describe("planAdoption", () => {
     }
   });
 
+  it("warns against deploying a plan with blockers, in its stack file and in the report", () => {
+    const existing = cluster();
+    const plan = { ...planTakeover(existing), obstacles: ["node a\nconfig: is too old"] };
+    const content = renderStackFile(existing, plan, undefined);
+
+    match(content, /^# Do not deploy this file\..*\n# - node a\\u000aconfig: is too old\nconfig:$/m);
+    const report = formatAdoptionReport(existing, [{ ...plan, file: "Pulumi.prod.yaml", content, written: true }]);
+    match(report, /Pulumi\.prod\.yaml: created, but do not deploy it/);
+  });
+
   it("reports losses as unknown if their source could not be read", () => {
     const blind = cluster({ unseen: [{ what: "sessions", why: "403" }] });
     const plans = [{ ...planAgentsOnly(blind), file: "", content: "", written: true }];
