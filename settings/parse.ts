@@ -26,7 +26,9 @@ export function parseSettings(
   const { data, error } = schemaWithRules.safeParse(input);
   if (error) {
     const root = jsonSchema();
-    const issues = toValidationIssues(error, input, isSecret, (block, key) => describeUnknownKey(block, key, root));
+    const issues = toValidationIssues(schema, error, input, isSecret, (block, key) =>
+      describeUnknownKey(block, key, root),
+    );
     throw new SettingsError(issues);
   }
 

@@ -79,16 +79,18 @@ export function reportDuplicates(
 
 /**
  * Converts a zod error to validation issues, with secret values masked.
+ * @param schema the schema that rejected `input`
  * @param isSecret whether a top-level setting is secret
  */
 export function toValidationIssues(
+  schema: z.ZodType,
   error: z.ZodError,
   input: unknown,
   isSecret: (key: string) => boolean,
   describeUnknownKey: UnknownKeyDescriber,
 ): ValidationIssue[] {
   return error.issues
-    .flatMap((issue) => convertIssue(issue, input, describeUnknownKey))
+    .flatMap((issue) => convertIssue(schema, issue, input, describeUnknownKey))
     .map((issue) => {
       const topLevelKey = /^\w+/.exec(issue.key)?.[0] ?? "";
       const mustMask = isSecret(topLevelKey) || secretSettings.test(issue.key);
@@ -97,6 +99,7 @@ export function toValidationIssues(
 }
 
 function convertIssue(
+  schema: z.ZodType,
   issue: z.core.$ZodIssue,
   input: unknown,
   describeUnknownKey: UnknownKeyDescriber,
@@ -120,8 +123,18 @@ function convertIssue(
   const message = issue.message.startsWith("Invalid input") ? "must be a block of settings" : issue.message;
   if (value === undefined) return [{ key, value, message: `required; ${message}` }];
 
-  const hint = getYamlHint(issue, value);
+  const hint = isValidWithoutQuotes(schema, input, path) ? "remove the quotes" : getYamlHint(issue, value);
   return [{ key, value, message: hint === undefined ? message : `${message} (${hint})` }];
+}
+
+/** Whether the value at `path` is a quoted number or boolean, and its field accepts it without the quotes. */
+function isValidWithoutQuotes(schema: z.ZodType, input: unknown, path: Path): boolean {
+  const value = getValueAt(input, path);
+  if (typeof value !== "string" || !/^(-?(0|[1-9]\d*)(\.\d+)?|true|false)$/i.test(value)) return false;
+
+  const { error } = schema.safeParse(replaceValueAt(input, path, JSON.parse(value.toLowerCase())));
+  const fieldIssues = error?.issues.filter((issue) => getRuleParams(issue) === undefined) ?? [];
+  return !fieldIssues.some((issue) => formatPath(issue.path as Path) === formatPath(path));
 }
 
 /** For a value of the wrong type, how to write the expected type in YAML. */
@@ -147,6 +160,14 @@ export function formatPath(path: Path): string {
 
 function getValueAt(root: unknown, path: Path): unknown {
   return path.reduce<unknown>((parent, key) => (parent as Record<string | number, unknown> | undefined)?.[key], root);
+}
+
+/** Returns a copy of `root` with another value at `path`. */
+export function replaceValueAt(root: unknown, [key, ...rest]: Path, value: unknown): unknown {
+  if (key === undefined) return value;
+
+  const copy = Array.isArray(root) ? [...(root as unknown[])] : { ...(root as object | undefined) };
+  return Object.assign(copy, { [key]: replaceValueAt(getValueAt(root, [key]), rest, value) });
 }
 
 function formatValue(value: unknown): string {

@@ -39,12 +39,13 @@ function readWindow(stack: string, directory: string): Settings["maintenance"] {
   if (config[key] === undefined) return undefined;
 
   const input = { maintenance: parseConfigValue(config, key) };
-  const { data, error } = schema.pick({ maintenance: true }).safeParse(input);
+  const windowSchema = schema.pick({ maintenance: true });
+  const { data, error } = windowSchema.safeParse(input);
   if (data) return data.maintenance;
 
   const isSecret = () => false;
   const describeUnknownKey = () => "unknown setting";
-  const messages = toValidationIssues(error, input, isSecret, describeUnknownKey).map(
+  const messages = toValidationIssues(windowSchema, error, input, isSecret, describeUnknownKey).map(
     ({ key, value, message }) => `consul:${key}: ${JSON.stringify(value)} - ${message}`,
   );
   throw new Error(`${file}: ${messages.join("; ")}`);

@@ -103,6 +103,28 @@ describe("YAML hints for a value of the wrong type", () => {
       createSettings({ podAnnotations: { on: true } }),
       "agents.podAnnotations.on: must be a string (put the value in quotes)",
     ],
+    [
+      createSettings({}, {}, { gossip: { generation: "2" } }),
+      "gossip.generation: must be an integer from 1 to 1000 (remove the quotes)",
+    ],
+    [
+      createSettings({}, {}, { gossip: { alsoAccepted: ["2"] } }),
+      "gossip.alsoAccepted[0]: must be an integer from 1 to 1000 (remove the quotes)",
+    ],
+    [
+      createSettings({}, {}, { backups: { everyHours: "6" } }),
+      "backups.everyHours: must be one of 1, 2, 3, 4, 6, 8, 12, 24 (hours) (remove the quotes)",
+    ],
+    [
+      createSettings({ updatePace: { maxUnavailable: "2" } }),
+      "agents.updatePace.maxUnavailable: must be a positive integer or a percentage such as 10% (remove the quotes)",
+    ],
+    [createSettings({ leaveOnStop: "true" }), "agents.leaveOnStop: must be true or false (remove the quotes)"],
+    [createSettings({}, { ui: "False" }), "servers.ui: must be true or false (remove the quotes)"],
+    // Without the quotes, these would still be invalid.
+    [createSettings({}, {}, { gossip: { generation: "two" } }), "gossip.generation: must be an integer from 1 to 1000"],
+    [createSettings({ leaveOnStop: "1" }), "agents.leaveOnStop: must be true or false"],
+    [createSettings({ recursors: ["10"] }), "agents.recursors[0]: must be an IPv4 address such as 10.16.190.28"],
     [createSettings(null), "agents: must specify a platform: kubernetes or local (use {} for an empty block)"],
     [createSettings({}, {}, { backups: null }), "backups: must be a block of settings (use {} for an empty block)"],
     [createSettings({}, {}, { apps: null }), "apps: must be a list of applications (use [] for an empty list)"],
