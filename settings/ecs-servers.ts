@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { canEncryptSystemDisk, zonesWithoutSystemDiskEncryption } from "../lib/alicloud/regions";
+import { maxInstanceTags, requiredTagCount } from "../lib/consul/instance/tags";
 import { extraConfig } from "./extra-config";
 import { cidrContains, getAddressRange } from "./ip";
 import { IssueReporter, Path, rule } from "./validation";
@@ -120,21 +121,17 @@ const dataDisk = z
     }),
   );
 
-/** The number of tags that this program sets on each instance. */
-export const managedTagCount = 8;
-const maxInstanceTags = 20;
-
 /** Tag keys reserved by Alibaba Cloud or this program. Tag keys are case-insensitive. */
 const reservedTagKey = /^(acs:|aliyun|consul-)|https?:\/\//i;
 
 const tags = stringMap("a map of tag keys to values").check(
   rule((tags, report) => {
     const entries = Object.entries(tags);
-    const maxUserTags = maxInstanceTags - managedTagCount;
+    const maxUserTags = maxInstanceTags - requiredTagCount;
     if (entries.length > maxUserTags) {
       report(
         [],
-        `must have at most ${maxUserTags} tags: ECS allows ${maxInstanceTags} per instance, and this stack uses ${managedTagCount}`,
+        `must have at most ${maxUserTags} tags: ECS allows ${maxInstanceTags} per instance, and this stack needs ${requiredTagCount}`,
         `${entries.length} tags`,
       );
     }

@@ -5,7 +5,6 @@ import { isNewer, oldestSupportedVersion, supportsPolicyBinding } from "../lib/c
 import { formatDocsPath } from "../lib/hints";
 import { getRamNames, getServersRegion, parseRrsaClusterId } from "./backups";
 import { clusterAccessError, cluster as clusterSchema } from "./cluster";
-import { managedTagCount } from "./ecs-servers";
 import { expectedApiServer } from "./logins";
 import { validatePeers } from "./peers";
 import type { ParsedSettings } from "./schema";
@@ -22,7 +21,6 @@ export const crossBlockRules: readonly CrossBlockRule[] = [
   validateExistingServerTokens,
   validateStackLayout,
   validateMigrationAcls,
-  validateMigrationTags,
   validateVersion,
   validateDownloadMirror,
   validateClusterRequired,
@@ -123,15 +121,6 @@ function validateMigrationAcls({ migration, apps, logins, monitoring }: ParsedSe
       `requires ACLs, which are disabled until consul:migration.tls is "use" (${formatDocsPath("operations/migration.md")})`,
     );
   }
-}
-
-/** A migration records its progress in one more instance tag. */
-function validateMigrationTags({ migration, servers }: ParsedSettings, report: IssueReporter): void {
-  if (!migration || servers?.platform !== "ecs") return;
-
-  const count = Object.keys(servers.tags).length;
-  const max = 20 - managedTagCount - 1; // ECS allows 20
-  if (count > max) report(["servers", "tags"], `must have at most ${max} tags during a migration`, `${count} tags`);
 }
 
 function validateVersion({ version, servers }: ParsedSettings, report: IssueReporter): void {

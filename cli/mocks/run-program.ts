@@ -1,6 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { MockMonitor } from "@pulumi/pulumi/runtime/mocks";
 import { Cloud } from "../../lib/alicloud/cloud";
+import { expandConfigTags } from "../../lib/consul/instance/tags";
 import { Transport } from "../../lib/transport/transport";
 import { loadSettings, Settings } from "../../settings";
 import { createConsulStack } from "../../stacks/consul";
@@ -115,7 +116,7 @@ export async function runProgram(
       const inputs = normalizeInputs(args.type, args.name, args.inputs);
       if (args.type === "alicloud:ecs/instance:Instance" && cloud instanceof FakeCloud) {
         const { instanceName, tags } = inputs as { instanceName: string; tags: Record<string, string> };
-        cloud.setRunningConfig(instanceName, tags["consul-config"] ?? "");
+        cloud.setRunningConfig(instanceName, expandConfigTags(tags)["consul-config"] ?? "");
       }
       return failures.track(() => providers.resource({ ...args, inputs }));
     },

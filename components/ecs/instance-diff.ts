@@ -1,9 +1,9 @@
 import * as pulumi from "@pulumi/pulumi";
+import { Tags } from "../../lib/consul/instance/tags";
 import { findChangedFiles, UserData } from "../../lib/consul/instance/user-data";
 import { stableJson } from "../../lib/consul/node";
 import { resolveOutput } from "../resolve-output";
 
-export type Tags = Readonly<Record<string, string>>;
 export type Inputs = Readonly<Record<string, unknown>>;
 
 /** How an update affects a server, from least to most disruptive. Each effect includes the ones before it. */
@@ -54,11 +54,6 @@ const optionalInputs = new Set(["keyName", "deploymentSetId"]);
 
 const maxFilesInPreview = 6;
 
-/** Returns the tags that record the desired configuration. Only the instance itself knows what it actually runs. */
-export function getConfigTags({ config, start, files }: UserData): Tags {
-  return { "consul-config": config, "consul-start": start, "consul-files": files };
-}
-
 /** @param stoppingInputs the result of `findStoppingInputs` */
 export function getUpdateEffect(oldTags: Tags, newTags: Tags, stoppingInputs: readonly string[]): UpdateEffect {
   const hasChanged = (tag: string) => oldTags[tag] !== newTags[tag];
@@ -101,7 +96,8 @@ export function logPlannedEffect(server: string, diff: InstanceDiff, userData: p
   if (digestsAreKnown) {
     const effect = getUpdateEffect(oldTags, newTags, stoppingInputs);
     userData.apply((resolved) => {
-      const files = abbreviate(findChangedFiles(oldTags["consul-files"] ?? "", resolved));
+      const oldFiles = oldTags["consul-files"];
+      const files = oldFiles === undefined ? [] : abbreviate(findChangedFiles(oldFiles, resolved));
       log(effectDescriptions[effect], effect === "none" ? [] : [...stoppingInputs, ...files]);
     });
   } else if (stoppingInputs.length > 0) {

@@ -1,6 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { Cloud } from "../../lib/alicloud/cloud";
 import { certificateDates, revokeTokens } from "../../lib/consul/commands";
+import { expandConfigTags, Tags } from "../../lib/consul/instance/tags";
 import { UserData } from "../../lib/consul/instance/user-data";
 import { isSameVersion } from "../../lib/consul/releases";
 import { serverSnapshotDirs } from "../../lib/consul/snapshots/snapshots";
@@ -13,7 +14,7 @@ import { RolloutArgs } from "../servers/args";
 import { Rollout } from "../servers/rollout";
 import { changesSigningCa } from "../servers/rotation";
 import { takeUpgradeSnapshot } from "../snapshots/upgrade-snapshot";
-import { findStoppingInputs, getUpdateEffect, InstanceDiff, logPlannedEffect, Tags } from "./instance-diff";
+import { findStoppingInputs, getUpdateEffect, InstanceDiff, logPlannedEffect } from "./instance-diff";
 import { ApplyMode, ServerUpdater } from "./server-updater";
 import { createEcsTransport, EcsTransportArgs } from "./transport";
 import { UserDataRepair } from "./user-data-repair";
@@ -55,8 +56,8 @@ export class EcsRollout extends Rollout {
     this.userDataRepair.register(server, userData);
 
     return this.createHook(hookName, async ({ oldInputs = {}, newInputs = {} }) => {
-      const oldTags = (oldInputs.tags ?? {}) as Tags;
-      const newTags = (newInputs.tags ?? {}) as Tags;
+      const oldTags = expandConfigTags((oldInputs.tags ?? {}) as Tags);
+      const newTags = expandConfigTags((newInputs.tags ?? {}) as Tags);
       const error = validateTargetChange(oldTags, this.target);
       if (error !== undefined && !this.gate.isSkipped(server)) {
         throw new pulumi.RunError(`cannot update ${server}: ${error}`);

@@ -7,6 +7,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { Cloud } from "../../lib/alicloud/cloud";
 import { ServerConfig } from "../../lib/consul/config";
 import { getInstanceLayout } from "../../lib/consul/instance/layout";
+import { addConfigTags, expandConfigTags, Tags } from "../../lib/consul/instance/tags";
 import { encodeUserData, renderUserData, UserData } from "../../lib/consul/instance/user-data";
 import { createServerSend } from "../../lib/transport/server-requests";
 import { Transport } from "../../lib/transport/transport";
@@ -17,7 +18,6 @@ import { describeServer } from "../server-node";
 import { defaultPollIntervalMs } from "../servers/args";
 import { UpdateLock } from "../servers/update-lock";
 import { Trust } from "../trust";
-import { getConfigTags, Tags } from "./instance-diff";
 import { createPlacementGuard, getSystemDiskCategory } from "./placement-guard";
 import { EcsRollout } from "./rollout";
 import { createSecurityGroup } from "./security-group";
@@ -187,7 +187,7 @@ function createServer(
       // Keep the capacity reserved. If a stop releases it, there may be none left when the instance starts again.
       stoppedMode: "KeepCharging",
       // The digests reveal nothing. As secrets they would make all tags secret, and the update hook compares the tags.
-      tags: pulumi.unsecret(userData.apply((data) => ({ ...tags, ...rollout.target, ...getConfigTags(data) }))),
+      tags: pulumi.unsecret(userData.apply((data) => addConfigTags({ ...tags, ...rollout.target }, data))),
     },
     {
       parent,
@@ -215,7 +215,7 @@ function createServer(
     .apply(([actualTags, actualImageId, actualInstanceType, { config }]) => {
       if (actualTags === undefined) return true;
       const hardwareMatches = actualImageId === imageId && actualInstanceType === instanceType;
-      return hardwareMatches && actualTags["consul-config"] === config;
+      return hardwareMatches && expandConfigTags(actualTags)["consul-config"] === config;
     });
 
   return { instance, attachment, userData, upToDate };

@@ -1,6 +1,7 @@
 import { deepEqual, equal, notEqual, ok } from "assert/strict";
 import { FixtureRun, runFixture } from "../../cli/mocks/fixtures";
-import { getUpdateEffect, Tags } from "../../components/ecs/instance-diff";
+import { getUpdateEffect } from "../../components/ecs/instance-diff";
+import { Tags } from "../../lib/consul/instance/tags";
 
 function run(stack: string, tokens: object): Promise<FixtureRun> {
   return runFixture(stack, (config) => (config["consul:tokens"] = JSON.stringify(tokens)));

@@ -4,6 +4,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { runFixture } from "../../cli/mocks/fixtures";
 import { RegisteredResource } from "../../cli/mocks/resource-recorder";
+import { requiredTagCount } from "../../lib/consul/instance/tags";
 import { createCertificate, readCertificate, readKey } from "../support/legacy-pki";
 import { editConfigBlock } from "../support/program/edit";
 
@@ -81,13 +82,23 @@ describe("a stack that migrates a cluster with TLS", function () {
     equal(message.includes("PRIVATE KEY"), false);
   });
 
-  it("leaves room for its instance tag", async () => {
-    const tags = Object.fromEntries(Array.from({ length: 12 }, (_, i) => [`tag-${i}`, "value"]));
-    const program = runFixture("prod", (config) => {
-      config["consul:migration"] = "{}";
-      editConfigBlock(config, "servers", (servers) => (servers.tags = tags));
-    });
+  for (const count of [12, 13]) {
+    it(`fits its own tags and ${count} of the user's on an instance`, async () => {
+      const userTags = Object.fromEntries(Array.from({ length: count }, (_, i) => [`tag-${i}`, "value"]));
+      const { resources } = await runFixture("prod", (config) => {
+        config["consul:migration"] = "{}";
+        editConfigBlock(config, "servers", (servers) => (servers.tags = userTags));
+      });
 
-    await rejects(program, /at most 11 tags during a migration/);
-  });
+      const instances = filterByType(resources, ":Instance");
+      equal(instances.length, 3);
+      for (const { inputs } of instances) {
+        const tags = inputs.tags as Record<string, string>;
+        deepEqual({ ...tags, ...userTags }, tags);
+        equal(Object.keys(tags).length, count + requiredTagCount);
+        match(tags["consul-migration"] ?? "", /^offer\./);
+        match(tags["consul-config"] ?? "", /^[0-9a-f]{16}\.[0-9a-f]{16}$/);
+      }
+    });
+  }
 });

@@ -2,7 +2,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { readFileSync } from "fs";
 import { setTimeout as sleep } from "timers/promises";
-import { Tags } from "../../components/ecs/instance-diff";
+import { Tags } from "../../lib/consul/instance/tags";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { findCommand } from "../support/runbook";
 import { createNetwork, Machine, Network } from "../support/system/machine";

@@ -2,7 +2,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { readFileSync } from "fs";
 import { join } from "path";
-import { Tags } from "../../components/ecs/instance-diff";
+import { Tags } from "../../lib/consul/instance/tags";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { findCommand, toScript } from "../support/runbook";
 import { createNetwork, Disk, Machine, Network } from "../support/system/machine";

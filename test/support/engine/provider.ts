@@ -4,6 +4,7 @@ import { readFile } from "fs/promises";
 import { setTimeout as sleep } from "timers/promises";
 import { LocalProviders } from "../../../cli/local-cluster/providers";
 import { unwrapSecrets } from "../../../cli/mocks/secret-values";
+import { expandConfigTags } from "../../../lib/consul/instance/tags";
 import { readRegion, updateRegion } from "./region";
 
 // A fake of Pulumi's provider plugins for the engine suite. Keys and certificates are real. It accepts any Alibaba
@@ -149,7 +150,7 @@ async function createInstance(id: string, inputs: InstanceInputs) {
         "ErrorCode: InvalidIPAddress.AlreadyUsed: The specified IPAddress is already used by other resource.",
       );
     }
-    const [configDigest, version] = [tags["consul-config"] ?? "", tags["consul-version"] ?? ""];
+    const [configDigest, version] = [expandConfigTags(tags)["consul-config"] ?? "", tags["consul-version"] ?? ""];
     instances[id] = { name, address, status: "Running", tags, configDigest, version, userData, disks: [] };
     log.push(`${name}: created`);
   });

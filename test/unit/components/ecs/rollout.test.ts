@@ -8,10 +8,10 @@ import {
   MutableSample,
   summarizeCommand,
 } from "../../../../cli/mocks/fake-cloud";
-import { getConfigTags } from "../../../../components/ecs/instance-diff";
 import { EcsRollout } from "../../../../components/ecs/rollout";
 import { assistantOfflineMessage, MustBeStoppedError } from "../../../../lib/alicloud/cloud";
 import { certificateDates, Command, renderInstanceCommand } from "../../../../lib/consul/commands";
+import { getConfigTags } from "../../../../lib/consul/instance/tags";
 import { checkQuorum, Sample, sampling } from "../../../../lib/consul/quorum";
 import { CommandResult, Host, NonRetryableError } from "../../../../lib/transport/transport";
 import { createFakeServers, createSamples, formatCertificateDates, serverNames } from "../../../support/quorum-samples";
@@ -679,6 +679,20 @@ describe("EcsRollout", () => {
         "consul-3: the instance will stop and start (imageId)",
       ]);
       deepEqual(cloud.log, []);
+    });
+
+    it("logs the same effect, without the files, if the digests share one tag", async () => {
+      const merged = (digests: string) => ({ tags: { "consul-version": "1.22.3", "consul-config": digests } });
+      await update(createRollout(), "consul-1", merged("c1.s1"), merged("c2.s2"));
+      await update(createRollout(), "consul-2", merged("c1.s2"), { tags: desiredTags });
+      await update(createRollout(), "consul-3", { tags: desiredTags }, merged("c2.s2"));
+      while (messages.length < 3) await new Promise((resolve) => setTimeout(resolve, 10));
+
+      deepEqual([...messages].sort(), [
+        "consul-1: Consul will restart, the instance keeps running",
+        "consul-2: Consul will reload",
+        "consul-3: no change to Consul",
+      ]);
     });
 
     it("rejects a downgrade without running any command", async () => {
