@@ -28,9 +28,14 @@ export function testRegistration(fixture: Fixture): void {
       const agent = fixture.cluster.api("agent-1");
 
       await fixture.cluster.restart("agent-1");
-      const checks = await fixture.waitFor("the agent is down", () => agent.get<Record<string, Check>>("agent/checks"));
+      // Until it can resolve the token, an agent responds with an empty list.
+      const own = await fixture.waitFor("the agent does not list the check", async () => {
+        const checks = await agent.get<Record<string, Check>>("agent/checks");
+        const found = Object.values(checks).filter(({ ServiceID }) => ServiceID === id);
+        ok(found.length > 0);
+        return found;
+      });
 
-      const own = Object.values(checks).filter(({ ServiceID }) => ServiceID === id);
       deepEqual(
         own.map(({ Type, Status }) => [Type, Status]),
         [["ttl", "passing"]],
