@@ -1,7 +1,8 @@
 import * as pulumi from "@pulumi/pulumi";
-import { AppAccess, EnvVar, tokenVariables } from "../components/kubernetes/app-access";
+import { AppAccess, EnvVar, TokenReference, tokenVariables } from "../components/kubernetes/app-access";
 import type { Expiry } from "./expiry";
 
+export { tokenEnvironment } from "../components/kubernetes/app-access";
 export type { AppAccess, EnvVar, TokenReference } from "../components/kubernetes/app-access";
 
 /** The version of `ConsulOutputs`. Fields are only ever added. Changing a field's meaning increments the version. */
@@ -74,7 +75,7 @@ const isSecret: Readonly<Record<OutputName, boolean>> = {
 };
 
 const outputNames = Object.keys(isSecret) as (keyof ConsulOutputs)[];
-export const secretOutputs = outputNames.filter((name) => isSecret[name]);
+export const secretOutputs: (keyof ConsulOutputs)[] = outputNames.filter((name) => isSecret[name]);
 
 /** Properties that Pulumi, `await` and `JSON.stringify` probe on any object. */
 const probedProperty = /^_|^then$|^toJSON$/;
@@ -152,14 +153,7 @@ function formatDecryptionError(field: OutputName, stack: string): string {
  */
 export function appAccess(consul: ConsulOutputs, name: string): pulumi.Output<AppAccess> {
   return consul.apps.apply((apps): pulumi.Output<AppAccess> => {
-    const access = apps[name];
-    if (!access) {
-      const available = Object.keys(apps).sort().join(", ") || "none";
-      throw new Error(
-        `the Consul stack has no token for application "${name}" (available: ${available}). ` +
-          "Add it to consul:apps in that stack",
-      );
-    }
+    const access = findApp(apps, name);
 
     // Stacks deployed with an older release lack this field.
     if (!(access as Partial<AppAccess>).environment) {
@@ -172,6 +166,22 @@ export function appAccess(consul: ConsulOutputs, name: string): pulumi.Output<Ap
     const isOutsideKubernetes = access.secretName === "";
     return isOutsideKubernetes ? addTokenToEnvironment(consul, name, access) : pulumi.output(access);
   });
+}
+
+/** The Secret that holds an application's ACL token. `appAccess` also has the container's environment. */
+export function appToken(consul: ConsulOutputs, name: string): pulumi.Output<TokenReference> {
+  return consul.apps.apply((apps): TokenReference => findApp(apps, name));
+}
+
+function findApp(apps: Readonly<Record<string, AppAccess>>, name: string): AppAccess {
+  const access = apps[name];
+  if (access) return access;
+
+  const available = Object.keys(apps).sort().join(", ") || "none";
+  throw new Error(
+    `the Consul stack has no token for application "${name}" (available: ${available}). ` +
+      "Add it to consul:apps in that stack",
+  );
 }
 
 function addTokenToEnvironment(consul: ConsulOutputs, appName: string, access: AppAccess): pulumi.Output<AppAccess> {

@@ -1,7 +1,7 @@
 // This is the only file of components/ that the outputs reader package (reader/) includes. Do not add imports.
 
 /** The environment variables that hold an application's ACL token. The second one is for Spring Cloud Consul. */
-export const tokenVariables = ["CONSUL_HTTP_TOKEN", "SPRING_CLOUD_CONSUL_TOKEN"];
+export const tokenVariables: readonly string[] = ["CONSUL_HTTP_TOKEN", "SPRING_CLOUD_CONSUL_TOKEN"];
 
 /** A container's environment variable, in pod spec format. */
 export type EnvVar =
@@ -19,6 +19,12 @@ export interface TokenReference {
   readonly key: string;
   /** The token's public ID. Put it in a pod annotation, so that rotating the token restarts the pods. */
   readonly accessorId: string;
+}
+
+/** The environment variables with which a container reads its ACL token from a Secret. */
+export function tokenEnvironment({ secretName, key }: Pick<TokenReference, "secretName" | "key">): EnvVar[] {
+  const valueFrom = { secretKeyRef: { name: secretName, key } };
+  return tokenVariables.map((name) => ({ name, valueFrom }));
 }
 
 /** What an application in consul:apps needs to connect to Consul. Contains no secrets. */

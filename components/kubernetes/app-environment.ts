@@ -1,7 +1,7 @@
 import { ConfigMap } from "@pulumi/kubernetes/core/v1/configMap";
 import * as pulumi from "@pulumi/pulumi";
 import { ports } from "../../lib/consul/config";
-import { AppAccess, EnvVar, TokenReference, tokenVariables } from "./app-access";
+import { AppAccess, EnvVar, tokenEnvironment, TokenReference } from "./app-access";
 import type { ClusterAccess } from "./cluster";
 import { buildLabels } from "./objects";
 
@@ -38,9 +38,7 @@ export function buildAppAccess(token: TokenReference): AppAccess {
   const isOutsideKubernetes = token.secretName === "";
   if (isOutsideKubernetes) return { ...token, environment: buildAgentEnvVars("127.0.0.1") };
 
-  const valueFrom = { secretKeyRef: { name: token.secretName, key: token.key } };
-  const tokenEnvVars = tokenVariables.map((name) => ({ name, valueFrom }));
-  return { ...token, environment: [...buildAppEnvironment(), ...tokenEnvVars] };
+  return { ...token, environment: [...buildAppEnvironment(), ...tokenEnvironment(token)] };
 }
 
 /**

@@ -4,7 +4,7 @@ import { FixtureProviders, runFixture } from "../../cli/mocks/fixtures";
 import { ProgramRun, runProgram } from "../../cli/mocks/run-program";
 import { deriveAccessorId } from "../../lib/consul/acl";
 import { getGrantOwner } from "../../lib/consul/application-acl";
-import { appAccess, consulOutputs } from "../../stacks/outputs";
+import { appAccess, appToken, consulOutputs, tokenEnvironment } from "../../stacks/outputs";
 import { disableFeatures } from "../support/program/edit";
 
 type Tokens = Readonly<Record<string, string>>;
@@ -114,6 +114,21 @@ describe("applications outside Kubernetes", () => {
       runConsumer({ ...outputs, appTokens: {} }),
       /cannot decrypt the secret output "appTokens" of the Consul stack/,
     );
+  });
+
+  it("leave the token's Secret readable with appToken and tokenEnvironment", async () => {
+    const stackOutputs = { outputsVersion: 1, apps: { orders: { secretName: "orders-token", key: "token" } } };
+
+    const { outputs } = await runProgram("prod", {}, new FixtureProviders(stackOutputs), () => {
+      const consul = consulOutputs(new pulumi.StackReference("organization/consul/prod"));
+      return { environment: appToken(consul, "orders").apply(tokenEnvironment) };
+    });
+
+    const valueFrom = { secretKeyRef: { name: "orders-token", key: "token" } };
+    deepEqual(outputs.environment?.value, [
+      { name: "CONSUL_HTTP_TOKEN", valueFrom },
+      { name: "SPRING_CLOUD_CONSUL_TOKEN", valueFrom },
+    ]);
   });
 
   it("require a cluster to use a namespace, and either a cluster or ECS servers", async () => {
