@@ -1,9 +1,8 @@
 // Builds dist/ for the npm package: JavaScript, the public types, and the files that are read at run time. npm runs
 // this as `prepare`, before it packs a tarball or installs from a git URL. A clone does not need dist/.
 "use strict";
-const { spawnSync } = require("child_process");
-const { cpSync, readdirSync, readFileSync, rmSync } = require("fs");
-const { dirname, join } = require("path");
+const { cpSync, readdirSync, rmSync } = require("fs");
+const { join } = require("path");
 
 const root = join(__dirname, "../..");
 const dist = join(root, "dist");
@@ -21,32 +20,6 @@ const assets = [
   "cli/tools/crane",
 ];
 
-/** Returns a declaration file and all that it imports, transitively. */
-function collectDeclarations(file, found = new Set()) {
-  if (found.has(file)) return found;
-  found.add(file);
-
-  for (const [, path] of readFileSync(file, "utf8").matchAll(/from "(\.[^"]+)"/g)) {
-    collectDeclarations(`${join(dirname(file), path)}.d.ts`, found);
-  }
-  return found;
-}
-
-function compile() {
-  const tsc = require.resolve("typescript/bin/tsc");
-  const { status } = spawnSync(process.execPath, [tsc, "-p", __dirname], { cwd: root, stdio: ["ignore", 2, 2] });
-  if (status !== 0) throw new Error("failed to compile dist/; see the errors above");
-}
-
-function removePrivateDeclarations() {
-  const publicDeclarations = collectDeclarations(join(dist, "stacks/component/index.d.ts"));
-
-  for (const entry of readdirSync(dist, { recursive: true })) {
-    const file = join(dist, entry);
-    if (file.endsWith(".d.ts") && !publicDeclarations.has(file)) rmSync(file);
-  }
-}
-
 function copyAssets() {
   require("../../lib/typescript-loader");
   const { isUserPath } = require("../user-folders");
@@ -62,7 +35,6 @@ function copyAssets() {
 
 if (isPacking || isGitInstall) {
   rmSync(dist, { recursive: true, force: true });
-  compile();
-  removePrivateDeclarations();
+  require("./compile").compile(root, dist);
   copyAssets();
 }
