@@ -11,6 +11,7 @@ module.exports = {
     "cli/{setup.js,main.ts}",
     "stacks/outputs.ts",
     "stacks/component/index.ts",
+    "lib/kubernetes/load-client.js",
     "plugin/index.js",
     "policy/{index,precious,comment}.ts",
     "hack/{run.js,main.ts,verify-snapshots.ts,matrix/run-cell.ts}",

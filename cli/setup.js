@@ -26,10 +26,9 @@ function isInstalled(directory = root, omit = "") {
 /** Exits if Node is too old. */
 function needNode() {
   const [major, minor] = process.versions.node.split(".").map(Number);
-  // These versions can load an ES module with require().
-  const isSupported = major > 22 || (major === 22 && minor >= 12) || (major === 20 && minor >= 19);
+  const isSupported = major > 20 || (major === 20 && minor >= 19);
   if (!isSupported) {
-    console.error(`Node ${process.versions.node} is too old: install Node >= 20.19 (of Node 22, >= 22.12)`);
+    console.error(`Node ${process.versions.node} is too old: install Node >= 20.19`);
     process.exit(1);
   }
 }

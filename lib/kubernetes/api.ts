@@ -10,6 +10,8 @@ import { parse } from "yaml";
 import { gunzipSync } from "zlib";
 import { findKubeconfigFile, KubectlOptions } from "../transport/kubectl";
 
+const loadClient = require("./load-client") as () => Promise<typeof import("@kubernetes/client-node")>;
+
 export interface ApiResponse {
   readonly body: string;
   /** The API server's clock, in milliseconds since the epoch. */
@@ -93,7 +95,7 @@ export async function loadEndpoint({ kubeconfig, context }: ConnectOptions): Pro
 /** @param kubeconfig the contents or the path of a kubeconfig. Defaults to the files that kubectl reads. */
 async function loadKubeconfig(kubeconfig: string | undefined): Promise<KubeConfig> {
   // Loading the library takes about a second, which previews and stacks without agents do not need to spend.
-  const { KubeConfig } = await import("@kubernetes/client-node");
+  const { KubeConfig } = await loadClient();
 
   const load = (text: string, directory: string): KubeConfig => {
     const config = new KubeConfig();
