@@ -1,4 +1,5 @@
 import { describeReverts, findReverts } from "../deployment/generations";
+import { formatDeployHint } from "../deployment/hints";
 import { readAgentStacks } from "../deployment/servers-stack";
 import type { Stack } from "../deployment/stack";
 import { showProgress } from "../framework/output";
@@ -28,8 +29,7 @@ function assertNotReverted(stack: Stack): void {
   const message = describeReverts(stack.name, reverts);
   if (!reverts.every(({ isRollback }) => isRollback)) throw new Error(message);
 
-  const deploy = stack.directory === undefined ? `run \`pulumi up -s ${stack.name}\`` : "restart the local cluster";
-  throw new Error(`${message}. To roll back instead, ${deploy}`);
+  throw new Error(`${message}. To roll back instead, ${formatDeployHint(stack)}`);
 }
 
 /**
@@ -50,8 +50,9 @@ export async function assertDeployed(targets: Targets): Promise<void> {
     showProgress(`previewing ${stack.name}`, true);
     if (!(await deployer.hasChanges())) continue;
 
-    const fix = stack.directory === undefined ? `Run \`pulumi up -s ${stack.name}\`` : "Restart the local cluster";
-    throw new Error(`${stack.name} has changes that are not deployed. ${fix}, or revert them. Then try again`);
+    throw new Error(
+      `${stack.name} has changes that are not deployed: ${formatDeployHint(stack)}, or revert them. Then try again`,
+    );
   }
   showProgress("", true);
 }

@@ -208,7 +208,7 @@ async function listPendingChanges(standby: Cluster): Promise<string[]> {
     ...(stableJson(standby.spec) === spec ? [] : ["the program's resources"]),
     ...((await eventually("ACLs cannot be read", readAcl)) === acl ? [] : ["tokens or policies"]),
     ...(await syncContents(standby)),
-    ...(await findDataProblems(stack, createServerTransport(stack))),
+    ...(await findDataProblems(stack, createServerTransport(stack))).map(({ message }) => message),
   ];
 }
 

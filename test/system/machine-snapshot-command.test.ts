@@ -255,7 +255,7 @@ describe("the snapshot command on machines", function () {
     for (const machine of machines) await machine.run("rm -rf /opt/consul/data/* /opt/consul/snapshots");
     for (const machine of machines) await machine.run("systemctl restart --no-block consul consul-acl");
     await readLiveCluster();
-    match((await findDataProblems(stack, getTransport())).join(), /data is gone/);
+    match((await findDataProblems(stack, getTransport()))[0]?.message ?? "", /data is gone/);
     await run((session) => save(session, undefined));
 
     const [startedAt, calls] = [Date.now(), cloud.calls.length];

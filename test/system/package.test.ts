@@ -2,7 +2,7 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { execFile, spawnSync } from "child_process";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
-import { delimiter, join } from "path";
+import { delimiter, join, resolve } from "path";
 import { promisify } from "util";
 import { Preview } from "../../cli/commands/preview/format";
 import { FixtureProviders, prodOutputs } from "../../cli/mocks/fixtures";
@@ -16,6 +16,7 @@ import { readClusterArgs } from "../support/cluster-args";
 import { runCommittedStack } from "../support/committed-run";
 import { Project, requirePulumi } from "../support/engine/project";
 import { fakePulumi } from "../support/fake-pulumi";
+import { collectHints } from "../support/hints";
 import { itInFullRun } from "../support/scope";
 
 // Tests the npm package as users install it: from a tarball and from a git URL. Dependencies come from the registry.
@@ -77,6 +78,9 @@ describe("the package", function () {
       "dist/Pulumi.local.yaml",
       "dist/cli/tools/consul/go.sum",
       "dist/cli/tools/crane/go.sum",
+      "docs/ram-policy.json",
+      "docs/ram-policy-read-only.json",
+      "docs/ram-policy-verify.json",
     ]) {
       ok(files.includes(asset), asset);
     }
@@ -89,6 +93,24 @@ describe("the package", function () {
 
     equal(status, 2);
     match(stderr, /npx consul-alicloud start --stack local/);
+  });
+
+  it("contains every page that a message can name, at the path that the message prints", async () => {
+    const pages = collectHints().pages.map(({ page }) => page.replace(/#.*/, ""));
+    const script = `const { formatDocsPath } = require(process.argv[1]);
+console.log(process.argv.slice(2).map((page) => formatDocsPath(page)).join("\\n"));`;
+    const hintsModule = join(project, "node_modules/consul-alicloud/dist/lib/hints");
+
+    // The second directory does not depend on the package, as with `npx` or a global installation.
+    for (const cwd of [project, directory]) {
+      const paths = (await run(cwd, process.execPath, "--eval", script, hintsModule, ...pages)).trim().split("\n");
+      equal(paths.length, pages.length);
+      deepEqual(
+        paths.filter((path) => !existsSync(resolve(cwd, path))),
+        [],
+      );
+    }
+    match(runCli(project, ["doctor", "--help"]).stdout, /node_modules\/consul-alicloud\/docs\/operations\/doctor\.md/);
   });
 
   it("shows the status of a component in a user's program, which has no stack file", () => {
@@ -144,6 +166,15 @@ ${change}`;
     equal(readFileSync(join(programDir, "templates/typescript/index.ts"), "utf8"), example);
     const result = await preview(example, "eu-central-1");
     equal(result.types.filter((type) => type === "alicloud:ecs/instance:Instance").length, 3);
+  });
+
+  it("names its own command and manual in the warnings of `pulumi preview`", async () => {
+    const { log } = await preview(program().replace(/"downloadMirror":"[^"]*",/, ""));
+
+    match(
+      log,
+      /`npx consul-alicloud mirror` .*\(node_modules\/consul-alicloud\/docs\/operations\/mainland-china\.md\)/,
+    );
   });
 
   it("previews the same resources as the stack with the same settings", async () => {

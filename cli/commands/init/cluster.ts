@@ -1,6 +1,7 @@
 import { AckCluster, AckClusterDetail, findCluster, listClusters } from "../../../lib/alicloud/ack-queries";
 import { CloudApi } from "../../../lib/alicloud/api";
 import { escapeControlCharacters } from "../../../lib/escape";
+import { formatDocsPath } from "../../../lib/hints";
 import { UsageError } from "../../framework/command";
 import { formatTable, showProgress } from "../../framework/output";
 import { ask } from "./prompt";
@@ -40,7 +41,9 @@ export async function selectCluster(
 async function chooseFromList(api: CloudApi, requested: string | undefined, interactive: boolean): Promise<string> {
   const clusters = await listClusters(api);
   if (clusters.length === 0) {
-    throw new UsageError(`there is no ACK cluster in ${api.region}. Check --region, or create one (examples/network)`);
+    throw new UsageError(
+      `there is no ACK cluster in ${api.region}. Check --region, or create one (${formatDocsPath("tutorials/first-deployment.md")})`,
+    );
   }
 
   const table = formatClusters(clusters);

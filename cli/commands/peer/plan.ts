@@ -2,7 +2,7 @@ import { ports } from "../../../lib/consul/config";
 import { isManaged, Peering } from "../../../lib/consul/peering/model";
 import { readSyncedPeers } from "../../../lib/consul/peering/sync";
 import { retryTransient } from "../../../lib/contents/retry";
-import { formatCommand } from "../../../lib/hints";
+import { formatDeployHint } from "../../deployment/hints";
 import type { Plan, Step } from "../../operation/steps";
 import { deletePeerings, exchangeToken, waitUntilActive } from "./connect";
 import { findStaleServices, readPeering } from "./inspect";
@@ -50,9 +50,9 @@ async function readEnd(side: Side): Promise<End> {
 
   const synced = await retryTransient(() => readSyncedPeers(send));
   if (!synced?.some(({ name }) => name === peer.name)) {
-    const fix =
-      stack.directory === undefined ? `Run \`pulumi up -s ${stack.name}\`` : `Restart \`${formatCommand("start")}\``;
-    throw new Error(`${stack.name} has not deployed its entry for ${peer.name} in consul:peers. ${fix} first`);
+    throw new Error(
+      `${stack.name} has not deployed its entry for ${peer.name} in consul:peers: ${formatDeployHint(stack)} first`,
+    );
   }
 
   return { ...side, peering: await readPeering(side) };

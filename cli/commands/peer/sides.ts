@@ -6,6 +6,7 @@ import { cloudAssistantLimits, execLimits } from "../../../lib/transport/batch-r
 import { createRemoteClient } from "../../../lib/transport/consul-client";
 import type { PlainSettings } from "../../../settings";
 import { cidrContains } from "../../../settings/ip";
+import { formatDeployHint } from "../../deployment/hints";
 import { createServerTransport, TransportOptions } from "../../deployment/server-transport";
 import { readServersStack } from "../../deployment/servers-stack";
 import { readStack, Stack, StackOptions } from "../../deployment/stack";
@@ -61,7 +62,7 @@ export function findPeerEntry(stack: Stack, other: Stack): PeerEntry {
   if (entry) return entry;
   throw new Error(
     `${stack.name} does not declare ${other.name} as a peer. Add an entry named ${names.join(" or ")} to its ` +
-      `consul:peers and run \`pulumi up -s ${stack.name}\` (see ${formatDocsPath("operations/peering.md")})`,
+      `consul:peers and ${formatDeployHint(stack)} (see ${formatDocsPath("operations/peering.md")})`,
   );
 }
 

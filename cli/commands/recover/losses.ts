@@ -1,8 +1,8 @@
 // What a recovery loses, as far as that is known, and what it could not find out.
 
 import { formatCommand } from "../../../lib/hints";
+import { formatStackOptions } from "../../deployment/hints";
 import type { Stack } from "../../deployment/stack";
-import { formatStackOptions } from "../status/hints";
 import { isSplit, listNames, Server, withRole } from "./assess";
 import type { SnapshotSearch } from "./compare";
 import { comparePositions, LogPosition } from "./report";

@@ -1,4 +1,5 @@
-import { formatCommand, formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/hints";
+import { formatDeployHint } from "../../deployment/hints";
 import { createUnknownServerError } from "../../deployment/server-shell";
 import { readServersStack } from "../../deployment/servers-stack";
 import { readStack, Stack, StackOptions } from "../../deployment/stack";
@@ -120,10 +121,7 @@ function describeOutcome(stack: Stack, servers: readonly Server[], newerSnapshot
 
   const missing = withRole(servers, "gone", "abandoned", "unknown");
   if (missing.length > 0) {
-    const command =
-      stack.directory === undefined
-        ? `run \`pulumi up --refresh -s ${stack.name}\``
-        : `restart \`${formatCommand("start")}\``;
+    const command = formatDeployHint(stack, "--refresh");
     lines.push(
       `The cluster is not fault tolerant yet. To recreate ${listNames(missing)}, ${command} (see ${runbook}).`,
     );

@@ -3,7 +3,9 @@ import { join } from "path";
 import { parsePendingRestore } from "../../../lib/consul/restore/records";
 import { shortDigest } from "../../../lib/consul/secrets";
 import { ClusterIdentity, formatDataLoss, isForeignCluster, readCluster } from "../../../lib/consul/snapshots/cluster";
+import { formatDocsPath } from "../../../lib/hints";
 import { Transport } from "../../../lib/transport/transport";
+import { Problem } from "../../deployment/hints";
 import type { Stack } from "../../deployment/stack";
 import { LocalProviders } from "../../local-cluster/providers";
 import { ignoreInGit } from "../../project/git-ignore";
@@ -56,13 +58,19 @@ export function prepareLocalSnapshots(stack: Stack, clusterId: string): void {
 const leaderWaitSeconds = 10;
 
 /** Returns the problems that `status` reports about the data of a cluster that has a leader. */
-export async function findDataProblems(stack: Stack, transport: Pick<Transport, "list" | "run">): Promise<string[]> {
+export async function findDataProblems(stack: Stack, transport: Pick<Transport, "list" | "run">): Promise<Problem[]> {
   const options = { waitSeconds: leaderWaitSeconds, avoid: stack.settings.gate.skip };
   const live = await readCluster(transport, options).catch((error: unknown) => error as Error);
-  if (live instanceof Error) return [`cannot check for lost data or an unfinished restore: ${live.message}`];
+  if (live instanceof Error) {
+    const message = `cannot check for lost data or an unfinished restore: ${live.message}`;
+    return [{ message, runbook: formatDocsPath("runbooks/server-down.md") }];
+  }
 
   if (live.pendingRestore !== "") {
-    return [describeUnfinishedRestore(parsePendingRestore(live.pendingRestore), stack.name)];
+    const message = describeUnfinishedRestore(parsePendingRestore(live.pendingRestore), stack.name);
+    return [{ message, runbook: formatDocsPath("operations/snapshots.md#restore-a-snapshot") }];
   }
-  return isForeignCluster(live, readRecordedClusterId(stack)) ? [formatDataLoss(stack.name)] : [];
+
+  if (!isForeignCluster(live, readRecordedClusterId(stack))) return [];
+  return [{ message: formatDataLoss(stack.name), runbook: formatDocsPath("runbooks/data-lost.md") }];
 }

@@ -1,7 +1,7 @@
 import { formatCommand } from "../../../lib/hints";
+import { formatDeployHint, formatStackOptions } from "../../deployment/hints";
 import type { Stack } from "../../deployment/stack";
 import { ClusterDirectory } from "../../local-cluster/cluster-directory";
-import { formatStackOptions } from "./hints";
 import type { QueryResults } from "./query";
 
 /** A problem names at most this many agents. `status --json` has them all. */
@@ -12,7 +12,8 @@ export function findAgentProblems(agents: QueryResults["agents"], desiredVersion
   if ("problem" in agents) return [`cannot get the status of the agents: ${agents.problem}`];
 
   const { failed, otherVersion, earlierTrust } = agents;
-  const fix = "run `pulumi up` on the stack that manages them";
+  const fix =
+    stack.directory === undefined ? "run `pulumi up` on the stack that manages them" : formatDeployHint(stack);
   const problems: string[] = [];
 
   if (failed.length > 0) {

@@ -1,8 +1,8 @@
 import { formatMissingTokenWarning } from "../../../lib/consul/without-token";
 import { formatDocsPath } from "../../../lib/hints";
+import { withRunbook } from "../../deployment/hints";
 import type { Stack } from "../../deployment/stack";
 import { findAgentProblems } from "./agents";
-import { withRunbook } from "./hints";
 import { estimateCreationTime, Expiration, findKeyProblems, listKeys } from "./keys";
 import { findPeerProblems, listPeersToConnect, PeerStatus } from "./peers";
 import { AgentSummary, QueryResults } from "./query";
@@ -25,7 +25,7 @@ export interface Status {
   readonly ok: boolean;
   /** Each problem with its fix. */
   readonly problems: readonly string[];
-  /** For each of `problems`, in the same order, the path of its runbook in the repository. */
+  /** For each of `problems`, in the same order, the path of its runbook. */
   readonly runbooks: readonly string[];
   /** Pending work that does not affect health, such as services that still need a token, or a peer to connect. */
   readonly toDo: readonly string[];
@@ -91,7 +91,7 @@ export function evaluateStatus(
   const replicaProblems =
     backups && replica ? findReplicaProblems(replica, backups, estimateCreationTime(outputs), now) : [];
   const problems = [
-    ...withRunbook(formatDocsPath("runbooks/data-lost.md"), results.dataProblems ?? []),
+    ...(results.dataProblems ?? []),
     ...withRunbook(formatDocsPath("runbooks/quorum-lost.md#if-a-lost-server-returns"), conflicts),
     ...serverProblems,
     // A problem of the servers already explains why they cannot be compared.

@@ -3,6 +3,7 @@ import { buildTrustPattern } from "../../../lib/consul/config";
 import { getSamples, Server } from "../../../lib/consul/quorum";
 import { auditTokens, describeTokenUncertainty, parseTokenAudit } from "../../../lib/consul/token-audit";
 import { CommandResult, Host, runOnHost } from "../../../lib/transport/transport";
+import { Problem } from "../../deployment/hints";
 import type { ServerTransport } from "../../deployment/server-transport";
 import type { Stack } from "../../deployment/stack";
 import { findDataProblems } from "../snapshot/data-loss";
@@ -52,7 +53,7 @@ export interface QueryResults {
   /** Why `agents.withoutToken` may be incomplete. */
   readonly tokenUncertainty?: readonly string[];
   /** Whether the cluster has lost its data, or a restore is unfinished. */
-  readonly dataProblems?: readonly string[];
+  readonly dataProblems?: readonly Problem[];
   readonly peers?: readonly PeerStatus[];
   readonly consistency?: Consistency;
   readonly unsynced?: UnsyncedServices | undefined;

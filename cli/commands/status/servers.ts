@@ -1,8 +1,8 @@
 import { Blocker, checkQuorum, formatBlocker, getSamples, Sample, sampling } from "../../../lib/consul/quorum";
 import { isSameVersion } from "../../../lib/consul/releases";
 import { formatCommand, formatDocsPath } from "../../../lib/hints";
+import { formatDeployHint, formatStackOptions, Problem, withRunbook } from "../../deployment/hints";
 import type { Stack } from "../../deployment/stack";
-import { formatStackOptions, Problem, withRunbook } from "./hints";
 import { describeExpiration, Expiration, toExpiration } from "./keys";
 import type { QueriedServer } from "./query";
 import { getQuorumState, QuorumState } from "./quorum";
@@ -55,11 +55,11 @@ export function evaluateServers(stack: Stack, queried: readonly QueriedServer[],
     problems: [
       ...withRunbook(formatDocsPath("runbooks/quorum-lost.md"), quorum === "held" ? [] : [quorumProblems[quorum]]),
       ...findQuorumProblems(queried, settings, quorum),
-      ...servers.flatMap((server) => findServerProblems(server, settings.version, settings.certificates.warnDays)),
+      ...servers.flatMap((server) => findServerProblems(server, stack)),
       ...queried.flatMap((server) => findFailedUnits(server, stack)),
       ...withRunbook(formatDocsPath("runbooks/server-down.md"), findMissingCertificates(queried)),
-      ...withRunbook(formatDocsPath("runbooks/drift.md"), findMinQuorumProblems(samples, queried.length)),
-      ...withRunbook(formatDocsPath("runbooks/server-down.md"), findStaleSkips(settings.gate.skip, queried)),
+      ...withRunbook(formatDocsPath("runbooks/drift.md"), findMinQuorumProblems(samples, queried.length, stack)),
+      ...withRunbook(formatDocsPath("runbooks/server-down.md"), findStaleSkips(queried, stack)),
     ],
   };
 }
@@ -135,19 +135,20 @@ function selectRunbook(reason: Blocker, servers: readonly QueriedServer[], quoru
   return hasLeader ? formatDocsPath("runbooks/server-down.md") : formatDocsPath("runbooks/quorum-lost.md");
 }
 
-function findServerProblems(server: ServerStatus, desiredVersion: string, warnDays: number): Problem[] {
+function findServerProblems(server: ServerStatus, stack: Stack): Problem[] {
+  const { version: desiredVersion, certificates } = stack.settings;
   const { name, version, certificate, diskFree } = server;
   const problems: Problem[] = [];
 
   if (version !== undefined && !isSameVersion(version, desiredVersion)) {
     problems.push({
-      message: `${name} runs Consul ${version}, expected ${desiredVersion}: run \`pulumi up\``,
+      message: `${name} runs Consul ${version}, expected ${desiredVersion}: ${formatDeployHint(stack)}`,
       runbook: formatDocsPath("runbooks/bad-upgrade.md#roll-back-a-consul-upgrade"),
     });
   }
-  if (certificate && certificate.daysLeft < warnDays) {
+  if (certificate && certificate.daysLeft < certificates.warnDays) {
     problems.push({
-      message: `the ${certificate.what} ${describeExpiration(certificate)}: run \`pulumi up\` to renew it`,
+      message: `the ${certificate.what} ${describeExpiration(certificate)}: ${formatDeployHint(stack)} to renew it`,
       runbook: formatDocsPath("runbooks/certificate-expired.md"),
     });
   }
@@ -178,17 +179,19 @@ function findMissingCertificates(servers: readonly QueriedServer[]): string[] {
     .map(({ name }) => `${name} does not present a TLS certificate on its HTTPS port`);
 }
 
-function findMinQuorumProblems(samples: readonly Sample[], serverCount: number): string[] {
+function findMinQuorumProblems(samples: readonly Sample[], serverCount: number, stack: Stack): string[] {
   const minQuorum = samples.find((sample) => sample.minQuorum > 0)?.minQuorum;
   if (minQuorum === undefined || minQuorum === serverCount) return [];
-  return [`Autopilot's min_quorum is ${minQuorum}, but the stack has ${serverCount} servers: run \`pulumi up\``];
+  return [
+    `Autopilot's min_quorum is ${minQuorum}, but the stack has ${serverCount} servers: ${formatDeployHint(stack)}`,
+  ];
 }
 
 /** A recovered server that is still listed in `gate.skip` would hide its next failure. */
-function findStaleSkips(skip: readonly string[], servers: readonly QueriedServer[]): string[] {
+function findStaleSkips(servers: readonly QueriedServer[], stack: Stack): string[] {
   return servers
-    .filter((server) => skip.includes(server.name) && hasRecovered(server))
-    .map(({ name }) => `${name} has recovered: remove it from consul:gate.skip and run \`pulumi up\``);
+    .filter((server) => stack.settings.gate.skip.includes(server.name) && hasRecovered(server))
+    .map(({ name }) => `${name} has recovered: remove it from consul:gate.skip and ${formatDeployHint(stack)}`);
 }
 
 function hasRecovered({ host, view }: QueriedServer): boolean {

@@ -1,3 +1,4 @@
+import { formatDeployHint } from "../../deployment/hints";
 import { readStack, Stack, StackOptions } from "../../deployment/stack";
 import { showProgress } from "../../framework/output";
 import { ClusterDirectory } from "../../local-cluster/cluster-directory";
@@ -36,7 +37,7 @@ export async function openUi(stackName: string, options: UiOptions, overrides: U
   const proxy = options.port === undefined ? await listenOnFreePort(listen) : await listen(options.port);
 
   try {
-    await checkUiEnabled(proxy, stack, stackName);
+    await checkUiEnabled(proxy, stack);
   } catch (error) {
     proxy.close();
     throw error;
@@ -60,14 +61,15 @@ async function listenOnFreePort(listen: (port: number) => Promise<UiProxy>): Pro
   }
 }
 
-async function checkUiEnabled(proxy: UiProxy, { directory, settings }: Stack, stackName: string): Promise<void> {
+async function checkUiEnabled(proxy: UiProxy, stack: Stack): Promise<void> {
   if ((await proxy.get("/ui/")).status === 200) return;
 
-  if (settings.servers?.platform === "existing") {
+  if (stack.settings.servers?.platform === "existing") {
     throw new Error("the UI is disabled on the servers. Ask their operator to set `ui_config { enabled = true }`");
   }
-  const apply = directory === undefined ? `run \`pulumi up -s ${stackName}\`` : "restart the cluster";
-  throw new Error(`the UI is disabled on the servers. Set \`consul:servers.ui\` to true and ${apply}`);
+  throw new Error(
+    `the UI is disabled on the servers. Set \`consul:servers.ui\` to true and ${formatDeployHint(stack)}`,
+  );
 }
 
 function formatTokenHint({ directory, outputs }: Stack, stackName: string): string {

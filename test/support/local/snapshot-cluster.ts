@@ -56,8 +56,9 @@ export class SnapshotCluster {
     return String((await this.run((session) => save(session, file))).json.id);
   }
 
-  findProblems(): Promise<string[]> {
-    return findDataProblems(this.stack, createServerTransport(this.stack));
+  async findProblems(): Promise<string[]> {
+    const problems = await findDataProblems(this.stack, createServerTransport(this.stack));
+    return problems.map(({ message, runbook }) => `${message} [${runbook}]`);
   }
 
   /** @param body anything but a string or a Buffer is sent as JSON */

@@ -206,12 +206,12 @@ describe("evaluating the status of a deployment", () => {
     [
       "a server with another version",
       { facts: (name) => (name === "consul-2" ? { version: "1.21.5" } : {}) },
-      /^consul-2 runs Consul 1\.21\.5, expected 1\.22\.3: run `pulumi up`$/,
+      /^consul-2 runs Consul 1\.21\.5, expected 1\.22\.3: run `pulumi up -s prod`$/,
     ],
     [
       "a certificate that expires soon",
       { facts: (name) => (name === "consul-3" ? { certificateExpires: inDays(29, 23) } : {}) },
-      /^the certificate of consul-3 expires in 29 days: run `pulumi up` to renew it$/,
+      /^the certificate of consul-3 expires in 29 days: run `pulumi up -s prod` to renew it$/,
     ],
     [
       "an expired certificate",
@@ -344,8 +344,17 @@ describe("evaluating the status of a deployment", () => {
     deepEqual(evaluateStatus(stack, { ...buildResults(), consistency }, now).problems, ["cannot compare"]);
   });
 
+  it("does not advise `pulumi up` for a local cluster", () => {
+    const results = buildResults({ facts: () => ({ version: "1.21.5", certificateExpires: inDays(1) }) });
+    const { problems } = evaluateStatus({ ...stack, directory: "/cluster" }, results, now);
+
+    equal(problems.length, 6);
+    for (const problem of problems) match(problem, /: restart `npm start`/);
+  });
+
   it("reports lost data before any other problem", () => {
-    const results = { ...buildResults({ server: stopServer("consul-2") }), dataProblems: ["the data is gone"] };
+    const dataProblems = [{ message: "the data is gone", runbook: "docs/runbooks/data-lost.md" }];
+    const results = { ...buildResults({ server: stopServer("consul-2") }), dataProblems };
     equal(evaluateStatus(stack, results, now).problems[0], "the data is gone");
   });
 
@@ -361,7 +370,7 @@ describe("evaluating the status of a deployment", () => {
     const lost = withSettings((config) => (config["consul:gate"] = JSON.stringify({ skip: ["consul-2"] })));
     deepEqual(evaluateStatus(lost, buildResults({ server: stopServer("consul-2") }), now).problems, []);
     deepEqual(evaluateStatus(lost, buildResults(), now).problems, [
-      "consul-2 has recovered: remove it from consul:gate.skip and run `pulumi up`",
+      "consul-2 has recovered: remove it from consul:gate.skip and run `pulumi up -s prod`",
     ]);
   });
 

@@ -1,0 +1,30 @@
+// The parts of a message that depend on which deployment it is about.
+
+import { formatCommand } from "../../lib/hints";
+import type { Stack } from "./stack";
+
+/** The options that make a suggested command act on this deployment, whichever stack is selected. */
+export function formatStackOptions({ name, component }: Stack): string {
+  return component === undefined ? `--stack ${name}` : `--stack ${name} --component ${component}`;
+}
+
+/**
+ * How to apply a stack's settings, as a clause. A local cluster is not deployed with the Pulumi CLI.
+ * @param flags of `pulumi up`
+ */
+export function formatDeployHint({ name, reference = name, directory }: Stack, ...flags: readonly string[]): string {
+  if (directory !== undefined) return `restart \`${formatCommand("start")}\``;
+
+  return `run \`${["pulumi up", ...flags, "-s", reference].join(" ")}\``;
+}
+
+export interface Problem {
+  /** What is wrong, and the first step of the fix. */
+  readonly message: string;
+  /** The page of the manual that has the whole procedure, as a path from the project's directory. */
+  readonly runbook: string;
+}
+
+export function withRunbook(runbook: string, messages: readonly string[]): Problem[] {
+  return messages.map((message) => ({ message, runbook }));
+}
