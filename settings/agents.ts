@@ -2,7 +2,7 @@ import { z } from "zod";
 import { extraConfig } from "./extra-config";
 import { image, podMetadata, resources, tolerations } from "./kubernetes-values";
 import { localAgents } from "./local";
-import { cloudId, duration, flag, integer, ipv4, list, loopback, parseDuration, text } from "./values";
+import { cloudId, duration, flag, integer, ipv4, list, loopback, text } from "./values";
 
 const defaultDataPath = "/var/lib/consul-agent";
 
@@ -28,9 +28,6 @@ const maxUnavailable = z
     error: `must be ${expectedMaxUnavailable}`,
   })
   .meta({ title: expectedMaxUnavailable, minimum: 1, pattern: percentage.source });
-
-const expectedReconnectTimeout =
-  "a duration of at least 1m, such as 15m, so that a restarting agent is not removed from the catalog";
 
 const kubernetesAgents = z.strictObject({
   // `.optional()` before `.default()` makes the discriminated union pick this schema if `platform` is omitted.
@@ -70,10 +67,7 @@ const kubernetesAgents = z.strictObject({
     .describe(
       "Whether an agent leaves the cluster before it stops. If true, the node's services are not discoverable for several seconds on every restart.",
     ),
-  reconnectTimeout: duration(expectedReconnectTimeout)
-    .refine((value) => parseDuration(value) >= 60, { error: `must be ${expectedReconnectTimeout}` })
-    .default("15m")
-    .describe("How long a failed node stays in the catalog. Must be at least 1m."),
+  reconnectTimeout: duration().default("15m").describe("How long a failed node stays in the catalog. Use at least 1m."),
   registerMember: flag.default(true).describe("Registers the `consul-members` service on each node, for monitoring."),
   recursors: list(ipv4, "a list of IPv4 addresses")
     .default([])

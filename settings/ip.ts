@@ -29,3 +29,8 @@ export function isCidr(value: string): boolean {
 export function isPrivateCidr(cidr: string): boolean {
   return privateRanges.some((range) => cidrContains(range, cidr));
 }
+
+/** Whether a block is public and wider than /16, and therefore unlikely to belong to the user. */
+export function isWidePublicCidr(cidr: string): boolean {
+  return !isPrivateCidr(cidr) && Number(cidr.split("/")[1]) < 16;
+}

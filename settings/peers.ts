@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { isWidePublicCidr } from "./ip";
 import { IssueReporter, reportDuplicates, rule } from "./validation";
 import { cidr, dnsLabel, flag, list, text } from "./values";
 
@@ -7,11 +8,15 @@ const serviceName = text(
   /^(\*|\w[\w.-]*)$/,
 ).refine((name) => name !== "consul", { error: "must not be consul: Consul does not export its own service" });
 
+const peerCidr = cidr.refine((value) => !isWidePublicCidr(value), {
+  error: "must be a private range such as 10.0.0.0/8, or /16 or narrower: wider public ranges are not allowed",
+});
+
 const peer = z.strictObject({
   name: dnsLabel.describe(
     "Name of the peer in DNS and in the API. Must be the other cluster's stack or datacenter name.",
   ),
-  cidrs: list(cidr, "a list of CIDR blocks")
+  cidrs: list(peerCidr, "a list of CIDR blocks")
     .default([])
     .describe(
       "Networks of the peer's servers, which may reach the gRPC port 8503. If empty, this cluster can only dial the peer.",

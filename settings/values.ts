@@ -1,7 +1,7 @@
 import { isIPv4 } from "net";
 import { z } from "zod";
 import { oldestSupportedVersion, validateRelease } from "../lib/consul/releases";
-import { isCidr, isPrivateCidr } from "./ip";
+import { isCidr } from "./ip";
 import { rule } from "./validation";
 
 // Reusable schemas for setting values. An `expected` parameter completes the error message "must be ...".
@@ -83,12 +83,12 @@ export const loopback = ipv4
   .refine((value) => value.startsWith("127."), { error: "must be a loopback address (127.x.y.z)" })
   .meta({ title: "127.x.y.z", pattern: /^127(\.\d{1,3}){3}$/.source });
 
-/** An IPv4 CIDR block. Public blocks wider than /16 are rejected: they are unlikely to belong to the user. */
+/** An IPv4 CIDR block. No organization owns one that is wider than /8. */
 export const cidr = z
   .string({ error: "must be a CIDR block such as 10.16.0.0/16" })
   .refine(isCidr, { error: "must be a CIDR block with no host bits set, such as 10.16.0.0/16", abort: true })
-  .refine((value) => isPrivateCidr(value) || Number(value.split("/")[1]) >= 16, {
-    error: "must be a private range such as 10.0.0.0/8, or /16 or narrower: wider public ranges are not allowed",
+  .refine((value) => Number(value.split("/")[1]) >= 8, {
+    error: "must be /8 or narrower, such as 10.0.0.0/8: a wider range admits much of the internet",
   })
   .meta({ title: "CIDR", pattern: /^\d{1,3}(\.\d{1,3}){3}\/([89]|[12]\d|3[0-2])$/.source });
 

@@ -1,11 +1,13 @@
 import { canEncryptSystemDisk, isMainlandChina } from "../lib/alicloud/regions";
 import { getVulnerabilityWarning, officialSources } from "../lib/consul/releases";
 import { formatCommand, formatDocsPath } from "../lib/hints";
+import { isWidePublicCidr } from "./ip";
 import type { Settings } from "./schema";
+import { parseDuration } from "./values";
 
 /** Returns one line for each setting that is valid but risky, with its key, its value and the fix. */
 export function collectWarnings(settings: Settings, region = ""): string[] {
-  const { version, servers, migration, downloadMirror, downloadSha256, imageRegistry } = settings;
+  const { version, servers, agents, migration, downloadMirror, downloadSha256, imageRegistry } = settings;
   const warnings: string[] = [];
 
   // Local servers listen only on loopback, so they are not exposed.
@@ -40,7 +42,29 @@ export function collectWarnings(settings: Settings, region = ""): string[] {
     );
   }
 
-  return [...warnings, ...collectEncryptionWarnings(settings)];
+  if (agents?.platform === "kubernetes" && parseDuration(agents.reconnectTimeout) < 60) {
+    warnings.push(
+      `consul:agents.reconnectTimeout ${agents.reconnectTimeout} can remove a restarting agent from the catalog. Set it to at least 1m`,
+    );
+  }
+
+  return [...warnings, ...collectCidrWarnings(settings), ...collectEncryptionWarnings(settings)];
+}
+
+function collectCidrWarnings({ servers }: Settings): string[] {
+  const warn = (key: string, cidrs: readonly string[] = []) =>
+    cidrs
+      .filter(isWidePublicCidr)
+      .map(
+        (cidr) =>
+          `consul:servers.${key} ${cidr} admits public addresses that are probably not yours. Use a private range, or /16 or narrower`,
+      );
+
+  if (servers?.platform === "kubernetes") return warn("ui.ingress.sourceRanges", servers.ui?.ingress?.sourceRanges);
+  if (servers?.platform !== "ecs") return [];
+
+  const { nodes, api } = servers.allowedCidrs;
+  return [...warn("allowedCidrs.nodes", nodes), ...warn("allowedCidrs.api", api)];
 }
 
 /** Not a validation error: a server that already runs encrypted in such a zone must keep working. */

@@ -694,7 +694,7 @@ export interface ConsulClusterArgs {
      */
     leaveOnStop?: boolean;
     /**
-     * How long a failed node stays in the catalog. Must be at least 1m. Default: "15m".
+     * How long a failed node stays in the catalog. Use at least 1m. Default: "15m".
      */
     reconnectTimeout?: string;
     /**

@@ -446,7 +446,7 @@ describe("parseSettings", () => {
     itRejects(
       "0.0.0.0/0 for nodes",
       (s) => (s.servers.allowedCidrs.nodes = ["0.0.0.0/0"]),
-      /consul:servers\.allowedCidrs\.nodes\[0\]: "0\.0\.0\.0\/0" - must be a private range/,
+      /consul:servers\.allowedCidrs\.nodes\[0\]: "0\.0\.0\.0\/0" - must be \/8 or narrower/,
     );
     itRejects(
       "more blocks than the security group rule quota allows",
@@ -464,32 +464,22 @@ describe("parseSettings", () => {
       /consul:servers\.ui: true - requires at least one CIDR block in servers\.allowedCidrs\.api/,
     );
 
-    // A private /8 belongs to one organization. A public /8 admits 16 million third-party addresses.
-    const tooWide = [
-      "0.0.0.0/0",
-      "0.0.0.0/1",
-      "128.0.0.0/1",
-      "10.0.0.0/7",
-      "64.0.0.0/2",
-      "11.0.0.0/8",
-      "172.0.0.0/8",
-      "47.96.0.0/15",
-    ];
+    const tooWide = ["0.0.0.0/0", "0.0.0.0/1", "128.0.0.0/1", "10.0.0.0/7", "64.0.0.0/2"];
     for (const cidr of tooWide) {
       itRejects(
         `${cidr} for the API`,
         (s) => (s.servers.allowedCidrs.api = ["10.16.0.0/16", cidr]),
-        /consul:servers\.allowedCidrs\.api\[1\]: ".*" - must be a private range .* or \/16 or narrower/,
+        /consul:servers\.allowedCidrs\.api\[1\]: ".*" - must be \/8 or narrower/,
       );
       itRejects(
         `${cidr} for an Ingress`,
         (s) => useKubernetesServers(s, { ui: { ingress: { ...ingress, sourceRanges: [cidr] } } }),
-        /consul:servers\.ui\.ingress\.sourceRanges\[0\]: ".*" - must be a private range/,
+        /consul:servers\.ui\.ingress\.sourceRanges\[0\]: ".*" - must be \/8 or narrower/,
       );
     }
 
-    it("accepts wide private ranges, and public ranges of /16 or narrower", () => {
-      for (const cidr of ["10.0.0.0/8", "172.16.0.0/12", "100.64.0.0/10", "47.96.0.0/16", "203.0.113.7/32"]) {
+    it("accepts ranges of /8 or narrower", () => {
+      for (const cidr of ["10.0.0.0/8", "172.16.0.0/12", "100.64.0.0/10", "11.0.0.0/8", "203.0.113.7/32"]) {
         assertValid((s) => (s.servers.allowedCidrs.api = [cidr]), cidr);
       }
     });
@@ -728,14 +718,6 @@ describe("parseSettings", () => {
       (s) => (s.agents.listen = ["0.0.0.0"]),
       /consul:agents\.listen\[0\]: "0\.0\.0\.0" - must be a loopback address/,
     );
-
-    for (const timeout of ["1s", "59s", "500ms"]) {
-      itRejects(
-        `a reconnect timeout of ${timeout}`,
-        (s) => (s.agents.reconnectTimeout = timeout),
-        /consul:agents\.reconnectTimeout: ".*" - must be a duration of at least 1m/,
-      );
-    }
 
     for (const maxUnavailable of [0, 1.5, "0%", "five", true]) {
       itRejects(

@@ -1,6 +1,9 @@
 import { deepEqual, match } from "assert/strict";
+import { stackConfig } from "../../../cli/project/stack-file";
 import { officialSources, pinnedVersion } from "../../../lib/consul/releases";
-import { Settings } from "../../../settings";
+import { parseSettings, Settings } from "../../../settings";
+import { decodeSettings } from "../../../settings/load";
+import { Path, replaceValueAt } from "../../../settings/validation";
 import { collectWarnings } from "../../../settings/warnings";
 
 describe("the Docker Hub warning for mainland China", () => {
@@ -13,7 +16,7 @@ describe("the Docker Hub warning for mainland China", () => {
       downloadSha256: "0".repeat(64),
       apps: [],
       ...overrides,
-      servers: { platform: "ecs", nodes: [] },
+      servers: { platform: "ecs", nodes: [], allowedCidrs: { nodes: [], api: [] } },
     };
     return collectWarnings(settings as unknown as Settings, "cn-hangzhou");
   }
@@ -25,5 +28,35 @@ describe("the Docker Hub warning for mainland China", () => {
 
   it("is not shown without a Kubernetes cluster, because no image is pulled", () => {
     deepEqual(getWarnings({}), []);
+  });
+});
+
+describe("warnings for values that work but are risky", () => {
+  /** Returns the key and value that each warning names, for a stack file with one changed setting. */
+  function listWarnedSettings(stack: string, path: Path, value: unknown): string[] {
+    const input = replaceValueAt(decodeSettings(stackConfig(stack), "consul"), path, value) as Record<string, unknown>;
+    const warnings = collectWarnings(parseSettings(input, undefined, "cn-hangzhou"));
+
+    const relevant = warnings.filter((warning) => /^consul:(servers|agents)\./.test(warning));
+    return relevant.map((warning) => warning.split(" ", 2).join(" "));
+  }
+
+  it("names each public range that is wider than /16", () => {
+    const allowedCidrs = { nodes: ["10.0.0.0/8", "172.0.0.0/8"], api: ["47.96.0.0/15", "47.98.0.0/16"] };
+
+    deepEqual(listWarnedSettings("prod", ["servers", "allowedCidrs"], allowedCidrs), [
+      "consul:servers.allowedCidrs.nodes 172.0.0.0/8",
+      "consul:servers.allowedCidrs.api 47.96.0.0/15",
+    ]);
+    deepEqual(listWarnedSettings("dev", ["servers", "ui", "ingress", "sourceRanges"], ["11.0.0.0/8"]), [
+      "consul:servers.ui.ingress.sourceRanges 11.0.0.0/8",
+    ]);
+  });
+
+  it("names a reconnect timeout below a minute", () => {
+    const path = ["agents", "reconnectTimeout"];
+
+    deepEqual(listWarnedSettings("prod", path, "59s"), ["consul:agents.reconnectTimeout 59s"]);
+    deepEqual(listWarnedSettings("prod", path, "1m"), []);
   });
 });
