@@ -1,8 +1,11 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
-import { readFileSync, writeFileSync } from "fs";
+import { readFileSync, rmSync, writeFileSync } from "fs";
 import { join } from "path";
 import { parseDocument } from "yaml";
+import { resolveTestedConsul } from "../support/consul-binary";
 import { formatFakeTransports, Project, requirePulumi } from "../support/engine/project";
+import { fakeAgentKubectl } from "../support/fake-agent-kubectl";
+import { withDevAgent } from "../support/local/dev-agent";
 import { CliResult, RunningCli, startCli } from "../support/local/local-project";
 import { itInFullRun } from "../support/scope";
 
@@ -92,7 +95,12 @@ describe("rotate, with separate stacks for servers and agents", function () {
 
   itInFullRun("pauses until an application outside Kubernetes has its new token", async () => {
     const first = await rotate("app-token", "billing", "--yes", "--stack", "prod-servers");
-    const second = await rotate("app-token", "billing", "--yes", "--json");
+
+    // The selected stack is that of the agents, which takes the lock through one of their pods.
+    const second = await withDevAgent(await resolveTestedConsul(), "127.219.0.1", ({ address }) => {
+      fakeAgentKubectl(project.pathDir, address);
+      return rotate("app-token", "billing", "--yes", "--json");
+    }).finally(() => rmSync(join(project.pathDir, "kubectl"), { force: true }));
 
     match(first.stdout, /Both tokens are valid now\. Give billing its new token from .* -s prod-agents/);
     const { steps } = JSON.parse(second.stdout) as { steps: { actions: string[] }[] };

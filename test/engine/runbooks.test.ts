@@ -99,7 +99,6 @@ describe("runbooks, as printed, on local servers", function () {
     const { project } = prod;
     const commit = "git add Pulumi.prod.yaml && git -c user.name=test -c user.email=test@example.com commit -qm change";
 
-    project.editConfig((config) => delete config["consul:certificates"]);
     await project.expectSuccess(`git init -q && ${commit} && ${project.up}`);
     project.editConfig((config) => (config["consul:agents"] = withRpcLimit(config["consul:agents"])));
     await project.expectSuccess(`${commit} && ${project.up}`);

@@ -1,39 +1,29 @@
 import { deepEqual, doesNotMatch, equal, match } from "assert/strict";
-import { execFile, spawn } from "child_process";
-import { once } from "events";
+import { execFile } from "child_process";
 import { mkdtempSync, readdirSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { setTimeout as sleep } from "timers/promises";
 import { promisify } from "util";
 import { programDir } from "../../cli/project/paths";
+import { eventually } from "../../hack/harness/health";
 import { listLocations } from "../../hack/verify-snapshots";
 import { resolveTestedConsul } from "../support/consul-binary";
 import { FakeBucket } from "../support/fake-bucket";
+import { withDevAgent } from "../support/local/dev-agent";
 
 const address = "127.201.0.1";
 const secretValue = "a value that must not reach the log";
 
 /** Returns the snapshot of a Consul that has one key. */
-async function createSnapshot(consul: string): Promise<Buffer> {
-  const agent = spawn(consul, ["agent", "-dev", "-node=one", `-bind=${address}`, `-client=${address}`], {
-    stdio: "ignore",
-  });
-  const exited = once(agent, "exit");
-
-  try {
-    while (agent.exitCode === null) {
-      const request = { method: "PUT", body: secretValue };
-      const written = await fetch(`http://${address}:8500/v1/kv/secret`, request).catch(() => undefined);
-      const response = written?.ok ? await fetch(`http://${address}:8500/v1/snapshot`) : undefined;
-      if (response?.ok) return Buffer.from(await response.arrayBuffer());
-      await sleep(200);
-    }
-    throw new Error("Consul exited");
-  } finally {
-    agent.kill("SIGKILL");
-    await exited;
-  }
+function createSnapshot(consul: string): Promise<Buffer> {
+  return withDevAgent(consul, address, (api) =>
+    eventually("Consul returns no snapshot", async () => {
+      await api.put("kv/secret", secretValue);
+      const response = await fetch(`${api.address}/v1/snapshot`);
+      equal(response.status, 200);
+      return Buffer.from(await response.arrayBuffer());
+    }),
+  );
 }
 
 function formatKey(hoursAgo: number): string {

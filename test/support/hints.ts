@@ -36,8 +36,9 @@ export function collectHints(): Hints {
         }
       }
 
-      if (ts.isStringLiteralLike(node) || ts.isTemplateExpression(node))
+      if (ts.isStringLiteralLike(node) || ts.isTemplateExpression(node)) {
         hints.strings.push({ file, text: toText(node) });
+      }
       ts.forEachChild(node, visit);
     };
     visit(ts.createSourceFile(file, readFileSync(join(programDir, file), "utf8"), ts.ScriptTarget.Latest));

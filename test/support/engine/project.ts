@@ -90,6 +90,8 @@ export class Project {
   readonly workDir = join(this.directory, "project");
   readonly backend = join(this.directory, "backend");
   readonly regionFile = join(this.directory, "region.json");
+  /** First on PATH, where the engine looks for plugins before its cache. */
+  readonly pathDir = join(this.directory, "plugins");
   readonly envVars: Record<string, string>;
   readonly stackFile: string;
   // Both commands skip the preview. Otherwise a test that expects the update to fail would fail in the preview.
@@ -102,8 +104,9 @@ export class Project {
     { source = programDir, realPlugins = {} }: ProjectOptions = {},
   ) {
     for (const path of [this.workDir, this.backend]) mkdirSync(path);
+    this.installPlugins(realPlugins);
     this.envVars = {
-      PATH: `${this.installPlugins(realPlugins)}:${process.env.PATH}`,
+      PATH: `${this.pathDir}:${process.env.PATH}`,
       PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION: "true",
       PULUMI_BACKEND_URL: `file://${this.backend}`,
       PULUMI_CONFIG_PASSPHRASE: "of a stack that lives for a minute",
@@ -164,10 +167,8 @@ export class Project {
     writeFileSync(join(this.workDir, "index.ts"), lines.join("\n"));
   }
 
-  /** @returns the directory to put on PATH, where the engine looks first */
-  private installPlugins(realPlugins: Readonly<Record<string, string>>): string {
-    const pathDir = join(this.directory, "plugins");
-    mkdirSync(pathDir);
+  private installPlugins(realPlugins: Readonly<Record<string, string>>): void {
+    mkdirSync(this.pathDir);
     const loader = join(programDir, "lib/typescript-loader.js");
     const command = `exec node --require '${loader}' '${join(__dirname, "provider.ts")}' "$@"`;
 
@@ -176,13 +177,12 @@ export class Project {
       const cacheDir = join(this.directory, `home/plugins/resource-${name}-v${getPluginVersion(name)}`);
       mkdirSync(cacheDir, { recursive: true });
 
-      for (const directory of [pathDir, cacheDir]) {
+      for (const directory of [this.pathDir, cacheDir]) {
         const file = join(directory, `pulumi-resource-${name}`);
         if (realPlugins[name]) symlinkSync(realPlugins[name], file);
         else writeFileSync(file, script, { mode: 0o755 });
       }
     }
-    return pathDir;
   }
 
   /** Edits the `config` block of the stack file. */
