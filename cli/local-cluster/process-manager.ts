@@ -27,7 +27,8 @@ export class ProcessManager {
    */
   async lockDirectory(): Promise<number> {
     const orphanCount = await this.directory.lock();
-    process.once("exit", this.killAll);
+    // First, because a listener that throws keeps the later ones from running.
+    process.prependOnceListener("exit", this.killAll);
     return orphanCount;
   }
 

@@ -57,7 +57,8 @@ export class BaselineCluster {
     private readonly consulBinary: string,
     private readonly dir: string,
   ) {
-    process.once("exit", this.killAll);
+    // Before the listener that removes the directory, which can fail while the nodes write to it.
+    process.prependOnceListener("exit", this.killAll);
   }
 
   node(name: string): ConsulNode {
