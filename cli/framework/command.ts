@@ -1,4 +1,5 @@
 import { Command, CommanderError, CommandUnknownOpts, OptionValues } from "@commander-js/extra-typings";
+import { tmpdir } from "os";
 
 /** Where a command writes. Results go to `write` (stdout); errors and progress go to stderr. */
 export interface Streams {
@@ -94,6 +95,12 @@ function reportError(error: unknown, program: Command, argv: readonly string[], 
   if (error instanceof CommanderError) {
     const helpCommand = command === undefined ? `${program.name()} --help` : formatHelpCommand(program, command.name());
     message = `${message.replace(/^error: /, "")}\nRun \`${helpCommand}\` for usage.`;
+  }
+  // A failed write names no path.
+  if (/\bENOSPC\b/.test(message)) {
+    message +=
+      `\nA disk of this machine is full. Temporary files go to ${tmpdir()}: set TMPDIR to use another directory. ` +
+      `Other files go to ${process.cwd()}, or to the path that you passed.`;
   }
   streams.writeError(`${(command ?? program).name()}: ${message}\n`);
 

@@ -254,8 +254,9 @@ function describeDownHost(server: Server): Blocker {
   const host: HostState = server.host ?? { id: "", status: "" };
   if (host.status === "missing") return { server: server.name, message: `has no host: ${host.id}` };
 
-  if (host.status === "Ended")
+  if (host.status === "Ended") {
     return { server: server.name, message: "has exited", hint: `restart \`${formatCommand("start")}\`` };
+  }
 
   const canStart = host.status === "Stopped" && host.restartCommand !== undefined;
   const hint = canStart ? `start it: \`${host.restartCommand}\`` : undefined;
