@@ -7,6 +7,7 @@ import type { Status } from "../../cli/commands/status/evaluate";
 import { Api } from "../../cli/local-cluster/api";
 import { connectToSupervisor, Supervisor } from "../../cli/local-cluster/control";
 import { eventually } from "../../hack/harness/health";
+import { summarizeSnapshot } from "../../lib/consul/snapshots/summary";
 import { LocalProject, startCli, startLocalProject } from "../support/local/local-project";
 
 // One incident from start to end. The tests share a cluster and depend on their order.
@@ -72,7 +73,7 @@ describe("recover and status, with a stale survivor and servers that return", fu
     deepEqual("abandoned" in status.agents && status.agents.abandoned, []);
   });
 
-  it("says in its first line that quorum is lost", async () => {
+  it("offers a stale snapshot without a leader, and does not store it among the others", async () => {
     // server-1 takes part in the rotation, and then gets its earlier log back.
     await put("server-1", "before");
     await eventually("server-1 lags", () => local.api("server-1").get("kv/before?stale"));
@@ -90,7 +91,23 @@ describe("recover and status, with a stale survivor and servers that return", fu
     for (let i = 0; i < 201; i++) await put("server-2", `after/${i}`);
     snapshotId = (JSON.parse(await local.run("snapshot", "save", "--json", "--stack", "local")) as { id: string }).id;
 
-    for (const name of others) await supervisor.stopNode(name);
+    await eventually("server-2 lags", () => local.api("server-2").get("kv/after/200?stale"));
+    await supervisor.stopNode("server-3");
+
+    const refused = await run("snapshot", "save");
+    equal(refused.status, 1, refused.stdout);
+    match(refused.stderr, /cannot reach the leader: [^]*`npm run snapshot -- save FILE --stale --stack local`/);
+
+    const file = getPath("stale.snap");
+    const saved = await run("snapshot", "save", file, "--stale");
+    equal(saved.status, 0, saved.stderr);
+    match(saved.stdout, /^Warning: it has what server-2 had applied \(term \d+, index \d+\), and may lack/m);
+    ok((await summarizeSnapshot(file)).counts.keys > 201);
+    doesNotMatch((await run("snapshot", "list")).stdout, /stale/);
+  });
+
+  it("says in its first line that quorum is lost", async () => {
+    await supervisor.stopNode("server-2");
     await supervisor.startNode("server-1");
     await eventually("server-1 does not respond", () => local.api("server-1").get("status/leader"));
 

@@ -5,6 +5,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from "os";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
+import { gunzipSync } from "zlib";
 import { acceptLoss } from "../../cli/commands/snapshot/accept-loss";
 import { list } from "../../cli/commands/snapshot/list";
 import { restore } from "../../cli/commands/snapshot/restore";
@@ -136,6 +137,9 @@ describe("the snapshot command on a local cluster", function () {
       writeFileSync(join(directory, "bad.snap"), content);
       await rejects(consul.restore(join(directory, "bad.snap")), /bad\.snap is corrupt, truncated or not a snapshot/);
     }
+
+    writeFileSync(join(directory, "bad.snap"), gunzipSync(intact));
+    await rejects(consul.restore(join(directory, "bad.snap")), /bad\.snap is a tar archive, .* Compress it again/);
 
     equal(await consul.readKey("config/a"), "2");
     doesNotMatch((await consul.run(list)).text, /safety/);

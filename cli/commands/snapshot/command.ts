@@ -50,6 +50,7 @@ export function createSnapshotCommand(overrides: Pick<SessionOptions, "cloud" | 
         .usage(`[options] ${actions.join("|")} [snapshot]`)
         .addArgument(new Argument("<action>").choices(actions))
         .argument("[snapshot]")
+        .option("--stale", "save FILE: work without a leader, and keep the most recent state of the running servers")
         .option("--output <file>", "download: the file to create")
         .option("--kv-prefix <prefix>", "restore: only the keys with this prefix; keys created since are kept")
         .option("--restore-deleted-acls", "restore: also bring back the tokens, policies and roles deleted since")

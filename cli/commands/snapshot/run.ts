@@ -11,6 +11,7 @@ import { list, reportInventory } from "./list";
 import { restore, RestoreOptions } from "./restore";
 import { restoreKeys } from "./restore-keys";
 import { save } from "./save";
+import { saveStale } from "./save-stale";
 import { fetchSnapshot, isFileOperand, openSnapshotFile } from "./select";
 import { openSession, Report, Session, SessionOptions } from "./session";
 import { fetchFromSource, isFileSource, listSource, openSource, SourceOptions } from "./source";
@@ -21,6 +22,7 @@ export interface ActionOptions extends StackOptions, SessionOptions, RestoreOpti
   readonly from?: string | undefined;
   readonly stack?: string | undefined;
   readonly output?: string | undefined;
+  readonly stale?: boolean | undefined;
   readonly kvPrefix?: string | undefined;
 }
 
@@ -50,7 +52,7 @@ export async function runAction(
   const session = await connect(undefined, options, workspace);
   switch (action) {
     case "save":
-      return save(session, operand);
+      return options.stale && operand !== undefined ? saveStale(session, operand) : save(session, operand);
     case "list":
       return list(session);
     case "download":
@@ -106,7 +108,7 @@ function connect(name: string | undefined, options: ActionOptions, workspace: Wo
 }
 
 function checkArguments(action: Action, operand: string | undefined, options: ActionOptions): void {
-  const { kvPrefix, restoreDeletedAcls, fullState, dryRun, from, output } = options;
+  const { kvPrefix, restoreDeletedAcls, fullState, dryRun, from, output, stale } = options;
 
   if (action === "restore" && (operand ?? from) === undefined) {
     throw new UsageError("restore needs an ID, a file, or `latest`");
@@ -116,6 +118,7 @@ function checkArguments(action: Action, operand: string | undefined, options: Ac
   }
   if (action === "download" && !output) throw new UsageError("download needs --output FILE");
   if (action !== "download" && output !== undefined) throw new UsageError("--output applies only to download");
+  if (stale && (action !== "save" || operand === undefined)) throw new UsageError("--stale applies only to save FILE");
   if (action !== "restore" && (kvPrefix !== undefined || restoreDeletedAcls)) {
     throw new UsageError("--kv-prefix and --restore-deleted-acls apply only to restore");
   }

@@ -1,19 +1,29 @@
 import { formatDataLoss, isForeignCluster } from "../../../lib/consul/snapshots/cluster";
 import { saveOnServer, SnapshotFile, SnapshotLabel } from "../../../lib/consul/snapshots/files";
 import { summarizeSnapshot } from "../../../lib/consul/snapshots/summary";
+import { formatCommand } from "../../../lib/hints";
 import { Host } from "../../../lib/transport/transport";
+import { formatStackOptions } from "../../deployment/hints";
 import { showProgress } from "../../framework/output";
 import { prepareLocalSnapshots, readRecordedClusterId } from "./data-loss";
 import { checkDestination, writeDestination } from "./destination";
 import { formatBytes, formatCount } from "./format";
-import { Report, Session, waitForCluster } from "./session";
+import { NoLeaderError, Report, Session, waitForCluster } from "./session";
 import { downloadFile, removeRemoteFile, uploadFromServer } from "./transfer";
+
+/** As long as Consul itself holds a request during an election. */
+const electionSeconds = 7;
 
 /** Takes a snapshot, and stores it in `file`, or else on the leader and in the bucket. */
 export async function save(session: Session, file: string | undefined): Promise<Report> {
   if (file !== undefined) checkDestination(file);
 
-  const cluster = await waitForCluster(session);
+  const cluster = await waitForCluster(session, electionSeconds).catch((cause: unknown) => {
+    if (!(cause instanceof NoLeaderError)) throw cause;
+
+    const command = formatCommand("snapshot", `save FILE --stale ${formatStackOptions(session.stack)}`);
+    throw new Error(`${cause.message}\nTo save what the running servers have, run \`${command}\``, { cause });
+  });
   prepareLocalSnapshots(session.stack, cluster.clusterId);
   const hasLostData = isForeignCluster(cluster, readRecordedClusterId(session.stack));
   const warnings = hasLostData ? [formatDataLoss(session.stack.name)] : [];
@@ -36,11 +46,11 @@ export async function save(session: Session, file: string | undefined): Promise<
   };
 }
 
-/** Takes a snapshot and leaves it on the leader. */
-export async function takeSnapshot(session: Session, leader: Host, label: SnapshotLabel): Promise<SnapshotFile> {
-  showProgress(`taking a ${label === "safety" ? "safety " : ""}snapshot on ${leader.name}`);
-  const saved = await saveOnServer(session.transport, leader, session.directory, label);
-  if (saved === undefined) throw new Error(`${leader.name} did not report the snapshot's file`);
+/** Takes a snapshot and leaves it on `host`, which must be the leader unless the snapshot is stale. */
+export async function takeSnapshot(session: Session, host: Host, label: SnapshotLabel): Promise<SnapshotFile> {
+  showProgress(`taking a ${label === "manual" ? "" : `${label} `}snapshot on ${host.name}`);
+  const saved = await saveOnServer(session.transport, host, session.directory, label);
+  if (saved === undefined) throw new Error(`${host.name} did not report the snapshot's file`);
   return saved;
 }
 

@@ -3,6 +3,7 @@ import { CorruptSnapshotError } from "../../../lib/consul/snapshots/archive";
 import { isForeignCluster } from "../../../lib/consul/snapshots/cluster";
 import { manualRestoreHint } from "../../../lib/consul/snapshots/compatibility";
 import { SnapshotSummary, summarizeSnapshot } from "../../../lib/consul/snapshots/summary";
+import { isTarFile } from "../../../lib/consul/snapshots/tar";
 import { formatCommand } from "../../../lib/hints";
 import { UsageError } from "../../framework/command";
 import { showProgress } from "../../framework/output";
@@ -34,8 +35,12 @@ export async function openSnapshotFile(file: string): Promise<Snapshot> {
   if (!existsSync(file)) throw new UsageError(`${file} does not exist`);
 
   showProgress(`checking ${file}`);
-  const summary = await summarizeSnapshot(file).catch((error: unknown) => {
-    throw new Error(describeReadError(file, error), { cause: error });
+  const summary = await summarizeSnapshot(file).catch(async (error: unknown) => {
+    const isDecompressed = error instanceof CorruptSnapshotError && (await isTarFile(file));
+    const message = isDecompressed
+      ? `${file} is a tar archive, as a snapshot is after gunzip. Compress it again with gzip, and pass that file`
+      : describeReadError(file, error);
+    throw new Error(message, { cause: error });
   });
   return { id: file, taken: undefined, file, summary, warnings: [], copies: [] };
 }
@@ -110,6 +115,8 @@ export async function downloadSnapshot(workspace: Workspace, { id, taken, copies
       for (const failure of failures) showProgress(`warning: ${failure}`);
       return { id, taken, file, summary, warnings: [], copies };
     } catch (error) {
+      // No other copy or snapshot would fit either.
+      if ((error as NodeJS.ErrnoException).code === "ENOSPC") throw error;
       failures.push(describeReadError(`${id} (${copy.location})`, error));
     }
   }

@@ -42,7 +42,7 @@ export interface Report {
   readonly json: object;
 }
 
-const leaderWaitSeconds = 60;
+export class NoLeaderError extends Error {}
 
 /** @param stack the stack that manages the servers */
 export function openSession(stack: Stack, options: SessionOptions, workspace: Workspace): Session {
@@ -71,17 +71,18 @@ export function openSession(stack: Stack, options: SessionOptions, workspace: Wo
 }
 
 /** Waits for a leader that has finished initializing, including its CA. */
-export async function waitForCluster({ transport, stack }: Session): Promise<LeaderCluster> {
+export async function waitForCluster({ transport, stack }: Session, waitSeconds = 60): Promise<LeaderCluster> {
   // An error here is not about the leader: the credentials are invalid, or the local cluster is not running.
   await transport.list();
 
-  const options = { waitSeconds: leaderWaitSeconds, avoid: stack.settings.gate.skip };
+  const options = { waitSeconds, avoid: stack.settings.gate.skip };
   const { leader, ...cluster } = await readCluster(transport, options).catch((cause: unknown) => {
     const hint = `Repair the cluster first: run \`${formatCommand("status")}\``;
-    throw new Error(`cannot reach the leader: ${(cause as Error).message}. ${hint}`, { cause });
+    throw new NoLeaderError(`cannot reach the leader: ${(cause as Error).message}. ${hint}`, { cause });
   });
-  if (leader === undefined)
+  if (leader === undefined) {
     throw new Error(`the leader is not a running server of this stack: run \`${formatCommand("status")}\``);
+  }
 
   return { ...cluster, leader };
 }

@@ -44,7 +44,7 @@ case $action in
   save)
     file=$1/on-demand/$3
     [ ! -e "$file" ] || fail "$file already exists"
-    save_snapshot "$file"
+    save_snapshot "$file" "$2"
     # A safety snapshot may be the only way to undo an operation, so only an operator deletes one.
     [ "$2" != upgrade ] || printf '%s\n' "${file%/*}"/*.upgrade.snap | sort -r | tail -n +6 | while read -r old; do
       rm -f "$old"

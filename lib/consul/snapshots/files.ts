@@ -3,7 +3,7 @@ import { formatCompactTimestamp } from "../../timestamp";
 import { Host, runOnAnyHost, Transport } from "../../transport/transport";
 
 /** Why a snapshot was taken on demand. It is the last part of its ID. */
-export type SnapshotLabel = "manual" | "safety" | "upgrade";
+export type SnapshotLabel = "manual" | "safety" | "stale" | "upgrade";
 
 /** A snapshot file on a server or on the CronJob's volume. */
 export interface SnapshotFile {
@@ -39,18 +39,18 @@ export function parseSnapshotFiles(output: string): SnapshotFile[] {
 }
 
 /**
- * Takes a verified snapshot on the leader, and stores it in `directory` there.
+ * Takes a verified snapshot on `host`, and stores it in `directory` there. Only a stale one needs no leader.
  * @returns undefined if the server did not report a file
  */
 export async function saveOnServer(
   transport: Pick<Transport, "run">,
-  leader: Host,
+  host: Host,
   directory: string,
   label: SnapshotLabel,
 ): Promise<SnapshotFile | undefined> {
   const save = (): Promise<string> => {
-    const args = ["save", directory, label, `${createSnapshotId(leader.name, label)}.snap`];
-    return runOnAnyHost(transport, [leader], [{ script: "snapshots/files.sh", args }], snapshotTimeoutSeconds);
+    const args = ["save", directory, label, `${createSnapshotId(host.name, label)}.snap`];
+    return runOnAnyHost(transport, [host], [{ script: "snapshots/files.sh", args }], snapshotTimeoutSeconds);
   };
 
   // IDs have a resolution of one second.

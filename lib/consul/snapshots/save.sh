@@ -5,7 +5,6 @@
 fail() { printf '%s\n' "$1" >&2 && exit 1; }
 
 # request_snapshot CURL_ARGUMENT...: calls /v1/snapshot. The token goes through stdin to stay out of `ps`.
-# shellcheck disable=SC2120 # restore.sh passes arguments.
 request_snapshot() {
   printf 'header = "X-Consul-Token: %s"\n' "$(cat "$CONSUL_HTTP_TOKEN_FILE")" |
     curl -K - -sS "$@" "$CONSUL_HTTP_ADDR/v1/snapshot"
@@ -23,7 +22,8 @@ is_intact() {
   if command -v consul >/dev/null; then consul snapshot inspect "$1"; else gzip -t <"$1"; fi >/dev/null 2>&1
 }
 
-# save_snapshot FILE: the file exists only once it is complete and verified.
+# save_snapshot FILE [LABEL]: the file exists only once it is complete and verified. With the label "stale", the
+# snapshot is of this server's own state.
 save_snapshot() {
   mkdir -p "${1%/*}"
   find "${1%/*}" -name '*.partial' -mmin +60 -exec rm -f {} +
@@ -31,7 +31,7 @@ save_snapshot() {
   limit=$(($(available_kib "${1%/*}") * 1024))
 
   for attempt in 1 2 3 4 5; do
-    request_snapshot | head -c "$limit" >"$partial"
+    if [ "${2-}" = stale ]; then request_snapshot -G -d stale; else request_snapshot; fi | head -c "$limit" >"$partial"
     if is_intact "$partial"; then
       mv "$partial" "$1"
       return
@@ -42,6 +42,7 @@ save_snapshot() {
     [ "$size" -lt "$limit" ] || fail "not enough disk space in ${1%/*}: delete old snapshots, or enlarge the disk"
     # Only a short response is an error message. A longer one is part of a snapshot.
     [ "$size" -le 200 ] || reason="the response was cut off"
+    [ "${2-}" != stale ] || fail "${reason:-Consul does not respond}"
 
     # After a leader or membership change, Raft cannot take a snapshot until the next write. This one changes nothing.
     api_request DELETE kv/consul-snapshot/none >/dev/null || :

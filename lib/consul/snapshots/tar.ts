@@ -1,5 +1,7 @@
 // Streams the tar format that Consul writes: a few regular files with short names.
 
+import { open } from "fs/promises";
+
 const blockSize = 512;
 
 export interface TarEntry {
@@ -33,12 +35,25 @@ export async function* readTar(input: AsyncIterable<Buffer>): AsyncGenerator<Tar
     if (name === "") break;
 
     const size = parseInt(header.toString("latin1", 124, 136), 8);
-    if (header.toString("latin1", 257, 262) !== "ustar" || Number.isNaN(size)) throw new Error("not a tar archive");
+    if (!isHeader(header) || Number.isNaN(size)) throw new Error("not a tar archive");
 
     yield { name, content: stream(size) };
     await collect(stream((blockSize - (size % blockSize)) % blockSize));
   }
   while (!(await chunks.next()).done);
+}
+
+export async function isTarFile(path: string): Promise<boolean> {
+  const file = await open(path);
+  try {
+    return isHeader((await file.read(Buffer.alloc(blockSize))).buffer);
+  } finally {
+    await file.close();
+  }
+}
+
+function isHeader(block: Buffer): boolean {
+  return block.toString("latin1", 257, 262) === "ustar";
 }
 
 /** @throws if there are more than `limit` bytes */

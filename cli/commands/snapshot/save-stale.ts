@@ -1,0 +1,80 @@
+// Saves what the servers have while there is no leader. The result may lack acknowledged writes, so it goes only to a
+// file: among the stored snapshots, its time would make it `latest`.
+
+import { rename, rm } from "fs/promises";
+import { SnapshotSummary, summarizeSnapshot } from "../../../lib/consul/snapshots/summary";
+import { formatCommand } from "../../../lib/hints";
+import { Host } from "../../../lib/transport/transport";
+import { checkDestination, writeDestination } from "./destination";
+import { formatBytes, formatCount } from "./format";
+import { takeSnapshot } from "./save";
+import { listActiveHosts, Report, Session } from "./session";
+import { downloadFile, reserveWorkDir } from "./transfer";
+
+interface StaleSnapshot {
+  readonly server: string;
+  readonly bytes: number;
+  readonly summary: SnapshotSummary;
+}
+
+/** Takes a snapshot on every running server, and keeps the most recent one in `file`. */
+export async function saveStale(session: Session, file: string): Promise<Report> {
+  checkDestination(file);
+
+  const failures: string[] = [];
+  const { server, bytes, summary } = await writeDestination(session.workspace, file, (partial) =>
+    saveMostRecent(session, partial, failures),
+  );
+
+  const { counts, meta } = summary;
+  const warnings = [
+    `it has what ${server} had applied (term ${meta.Term}, index ${meta.Index}), and may lack acknowledged writes`,
+    ...failures.map((failure) => `not compared with ${failure}`),
+  ];
+  return {
+    exitCode: 0,
+    lines: [
+      `Saved the stale snapshot ${file}: ${formatCount(counts.keys, "key")}, ${formatBytes(bytes)}`,
+      ...warnings.map((warning) => `Warning: ${warning}`),
+    ],
+    json: { ok: true, id: file, bytes, keys: counts.keys, locations: ["file"], warnings },
+  };
+}
+
+/** @param failures receives the reason for each server that returns no snapshot */
+async function saveMostRecent(session: Session, file: string, failures: string[]): Promise<StaleSnapshot> {
+  const candidate = `${file}.next`;
+  session.workspace.onClose(() => rm(candidate, { force: true }));
+
+  let kept: StaleSnapshot | undefined;
+  for (const host of await listActiveHosts(session)) {
+    const snapshot = await downloadStale(session, host, candidate).catch((error: unknown) => {
+      failures.push(`${host.name}: ${(error as Error).message}`);
+    });
+    if (snapshot === undefined || (kept !== undefined && !isMoreRecent(snapshot, kept))) continue;
+
+    await rename(candidate, file);
+    kept = snapshot;
+  }
+  if (kept !== undefined) return kept;
+
+  const hint =
+    "A server that has restarted without quorum may have applied nothing yet. " +
+    `\`${formatCommand("recover")}\` backs up its Raft data before it changes anything`;
+  throw new Error(["no running server returned a snapshot", ...failures, hint].join("\n"));
+}
+
+async function downloadStale(session: Session, host: Host, file: string): Promise<StaleSnapshot> {
+  // Outside the listed directories, in case this command is killed.
+  const directory = reserveWorkDir(session, host).path;
+  const { path, bytes } = await takeSnapshot({ ...session, directory }, host, "stale");
+
+  await rm(file, { force: true });
+  await downloadFile(session, { host, path }, bytes, file);
+  return { server: host.name, bytes, summary: await summarizeSnapshot(file) };
+}
+
+/** A server applies only committed entries, so the index alone orders them. */
+function isMoreRecent(snapshot: StaleSnapshot, other: StaleSnapshot): boolean {
+  return snapshot.summary.meta.Index > other.summary.meta.Index;
+}
