@@ -7,7 +7,7 @@ import { buildGrantObjects } from "../lib/consul/application-acl";
 import { mergeConfig } from "../lib/consul/config-tree";
 import { buildAgentOverrides, resolveServerApi } from "../lib/consul/existing-servers";
 import { ExistingServersSettings, Settings } from "../settings";
-import type { Expiry } from "./expiry";
+import type { Expiry } from "./outputs";
 import type { ServerOutputs, Servers } from "./server-types";
 import { getStackName, Stack } from "./stack";
 

@@ -1,12 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 import { formatDocsPath } from "../lib/hints";
-
-/** When each credential expires or is due for rotation, in RFC 3339 format. Empty for a stack with existing servers. */
-export interface Expiry {
-  ca: string;
-  serverCertificate: string;
-  gossipKey: string;
-}
+import type { Expiry } from "./outputs";
 
 const millisecondsPerDay = 86_400_000;
 

@@ -1,9 +1,15 @@
 import * as pulumi from "@pulumi/pulumi";
 import { AppAccess, EnvVar, TokenReference, tokenVariables } from "../components/kubernetes/app-access";
-import type { Expiry } from "./expiry";
 
 export { tokenEnvironment } from "../components/kubernetes/app-access";
 export type { AppAccess, EnvVar, TokenReference } from "../components/kubernetes/app-access";
+
+/** When each credential expires or is due for rotation, in RFC 3339 format. Empty for a stack with existing servers. */
+export interface Expiry {
+  ca: string;
+  serverCertificate: string;
+  gossipKey: string;
+}
 
 /** The version of `ConsulOutputs`. Fields are only ever added. Changing a field's meaning increments the version. */
 export const outputsVersion = 1;

@@ -5,7 +5,7 @@ import { tmpdir } from "os";
 import { delimiter, join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { stackConfig } from "../../cli/project/stack-file";
-import type { Expiry } from "../../stacks/expiry";
+import type { Expiry } from "../../stacks/outputs";
 import { fakePulumi } from "../support/fake-pulumi";
 
 describe(".ci/maintain", function () {

@@ -89,8 +89,6 @@ describe("the TypeScript example, in a separate repository with the outputs pack
       "README.md",
       "dist/components/kubernetes/app-access.d.ts",
       "dist/components/kubernetes/app-access.js",
-      "dist/stacks/expiry.d.ts",
-      "dist/stacks/expiry.js",
       "dist/stacks/outputs.d.ts",
       "dist/stacks/outputs.js",
       "package.json",

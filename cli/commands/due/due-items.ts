@@ -1,6 +1,6 @@
 import { formatDocsPath } from "../../../lib/hints";
 import type { Settings } from "../../../settings";
-import type { Expiry } from "../../../stacks/expiry";
+import type { Expiry } from "../../../stacks/outputs";
 
 /** A maintenance task that is due. Printed by `due --json`. */
 export interface DueItem {

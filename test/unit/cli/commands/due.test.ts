@@ -16,7 +16,7 @@ import { programDir } from "../../../../cli/project/paths";
 import { stackConfig } from "../../../../cli/project/stack-file";
 import { MaintenanceSettings, parseSettings, Settings } from "../../../../settings";
 import { maintenance } from "../../../../settings/maintenance";
-import type { Expiry } from "../../../../stacks/expiry";
+import type { Expiry } from "../../../../stacks/outputs";
 
 const day = 86_400_000;
 const at = (text: string) => new Date(text);
