@@ -1,5 +1,6 @@
 import { LocalWorkspace } from "@pulumi/pulumi/automation";
 import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
+import { readFileSync } from "fs";
 import { createFakePodTransport } from "../../cli/mocks/fake-cloud";
 import { ConsulCluster } from "../../stacks/component";
 import { readClusterArgs } from "../support/cluster-args";
@@ -26,6 +27,26 @@ describe("ConsulCluster in a user's program, with a fake cloud", function () {
   const renderCluster = (name: string, overrides: object = {}) =>
     `new ConsulCluster("${name}", ${JSON.stringify({ ...args, ...overrides })}, {}, transports);`;
   const listInstanceIds = () => Object.keys(readRegion(region).instances);
+
+  function runCli(...argv: string[]): ReturnType<Project["run"]> {
+    const code = `
+      const [cloud] = ${formatFakeTransports()};
+      require("./cli/framework/command").runCliAndExit(require("./cli/main").createProgram(), [
+        require("./cli/commands/due/command").dueCommand,
+        require("./cli/commands/rotate/command").createRotateCommand(cloud),
+        require("./cli/commands/server/command").createServerCommand(cloud),
+        require("./cli/commands/snapshot/command").createSnapshotCommand({ cloud }),
+        require("./cli/commands/status/command").createStatusCommand(cloud),
+      ]);`;
+    return project.run(`node --require ./lib/typescript-loader.js -e '${code}' consul-alicloud ${argv.join(" ")}`);
+  }
+
+  /** Runs a command that must succeed on the second cluster, and returns its output. */
+  async function runOnSecond(...argv: string[]): Promise<string> {
+    const { status, text } = await runCli(...argv, "--stack", "prod-servers", "--component", "second");
+    equal(status, 0, text);
+    return text;
+  }
 
   it("adopts a stack that a clone deployed, without changing any resource", async () => {
     await project.expectSuccess(project.up);
@@ -86,13 +107,6 @@ export const { retryJoin } = new ConsulCluster("second", { ...args, servers }, {
   });
 
   it("selects a cluster with --component in `status` and `due`", async () => {
-    const runCli = (...argv: string[]) => {
-      const code = `
-        const status = require("./cli/commands/status/command").createStatusCommand(${formatFakeTransports()}[0]);
-        const { dueCommand } = require("./cli/commands/due/command");
-        require("./cli/framework/command").runCliAndExit(require("./cli/main").createProgram(), [status, dueCommand]);`;
-      return project.run(`node --require ./lib/typescript-loader.js -e '${code}' consul-alicloud ${argv.join(" ")}`);
-    };
     // The settings are in the program now, so the commands must not depend on the stack file.
     project.editConfig((config) => {
       for (const key of Object.keys(config)) if (key.startsWith("consul:")) Reflect.deleteProperty(config, key);
@@ -112,6 +126,32 @@ export const { retryJoin } = new ConsulCluster("second", { ...args, servers }, {
 
     const due = await runCli("due", "prod-servers", "--component", "second");
     match(due.text, /^prod-servers: nothing is due$/m);
+  });
+
+  it("lists the snapshots of the selected cluster", async () => {
+    drainLog(region);
+
+    match(await runOnSecond("snapshot", "list"), /no snapshot/i);
+    equal(drainLog(region).filter((event) => event.includes("files.sh list")).length, 3);
+  });
+
+  it("prints the edits of a rotation, because the settings are in the program", async () => {
+    const before = readFileSync(project.stackFile, "utf8");
+
+    const text = await runOnSecond("rotate", "gossip", "--yes");
+
+    match(text, /the settings are arguments of the ConsulCluster second\.[^]*gossip\.alsoAccepted/);
+    equal(readFileSync(project.stackFile, "utf8"), before);
+  });
+
+  it("restarts a server of the selected cluster, whatever the state of the other", async () => {
+    const [otherClustersServer = ""] = listInstanceIds();
+    setInstanceStatus(region, otherClustersServer, "Stopped");
+    drainLog(region);
+
+    await runOnSecond("server", "restart", "consul-2", "--yes");
+
+    match(drainLog(region).join("\n"), /^consul-2: .*service\.sh/m);
   });
 
   it("deploys through the Automation API, and a second `up` changes nothing", async () => {
