@@ -89,6 +89,7 @@ export const cidr = z
   .refine(isCidr, { error: "must be a CIDR block with no host bits set, such as 10.16.0.0/16", abort: true })
   .refine((value) => Number(value.split("/")[1]) >= 8, {
     error: "must be /8 or narrower, such as 10.0.0.0/8: a wider range admits much of the internet",
+    abort: true,
   })
   .meta({ title: "CIDR", pattern: /^\d{1,3}(\.\d{1,3}){3}\/([89]|[12]\d|3[0-2])$/.source });
 

@@ -124,7 +124,7 @@ describe("npm run status, on a local cluster", function () {
     await cluster.update({ "consul:tokens": JSON.stringify({ agentGeneration: 2 }) });
     const { out, code } = await run("--config", 'consul:tokens={"agentGeneration":2}');
     equal(code, 1);
-    match(out, /^- agents use an outdated gossip key, token or CA: agent-1, agent-2, agent-3; run `pulumi up`/m);
+    match(out, /^- agents use an outdated gossip key, token or CA: agent-1, agent-2, agent-3; restart `npm start`/m);
     await cluster.update({ "consul:tokens": undefined });
   });
 

@@ -18,7 +18,12 @@ describe("consul:peers", () => {
   const invalid: [title: string, settings: object, peers: object[], error: RegExp][] = [
     ["a duplicate name", local, [{ name: "a" }, { name: "a" }], /^peers\[1\]\.name: .* used by peers\[0\]\.name$/],
     ["a name that is no DNS label", local, [{ name: "Prod_DR" }], /^peers\[0\]\.name: must be a DNS label/],
-    ["the whole internet", local, [{ name: "a", cidrs: ["0.0.0.0/0"] }], /^peers\[0\]\.cidrs\[0\]: must be a private/],
+    [
+      "the whole internet",
+      local,
+      [{ name: "a", cidrs: ["0.0.0.0/0"] }],
+      /^peers\[0\]\.cidrs\[0\]: must be \/8 or narrower/,
+    ],
     ["a partial wildcard", local, [{ name: "a", exportedServices: ["web-*"] }], /must be a service name/],
     ["Consul's own service", local, [{ name: "a", exportedServices: ["consul"] }], /must not be consul/],
     ["a stack without servers", agentsOnly, [], /^peers: can be set only in the stack that manages the servers$/],
