@@ -1,7 +1,7 @@
 // Builds dist/ for the npm package: JavaScript, the public types, and the files that are read at run time. npm runs
 // this as `prepare`, before it packs a tarball or installs from a git URL. A clone does not need dist/.
 "use strict";
-const { cpSync, readdirSync, rmSync } = require("fs");
+const { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } = require("fs");
 const { join } = require("path");
 
 const root = join(__dirname, "../..");
@@ -33,8 +33,15 @@ function copyAssets() {
   }
 }
 
+/** `rotate` copies this file into the user's project, which has no schema at that path. */
+function removeSchemaComment() {
+  const file = join(dist, "Pulumi.local.yaml");
+  writeFileSync(file, readFileSync(file, "utf8").replace(/^# yaml-language-server: .*\r?\n/, ""));
+}
+
 if (isPacking || isGitInstall) {
   rmSync(dist, { recursive: true, force: true });
   require("./compile").compile(root, dist);
   copyAssets();
+  removeSchemaComment();
 }

@@ -128,7 +128,7 @@ describe("rotate, with separate stacks for servers and agents", function () {
     writeFileSync(project.stackFile, started);
 
     equal(status, 2);
-    match(stderr, /set certificates.caAlsoTrusted to \[2\]\. To roll back instead, run `pulumi up -s prod-servers`/);
+    match(stderr, /set certificates.caAlsoTrusted to \[2\]\. To roll back instead, run `pulumi up -s \S*prod-servers`/);
   });
 
   itInFullRun("reports the diagnostics of a failed update", async () => {

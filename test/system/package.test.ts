@@ -95,6 +95,12 @@ describe("the package", function () {
     match(stderr, /npx consul-alicloud start --stack local/);
   });
 
+  it("bundles a local stack file that refers to no file of a clone", () => {
+    const text = readFileSync(join(project, "node_modules/consul-alicloud/dist/Pulumi.local.yaml"), "utf8");
+
+    ok(text.includes("config:") && !text.includes("$schema"), text);
+  });
+
   it("contains every page that a message can name, at the path that the message prints", async () => {
     const pages = collectHints().pages.map(({ page }) => page.replace(/#.*/, ""));
     const script = `const { formatDocsPath } = require(process.argv[1]);

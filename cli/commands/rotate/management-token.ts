@@ -31,7 +31,8 @@ export async function inspectManagementToken(targets: Targets, options: RotateOp
     targets,
     note:
       `Replace any copy of the old token with the one from ${describeLocation(stack)}.\n` +
-      "If you registered a service with the old token, register it again.",
+      "If you registered a service with the old token, register it again.\n" +
+      `If it leaked, there is more to do: see ${formatDocsPath("runbooks/token-leaked.md#management-token")}`,
   };
 }
 
