@@ -49,6 +49,7 @@ async function saveMostRecent(session: Session, file: string, failures: string[]
   let kept: StaleSnapshot | undefined;
   for (const host of await listActiveHosts(session)) {
     const snapshot = await downloadStale(session, host, candidate).catch((error: unknown) => {
+      if ((error as NodeJS.ErrnoException).code === "ENOSPC") throw error;
       failures.push(`${host.name}: ${(error as Error).message}`);
     });
     if (snapshot === undefined || (kept !== undefined && !isMoreRecent(snapshot, kept))) continue;
