@@ -4,6 +4,7 @@ import { randomBytes } from "crypto";
 import { mkdtempSync, readFileSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
+import { setTimeout as sleep } from "timers/promises";
 import { findDataProblems } from "../../cli/commands/snapshot/data-loss";
 import { download } from "../../cli/commands/snapshot/download";
 import { list } from "../../cli/commands/snapshot/list";
@@ -148,6 +149,7 @@ describe("the snapshot command on machines", function () {
   });
 
   it("saves to the leader and the bucket, lists every copy, and verifies the latest", async () => {
+    await sleep(1000); // IDs have a resolution of one second
     const { json } = await run((session) => save(session, undefined));
     const { text } = await run(list);
 
