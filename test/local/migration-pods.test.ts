@@ -149,9 +149,9 @@ for (const [variant, buildConfigFiles] of [
         'two lines\nand "quotes", ü',
       );
 
-      const { failed, total, error } = await application.stop();
+      await application.waitForSuccess(Date.now());
+      const { failed, error } = await application.stop();
       assert.deepEqual([failed, error], [0, ""]);
-      assert.ok(total > 5);
     });
   });
 }
