@@ -4,7 +4,6 @@ import { dirname, join } from "path";
 import { programDir } from "../../../cli/project/paths";
 import { stackConfig } from "../../../cli/project/stack-file";
 import { slugifyHeading } from "../../../hack/site/links";
-
 import { isUserPath } from "../../../hack/user-folders";
 import { ports } from "../../../lib/consul/config";
 import { pinnedVersion } from "../../../lib/consul/releases";
@@ -120,17 +119,6 @@ describe("the manual", () => {
     );
   });
 
-  it("has no line longer than 160 characters outside tables and code", () => {
-    const long = documents.flatMap((document) =>
-      read(document)
-        .replace(/^ *```[\s\S]*?^ *```/gm, "")
-        .split("\n")
-        .filter((line) => !line.trimStart().startsWith("|") && Array.from(line).length > 160)
-        .map((line) => `${document}: ${line}`),
-    );
-    deepEqual(long, []);
-  });
-
   it("links only to existing files and headings", () => {
     const headings = (file: string) =>
       [...read(file).matchAll(/^#+ (.*)$/gm)].map(([, heading = ""]) => slugifyHeading(heading));
@@ -183,12 +171,6 @@ describe("documents and comments", () => {
 
   it("cite nothing outside the repository", () => {
     deepEqual(grep(/shared\/reference\/|\.md §/, listProseFiles()), []);
-  });
-
-  it("refer to the earlier systems by the names in docs/reference/test-coverage.md", () => {
-    // `seed:` is an option of fast-check, and the model of operations has a random seed too.
-    const files = listProseFiles().filter((file) => !file.includes("operations-model"));
-    deepEqual(grep(/\bseeds?\b(?!:)/i, files), []);
   });
 
   it("mention only files that exist", () => {

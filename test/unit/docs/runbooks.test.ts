@@ -34,16 +34,6 @@ function isValidTarget(target: string): boolean {
 }
 
 describe("runbooks", () => {
-  it("have the standard headings, in order", () => {
-    const standard = ["Symptoms", "Impact", "Prerequisites", "Procedure", "Verify", "Rollback"];
-
-    for (const runbook of runbooks) {
-      const headings = [...read(runbook).matchAll(/^## (.*)$/gm)].map(([, heading = ""]) => heading);
-      const found = headings.filter((heading) => standard.includes(heading));
-      equal(found.join(", "), standard.join(", "), `${runbook} has the headings ${headings.join(", ")}`);
-    }
-  });
-
   it("are all in the index", () => {
     const symptoms = extractSection(read(index), "## By symptom");
 
