@@ -284,7 +284,7 @@ new random.RandomPet("pet", { prefix: pulumi.secret(process.env.USER_SECRET) });
       return `git+file://${repository}`;
     }
 
-    itInFullRun("passes start --check", async () => {
+    it("passes start --check", async () => {
       const url = await commitWorkingTree();
       rmSync(join(project, "node_modules/consul-alicloud"), { recursive: true });
 
