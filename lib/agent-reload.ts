@@ -1,12 +1,11 @@
 // Waits for running agents to apply a change of their Secret. They do that by themselves (consul/pod/agent-reload.sh).
 
-import { mapConcurrently } from "./collections";
-import { ports } from "./consul/config";
 import { failOver, selectLastError, toError } from "./failover";
 import { formatDocsPath } from "./hints";
 import { formatLabelSelector, hasStatus, KubernetesApi } from "./kubernetes/api";
 import { ObjectCache } from "./kubernetes/object-cache";
 import { isPodReady, Pod } from "./kubernetes/pod";
+import { queryAgentPod, requestVolumeUpdates } from "./kubernetes/pod-api";
 import { readSecret } from "./kubernetes/secret-users";
 import { Pending, poll, retry } from "./poll";
 
@@ -108,22 +107,12 @@ export async function waitForAgentReload(api: KubernetesApi, options: ReloadOpti
   });
 }
 
-/** A change of an annotation makes the kubelet update a pod's volumes at once. It only saves time, so it may fail. */
-async function requestVolumeUpdates(api: KubernetesApi, pods: readonly Pod[], revision: string): Promise<void> {
-  const annotation = "consul-revision";
-  const patch = { metadata: { annotations: { [annotation]: revision } } };
-  const remaining = pods.filter(({ metadata }) => metadata.annotations?.[annotation] !== revision);
-
-  await mapConcurrently(remaining, 8, (pod) => api("PATCH", getPodPath(pod), patch)).catch(() => undefined);
-}
-
-/** Queries Consul through the API server's proxy to one of the pods, with the anonymous token. */
 async function queryReports(api: KubernetesApi, pods: readonly Pod[]): Promise<Report[]> {
   if (pods.length === 0) return [];
 
   const { body } = await failOver(
     pods.slice(0, maxAgentsToQuery),
-    (pod) => api("GET", `${getPodPath(pod)}:${ports.http}/proxy/v1/catalog/nodes?stale`).catch(toError),
+    (pod) => queryAgentPod(api, pod.metadata, "catalog/nodes?stale").catch(toError),
     selectLastError("no agent is ready"),
   );
   const nodes = JSON.parse(body) as CatalogNode[];
@@ -132,10 +121,6 @@ async function queryReports(api: KubernetesApi, pods: readonly Pod[]): Promise<R
 
   const revisions = new Map(nodes.map(({ Node, Meta }) => [Node, Meta?.["agent-revision"] ?? ""]));
   return pods.map((pod) => ({ pod, revision: revisions.get(pod.spec.nodeName ?? "") }));
-}
-
-function getPodPath({ metadata }: Pod): string {
-  return `/api/v1/namespaces/${metadata.namespace}/pods/${metadata.name}`;
 }
 
 function formatRejection(rejected: readonly Report[], namespace: string): string {

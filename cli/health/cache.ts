@@ -1,5 +1,6 @@
 import { AgentDaemonSet } from "../../lib/agent-rollout/daemon-set";
 import { connectToApi, hasStatus } from "../../lib/kubernetes/api";
+import { buildLabels } from "../../lib/kubernetes/labels";
 import { cacheName } from "../../lib/node-cache/config";
 import { isCacheEnabled } from "../../settings/node-cache";
 import type { Deployment } from "../deployment/deployment";
@@ -11,15 +12,13 @@ export interface CacheHealth {
   readonly omissions: readonly string[];
 }
 
-const labels = { "app.kubernetes.io/name": "consul", "app.kubernetes.io/component": "cache" };
-
 /** Consul does not know the node-local cache, so this queries Kubernetes. Never rejects. */
 export async function queryCache(deployment: Pick<Deployment, "settings" | "kubernetes">): Promise<CacheHealth> {
   if (!isCacheEnabled(deployment.settings)) return { problems: [], omissions: [] };
 
   try {
     const cluster = await deployment.kubernetes();
-    const ref = { namespace: cluster.namespace, name: cacheName, labels };
+    const ref = { namespace: cluster.namespace, name: cacheName, labels: buildLabels("cache") };
     return { problems: await findProblems(new AgentDaemonSet(await connectToApi(cluster), ref)), omissions: [] };
   } catch (error) {
     if (hasStatus(error, 404)) {

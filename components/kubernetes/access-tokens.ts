@@ -7,6 +7,7 @@ import { buildGrantObjects, getGrantOwner, StackName } from "../../lib/consul/ap
 import { resolveServerApi } from "../../lib/consul/existing-servers";
 import { podLayout } from "../../lib/consul/pod/pod";
 import { readApiScript } from "../../lib/consul/scripts";
+import { buildLabels } from "../../lib/kubernetes/labels";
 import { getHolderTokenName } from "../../lib/resource-names";
 import { Settings } from "../../settings";
 import { createRandomToken } from "../random";
@@ -14,7 +15,7 @@ import { Grants, GrantsArgs } from "../servers/grants";
 import { TokenReference } from "./app-access";
 import { ClusterAccess, getJobImage } from "./cluster";
 import { createImagePullHooks } from "./job-image";
-import { buildLabels, createServiceAccount, encodeSecretData } from "./objects";
+import { createServiceAccount, encodeSecretData } from "./objects";
 import { buildPodMetadata, buildPodSpec, buildTmpMount, createFileMounts } from "./pod";
 
 /** An application that gets an ACL token, or a built-in client such as the snapshot CronJob. */

@@ -2,19 +2,18 @@ import type { Secret } from "@pulumi/kubernetes/core/v1/secret";
 import * as pulumi from "@pulumi/pulumi";
 import { waitForAgentReload } from "../../lib/agent-reload";
 import {
-  agentPodLayout,
   buildAgentPodCommand,
   buildReloadedFiles,
   buildStartupFiles,
   reloadStateDir,
 } from "../../lib/consul/pod/agent-files";
+import { reloadablePodLayout } from "../../lib/consul/pod/pod";
 import { connectToApi, hasStatus } from "../../lib/kubernetes/api";
 import { KubernetesAgentsSettings } from "../../settings";
 import { describeAgent, JoinConfig } from "../agent-node";
 import { logProgress } from "../progress";
-import { resolveOutput } from "../resolve-output";
 import { ClusterAccess } from "./cluster";
-import { Component } from "./objects";
+import { Component, resolveLiveMetadata } from "./objects";
 import { createReloadableMounts, Mount } from "./pod";
 
 export interface AgentFiles {
@@ -42,7 +41,7 @@ export function createAgentFiles(
 ): AgentFiles {
   const { settings } = cluster;
   const identity = { name: "$(NODE_NAME)", address: "$(HOST_IP)" };
-  const describe = (join: JoinConfig) => describeAgent({ ...settings, ...agents }, join, identity, agentPodLayout);
+  const describe = (join: JoinConfig) => describeAgent({ ...settings, ...agents }, join, identity, reloadablePodLayout);
 
   // Nothing has verified the credentials for existing servers, so a change of those goes through the canary.
   const node = describe(servers);
@@ -69,11 +68,8 @@ function omitCredentials({ datacenter, retryJoin }: JoinConfig): JoinConfig {
 }
 
 async function waitForReload({ labels }: Component, cluster: ClusterAccess, secret: Secret): Promise<void> {
-  if (pulumi.runtime.isDryRun()) return;
-
-  // Only an object in a real cluster has a UID. Under mocks, no kubeconfig must be read.
-  const metadata = await resolveOutput<{ name: string; namespace: string; uid?: string } | undefined>(secret.metadata);
-  if (metadata?.uid === undefined) return;
+  const metadata = await resolveLiveMetadata(secret);
+  if (metadata === undefined) return;
 
   const { name: secretName, namespace } = metadata;
   const onWarning = (message: string) => void pulumi.log.warn(message, secret);

@@ -1,19 +1,10 @@
 import { ConfigMap } from "@pulumi/kubernetes/core/v1/configMap";
 import * as pulumi from "@pulumi/pulumi";
 import { ports } from "../../lib/consul/config";
-import { cacheName, cachePort } from "../../lib/node-cache/config";
+import { agentEndpoint, AppEndpoint } from "../../lib/kubernetes/app-endpoint";
+import { buildLabels } from "../../lib/kubernetes/labels";
 import { AppAccess, EnvVar, tokenEnvironment, TokenReference } from "./app-access";
 import type { ClusterAccess } from "./cluster";
-import { buildLabels } from "./objects";
-
-/** Where applications reach Consul's HTTP API: a port on their node, and the node-local Service for it. */
-export interface AppEndpoint {
-  readonly service: string;
-  readonly port: number;
-}
-
-export const agentEndpoint: AppEndpoint = { service: "consul-agent", port: ports.http };
-export const cacheEndpoint: AppEndpoint = { service: cacheName, port: cachePort };
 
 /** An environment variable that the downward API fills in. */
 export function buildFieldRefEnvVar(name: string, fieldPath: string): EnvVar {

@@ -2,9 +2,10 @@ import { ConfigMapPatch } from "@pulumi/kubernetes/core/v1/configMapPatch";
 import { Service } from "@pulumi/kubernetes/core/v1/service";
 import * as pulumi from "@pulumi/pulumi";
 import { ports } from "../../lib/consul/config";
+import { buildLabels } from "../../lib/kubernetes/labels";
 import { DnsSettings } from "../../settings";
 import { ClusterAccess } from "./cluster";
-import { buildLabels, createComponent, skipAwait } from "./objects";
+import { createComponent, skipAwait } from "./objects";
 import { renderStubDomain, renderStubDomainSnippet } from "./stub-domain";
 
 export const dnsServiceName = "consul-dns";

@@ -8,8 +8,9 @@ import * as pulumi from "@pulumi/pulumi";
 import { AclObject } from "../../lib/consul/acl";
 import { StackName } from "../../lib/consul/application-acl";
 import { buildLoginObjects, getAuthMethodName } from "../../lib/consul/logins";
+import { buildLabels } from "../../lib/kubernetes/labels";
 import { ClusterAccess } from "./cluster";
-import { buildLabels, Component, createComponent } from "./objects";
+import { Component, createComponent } from "./objects";
 
 type SecretData = Readonly<Record<string, string>>;
 

@@ -10,13 +10,14 @@ import { parse } from "yaml";
 import { snapshotMetricsKey } from "../../lib/consul/application-acl";
 import { ports } from "../../lib/consul/config";
 import { resolveServerApi } from "../../lib/consul/existing-servers";
+import { buildLabels } from "../../lib/kubernetes/labels";
 import { cacheMetricsPath, cacheName, cachePort } from "../../lib/node-cache/config";
 import { Settings } from "../../settings";
 import { isCacheEnabled } from "../../settings/node-cache";
 import { JoinConfig } from "../agent-node";
 import { TokenReference } from "./app-access";
 import { ClusterAccess } from "./cluster";
-import { buildLabels, Component, createComponent, skipAwait } from "./objects";
+import { Component, createComponent, skipAwait } from "./objects";
 
 type ServerApi = pulumi.Output<ReturnType<typeof resolveServerApi>>;
 type MetricsToken = pulumi.Output<TokenReference> | undefined;

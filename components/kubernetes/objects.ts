@@ -2,27 +2,26 @@ import { Service } from "@pulumi/kubernetes/core/v1/service";
 import { ServiceAccount } from "@pulumi/kubernetes/core/v1/serviceAccount";
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
-import { basename } from "path";
-import { ConsulNode } from "../../lib/consul/node";
+import { buildLabels } from "../../lib/kubernetes/labels";
+import { resolveOutput } from "../resolve-output";
 import type { ClusterAccess } from "./cluster";
-
-/** The standard labels of a component's objects, which also select its pods. */
-export function buildLabels(component: string): Record<string, string> {
-  return { "app.kubernetes.io/name": "consul", "app.kubernetes.io/component": component };
-}
 
 /** Stops Pulumi from waiting for an object to become ready. For objects whose readiness says little about Consul. */
 export const skipAwait = { "pulumi.com/skipAwait": "true" };
 
-/** A node's secret or public files by base name, as the data of a Secret or a ConfigMap. */
-export function getNodeFiles({ files }: ConsulNode, kind: "secret" | "public"): Record<string, string> {
-  const selected = files.filter(({ secret }) => secret === (kind === "secret"));
-  return Object.fromEntries(selected.map(({ path, content }) => [basename(path), content]));
-}
-
 /** Encodes each value in base64, as the `data` field of a Secret requires. */
 export function encodeSecretData(data: Readonly<Record<string, string>>): Record<string, string> {
   return Object.fromEntries(Object.entries(data).map(([key, value]) => [key, Buffer.from(value).toString("base64")]));
+}
+
+/** @returns undefined in a preview and under mocks, which must not read a kubeconfig. Only a real object has a UID. */
+export async function resolveLiveMetadata(object: {
+  readonly metadata: pulumi.Output<{ name: string; namespace: string; uid?: string } | undefined>;
+}): Promise<{ name: string; namespace: string } | undefined> {
+  if (pulumi.runtime.isDryRun()) return undefined;
+
+  const metadata = await resolveOutput(object.metadata);
+  return metadata?.uid === undefined ? undefined : metadata;
 }
 
 /** A group of Kubernetes objects under one Pulumi component resource, such as the servers or the agents. */

@@ -108,15 +108,11 @@ function buildConfigMount(name: pulumi.Output<string>): Mount {
   return { name: "config", path: podLayout.configDir, volume };
 }
 
-/**
- * Creates a ConfigMap and a Secret, both immutable and auto-named as in `createConfigMount`, and returns their mounts.
- * @param items maps the Secret's keys to paths. By default, each key becomes a file of the same name.
- */
+/** Creates a ConfigMap and a Secret, both immutable and auto-named as in `createConfigMount`, and returns their mounts. */
 export function createFileMounts(
   component: Component,
   files: Files,
   secretFiles: Files,
-  items?: inputs.core.v1.SecretVolumeSource["items"],
 ): [config: Mount, secrets: Mount] {
   const { name, namespace, labels, parent } = component;
   const data = pulumi.secret(pulumi.output(secretFiles).apply(encodeSecretData));
@@ -126,19 +122,21 @@ export function createFileMounts(
     { parent },
   );
 
-  const volume = { secret: { secretName: secret.metadata.name, defaultMode: 0o440, items } };
+  const volume = { secret: { secretName: secret.metadata.name, defaultMode: 0o440 } };
   return [createConfigMount(component, files), { name: "secrets", path: podLayout.secretDir, volume }];
 }
 
 /**
  * Creates a ConfigMap as in `createConfigMount`, and a Secret that is updated in place, so that running pods get its
  * changes. The Secret is named after the ConfigMap: a rollout replaces both, and pods of the old revision keep theirs.
+ * @param items maps the Secret's keys to paths. By default, each key becomes a file of the same name.
  */
 export function createReloadableMounts(
   component: Component,
   files: Files,
   secretFiles: Files,
   secretOptions: pulumi.CustomResourceOptions,
+  items?: inputs.core.v1.SecretVolumeSource["items"],
 ): { mounts: [config: Mount, secrets: Mount]; secret: Secret } {
   const { name, namespace, labels, parent } = component;
   const configMapName = createConfigMap(component, files);
@@ -150,7 +148,7 @@ export function createReloadableMounts(
   const secret = new Secret(`${name}-secrets`, { metadata, type: "Opaque", data }, { ...secretOptions, parent });
 
   // Not the Secret's output. A provider that deletes the Secret to replace it would then delete the workload too.
-  const volume = { secret: { secretName, defaultMode: 0o440 } };
+  const volume = { secret: { secretName, defaultMode: 0o440, items } };
   return { mounts: [buildConfigMount(configMapName), { name: "secrets", path: podLayout.secretDir, volume }], secret };
 }
 

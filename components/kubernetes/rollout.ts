@@ -3,14 +3,16 @@ import { aclOwners } from "../../lib/consul/acl";
 import { applyAclObjects, podCertificateDates } from "../../lib/consul/commands";
 import { stableJson } from "../../lib/consul/node";
 import { podLayout } from "../../lib/consul/pod/pod";
+import { reloadServer } from "../../lib/consul/pod/server-files";
 import { serverSnapshotDirs } from "../../lib/consul/snapshots/snapshots";
 import { RolloutTarget, validateTargetChange } from "../../lib/consul/upgrade";
 import { formatDocsPath } from "../../lib/hints";
-import { Host, runOnAnyHost } from "../../lib/transport/transport";
+import { Host, runOnAnyHost, runOnHost } from "../../lib/transport/transport";
 import { logProgress } from "../progress";
 import { RolloutArgs } from "../servers/args";
 import { checkLogStore } from "../servers/log-store-guard";
 import { Rollout } from "../servers/rollout";
+import { RotationStep } from "../servers/rotation";
 import { takeUpgradeSnapshot } from "../snapshots/upgrade-snapshot";
 import { Trust } from "../trust";
 
@@ -23,14 +25,16 @@ interface StatefulSetInputs {
   readonly spec: object;
 }
 
-/** Prepares the cluster for the next step of a rotation. Resolves to the reasons why the rollout must wait. */
-type RotationStep = (hosts: readonly Host[]) => Promise<readonly string[]>;
+interface RunningPod {
+  readonly name: string;
+  readonly isReady: boolean;
+}
 
 const updateBlocked = "cannot update the servers";
 
 /**
- * Delays an update of the servers' StatefulSet until it is safe. On its own, Kubernetes would replace a server while
- * another one is down, or while nodes have different gossip keys.
+ * Delays an update of the servers' StatefulSet or Secret until it is safe. On its own, Kubernetes would replace a server
+ * while another one is down, or while nodes have different gossip keys.
  */
 export class PodRollout extends Rollout {
   constructor(private readonly args: PodRolloutArgs) {
@@ -46,11 +50,7 @@ export class PodRollout extends Rollout {
       const [before, after] = [oldInputs, newInputs] as [StatefulSetInputs, StatefulSetInputs];
       const deployed = before.metadata.annotations ?? {};
 
-      const stepError = validateTargetChange(deployed, this.target);
-      if (stepError !== undefined && this.args.settings.gate.skip.length === 0) {
-        throw new pulumi.RunError(`${updateBlocked}: ${stepError}`);
-      }
-
+      this.rejectSkippedStep(deployed);
       if (isPreview) return;
 
       await this.args.lock?.take();
@@ -70,6 +70,49 @@ export class PodRollout extends Rollout {
   }
 
   /**
+   * Creates the Secret's `beforeUpdate` hook. From then on, a server that restarts has the new credentials, so this
+   * cannot leave its checks to the StatefulSet's hook, which runs later.
+   */
+  createReloadHook(name: string, readDeployed: () => Promise<Partial<RolloutTarget> | undefined>): pulumi.ResourceHook {
+    const isPreview = pulumi.runtime.isDryRun();
+
+    return this.createHook(name, async () => {
+      const deployed = isPreview ? undefined : await readDeployed();
+      if (deployed === undefined) return;
+
+      this.rejectSkippedStep(deployed);
+      await this.args.lock?.take();
+      await this.checkMigrationStep(deployed);
+      await this.waitUntilSafeToReload(deployed);
+    });
+  }
+
+  /** Only a rotation step needs healthy servers. Renewed certificates may be what repairs them. */
+  async waitUntilSafeToReload(deployed: Partial<RolloutTarget>): Promise<void> {
+    await this.renewal.waitUntilValid();
+
+    const rotationStep = this.getRotationStep(deployed);
+    if (rotationStep) await this.prepareCluster(rotationStep, { beforeRestart: false });
+  }
+
+  /**
+   * Reloads the servers that do not have this revision of their Secret yet, one at a time. Every update calls it, which
+   * finishes an interrupted one. A server that is not ready only causes a warning, as the update may be part of a repair.
+   */
+  async reloadServers(revision: string, listPods: () => Promise<readonly RunningPod[]>): Promise<void> {
+    const finished = new Set<string>();
+
+    await this.gate.waitUntilUnblocked("cannot reload the servers", undefined, async () => {
+      for (const pod of await listPods()) {
+        const reason = finished.has(pod.name) ? undefined : await this.reloadPod(pod, revision);
+        if (reason !== undefined) return { reasons: [`${pod.name}: ${reason}`] };
+        finished.add(pod.name);
+      }
+      return { reasons: [] };
+    });
+  }
+
+  /**
    * Waits until the servers can be replaced one at a time. Also gives autopilot the desired number of servers, so that
    * a server removed by a scale-down leaves the cluster permanently when it stops (lib/consul/pod/before-stop.sh).
    * @param deployed the version and generations that the StatefulSet has now
@@ -79,8 +122,13 @@ export class PodRollout extends Rollout {
     await this.renewal.waitUntilValid();
     await this.rejectExpiredCertificates();
     await checkLogStore(this.args, this.gate, podLayout.dataDir);
+    await this.prepareCluster(this.getRotationStep(deployed), { beforeRestart: true });
+  }
 
-    const rotationStep = this.getRotationStep(deployed);
+  private async prepareCluster(
+    rotationStep: RotationStep | undefined,
+    query: { beforeRestart: boolean },
+  ): Promise<void> {
     if (this.transport.names.every((name) => this.gate.isSkipped(name))) {
       await this.prepareWithoutGate(rotationStep);
       return;
@@ -92,7 +140,7 @@ export class PodRollout extends Rollout {
       if (reasons.length === 0) await this.setMinQuorum(activeHosts);
       return { reasons };
     };
-    await this.gate.waitUntilHealthy(updateBlocked, undefined, prepare, { beforeRestart: true });
+    await this.gate.waitUntilHealthy(updateBlocked, undefined, prepare, query);
     await this.args.lock?.confirm();
     logProgress("servers: all are healthy voters");
   }
@@ -114,6 +162,28 @@ export class PodRollout extends Rollout {
       });
     });
     return pulumi.unsecret(applied);
+  }
+
+  /** @returns why the update must wait for this pod, if it must */
+  private async reloadPod({ name, isReady }: RunningPod, revision: string): Promise<string | undefined> {
+    const result = await runOnHost(this.transport, { id: name, name, status: "Running" }, reloadServer);
+    if ("output" in result) {
+      return result.output.trim() === revision ? undefined : "its kubelet has not updated the Secret volume yet";
+    }
+    if (isReady && !this.gate.isSkipped(name)) return result.problem;
+
+    await pulumi.log.warn(
+      `cannot confirm that ${name} has the current credentials: ${result.problem}. ` +
+        "Restart it, or run `pulumi up` again when it has recovered",
+    );
+    return undefined;
+  }
+
+  private rejectSkippedStep(deployed: Partial<RolloutTarget>): void {
+    const error = validateTargetChange(deployed, this.target);
+    if (error !== undefined && this.args.settings.gate.skip.length === 0) {
+      throw new pulumi.RunError(`${updateBlocked}: ${error}`);
+    }
   }
 
   private async rejectExpiredCertificates(): Promise<void> {

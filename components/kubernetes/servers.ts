@@ -3,32 +3,29 @@ import { PodDisruptionBudget } from "@pulumi/kubernetes/policy/v1/podDisruptionB
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
 import { ports, ServerConfig } from "../../lib/consul/config";
-import { buildHostMetricsFiles } from "../../lib/consul/host-metrics";
-import { ConsulNode } from "../../lib/consul/node";
 import { resolveConsulImage } from "../../lib/consul/pod/image";
-import { buildPodCommand, podLayout, serverStatefulSetName } from "../../lib/consul/pod/pod";
-import { readApiScript, readScript, stripComments } from "../../lib/consul/scripts";
-import { buildWatchdogArgs, watchdogDir } from "../../lib/consul/watchdog";
+import { podLayout, serverStatefulSetName } from "../../lib/consul/pod/pod";
+import { watchdogDir } from "../../lib/consul/watchdog";
+import { buildLabels } from "../../lib/kubernetes/labels";
 import { Transport } from "../../lib/transport/transport";
 import { KubernetesServersSettings } from "../../settings";
-import { describeServer } from "../server-node";
 import { defaultPollIntervalMs } from "../servers/args";
 import type { UpdateLock } from "../servers/update-lock";
 import { Trust } from "../trust";
 import { buildFieldRefEnvVar } from "./app-environment";
 import { ClusterAccess } from "./cluster";
-import { buildLabels, Component, createComponent, createServiceAccount, getNodeFiles, skipAwait } from "./objects";
+import { Component, createComponent, createServiceAccount, skipAwait } from "./objects";
 import {
   buildNodeAffinity,
   buildPodMetadata,
   buildPodSpec,
   buildReadinessProbe,
   buildTmpMount,
-  createFileMounts,
   Mount,
   podSecurityContext,
 } from "./pod";
 import { PodRollout } from "./rollout";
+import { createServerFiles } from "./server-files";
 import { createServerServices, getServerPorts } from "./server-services";
 import { createStorage } from "./storage";
 
@@ -42,7 +39,7 @@ export interface KubernetesServersArgs {
 }
 
 export interface KubernetesServers {
-  /** Resolves when the StatefulSet has rolled out and the servers' ACL policies and tokens are applied. */
+  /** Resolves when the servers have been rolled out or reloaded, and their ACL policies and tokens are applied. */
   readonly ready: pulumi.Output<pulumi.Resource[]>;
   /** Removes unused gossip keys and agent tokens, once the servers are ready and `after` has resolved. */
   readonly retire: (after: pulumi.Output<unknown>) => pulumi.Output<void>;
@@ -58,26 +55,18 @@ const watchdogMount: Mount = {
 
 /** Runs the Consul servers as a StatefulSet, with their data in PersistentVolumeClaims that outlive it. */
 export function createKubernetesServers(args: KubernetesServersArgs): KubernetesServers {
-  const { cluster, servers, trust, transport, lock, config } = args;
+  const { cluster, servers, trust, transport, lock } = args;
   const { settings } = cluster;
   const component = createComponent("KubernetesServers", "server", cluster);
   const { name, namespace, labels, parent } = component;
   const rollout = new PodRollout({ transport, settings, trust, lock, pollIntervalMs: defaultPollIntervalMs });
 
-  const identity = { name: "$(POD_NAME)", address: "$(POD_IP)" };
   const podNames = trust.servers.map((server) => server.name);
-  const nodes = podNames.map((podName) => describeServer(trust, podName, config, identity, podLayout));
-  // The command is the same for every server.
-  const command = pulumi.unsecret(pulumi.all(nodes).apply(([node]) => (node ? buildServerCommand(node) : [])));
+  const files = createServerFiles(component, args, rollout);
 
   const { headless, api } = createServerServices(component, servers);
   const storage = createStorage(component, servers.storage, podNames, cluster.adoptingProvider);
-  const mounts = [
-    ...createServerFileMounts(component, trust, nodes, config.version),
-    storage.mount,
-    buildTmpMount(),
-    watchdogMount,
-  ];
+  const mounts = [...files.mounts, storage.mount, buildTmpMount(), watchdogMount];
   const serviceAccountName = createServiceAccount(component, serverStatefulSetName);
 
   // A server in consul:gate.skip may never become ready, and dependent resources must not wait for it.
@@ -99,7 +88,7 @@ export function createKubernetesServers(args: KubernetesServersArgs): Kubernetes
         revisionHistoryLimit: 10,
         template: {
           metadata: buildPodMetadata(labels, cluster.podMetadata, servers),
-          spec: buildServerPodSpec(args, command, mounts, serviceAccountName),
+          spec: buildServerPodSpec(args, files.command, mounts, serviceAccountName),
         },
         volumeClaimTemplates: storage.volumeClaimTemplates,
       },
@@ -107,7 +96,7 @@ export function createKubernetesServers(args: KubernetesServersArgs): Kubernetes
     {
       parent,
       hooks: { beforeUpdate: [rollout.createUpdateHook(`${name}-step`)] },
-      dependsOn: storage.claims,
+      dependsOn: [...storage.claims, files.secret],
       // The claims are separate resources. Changing the template would only force a replacement of the StatefulSet.
       ignoreChanges: ["spec.volumeClaimTemplates"],
       // Servers restart one at a time, and each takes 40 to 70 s to rejoin with its new IP address.
@@ -116,13 +105,9 @@ export function createKubernetesServers(args: KubernetesServersArgs): Kubernetes
   );
   createDisruptionBudget(component);
 
-  const ready = rollout.applyAclObjects([statefulSet.id, api.id]).apply((): pulumi.Resource[] => [parent]);
+  const reloaded = statefulSet.id.apply(files.reload);
+  const ready = rollout.applyAclObjects([reloaded, api.id]).apply((): pulumi.Resource[] => [parent]);
   return { ready, retire: (after) => rollout.cleanUpOldSecrets([ready, after]) };
-}
-
-function buildServerCommand(node: ConsulNode): string[] {
-  const watchdogArgs = buildWatchdogArgs(node.name, podLayout);
-  return ["/bin/sh", `${podLayout.configDir}/start-server.sh`, ...watchdogArgs, ...buildPodCommand(node)];
 }
 
 function createDisruptionBudget({ name, namespace, labels, parent }: Component): void {
@@ -131,52 +116,10 @@ function createDisruptionBudget({ name, namespace, labels, parent }: Component):
   new PodDisruptionBudget(`${name}-budget`, { metadata, spec }, { parent });
 }
 
-function createServerFileMounts(
-  component: Component,
-  { servers, managementToken }: Trust,
-  nodes: readonly pulumi.Output<ConsulNode>[],
-  version: string,
-): Mount[] {
-  const hostMetricsFiles = buildHostMetricsFiles(version, podLayout);
-
-  // The public files are the same for every server.
-  const files = pulumi.output(nodes[0]).apply((node) => ({
-    ...(node && getNodeFiles({ ...node, files: [...node.files, ...hostMetricsFiles] }, "public")),
-    "start-server.sh": stripComments(readScript("pod/start-server.sh")),
-    "watchdog.sh": stripComments(readScript("scripts/watchdog.sh")),
-    "ready.sh": stripComments(readScript("pod/ready.sh")),
-    "before-stop.sh": readApiScript("pod/before-stop.sh"),
-  }));
-
-  // A StatefulSet cannot mount a different Secret in each pod, so all servers share one. Its keys are `<pod>.<file>`,
-  // projected to `<pod>/<file>`, and each pod mounts only its own directory.
-  const secretFiles = pulumi.all([pulumi.all([...nodes]), managementToken]).apply(([nodes, managementToken]) => {
-    const data: Record<string, string> = {};
-    for (const [i, node] of nodes.entries()) {
-      const podName = servers[i]?.name ?? "";
-      const podFiles = { ...getNodeFiles(node, "secret"), "management-token": managementToken };
-      for (const [file, content] of Object.entries(podFiles)) data[`${podName}.${file}`] = content;
-    }
-    return data;
-  });
-  const items = secretFiles.apply((data) => {
-    const keys = Object.keys(data).sort();
-    return keys.map((key) => ({ key, path: key.replace(".", "/") }));
-  });
-
-  const [configMount, secretMount] = createFileMounts(
-    component,
-    pulumi.unsecret(files),
-    secretFiles,
-    pulumi.unsecret(items),
-  );
-  return [configMount, { ...secretMount, subPathExpr: "$(POD_NAME)" }];
-}
-
 /** Schedules at most one server per node, and spreads the servers across zones if possible. */
 function buildServerPodSpec(
   { cluster, servers, config }: KubernetesServersArgs,
-  command: pulumi.Output<string[]>,
+  command: string[],
   mounts: readonly Mount[],
   serviceAccountName: pulumi.Output<string>,
 ): inputs.core.v1.PodSpec {

@@ -1,8 +1,8 @@
 import { groupBy } from "../collections";
-import { ports } from "../consul/config";
 import { formatLabelSelector, hasStatus, KubernetesApi } from "../kubernetes/api";
 import { KubernetesObject, ObjectCache } from "../kubernetes/object-cache";
 import { Condition, findCondition, Pod } from "../kubernetes/pod";
+import { queryAgentPod } from "../kubernetes/pod-api";
 import { Pending, poll } from "../poll";
 import { buildPlacement, HealthCheck, Placement } from "./placement";
 import { Agent, RolloutState } from "./plan";
@@ -123,7 +123,7 @@ export class AgentDaemonSet {
 
   /** Queries Consul through the API server's proxy to an agent's pod, with the anonymous token. */
   async readPlacement({ name }: AgentPod): Promise<Placement> {
-    const { body } = await this.api("GET", `${this.podsPath}/${name}:${ports.http}/proxy/v1/health/state/any?stale`);
+    const { body } = await queryAgentPod(this.api, { namespace: this.ref.namespace, name }, "health/state/any?stale");
     const checks = JSON.parse(body) as HealthCheck[];
 
     // Every node has a check. ACLs filter the response instead of denying the request.

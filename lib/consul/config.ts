@@ -163,7 +163,7 @@ export function buildServerNode(
 
   const files = [
     publicFile(`${layout.configDir}/consul.json`, "0640", stableJson(publicConfig)),
-    publicFile(`${layout.configDir}/ca.pem`, "0640", ca),
+    publicFile(getCaPath(layout), "0640", ca),
     ...buildSecretFiles(secretConfig, gossipKeys, layout),
     secretFile(`${layout.secretDir}/server.pem`, "0640", cert),
     secretFile(`${layout.secretDir}/server-key.pem`, "0640", key),
@@ -207,7 +207,7 @@ function buildServerConfig(config: ServerConfig, layout: NodeLayout) {
     },
     tls: {
       defaults: {
-        ca_file: `${layout.configDir}/ca.pem`,
+        ca_file: getCaPath(layout),
         cert_file: `${layout.secretDir}/server.pem`,
         key_file: `${layout.secretDir}/server-key.pem`,
         verify_incoming: verify.incoming,
@@ -259,7 +259,7 @@ export function buildAgentNode(
   };
   const files = [
     publicFile(`${layout.configDir}/consul.json`, "0644", stableJson(publicConfig)),
-    publicFile(getAgentCaPath(layout), "0644", ca),
+    publicFile(getCaPath(layout), "0644", ca),
     ...buildSecretFiles(secretConfig, gossipKeys, layout),
   ];
   const command = buildCommand(identity, layout, config.listen);
@@ -267,8 +267,8 @@ export function buildAgentNode(
   return { name: identity.name, role: "agent", address: identity.address, files, command };
 }
 
-function getAgentCaPath({ configDir, agentCaDir = configDir }: NodeLayout): string {
-  return `${agentCaDir}/ca.pem`;
+function getCaPath({ configDir, caDir = configDir }: NodeLayout): string {
+  return `${caDir}/ca.pem`;
 }
 
 /** Adds a token to a service or check definition, or to each in a list. A definition's own token takes precedence. */
@@ -301,7 +301,7 @@ function buildAgentConfig(config: AgentConfig, layout: NodeLayout) {
     acl: { ...baseAclConfig, down_policy: "async-cache" },
     auto_encrypt: { tls: true },
     tls: {
-      defaults: { ca_file: getAgentCaPath(layout), verify_outgoing: true, tls_min_version: "TLSv1_2" },
+      defaults: { ca_file: getCaPath(layout), verify_outgoing: true, tls_min_version: "TLSv1_2" },
       internal_rpc: { verify_server_hostname: true },
     },
     ...(config.recursors?.length ? { recursors: config.recursors } : {}),

@@ -23,6 +23,12 @@ export interface ConsulNode {
   readonly command: readonly string[];
 }
 
+export function getFileContent({ role, files }: ConsulNode, baseName: string): string {
+  const file = files.find(({ path }) => path.endsWith(`/${baseName}`));
+  if (!file) throw new Error(`the ${role} has no file ${baseName}`);
+  return file.content;
+}
+
 /** A platform's file locations. Paths are absolute, or relative to the process's working directory. */
 export interface NodeLayout {
   /** The consul binary: a path, or a name on PATH. */
@@ -31,8 +37,8 @@ export interface NodeLayout {
   readonly configDir: string;
   /** Directory for secrets: secrets.json, gossip.keyring, server.pem, server-key.pem. May equal configDir. */
   readonly secretDir: string;
-  /** Directory for an agent's ca.pem, if not configDir. */
-  readonly agentCaDir?: string;
+  /** Directory for ca.pem, if not configDir. */
+  readonly caDir?: string;
   readonly dataDir: string;
 }
 

@@ -209,7 +209,7 @@ describe("Consul servers on a real API server", function () {
       )?.metadata.name;
 
     assert.notEqual(findName(changed, "ConfigMap"), findName(current, "ConfigMap"));
-    assert.equal(findName(changed, "Secret"), findName(current, "Secret"));
+    assert.notEqual(findName(changed, "Secret"), findName(current, "Secret"));
 
     const count = await kube.watchPods(namespace, selector);
     assert.deepEqual(await kube.apply(changed.objects), []);

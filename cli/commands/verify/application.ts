@@ -3,8 +3,9 @@
 import { randomUUID } from "crypto";
 import { ConsulError, parseResponse, Request } from "../../../lib/consul/client";
 import { formatDocsPath } from "../../../lib/hints";
+import { AppEndpoint } from "../../../lib/kubernetes/app-endpoint";
 import { Context, retryCheck, sendOne } from "./context";
-import { Endpoint, selectEndpoint } from "./endpoints";
+import { selectEndpoint } from "./endpoints";
 import { findServiceAddress } from "./kubernetes";
 import type { TestPod } from "./pods";
 import { probePorts } from "./ports";
@@ -24,7 +25,7 @@ const routingRequests = 20;
 export function checkPodToAgent(
   context: Context,
   pods: readonly TestPod[],
-  { role, service, port }: Endpoint,
+  { role, service, port }: AppEndpoint,
 ): Promise<HopCheck> {
   const hop = "pod-to-agent";
 
@@ -82,7 +83,7 @@ export function checkRegistration(context: Context, { writer, token }: Pair): Pr
 export function checkServiceRouting(
   context: Context,
   { writer, token }: Pair,
-  { service, port }: Endpoint,
+  { service, port }: AppEndpoint,
 ): Promise<HopCheck> {
   const hop = "pod-to-agent";
   const { node } = writer.agent;

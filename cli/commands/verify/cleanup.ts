@@ -3,9 +3,10 @@
 
 import { ConsulError, isSuccess, parseResponse, Request, Response } from "../../../lib/consul/client";
 import { formatLabelSelector, hasStatus } from "../../../lib/kubernetes/api";
+import { buildLabels } from "../../../lib/kubernetes/labels";
 import { KubernetesObject, ObjectCache } from "../../../lib/kubernetes/object-cache";
 import { Context, retryUntil, sendOne } from "./context";
-import { buildLabels, listPods, readClusterTime } from "./kubernetes";
+import { listPods, readClusterTime } from "./kubernetes";
 import { runLabel } from "./pods";
 import { HopCheck, formatCount, pass, warn } from "./report";
 import { isOrphanedRun, runLifetimeSeconds } from "./run-name";

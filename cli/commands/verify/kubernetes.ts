@@ -1,4 +1,5 @@
 import { formatLabelSelector, hasStatus } from "../../../lib/kubernetes/api";
+import { buildLabels } from "../../../lib/kubernetes/labels";
 import { KubernetesObject, ObjectCache } from "../../../lib/kubernetes/object-cache";
 import { Condition, Pod } from "../../../lib/kubernetes/pod";
 import type { Cluster } from "./context";
@@ -9,10 +10,6 @@ export interface Node extends KubernetesObject {
   readonly metadata: KubernetesObject["metadata"] & { readonly labels?: Readonly<Record<string, string>> };
   readonly spec: { readonly unschedulable?: boolean; readonly taints?: readonly { readonly key: string }[] };
   readonly status: { readonly conditions?: readonly Condition[] };
-}
-
-export function buildLabels(component: string): Record<string, string> {
-  return { "app.kubernetes.io/name": "consul", "app.kubernetes.io/component": component };
 }
 
 export function listPods({ api, namespace }: Namespace, component: string, labels = {}): Promise<Pod[]> {

@@ -4,11 +4,12 @@
 import { summarizePod } from "../../../lib/agent-rollout/pod-status";
 import { podLayout } from "../../../lib/consul/pod/pod";
 import { ApiError } from "../../../lib/kubernetes/api";
+import { buildLabels } from "../../../lib/kubernetes/labels";
 import { isPodReady, Pod } from "../../../lib/kubernetes/pod";
 import { Agent, imagePullFix, isImagePullError } from "./agents";
 import { Context, retryUntil } from "./context";
 import { selectEndpoint } from "./endpoints";
-import { buildLabels, listPods } from "./kubernetes";
+import { listPods } from "./kubernetes";
 import { HopCheck, fail, formatNames, pass } from "./report";
 import { runLifetimeSeconds } from "./run-name";
 

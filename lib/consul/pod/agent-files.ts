@@ -2,14 +2,11 @@
 
 import { ConfigTree, omitKeys, pickKeys } from "../config-tree";
 import { getKeyringPaths } from "../gossip";
-import { ConsulNode, NodeLayout, stableJson } from "../node";
+import { ConsulNode, getFileContent, stableJson } from "../node";
 import { reloadableAgentKeys } from "../reload";
 import { readScript, stripComments } from "../scripts";
 import { shortDigest } from "../secrets";
-import { buildPodCommand, podLayout } from "./pod";
-
-/** The CA is in the Secret, so that the kubelet updates all credentials together. */
-export const agentPodLayout: NodeLayout = { ...podLayout, agentCaDir: podLayout.secretDir };
+import { addRevision, buildPodCommand, podLayout } from "./pod";
 
 export const reloadStateDir = "/consul/reload";
 
@@ -25,30 +22,23 @@ export function buildAgentPodCommand({ command, files }: ConsulNode): string[] {
 export function buildStartupFiles(node: ConsulNode): Record<string, string> {
   return {
     "consul.json": stableJson(omitKeys(getConfig(node), reloadableAgentKeys)),
-    "sweep.sh": getContent(node, "sweep.sh"),
+    "sweep.sh": getFileContent(node, "sweep.sh"),
     "agent-reload.sh": stripComments(readScript("pod/agent-reload.sh")),
     // The keys of secrets.json depend on the Consul version. Before 1.15, it also defines services and checks.
-    "secrets.digest": shortDigest(getContent(node, "secrets.json")),
+    "secrets.digest": shortDigest(getFileContent(node, "secrets.json")),
   };
 }
 
 /** The data of the Secret. `settings` has no extension, so that Consul does not load it before it is validated. */
 export function buildReloadedFiles(node: ConsulNode): Record<string, string> {
-  const files = {
-    "ca.pem": getContent(node, "ca.pem"),
-    "gossip.keyring": getContent(node, "gossip.keyring"),
-    "secrets.json": getContent(node, "secrets.json"),
+  return addRevision({
+    "ca.pem": getFileContent(node, "ca.pem"),
+    "gossip.keyring": getFileContent(node, "gossip.keyring"),
+    "secrets.json": getFileContent(node, "secrets.json"),
     settings: stableJson(pickKeys(getConfig(node), reloadableAgentKeys)),
-  };
-  return { ...files, revision: `${shortDigest(stableJson(files))}\n` };
+  });
 }
 
 function getConfig(node: ConsulNode): ConfigTree {
-  return JSON.parse(getContent(node, "consul.json")) as ConfigTree;
-}
-
-function getContent({ files }: ConsulNode, name: string): string {
-  const file = files.find(({ path }) => path.endsWith(`/${name}`));
-  if (!file) throw new Error(`the agent has no file ${name}`);
-  return file.content;
+  return JSON.parse(getFileContent(node, "consul.json")) as ConfigTree;
 }

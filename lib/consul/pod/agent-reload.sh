@@ -4,6 +4,7 @@
 # CONSUL_HTTP_ADDR. See docs/contributing/assumptions/consul.md, "Reloading an agent".
 #
 # STATE_DIR outlives the container, and keeps the last valid settings.
+# @include pod/has-keys.sh
 config_dir=$1 secret_dir=$2 state_dir=$3 live_keyring=$4
 shift 4
 
@@ -49,19 +50,9 @@ stage_revision() {
     write_state status.json
 }
 
-# list_keys FILE: the primary key is the first.
-list_keys() { grep -o '"[^"]*"' "$1"; }
-
 # The servers change the keyring of every live member before SECRET_DIR changes. A reload does not read the keyring.
 has_missed_keys() {
-  [ "$(cat "$secret_dir/gossip.keyring")" != "$keyring" ] || return 1
-
-  wanted=$(list_keys "$secret_dir/gossip.keyring") live=$(list_keys "$live_keyring")
-  [ "${wanted%%=*}" = "${live%%=*}" ] || return 0
-  for key in $wanted; do
-    case $live in *"$key"*) ;; *) return 0 ;; esac
-  done
-  return 1
+  [ "$(cat "$secret_dir/gossip.keyring")" != "$keyring" ] && ! has_keys "$secret_dir/gossip.keyring" "$live_keyring"
 }
 
 # An agent that is waiting for its certificate has no open port, and cannot reload.

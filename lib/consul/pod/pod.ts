@@ -1,5 +1,6 @@
 import { buildKeyringInstallCommand } from "../gossip";
-import { ConsulNode, NodeLayout } from "../node";
+import { ConsulNode, NodeLayout, stableJson } from "../node";
+import { shortDigest } from "../secrets";
 import { getCommandWrapper } from "../sweep";
 
 /** File locations in a pod, and the uid and gid of the `consul` user in the official image. */
@@ -11,6 +12,16 @@ export const podLayout: NodeLayout & { readonly user: number; readonly group: nu
   user: 100,
   group: 1000,
 };
+
+/** The CA is in the Secret, so that the kubelet updates all credentials together. */
+export const reloadablePodLayout: NodeLayout = { ...podLayout, caDir: podLayout.secretDir };
+
+export type RevisedFiles = Record<string, string> & { revision: string };
+
+/** Adds the file by which a pod reports which data of a Secret it has loaded. */
+export function addRevision(files: Readonly<Record<string, string>>): RevisedFiles {
+  return { ...files, revision: `${shortDigest(stableJson(files))}\n` };
+}
 
 /** Returns the container command. It reinstalls the provisioned gossip keyring on every container start. */
 export function buildPodCommand(node: Pick<ConsulNode, "command" | "files">): string[] {

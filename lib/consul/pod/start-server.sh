@@ -1,9 +1,10 @@
 # shellcheck shell=sh
-# start-server.sh NODE DATA_DIRECTORY SECRETS_FILE MARKER COMMAND...: starts watchdog.sh with the first four arguments,
-# and replaces itself with COMMAND. After the watchdog has stopped Consul, the restarted container waits here, so it is
-# not ready but `kubectl exec` works.
+# start-server.sh NODE DATA_DIRECTORY SECRETS_FILE MARKER REVISION LOADED_REVISION COMMAND...: starts watchdog.sh with
+# the first four arguments, and replaces itself with COMMAND. After the watchdog has stopped Consul, the restarted
+# container waits here, so it is not ready but `kubectl exec` works. The file REVISION is copied for server-reload.sh.
 # @include scripts/node-id.sh
 # @include scripts/server-metadata.sh
+rm -f "$6"
 remove_damaged_node_id "$2"
 
 CONSUL_PID=$$ /bin/sh "${0%/*}/watchdog.sh" "$1" "$2" "$3" "$4" </dev/null &
@@ -13,5 +14,6 @@ trap 'exit 1' TERM
 while [ -e "$4" ]; do sleep 1; done
 
 remove_damaged_server_metadata "$2"
-shift 4
+cat "$5" >"$6"
+shift 6
 exec "$@"

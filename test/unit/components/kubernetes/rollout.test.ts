@@ -1,7 +1,7 @@
-// Tests the commands that `pulumi up` runs in server pods, against a fake transport. test/local/kube-*.test.ts covers
+// Tests the commands that `pulumi up` runs in server pods, against a fake transport. test/e2e covers
 // the same rollout with real servers.
 
-import { deepEqual, match, ok, rejects } from "assert/strict";
+import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import * as pulumi from "@pulumi/pulumi";
 import { createHealthySamples, isQuorumProbe, summarizeCommand } from "../../../../cli/offline/fake-cloud";
 import "../../../../cli/offline/run-program"; // Adds support for hooks to the mock monitor.
@@ -80,6 +80,7 @@ class FakePods {
     const summary = summarizeCommand(command);
     if (summary.startsWith("scripts/outdated-nodes.sh")) return { output: this.outdatedNodes };
     if (summary.startsWith("scripts/stale-credentials.sh")) return { output: this.staleCredentials };
+    if (summary.startsWith("pod/server-reload.sh")) return { output: "current\n" };
     return { output: "" };
   }
 }
@@ -227,6 +228,43 @@ describe("PodRollout", () => {
     await updateFrom({ "consul-gossip": "1+2" });
 
     deepEqual(pods.log, []);
+  });
+
+  it("reloads renewed certificates while a server is down, but waits with a rotation step", async () => {
+    pods.running = listPodNames(2);
+    pods.certificateTtl = -1;
+
+    await createRollout().waitUntilSafeToReload({ "consul-gossip": "1" });
+    await rejects(
+      createRollout({ gossipGeneration: 2 }).waitUntilSafeToReload({ "consul-gossip": "1+2" }),
+      /cannot update the servers[^]*consul-server-2/,
+    );
+    deepEqual(pods.log, []);
+  });
+
+  describe("reloading", () => {
+    const listPods = (notReady?: string) => () =>
+      Promise.resolve(listPodNames(3).map((name) => ({ name, isReady: name !== notReady })));
+
+    it("fails if a kubelet does not deliver the revision", async () => {
+      await rejects(createRollout().reloadServers("next", listPods()), /consul-server-0: its kubelet has not updated/);
+    });
+
+    it("stops at the first ready server that fails", async () => {
+      pods.problems = { "consul-server-1": "bad certificate" };
+
+      await rejects(createRollout().reloadServers("current", listPods()), /consul-server-1: bad certificate/);
+      equal(pods.commands.length, 1);
+    });
+
+    it("warns about a server that is not ready or is skipped, and reloads the others", async () => {
+      pods.problems = { "consul-server-0": "timed out", "consul-server-1": "timed out" };
+
+      await createRollout({ skip: ["consul-server-0"] }).reloadServers("current", listPods("consul-server-1"));
+
+      match(messages.join("\n"), /cannot confirm that consul-server-0 .*\ncannot confirm that consul-server-1 /);
+      equal(pods.commands.length, 1);
+    });
   });
 
   it("applies ACL policies and tokens through a shell in a server pod", async () => {

@@ -1,0 +1,26 @@
+// Requests to the API server that concern single pods.
+
+import { mapConcurrently } from "../collections";
+import { ports } from "../consul/config";
+import type { ApiResponse, KubernetesApi } from "./api";
+import type { ObjectMeta, Pod } from "./pod";
+
+type PodReference = Pick<ObjectMeta, "namespace" | "name">;
+
+function getPodPath({ namespace, name }: PodReference): string {
+  return `/api/v1/namespaces/${namespace}/pods/${name}`;
+}
+
+/** Queries Consul through the API server's proxy to an agent's pod, with the anonymous token. */
+export function queryAgentPod(api: KubernetesApi, pod: PodReference, path: string): Promise<ApiResponse> {
+  return api("GET", `${getPodPath(pod)}:${ports.http}/proxy/v1/${path}`);
+}
+
+/** A change of an annotation makes the kubelet update a pod's volumes at once. It only saves time, so it may fail. */
+export async function requestVolumeUpdates(api: KubernetesApi, pods: readonly Pod[], revision: string): Promise<void> {
+  const annotation = "consul-revision";
+  const patch = { metadata: { annotations: { [annotation]: revision } } };
+  const remaining = pods.filter(({ metadata }) => metadata.annotations?.[annotation] !== revision);
+
+  await mapConcurrently(remaining, 8, (pod) => api("PATCH", getPodPath(pod.metadata), patch)).catch(() => undefined);
+}
