@@ -1,11 +1,11 @@
 import * as pulumi from "@pulumi/pulumi";
 import { describeAgent } from "../components/agent-node";
 import { createKubernetesAgents } from "../components/kubernetes/agents";
-import { agentEndpoint, AppEndpoint, cacheEndpoint } from "../components/kubernetes/app-environment";
 import { createNodeCache } from "../components/kubernetes/cache";
 import { createClusterDns } from "../components/kubernetes/dns";
 import { getLocalLayout, LocalNode } from "../components/local/nodes";
 import { deriveAgentNodeId } from "../lib/consul/config";
+import { agentEndpoint, AppEndpoint, cacheEndpoint } from "../lib/kubernetes/app-endpoint";
 import { getAgentExtraConfig } from "./existing-servers";
 import { Servers } from "./server-types";
 import { Stack } from "./stack";

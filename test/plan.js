@@ -28,7 +28,7 @@ const defaults = {
   unit: { tier: "test" },
   system: { tier: "ci" },
   engine: { tier: "ci", needs: ["pulumi"] },
-  e2e: { tier: "ci", needs: ["coredns", "pulumi", "nodes"], alone: true },
+  e2e: { tier: "ci", needs: ["coredns", "pulumi", "nodes"] },
 };
 
 /**
@@ -44,24 +44,17 @@ const table = {
   "local/migration-five": { tier: "full", needs: ["consul-previous"] },
   "local/migration-docker": { tier: "full" },
   "local/operations-expired": { tier: "full" },
-  "local/existing-servers": { tier: "full", needs: ["coredns"] },
-  "local/kube-expired": { tier: "full", needs: ["coredns"] },
   "local/operations-gossip": { tier: "full" },
-  "local/kube-changes": { tier: "full", needs: ["coredns"] },
   "local/faults": { tier: "full" },
   "local/contents-model": { tier: "full" },
   "local/gossip": { tier: "full" },
   "local/interrupt": { tier: "full" },
   "local/monitoring": { tier: "full", needs: ["promtool"] },
   "local/operations-version": { tier: "full", needs: ["consul-previous"] },
-  "local/moving-up": { tier: "full", needs: ["coredns"] },
   "local/ci-maintain": { tier: "full" },
-  "local/migration-pods": { tier: "full", needs: ["coredns"] },
   "local/tour": { tier: "full" },
   "local/tutorial": { tier: "full" },
-  "local/kube-status": { tier: "full", needs: ["coredns"] },
   "local/operations-move": { tier: "full" },
-  "local/kube-servers": { tier: "full", needs: ["coredns"], alone: true },
   "local/verify-snapshots": { tier: "full" },
   "local/restore": { tier: "full" },
   "local/region-drill": { tier: "full" },
@@ -87,7 +80,6 @@ const table = {
   "local/exec": { tier: "ci" },
   "local/peering": { tier: "ci", needs: ["pulumi", "spring-app"] },
   "local/rotate": { tier: "ci" },
-  "local/adopt-agents": { tier: "ci", needs: ["coredns"] },
   "local/adopt-blockers": { tier: "ci" },
   "local/adopt-environment": { tier: "ci" },
   "local/migration-audit": { tier: "ci" },
@@ -102,7 +94,6 @@ const table = {
   "local/start": { tier: "ci" },
   "program/process": { tier: "ci" },
   "local/without-token": { tier: "ci" },
-  "local/daemonset": { tier: "ci", needs: ["coredns"] },
   "local/agent-start": { tier: "ci" },
   "local/debug": { tier: "ci" },
   "local/example-languages": { tier: "ci" },
@@ -159,7 +150,11 @@ const table = {
   "engine/plugin": { tier: "full" },
 
   "e2e/day-two": { tier: "full" },
+  "e2e/server-pods": { tier: "full" },
   "e2e/runbooks": { tier: "full" },
+  "e2e/agent-pods": { tier: "ci" },
+  "e2e/dev-stack": { tier: "ci" },
+  "e2e/two-stacks": { tier: "ci", alone: true },
 };
 
 /**

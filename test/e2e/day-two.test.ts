@@ -1,4 +1,4 @@
-import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, match, notEqual, ok } from "assert/strict";
 import { once } from "events";
 import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
@@ -20,7 +20,6 @@ import { saveOtherCluster } from "../support/local/snapshot-cluster";
 // also run alone.
 
 const storageClassName = "alicloud-disk-topology-alltype";
-const serverPods = ["consul-server-0", "consul-server-1", "consul-server-2"];
 
 /** Binds a claim to a directory on a node. */
 async function createVolume({ kubectl }: Cluster, node: KubeNode, name: string): Promise<void> {
@@ -80,12 +79,14 @@ describe("day-two commands, with servers in Kubernetes", function () {
     await stacks.start(`find "\${PULUMI_BACKEND_URL#file://}" -name '*.attrs' -empty -delete`).result;
   }
 
-  const listServerPodIds = async () =>
-    (await kubectl("get", "pod", ...serverPods, "--ignore-not-found", "-o", "jsonpath={..metadata.uid}")).trim();
+  const readServerObjects = (kind: string, field: string) =>
+    kubectl("get", kind, "-l", "app.kubernetes.io/component=server", "-o", `jsonpath={..${field}}`);
 
-  async function waitForPodReplacement(): Promise<void> {
-    const before = await listServerPodIds();
-    await eventually("no server pod was replaced", async () => notEqual(await listServerPodIds(), before), 600);
+  /** Resolves between the update of the servers' Secret and their reload. */
+  async function waitForSecretUpdate(): Promise<void> {
+    const readRevision = () => readServerObjects("secret", "data.revision");
+    const before = await readRevision();
+    await eventually("the Secret has not changed", async () => notEqual(await readRevision(), before), 600);
   }
 
   /** Corrupts a server's Raft log, and waits until its pod is in a crash loop. */
@@ -224,6 +225,17 @@ describe("day-two commands, with servers in Kubernetes", function () {
       equal((await stacks.cli("exec --stack dev -- consul kv get missing")).status, 1);
     });
 
+    it("forwards binary input and output", async () => {
+      const exec = "node cli/bin.js exec --stack dev";
+      const { status, stdout, stderr } = await stacks.start(`set -e
+        head -c 100000 /dev/urandom >value
+        ${exec} --stdin -- consul kv put binary - <value
+        ${exec} -- consul kv get binary >stored
+        echo >>value && cmp value stored`).result;
+
+      equal(status, 0, stdout + stderr);
+    });
+
     it("reads a server's log", async () => {
       const lines = await cli("logs consul-server-1 --lines 2 --json");
 
@@ -248,7 +260,7 @@ describe("day-two commands, with servers in Kubernetes", function () {
 
       await underWriteLoad(async () => {
         const command = "rotate management-token --yes";
-        await killAt(command, ": Switch to a new", waitForPodReplacement);
+        await killAt(command, ": Switch to a new", waitForSecretUpdate);
         await killAt(command, ": Revoke the old");
         match(await cli(command), /^Resume the rotation of .*, to generation 2$/m);
       });
@@ -279,18 +291,30 @@ describe("day-two commands, with servers in Kubernetes", function () {
       ["gossip", "gossipKey"],
       ["ca", "caCertificate"],
     ] as const) {
-      it(`rotates ${credential}, although it is killed during the rollout of each phase`, async () => {
+      it(`rotates ${credential}, although it is killed before the reload of each phase`, async () => {
         const old = await readOutput(output);
         const command = `rotate ${credential} --yes`;
 
         await underWriteLoad(async () => {
           for (const phase of ["Distribute the new", "Switch to the new", "Remove the old"]) {
-            await killAt(command, `: ${phase}`, waitForPodReplacement);
+            await killAt(command, `: ${phase}`, waitForSecretUpdate);
           }
           match(await cli(command), /^Resume the rotation of .*, to generation 2$/m);
         });
 
         ok(!(await readOutput(output)).includes(old), `the output ${output} still has its old value`);
+      });
+    }
+
+    for (const credential of ["gossip", "ca", "agent-token", "management-token"]) {
+      it(`rotates ${credential} again without restarting a server`, async () => {
+        const containers = await readServerObjects("pod", "containerID");
+
+        const startedAt = Date.now();
+        await cli(`rotate ${credential} --yes`);
+        console.log(`      rotated in ${Math.round((Date.now() - startedAt) / 1000)} s`);
+
+        equal(await readServerObjects("pod", "containerID"), containers);
       });
     }
 
@@ -390,6 +414,7 @@ describe("day-two commands, with servers in Kubernetes", function () {
       stacks.configure("dev", { "consul:servers": { platform: "kubernetes", count: 5 } });
       await underWriteLoad(() => stacks.up("dev"));
       await waitForVoters(5);
+      match(await consul("operator autopilot get-config"), /MinQuorum = 5/);
 
       await underWriteLoad(async () => {
         await killAt("server remove consul-server-3 consul-server-4 --yes", "Step 3 of 3");
@@ -398,6 +423,8 @@ describe("day-two commands, with servers in Kubernetes", function () {
 
       await waitForVoters(3);
       equal(await kubectl("get", "statefulset/consul-server", "-o", "jsonpath={.spec.replicas}"), "3");
+      doesNotMatch(await consul("acl token list"), /Server consul-server-[34]/);
+      doesNotMatch(await consul("members"), /^consul-server-[34] .* (alive|failed) /m);
       await expectEmptyPreview();
     });
   });

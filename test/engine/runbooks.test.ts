@@ -54,7 +54,7 @@ describe("runbooks, as printed, on local servers", function () {
     // This restarts the agent, which then needs a certificate from the new root.
     await page.run("npm run rotate");
     await page.run("npm run status", { retry: true });
-    page.skip("kubectl", "test/local/kube-expired.test.ts and test/system/kubectl.test.ts have this step");
+    page.skip("kubectl", "test/e2e/server-pods.test.ts and test/system/kubectl.test.ts have this step");
     page.assertComplete();
   });
 

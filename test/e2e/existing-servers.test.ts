@@ -1,17 +1,15 @@
-import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
-import { readFileSync } from "fs";
+import { deepEqual, doesNotMatch, equal, match } from "assert/strict";
+import { mkdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { parse } from "yaml";
 import { programDir } from "../../cli/project/paths";
 import { resolveTestedConsul } from "../support/consul-binary";
+import { Cluster, startCluster } from "../support/e2e/cluster";
+import { imageRegistry } from "../support/e2e/images";
+import { requireCluster } from "../support/e2e/prerequisites";
+import { createStacks, StackConfig, Stacks } from "../support/e2e/stacks";
+import { consulNamespace } from "../support/e2e/testbed";
 import { eventually } from "../support/harness/health";
-import {
-  assertSuccess,
-  createClusterProviders,
-  DesiredState,
-  namespace,
-  skipWithoutPods,
-} from "../support/local/kube-cluster";
 import {
   aclHcl,
   AdoptResult,
@@ -21,12 +19,12 @@ import {
   serverHcl,
   TlsOptions,
 } from "../support/local/manual-consul";
-import { PodRuntime, PodSpec } from "../support/local/pods";
 import { itInFullRun } from "../support/scope";
 
 // For each kind of manually configured server: runs `adopt`, fills in only the secrets of the stack file that it
-// writes, and runs the token Job and the agent pod that the program renders from that file.
+// writes, and deploys it with a contents folder.
 
+const agents = "daemonset/consul-agent";
 const agentToken = "5eed0000-0000-4000-8000-000000000002";
 const autoEncrypt = "auto_encrypt { allow_tls = true }";
 const https = "ports { https = 8501 }";
@@ -41,6 +39,7 @@ interface Scenario {
   readonly domains?: readonly string[];
   /** Whether to start a primary datacenter, and join it over the WAN. */
   readonly secondary?: boolean;
+  readonly plainGossip?: boolean;
   readonly core?: boolean;
 }
 
@@ -86,6 +85,13 @@ const scenarios: Readonly<Record<string, Scenario>> = {
     limit: /To resolve \.internal/,
     domains: ["internal"],
   },
+  "no security": { hcl: [], token: undefined, plainGossip: true },
+  "TLS and ACLs, but no gossip key": {
+    hcl: [autoEncrypt, https],
+    tls: () => ({}),
+    token: "managementToken",
+    plainGossip: true,
+  },
   "a primary datacenter elsewhere": {
     hcl: [autoEncrypt, https],
     tls: () => ({}),
@@ -95,34 +101,47 @@ const scenarios: Readonly<Record<string, Scenario>> = {
 };
 
 describe("the stack file that adopt writes for existing servers", function () {
-  this.timeout(600_000);
-  let world: PodRuntime;
+  let cluster: Cluster;
+  let stacks: Stacks;
   let manual: ManualConsul;
-  let binary: string;
-  let nodeCount = 0;
-  const pidFiles: string[] = [];
+  let serverCount = 0;
+  const serverPids: string[] = [];
+
+  const runInVpc = (command: string, args: readonly string[]) =>
+    cluster.network.sandbox.runInSandbox('"$@"', command, ...args);
+  const kubectl = (...args: string[]) => cluster.kubectl.run(["-n", consulNamespace, ...args]);
 
   before(async function () {
-    this.timeout("40m"); // may build Consul and CoreDNS
-    await skipWithoutPods(this);
-    binary = await resolveTestedConsul();
-    world = await PodRuntime.start(binary);
+    await requireCluster(this);
+    cluster = await startCluster();
+    stacks = await createStacks(cluster, []);
+    mkdirSync(join(stacks.workDir, "contents/kv"), { recursive: true });
+    writeFileSync(join(stacks.workDir, "contents/kv/greeting"), "hello");
   });
-  beforeEach(() => (manual = new ManualConsul(binary)));
-  afterEach(async () => {
-    for (const file of pidFiles.splice(0)) await world.run("sh", ["-c", 'kill -KILL "$(cat "$0")" || :', file]);
+
+  beforeEach(async () => (manual = new ManualConsul(await resolveTestedConsul())));
+
+  afterEach(async function () {
+    const { currentTest } = this;
+    if (currentTest?.isFailed()) console.error(`${currentTest.err?.stack}\n${await cluster.describe()}`);
+
+    await kubectl("delete", "namespace", consulNamespace, "--ignore-not-found");
+    for (const node of cluster.nodes) await node.run("rm -rf /var/lib/consul-agent");
+    await runInVpc("kill", ["-KILL", ...serverPids.splice(0)]);
     await manual.stop();
   });
-  after(() => (world as PodRuntime | undefined)?.stop());
+
+  after(async () => {
+    await (cluster as Cluster | undefined)?.destroy();
+    (stacks as Stacks | undefined)?.remove();
+  });
 
   async function startServer(buildHcl: (address: string) => string[]): Promise<string> {
-    const name = `server-${++nodeCount}`;
-    const address = await world.addNode(name);
-    const pidFile = join(manual.directory, `${name}.pid`);
-    const args = manual.configure(name, address, [serverHcl, `encrypt = "${gossipKey}"`, ...buildHcl(address)]);
+    const address = `10.18.200.${++serverCount}`;
+    const args = manual.configure(`server-${serverCount}`, address, [serverHcl, ...buildHcl(address)]);
 
-    pidFiles.push(pidFile);
-    world.spawn("ip", ["netns", "exec", name, binary, ...args, `-pid-file=${pidFile}`], "ignore");
+    const script = `ip address add ${address}/32 dev lo; "$@" >/dev/null 2>&1 & echo $!`;
+    serverPids.push(await cluster.network.sandbox.runInSandbox(script, manual.binary, ...args));
     await eventually("the server is in the catalog", async () =>
       match(await request(address, "GET", "catalog/service/consul"), /"Node"/),
     );
@@ -130,7 +149,7 @@ describe("the stack file that adopt writes for existing servers", function () {
   }
 
   const request = (address: string, method: string, path: string, body?: object) =>
-    world.run("curl", [
+    runInVpc("curl", [
       ...["-sS", "--fail-with-body", "-X", method, "-H", `X-Consul-Token: ${managementToken}`],
       ...(body ? ["-d", JSON.stringify(body)] : []),
       `http://${address}:8500/v1/${path}`,
@@ -144,7 +163,7 @@ describe("the stack file that adopt writes for existing servers", function () {
       const command = ${load("cli/commands/adopt/command")}.createAdoptCommand(
         ${JSON.stringify(manual.directory)}, { CONSUL_HTTP_TOKEN: "${managementToken}" });
       ${load("test/support/run-command")}.runCommand(command, process.argv.slice(1), console.log, console.error);`;
-    return JSON.parse(await world.run(process.execPath, ["-e", script, address, "--json", ...args])) as AdoptResult;
+    return JSON.parse(await runInVpc(process.execPath, ["-e", script, address, "--json", ...args])) as AdoptResult;
   }
 
   /** Follows docs/operations/existing-servers.md#tokens. */
@@ -162,17 +181,17 @@ describe("the stack file that adopt writes for existing servers", function () {
   }
 
   /** Replaces the placeholders for secrets and the kubeconfig context. Any other one fails validation. */
-  function fillIn(file: string): Record<string, string> {
-    const values: Record<string, string> = { gossipKey, managementToken, agentToken, context: "prod" };
+  function fillIn(file: string): StackConfig {
+    const values: Record<string, string> = { gossipKey, managementToken, agentToken, context: "e2e" };
     const { config } = parse(readFileSync(file, "utf8")) as { config: Record<string, unknown> };
-    const toJson = (setting: unknown) => JSON.stringify(setting, (key, value: unknown) => values[key] ?? value);
 
-    return Object.fromEntries(
-      Object.entries(config).map(([key, setting]) => [key, typeof setting === "string" ? setting : toJson(setting)]),
-    );
+    return JSON.parse(JSON.stringify(config, (key, value: unknown) => values[key] ?? value)) as StackConfig;
   }
 
-  async function startScenario({ hcl, tls, token, secondary }: Scenario): Promise<string> {
+  async function startScenario(scenario: Scenario): Promise<string> {
+    const { tls, token, secondary, plainGossip } = scenario;
+    const hcl = plainGossip ? scenario.hcl : [`encrypt = "${gossipKey}"`, ...scenario.hcl];
+
     if (!secondary) {
       return startServer((address) => [
         ...hcl,
@@ -204,33 +223,32 @@ describe("the stack file that adopt writes for existing servers", function () {
         await prepareAcls(server);
       }
 
-      const config = fillIn(join(manual.directory, stay.file));
-      const manifests = await DesiredState.fromProgram("existing", config, createClusterProviders());
-      const node = `node-${++nodeCount}`;
-      await world.addNode(node);
-      const placement = { namespace, objects: manifests.objects, node };
+      const stack = `existing-${serverCount}`;
+      await stacks.create(stack, {
+        ...fillIn(join(manual.directory, stay.file)),
+        "consul:imageRegistry": imageRegistry,
+        "consul:contents": scenario.token === "agentToken" ? undefined : "contents",
+      });
+      await stacks.up(stack);
+      await cluster.kubectl.waitForRollout(consulNamespace, agents);
 
-      const job = manifests.program.resources.find(({ name }) => name === "consul-agents-access-job");
-      equal(job !== undefined, scenario.token === "managementToken");
-      if (job) {
-        const { spec } = (job.inputs as { spec: { template: { spec: PodSpec } } }).spec.template;
-        assertSuccess(await (await world.startPod({ name: "access", spec, ...placement })).waitForExit());
-      }
+      doesNotMatch(await kubectl("logs", agents, "-c", "consul"), /unreachable on port 8300/);
+      if (scenario.token !== "agentToken") equal(await request(server, "GET", "kv/greeting?raw"), "hello");
+      equal(await kubectl("exec", agents, "-c", "consul", "--", "ls", "/dev/shm"), "");
 
-      const agent = await world.startPod({ name: `agent-${nodeCount}`, spec: manifests.agent, ...placement });
-      await eventually("the agent is ready", async () => ok(await agent.isReady(), agent.log().slice(-1500)), 120);
-      doesNotMatch(agent.log(), /unreachable on port 8300/);
-
+      const [agent] = cluster.nodes;
+      await eventually("the agent token does not register consul-members", async () =>
+        match(await request(server, "GET", `catalog/node/${agent.name}`), /"consul-members"/),
+      );
       await request(agent.address, "PUT", "agent/service/register", { Name: "orders", Address: "10.9.8.7" });
       for (const domain of ["consul", ...(scenario.domains ?? [])]) {
         const lookup = `const resolver = new (require("dns").promises.Resolver)();
           resolver.setServers(["${agent.address}:8600"]);
           resolver.resolve4("orders.service.${domain}").then((found) => console.log(found.join()));`;
         await eventually(`.${domain} resolves`, async () => {
-          equal(await world.run(process.execPath, ["-e", lookup]), "10.9.8.7\n");
+          equal(await runInVpc(process.execPath, ["-e", lookup]), "10.9.8.7");
         });
       }
-      await agent.kill();
     });
   }
 });
