@@ -58,7 +58,7 @@ const table = {
   "local/verify-snapshots": { tier: "full" },
   "local/restore": { tier: "full" },
   "local/region-drill": { tier: "full" },
-  "local/spring-app": { tier: "full", needs: ["spring-app", "spring-stock"] },
+  "local/spring-app": { tier: "full", needs: ["spring-app", "spring-stock", "nodes"] },
   "local/go-app": { tier: "full", needs: ["go-app"] },
   "local/python-app": { tier: "full", needs: ["python-app"] },
   "local/consul-template": { tier: "full", needs: ["consul-template", "nginx"] },

@@ -9,9 +9,12 @@ import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/s
 import { logToStderr } from "../../cli/tools/progress";
 import { buildExample, ToolchainMissingError } from "../../hack/tools/examples";
 import { AppPermissions, buildAppRules, buildGrantObjects } from "../../lib/consul/application-acl";
+import { cachePort } from "../../lib/node-cache/config";
 import { httpGet, Pod, resolvePodEnv } from "../support/local/app-pod";
 import { describeClientApp } from "../support/local/client-suite";
 import { RecordedRequest, RecordingProxy, startRecordingProxy } from "../support/local/recording-proxy";
+import { requireMachines } from "../support/system/machines-available";
+import { startCache } from "../support/system/node-cache";
 
 type ProbeMethod = "start" | "findInstances" | "checkHealth" | "watchCatalog" | "watchConfig" | "deregister";
 
@@ -212,28 +215,33 @@ describe("examples/spring-app with a profile and an actuator port", function () 
       equal(proxy.pathToDrop, undefined, "no connection was reused");
     }
 
-    async function recordSpring(): Promise<RecordingProxy> {
+    async function getBody(path: string): Promise<string> {
+      const { status, body } = await httpGet(address, path);
+      equal(status, 200, body);
+      return body;
+    }
+
+    async function startSpring(consulPort: number): Promise<void> {
       const jar = await buildExample("spring-stock", logToStderr);
-      const proxy = await startProxy();
-      const getBody = async (path: string): Promise<string> => {
-        const { status, body } = await httpGet(address, path);
-        equal(status, 200, body);
-        return body;
-      };
 
       await pod?.stop("SIGKILL");
       pod = new Pod([...java, "-jar", jar], {
         ...resolvePodEnv({ node: cluster.node("agent-1").address, pod: address, token: tokens.preset }),
-        CONFIG_SERVICE_PORT: String(proxy.port),
+        CONFIG_SERVICE_PORT: String(consulPort),
         // A real pod has only its own address.
         SERVER_ADDRESS: address,
         SPRING_CLOUD_CONSUL_DISCOVERY_IPADDRESS: address,
       });
       await cluster.waitFor("the application is not healthy", () => getBody("/actuator/health"), 300);
       equal(await getBody("/"), "from orders");
+    }
+
+    async function recordSpring(): Promise<RecordingProxy> {
+      const proxy = await startProxy();
+      await startSpring(proxy.port);
 
       await exercise(proxy, () => getBody("/find/payments"));
-      await pod.stop("SIGTERM");
+      await pod?.stop("SIGTERM");
       return proxy;
     }
 
@@ -260,6 +268,28 @@ describe("examples/spring-app with a profile and an actuator port", function () 
       const [spring, probe] = [await recordSpring(), await recordProbe()];
 
       deepEqual(listDistinct(probe.requests), listDistinct(spring.requests));
+    });
+
+    it("looks up instances and stays healthy through the cache, while its agent and then all servers hang", async function () {
+      await requireMachines(this);
+      const config = { anyAgentIp: cluster.node("agent-2").address, maxAgeSeconds: 3600, keyPrefixes: ["config/"] };
+      const cache = await startCache(cluster.node("agent-1").address, config);
+      cleanups.push(() => cache.stop());
+
+      await writeConfig("orders");
+      await startSpring(cachePort);
+      const expectInstance = async () => ok((await getBody("/find/orders")).includes(address));
+      await cluster.waitFor("the application is not registered", expectInstance);
+
+      for (const nodes of [["agent-1"], ["server-1", "server-2", "server-3"]]) {
+        for (const node of nodes) cluster.pause(node);
+        try {
+          for (let count = 0; count < 5; count++) await expectInstance();
+          await getBody("/actuator/health");
+        } finally {
+          for (const node of nodes) cluster.resume(node);
+        }
+      }
     });
   });
 });
