@@ -94,6 +94,7 @@ export function evaluateHealth(
       : [];
   const replicaProblems =
     backups && replica ? findReplicaProblems(replica, backups, estimateCreationTime(outputs), now) : [];
+  const agentsRunbook = formatDocsPath(quorum === "lost" ? "runbooks/quorum-lost.md" : "runbooks/agents-missing.md");
   const problems = [
     ...(results.dataProblems ?? []),
     ...withRunbook(formatDocsPath("runbooks/quorum-lost.md#if-a-lost-server-returns"), conflicts),
@@ -108,7 +109,7 @@ export function evaluateHealth(
       formatDocsPath("runbooks/peering-unhealthy.md"),
       findPeerProblems(stack, peers, leader !== undefined),
     ),
-    ...withRunbook(formatDocsPath("runbooks/agents-missing.md"), findAgentProblems(agents, version, namedStack)),
+    ...withRunbook(agentsRunbook, findAgentProblems(agents, version, namedStack)),
     ...withRunbook(
       formatDocsPath("runbooks/agents-missing.md#repair-the-node-local-cache"),
       results.cache?.problems ?? [],
