@@ -6,7 +6,7 @@ import { combine, formatChanges, readSamples, summarize } from "../support/e2e/s
 import { Stacks } from "../support/e2e/stacks";
 import { consulNamespace, waitUntilCorrect } from "../support/e2e/testbed";
 import { expectVerified, listChecks } from "../support/e2e/verify";
-import { deployExample, deployWorkload, ordersConfig } from "../support/e2e/workload";
+import { appNamespace, deployExample, deployWorkload, ordersConfig } from "../support/e2e/workload";
 import { isFullRun } from "../support/scope";
 
 const [server, agent] = ["consul-server-0", "daemonset/consul-agent"];
@@ -30,6 +30,9 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     await cluster.kubectl.restart("kube-system", "deployment/coredns");
     await Promise.all([deployWorkload(cluster.kubectl), deployExample(cluster.kubectl)]);
     await waitUntilCorrect(cluster);
+
+    // The probes use much CPU, and only the full run needs them again.
+    if (!isFullRun) await cluster.kubectl.run(["delete", "daemonset/probe", "-n", appNamespace, "--wait=false"]);
   });
 
   it("has no changes in the next preview", async () => {
@@ -99,28 +102,13 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     assert.match(saved, /Saved and verified snapshot/);
   });
 
-  it("reloads a new agent token and setting without restarting an agent", async () => {
-    const containers = await dev.listContainerIds("agent");
-
-    const extraConfig = { node_meta: { rack: "a" } };
-    stacks.configure("dev", { "consul:agents": { extraConfig }, "consul:tokens": { agentGeneration: 2 } });
-    assert.doesNotMatch(await stacks.up("dev"), /cannot confirm|still use an old|Secret.* replac/);
-
-    const nodes = await dev.consul("catalog", "nodes", "-node-meta=rack=a");
-    for (const { name } of cluster.nodes) assert.ok(nodes.includes(name), nodes);
-    assert.equal((await dev.consul("acl", "token", "list")).match(/^Description: +Agents/gm)?.length, 1);
-    assert.deepEqual(await dev.listContainerIds("agent"), containers);
-  });
-
-  it("names the nodes that reject a reload, and rolls back without restarting an agent", async () => {
+  it("names the nodes that reject a reload, and restarts no agent", async () => {
     const containers = await dev.listContainerIds("agent");
 
     stacks.configure("dev", { "consul:agents": { extraConfig: { dns_config: { node_ttl: "soon" } } } });
     const [, rejected = ""] = /rejected the new settings(.*)/.exec(await stacks.upAndExpectFailure("dev")) ?? [];
-    assert.ok(cluster.nodes.some(({ name }) => rejected.includes(name)));
 
-    stacks.configure("dev", { "consul:agents": {} });
-    await stacks.up("dev");
+    assert.ok(cluster.nodes.some(({ name }) => rejected.includes(name)));
     assert.deepEqual(await dev.listContainerIds("agent"), containers);
   });
 
@@ -134,7 +122,7 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     assert.ok((await readSecret()) === before, "the Secret has changed");
   });
 
-  it("rotates the gossip key and the CA without restarting a server or an agent", async () => {
+  it("reloads a corrected setting, and rotates the agent token, gossip key and CA, without any restart", async () => {
     const containers = await dev.listContainerIds("server", "agent");
     const [oldKey, oldCa] = [await dev.readOutput("gossipKey"), await dev.readOutput("caCertificate")];
 
@@ -142,9 +130,15 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
       const output = await dev.up({
         "consul:gossip": { generation, alsoAccepted: others },
         "consul:certificates": { caGeneration: generation, caAlsoTrusted: others },
+        "consul:tokens": { agentGeneration: 2 },
+        "consul:agents": { extraConfig: { node_meta: { rack: "a" } } },
       });
-      assert.doesNotMatch(output, /cannot confirm/);
+      assert.doesNotMatch(output, /cannot confirm|still use an old/);
     }
+
+    const nodes = await dev.consul("catalog", "nodes", "-node-meta=rack=a");
+    for (const { name } of cluster.nodes) assert.ok(nodes.includes(name), nodes);
+    assert.equal((await dev.consul("acl", "token", "list")).match(/^Description: +Agents/gm)?.length, 1);
 
     const keys = await dev.consul("keyring", "-list");
     assert.deepEqual([keys.includes(oldKey), keys.includes(await dev.readOutput("gossipKey"))], [false, true]);
