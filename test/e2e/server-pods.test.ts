@@ -178,37 +178,42 @@ describe("servers in pods", () => {
     });
   });
 
-  it("move to ECS, and applications keep their registrations, tokens and keys", async () => {
-    const { stacks, cluster } = dev;
-    const { network } = cluster;
-    const page = openPage("docs/operations/kubernetes-servers.md", stacks);
-    const inAgent = (token: string, args: string) => sh(`CONSUL_HTTP_TOKEN=${token} consul ${args}`, agent);
-    await inAgent(await dev.readOutput("managementToken"), "services register -name=orders");
+  describe("when they move to ECS", () => {
+    it("keep the applications' registrations, tokens and keys", async () => {
+      const { stacks, cluster } = dev;
+      const { network } = cluster;
+      const page = openPage("docs/operations/kubernetes-servers.md", stacks);
+      const inAgent = (token: string, args: string) => sh(`CONSUL_HTTP_TOKEN=${token} consul ${args}`, agent);
+      await inAgent(await dev.readOutput("managementToken"), "services register -name=orders");
 
-    const consulSha256 = network.mirror.publish(testedVersion, readFileSync(await resolveTestedConsul()));
-    await stacks.create("dev-servers", {
-      ...buildServersConfig({ network, consulSha256 }),
-      "consul:environment": "dev",
+      const consulSha256 = network.mirror.publish(testedVersion, readFileSync(await resolveTestedConsul()));
+      await stacks.create("dev-servers", {
+        ...buildServersConfig({ network, consulSha256 }),
+        "consul:environment": "dev",
+      });
+      await page.run("pulumi up -s dev-servers");
+
+      await page.run("snapshot restore", {
+        placeholders: { "10.16.190.28": serverPlacements[0]?.address ?? "" },
+        retry: true,
+      });
+      await stacks.region.machines[0]?.run("systemctl restart consul-acl");
+
+      await dev.up({
+        "consul:servers": undefined,
+        "consul:serversStack": "organization/consul/dev-servers",
+        "consul:agents": { updatePace: { maxUnavailable: "99%" } },
+      });
+
+      await waitForWrite(cluster);
+      const token = (
+        await stacks.pulumi("stack output managementToken --show-secrets -s dev-servers 2>/dev/null")
+      ).trim();
+      match(await inAgent(token, "kv get text"), /^two lines/);
+      match(await inAgent(token, "catalog services"), /^orders$/m);
+      await eventually("the old servers are in the catalog", async () =>
+        doesNotMatch(await inAgent(token, "catalog nodes"), /consul-server/),
+      );
     });
-    await page.run("pulumi up -s dev-servers");
-
-    await page.run("snapshot restore", { placeholders: { "10.16.190.28": serverPlacements[0]?.address ?? "" } });
-    await stacks.region.machines[0]?.run("systemctl restart consul-acl");
-
-    await dev.up({
-      "consul:servers": undefined,
-      "consul:serversStack": "organization/consul/dev-servers",
-      "consul:agents": { updatePace: { maxUnavailable: "99%" } },
-    });
-
-    await waitForWrite(cluster);
-    const token = (
-      await stacks.pulumi("stack output managementToken --show-secrets -s dev-servers 2>/dev/null")
-    ).trim();
-    match(await inAgent(token, "kv get text"), /^two lines/);
-    match(await inAgent(token, "catalog services"), /^orders$/m);
-    await eventually("the old servers are in the catalog", async () =>
-      doesNotMatch(await inAgent(token, "catalog nodes"), /consul-server/),
-    );
   });
 });
