@@ -73,8 +73,9 @@ describe("servers in pods", () => {
     equal(names.match(/^dev\/kubernetes\/pod\/consul-server-\d\.log$/gm)?.length, 3, names);
 
     const text = execFileSync("tar", ["-xzOf", file], { encoding: "utf8", maxBuffer: Infinity });
-    for (const name of ["managementToken", "agentToken", "gossipKey"])
+    for (const name of ["managementToken", "agentToken", "gossipKey"]) {
       ok(!text.includes(await dev.readOutput(name)), name);
+    }
   });
 
   it("fail the readiness probe if they are not a Raft peer or do not respond", async () => {
