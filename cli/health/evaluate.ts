@@ -94,7 +94,8 @@ export function evaluateHealth(
       : [];
   const replicaProblems =
     backups && replica ? findReplicaProblems(replica, backups, estimateCreationTime(outputs), now) : [];
-  const agentsRunbook = formatDocsPath(quorum === "lost" ? "runbooks/quorum-lost.md" : "runbooks/agents-missing.md");
+  const agentsRunbook =
+    quorum === "lost" ? formatDocsPath("runbooks/quorum-lost.md") : formatDocsPath("runbooks/agents-missing.md");
   const problems = [
     ...(results.dataProblems ?? []),
     ...withRunbook(formatDocsPath("runbooks/quorum-lost.md#if-a-lost-server-returns"), conflicts),
