@@ -16,11 +16,11 @@ export function encodeSecretData(data: Readonly<Record<string, string>>): Record
 
 /** @returns undefined in a preview and under mocks, which must not read a kubeconfig. Only a real object has a UID. */
 export async function resolveLiveMetadata(object: {
-  readonly metadata: pulumi.Output<{ name: string; namespace: string; uid?: string } | undefined>;
+  readonly metadata?: pulumi.Input<{ name: string; namespace: string; uid?: string } | undefined>;
 }): Promise<{ name: string; namespace: string } | undefined> {
   if (pulumi.runtime.isDryRun()) return undefined;
 
-  const metadata = await resolveOutput(object.metadata);
+  const metadata = await resolveOutput(pulumi.output(object.metadata));
   return metadata?.uid === undefined ? undefined : metadata;
 }
 

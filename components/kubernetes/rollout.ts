@@ -15,6 +15,7 @@ import { Rollout } from "../servers/rollout";
 import { RotationStep } from "../servers/rotation";
 import { takeUpgradeSnapshot } from "../snapshots/upgrade-snapshot";
 import { Trust } from "../trust";
+import { resolveLiveMetadata } from "./objects";
 
 export interface PodRolloutArgs extends Omit<RolloutArgs, "certificateDatesCommand" | "revokeTokens"> {
   readonly trust: RolloutArgs["trust"] & Pick<Trust, "acl">;
@@ -76,12 +77,15 @@ export class PodRollout extends Rollout {
   createReloadHook(name: string, readDeployed: () => Promise<Partial<RolloutTarget> | undefined>): pulumi.ResourceHook {
     const isPreview = pulumi.runtime.isDryRun();
 
-    return this.createHook(name, async () => {
-      const deployed = isPreview ? undefined : await readDeployed();
+    return this.createHook(name, async ({ oldOutputs }) => {
+      if (isPreview) return;
+      await this.args.lock?.take();
+
+      const secret = await resolveLiveMetadata(oldOutputs ?? {});
+      const deployed = secret && (await readDeployed());
       if (deployed === undefined) return;
 
       this.rejectSkippedStep(deployed);
-      await this.args.lock?.take();
       await this.checkMigrationStep(deployed);
       await this.waitUntilSafeToReload(deployed);
     });

@@ -121,7 +121,7 @@ describe("the operation lock in `pulumi up`", function () {
     });
   });
 
-  it("keeps the pods of the servers from being replaced", async () => {
+  it("keeps servers in pods from being updated", async () => {
     const project = await deploy("dev");
     project.editConfig((config) => (config["consul:gossip"] = { alsoAccepted: [2] }));
 
