@@ -1,12 +1,12 @@
 import { execFile, spawn } from "child_process";
 import { createHash } from "crypto";
-import { existsSync, readFileSync, rmSync } from "fs";
+import { readFileSync, rmSync } from "fs";
 import { mkdir, readdir, readFile, rename, rm, writeFile } from "fs/promises";
 import { constants, getPriority, homedir, setPriority } from "os";
 import { isAbsolute, join } from "path";
 import { createInterface } from "readline";
 import { promisify } from "util";
-import { acquireLock } from "./lock";
+import { createOnce } from "./lock";
 import { formatBuildEstimate, Progress, ProgressCounter } from "./progress";
 
 /** How to build a third-party Go program from source. */
@@ -67,16 +67,10 @@ export async function buildGoTool(
   const cacheDir = join(getCacheHome(process.env, homedir()), "consul-alicloud", "tools");
   const outputDir = join(cacheDir, computeCacheKey(goMod, goSum, goVersion, [...flags, mainSource]));
   const binary = join(outputDir, tool);
-  if (existsSync(binary)) return binary;
+  const onWait = () => progress(`waiting for another build to finish before building ${tool}`);
 
-  await mkdir(outputDir, { recursive: true });
-  const unlock = await acquireLock(join(cacheDir, "lock"), () =>
-    progress(`waiting for another build to finish before building ${tool}`),
-  );
-
-  try {
-    // Another process may have built it while this one waited for the lock.
-    if (existsSync(binary)) return binary;
+  await createOnce(binary, { lockFile: join(cacheDir, "lock"), onWait }, async () => {
+    await mkdir(outputDir, { recursive: true });
     await removeOrphanedTempDirs(outputDir);
 
     const version = findModuleVersion(goMod, recipe.package);
@@ -92,10 +86,8 @@ export async function buildGoTool(
     } finally {
       await rm(tempDir, { recursive: true });
     }
-    return binary;
-  } finally {
-    await unlock();
-  }
+  });
+  return binary;
 }
 
 /** The flags are part of the cache key, so changing them rebuilds the tools. */

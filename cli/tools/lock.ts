@@ -1,5 +1,6 @@
-import { rmSync } from "fs";
-import { readFile, rm, stat, utimes, writeFile } from "fs/promises";
+import { existsSync, rmSync } from "fs";
+import { mkdir, readFile, rm, stat, utimes, writeFile } from "fs/promises";
+import { dirname } from "path";
 import { Pending, poll } from "../../lib/poll";
 
 const heartbeatIntervalMs = 5_000;
@@ -9,23 +10,55 @@ const retryIntervalMs = 500;
 /** The lock files that this process holds. */
 const heldLocks = new Set<string>();
 
+export interface LockOptions {
+  readonly lockFile: string;
+  /** Called periodically while the lock is held by someone else. */
+  readonly onWait: () => void;
+}
+
 /**
- * Waits for an exclusive file lock, which also excludes other callers in this process. The holder updates the file's
- * modification time as a heartbeat, so the lock of a dead process expires. If two processes ever held it at once, the
- * only cost would be a duplicate build, because each renames its result into place atomically.
- * @param onWait called periodically while the lock is held by someone else
- * @returns a function that releases the lock
+ * Calls `create` under an exclusive file lock, unless `path` exists. The lock also excludes other callers in this
+ * process. Waiting ends as soon as `path` appears, because its creator may take the lock again at once for other work.
+ *
+ * If two processes ever held the lock at once, the only cost would be a duplicate build, because each renames its
+ * result into place atomically.
  */
-export async function acquireLock(file: string, onWait: () => void): Promise<() => Promise<void>> {
+export async function createOnce(
+  path: string,
+  { lockFile, onWait }: LockOptions,
+  create: () => Promise<void>,
+): Promise<void> {
+  async function tryCreate(): Promise<Pending | undefined> {
+    if (existsSync(path)) return undefined;
+
+    await mkdir(dirname(lockFile), { recursive: true });
+    if (!(await tryLock(lockFile))) return new Pending(`${lockFile} is locked`);
+
+    const unlock = keepLock(lockFile);
+    try {
+      // The previous holder may have finished since the check above.
+      if (!existsSync(path)) await create();
+      return undefined;
+    } finally {
+      await unlock();
+    }
+  }
+
   let waits = 0;
-  await poll(async () => (await tryLock(file)) || new Pending(`${file} is locked`), {
+  await poll(tryCreate, {
     timeoutMs: Infinity,
     intervalMs: retryIntervalMs,
     onWait: () => {
       if (waits++ % 20 === 0) onWait();
     },
   });
+}
 
+/**
+ * Updates the lock file's modification time as a heartbeat, so that the lock of a dead process expires.
+ * @returns a function that releases the lock
+ */
+function keepLock(file: string): () => Promise<void> {
   const touch = () => void utimes(file, new Date(), new Date()).catch(() => undefined);
   const heartbeat = setInterval(touch, heartbeatIntervalMs);
   const removeOnExit = () => rmSync(file, { force: true });

@@ -1,11 +1,10 @@
 import { execFile } from "child_process";
-import { existsSync } from "fs";
-import { mkdir, rm, writeFile } from "fs/promises";
+import { rm, writeFile } from "fs/promises";
 import { homedir } from "os";
 import { join } from "path";
 import { promisify } from "util";
 import { getCacheHome } from "../../cli/tools/go-build";
-import { acquireLock } from "../../cli/tools/lock";
+import { createOnce } from "../../cli/tools/lock";
 import { Progress } from "../../cli/tools/progress";
 
 /** A conda-forge package at an exact version. */
@@ -31,35 +30,28 @@ export async function installCondaPackage(
 ): Promise<string> {
   const root = join(getCacheHome(process.env, homedir()), "consul-alicloud", "conda");
   const environment = join(root, "envs", `${name}-${version}`);
-  const binDir = join(environment, "bin");
 
   // An environment cannot be renamed into place, so a file marks it as complete.
   const marker = join(environment, ".complete");
-  if (existsSync(marker)) return binDir;
+  const onWait = () => progress(`waiting for another installation to finish before installing ${name}`);
 
-  await mkdir(root, { recursive: true });
-  const unlock = await acquireLock(join(root, "lock"), () =>
-    progress(`waiting for another installation to finish before installing ${name}`),
-  );
-
-  try {
-    if (existsSync(marker)) return binDir;
-
+  await createOnce(marker, { lockFile: join(root, "lock"), onWait }, async () => {
     progress(`installing ${name} ${version} from conda-forge (first run only)`);
     await rm(environment, { recursive: true, force: true });
+
     const location = ["--root-prefix", root, "--prefix", environment];
     const source = ["--override-channels", "--channel", "conda-forge", `${name}==${version}`];
-    await promisify(execFile)(micromamba, ["create", "--yes", "--quiet", ...location, ...source], {
-      timeout: installTimeoutMs,
-    });
+    try {
+      await promisify(execFile)(micromamba, ["create", "--yes", "--quiet", ...location, ...source], {
+        timeout: installTimeoutMs,
+      });
+    } catch (cause) {
+      const { stderr = "", message } = cause as Error & { stderr?: string };
+      const reason = (stderr.trim() || message).replace(/\s+/g, " ").slice(-500);
+      throw new Error(`failed to install ${name} ${version} from conda-forge: ${reason}`, { cause });
+    }
 
     await writeFile(marker, "");
-    return binDir;
-  } catch (cause) {
-    const { stderr = "", message } = cause as Error & { stderr?: string };
-    const reason = (stderr.trim() || message).replace(/\s+/g, " ").slice(-500);
-    throw new Error(`failed to install ${name} ${version} from conda-forge: ${reason}`, { cause });
-  } finally {
-    await unlock();
-  }
+  });
+  return join(environment, "bin");
 }

@@ -1,12 +1,12 @@
 import { execFile } from "child_process";
 import { createHash } from "crypto";
-import { existsSync, readdirSync, readFileSync } from "fs";
-import { cp, mkdir, mkdtemp, rename, rm } from "fs/promises";
+import { readdirSync, readFileSync } from "fs";
+import { cp, mkdtemp, rename, rm } from "fs/promises";
 import { homedir, tmpdir } from "os";
-import { dirname, join, relative } from "path";
+import { join, relative } from "path";
 import { promisify } from "util";
 import { getCacheHome } from "../../cli/tools/go-build";
-import { acquireLock } from "../../cli/tools/lock";
+import { createOnce } from "../../cli/tools/lock";
 
 /** An application in `examples/` that must be compiled, or have its dependencies installed, before it can run. */
 export type Example = "spring-app" | "spring-stock" | "python-app" | "go-app" | "node-app";
@@ -81,32 +81,25 @@ export async function buildExample(
 
   const cacheDir = join(getCacheHome(process.env, homedir()), "consul-alicloud", "examples");
   const outputDir = join(cacheDir, example, hashBuildInputs(sourceDir, [...versions, ...build]));
-  const artifactPath = join(outputDir, artifact);
-  if (existsSync(outputDir)) return artifactPath;
+  const onWait = () => progress(`waiting for another build to finish before building ${example}`);
 
-  await mkdir(dirname(outputDir), { recursive: true });
-  const unlock = await acquireLock(join(cacheDir, "lock"), () =>
-    progress(`waiting for another build to finish before building ${example}`),
-  );
-  const workDir = await mkdtemp(join(tmpdir(), `${example}-`));
-  const stagingDir = `${outputDir}.tmp`;
-
-  try {
-    // Another process may have built it while this one waited for the lock.
-    if (existsSync(outputDir)) return artifactPath;
-
+  await createOnce(outputDir, { lockFile: join(cacheDir, "lock"), onWait }, async () => {
     progress(`building examples/${example} (first run only)`);
-    await cp(sourceDir, workDir, { recursive: true, filter: (path) => !ignoredPaths.test(path) });
-    await runBuildCommand(example, build, workDir);
+    const workDir = await mkdtemp(join(tmpdir(), `${example}-`));
+    const stagingDir = `${outputDir}.tmp`;
 
-    await cp(join(workDir, artifact), join(stagingDir, artifact), { recursive: true });
-    await rename(stagingDir, outputDir);
-    return artifactPath;
-  } finally {
-    await rm(workDir, { recursive: true, force: true });
-    await rm(stagingDir, { recursive: true, force: true });
-    await unlock();
-  }
+    try {
+      await cp(sourceDir, workDir, { recursive: true, filter: (path) => !ignoredPaths.test(path) });
+      await runBuildCommand(example, build, workDir);
+
+      await cp(join(workDir, artifact), join(stagingDir, artifact), { recursive: true });
+      await rename(stagingDir, outputDir);
+    } finally {
+      await rm(workDir, { recursive: true, force: true });
+      await rm(stagingDir, { recursive: true, force: true });
+    }
+  });
+  return join(outputDir, artifact);
 }
 
 async function runBuildCommand(

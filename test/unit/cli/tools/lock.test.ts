@@ -1,36 +1,62 @@
-import { deepEqual } from "assert/strict";
-import { mkdtempSync, rmSync, utimesSync } from "fs";
+import { equal, rejects } from "assert/strict";
+import { EventEmitter, once } from "events";
+import { mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from "fs";
+import { writeFile } from "fs/promises";
 import { tmpdir } from "os";
 import { join } from "path";
-import { setImmediate as nextTick } from "timers/promises";
-import { acquireLock } from "../../../../cli/tools/lock";
+import { createOnce } from "../../../../cli/tools/lock";
 
-describe("the build lock", () => {
+describe("createOnce", () => {
+  const events = new EventEmitter();
   let directory: string;
-  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), "consul-lock-"))));
+  let lockFile: string;
+  let path: string;
+
+  const create = (work: () => Promise<void>) => createOnce(path, { lockFile, onWait: () => events.emit("wait") }, work);
+
+  beforeEach(() => {
+    directory = mkdtempSync(join(tmpdir(), "consul-lock-"));
+    lockFile = join(directory, "lock");
+    path = join(directory, "tool");
+  });
   afterEach(() => rmSync(directory, { recursive: true }));
 
   it("excludes other callers in the same process, even after the process was suspended", async () => {
-    const file = join(directory, "lock");
-    const events: string[] = [];
-    const unlock = await acquireLock(file, () => undefined);
-    // Simulates missed heartbeats.
-    const anHourAgo = new Date(Date.now() - 3_600_000);
-    utimesSync(file, anHourAgo, anHourAgo);
+    let second = Promise.resolve();
 
-    let onWait: () => void = () => undefined;
-    const waiting = new Promise<void>((resolve) => (onWait = resolve));
-    const second = acquireLock(file, onWait).then((unlockSecond) => {
-      events.push("second acquired");
-      return unlockSecond;
+    await create(async () => {
+      // Simulates missed heartbeats.
+      const anHourAgo = new Date(Date.now() - 3_600_000);
+      utimesSync(lockFile, anHourAgo, anHourAgo);
+
+      second = create(() => writeFile(path, "second", { flag: "a" }));
+      await Promise.race([once(events, "wait"), second]);
+      await writeFile(path, "first", { flag: "a" });
     });
-    await Promise.race([waiting, second]);
-    await nextTick();
-    events.push("first released");
-    await unlock();
-    const releaseSecond = await second;
-    await releaseSecond();
+    await second;
 
-    deepEqual(events, ["first released", "second acquired"]);
+    equal(readFileSync(path, "utf8"), "first");
+  });
+
+  it("stops waiting when the path appears, although the lock is still held", async () => {
+    writeFileSync(lockFile, `${process.pid}\n`);
+    const waiting = create(() => writeFile(path, "waiter"));
+    await once(events, "wait");
+
+    writeFileSync(path, "holder");
+    await waiting;
+
+    equal(readFileSync(path, "utf8"), "holder");
+    equal(readFileSync(lockFile, "utf8"), `${process.pid}\n`);
+  });
+
+  it("releases the lock after a failure", async () => {
+    await rejects(
+      create(() => Promise.reject(new Error("no compiler"))),
+      /no compiler/,
+    );
+    await create(() => writeFile(path, "retried"));
+
+    equal(readFileSync(path, "utf8"), "retried");
   });
 });
