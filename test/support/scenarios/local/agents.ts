@@ -12,7 +12,9 @@ interface AgentTraffic {
   readonly heartbeats: LoadGenerator;
   /** Seconds that a service with a TTL check on the restarted agent was missing from discovery. */
   readonly restart: Traffic<number>;
-  /** The same with a 10 s HTTP check. After each start, Consul treats a check as critical until it passes. */
+  /** The part of that time which is not due to gossip: the service was deregistered, or its own check was not passing. */
+  readonly restartCheck: Traffic<number>;
+  /** Like `restart`, with a 10 s HTTP check. After each start, Consul treats a check as critical until it passes. */
   readonly restartHttp: Traffic<number>;
   /** The same for an agent that runs `consul leave` before it stops, as in the manually built cluster. */
   readonly leave: Traffic<number>;
@@ -45,6 +47,8 @@ export function restartAgents(downSeconds: number): Scenario<Cluster, AgentTraff
     async prepare(cluster) {
       const checkUrl = `http://${cluster.node("server-1").address}:${ports.http}/v1/status/leader`;
       await registerServices(cluster, [ttlService], ttlCheck);
+      // An agent stores the status of a TTL check only on a heartbeat, and otherwise restores it as critical.
+      await passCheck(cluster, ttlService);
       // No TTL checks here: a heartbeat that arrives while the agent is leaving can re-register its service.
       await registerServices(cluster, [leavingService, wipedService]);
       await registerServices(cluster, [httpService], { HTTP: checkUrl, Interval: "10s", Status: "passing" });
@@ -53,18 +57,19 @@ export function restartAgents(downSeconds: number): Scenario<Cluster, AgentTraff
     traffic: {
       heartbeats: (cluster) => new LoadGenerator(500, () => passCheck(cluster, ttlService)),
       restart: (cluster) => watchService(cluster, ttlService),
+      restartCheck: (cluster) => watchService(cluster, ttlService, assertOwnCheckPasses),
       restartHttp: (cluster) => watchService(cluster, httpService),
       leave: (cluster) => watchService(cluster, leavingService),
       catalog: watchWipedAgent,
     },
     inject: (cluster) => disruptAgents(cluster, downSeconds),
     cleanUp: (cluster) => deregisterServices(cluster, [ttlService, leavingService, httpService, ...newServices]),
-    // Gossip marks a silent node as failed after about 5 s, and a busy host takes a moment to notice its return.
-    guarantees: ({ away, restart, catalog }) => ({
-      "a quick restart goes unnoticed": away >= 3.5 || restart === 0,
+    guarantees: ({ restartCheck, catalog }) => ({
+      "a restart keeps the service registered and its TTL check passing": restartCheck === 0,
       "the wiped agent remains one node": catalog.nodes.join() === wipedAgent,
       "its service has one instance": catalog.instances === 1,
     }),
+    // Gossip marks a silent node as failed after about 5 s.
     limits: ({ away, restart, registered }) => [
       ["seconds that the restarted agent's service was missing", restart, away < 4.5 ? 0 : Infinity],
       ["seconds until the wiped agent registered a service", registered, 15],
@@ -104,9 +109,18 @@ async function assertDiscoverable(leader: Api, target: ServiceTarget): Promise<v
   assert((await countInstances(leader, target)) > 0, "no healthy instance");
 }
 
-async function watchService(cluster: Cluster, target: ServiceTarget): Promise<Traffic<number>> {
+async function assertOwnCheckPasses(leader: Api, { service }: ServiceTarget): Promise<void> {
+  const [check] = await leader.get<{ Status: string }[]>(`health/checks/${service}`);
+  assert.equal(check?.Status, "passing");
+}
+
+async function watchService(
+  cluster: Cluster,
+  target: ServiceTarget,
+  assertHealthy = assertDiscoverable,
+): Promise<Traffic<number>> {
   const leader = cluster.api(await cluster.waitForLeader());
-  const probe = new LoadGenerator(50, () => assertDiscoverable(leader, target));
+  const probe = new LoadGenerator(50, () => assertHealthy(leader, target));
   return { stop: () => probe.stop().then(() => probe.longestFailure()) };
 }
 
