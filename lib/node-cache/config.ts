@@ -11,7 +11,7 @@ export const cacheMetricsPath = "/metrics";
 /** nginx's stable branch. The `slim` variants have neither njs nor curl. */
 export const defaultCacheImage = "docker.io/library/nginx:1.30.5-alpine";
 
-const probeSocket = "/tmp/probe.sock";
+export const cacheProbeSocket = "/tmp/probe.sock";
 
 export interface CacheConfig {
   /** The cluster IP of a Service that routes to every ready agent. */
@@ -30,7 +30,7 @@ export function buildCacheFiles({ anyAgentIp, maxAgeSeconds, keyPrefixes }: Cach
     keyPrefixes: keyPrefixes.map(encodeURIComponent).join(","),
     maxAgeSeconds: Math.ceil(maxAgeSeconds),
     metricsPath: cacheMetricsPath,
-    probeSocket,
+    probeSocket: cacheProbeSocket,
   };
   const directory = join(__dirname, "nginx");
   const read = (name: string): string => readFileSync(join(directory, name), "utf8");
@@ -46,7 +46,7 @@ export const cacheCommand: readonly string[] = [
   "-ec",
   [
     `sed "s/{{hostIp}}/$HOST_IP/" ${podLayout.configDir}/nginx.conf >/tmp/nginx.conf`,
-    `rm -f ${probeSocket}`,
+    `rm -f ${cacheProbeSocket}`,
     "exec /usr/sbin/nginx -e stderr -c /tmp/nginx.conf",
   ].join("\n"),
 ];
@@ -56,6 +56,6 @@ export const cacheStartupProbe: readonly string[] = [
   "curl",
   "-fsS",
   "--unix-socket",
-  probeSocket,
+  cacheProbeSocket,
   `http://localhost${cacheMetricsPath}`,
 ];

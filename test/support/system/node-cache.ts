@@ -6,7 +6,14 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { buffer } from "stream/consumers";
 import { podLayout } from "../../../lib/consul/pod/pod";
-import { buildCacheFiles, cacheCommand, CacheConfig, cachePort } from "../../../lib/node-cache/config";
+import {
+  buildCacheFiles,
+  cacheCommand,
+  CacheConfig,
+  cacheMetricsPath,
+  cachePort,
+  cacheProbeSocket,
+} from "../../../lib/node-cache/config";
 import { getImageRootfs } from "../e2e/images";
 import { writeFiles } from "../files";
 import { eventually } from "../harness/health";
@@ -43,9 +50,9 @@ export async function startCache(hostIp: string, config: CacheConfig): Promise<R
   let log = "";
   nginx.stderr.on("data", (text: Buffer) => (log += text.toString()));
 
-  // nginx writes this file after it has opened its port.
-  const readPid = () => Promise.resolve(nginx.exitCode ?? readFileSync(join(root, "tmp/nginx.pid")));
-  await eventually("nginx has not started", readPid);
+  // nginx writes its PID file and opens its port before it acts on signals. A response shows that it is past that.
+  const probe = () => callCache(hostIp, cacheMetricsPath, { socketPath: join(root, cacheProbeSocket) });
+  await eventually("nginx has not started", async () => nginx.exitCode ?? (await probe()));
   if (nginx.exitCode !== null) throw new Error(`nginx failed: ${log}`);
 
   return {
