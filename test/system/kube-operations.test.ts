@@ -60,11 +60,6 @@ describe("apps, backups and monitoring on a real API server", function () {
     await (kube as Kube | undefined)?.stop();
   });
 
-  const readResourceVersions = async (manifests: readonly Manifest[]) => {
-    const read = await Promise.all(manifests.map((object) => kube.objects.read(structuredClone(object))));
-    return read.map(({ metadata }) => metadata?.resourceVersion);
-  };
-
   it("applies alongside agents of servers on ECS, and completes the token Job", async () => {
     const manifests = await renderObjects("prod", {
       apps: [{ name: "orders", namespace: "shop", services: ["orders"] }],
@@ -88,9 +83,9 @@ describe("apps, backups and monitoring on a real API server", function () {
       );
     });
 
-    const before = await readResourceVersions(manifests);
+    const before = await kube.readWithoutStatus(manifests);
     await kube.apply(manifests);
-    deepEqual(await readResourceVersions(manifests), before, "a second apply changes nothing");
+    deepEqual(await kube.readWithoutStatus(manifests), before, "a second apply changes nothing");
   });
 
   it("defines monitors with no fields that the API server prunes", async () => {

@@ -124,14 +124,9 @@ describe("Consul servers on a real API server", function () {
   });
 
   it("changes nothing when applied again", async () => {
-    const readResourceVersions = async () => {
-      const read = await Promise.all(current.objects.map((object) => kube.objects.read(structuredClone(object))));
-      return read.map(({ metadata }) => metadata?.resourceVersion);
-    };
-
-    const before = await readResourceVersions();
+    const before = await kube.readWithoutStatus(current.objects);
     assert.deepEqual(await kube.apply(current.objects), []);
-    assert.deepEqual(await readResourceVersions(), before);
+    assert.deepEqual(await kube.readWithoutStatus(current.objects), before);
   });
 
   it("publishes server DNS names before readiness, but the API only after it", async () => {

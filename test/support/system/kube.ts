@@ -42,6 +42,8 @@ export interface Kube {
    * @throws if the API server rejects an object, with its kind, name and the reason
    */
   apply(objects: readonly Manifest[]): Promise<string[]>;
+  /** Reads objects without their status, and without the metadata that a controller changes when it updates that. */
+  readWithoutStatus(objects: readonly Manifest[]): Promise<object[]>;
   /** Deletes objects and their dependents, workloads first, and waits until all are gone (default 60 s). */
   remove(objects: readonly Manifest[], seconds?: number): Promise<void>;
   /**
@@ -235,6 +237,15 @@ class RunningKube implements Kube {
     private readonly processes: Processes,
   ) {
     this.objects = k8s.KubernetesObjectApi.makeApiClient(kubeconfig);
+  }
+
+  readWithoutStatus(objects: readonly Manifest[]): Promise<object[]> {
+    const read = async (manifest: Manifest): Promise<object> => {
+      const object = await this.objects.read(structuredClone(manifest));
+      const metadata = { ...object.metadata, resourceVersion: undefined, managedFields: undefined };
+      return { ...object, metadata, status: undefined };
+    };
+    return Promise.all(objects.map(read));
   }
 
   async apply(objects: readonly Manifest[]): Promise<string[]> {
