@@ -124,10 +124,10 @@ describe("disk.sh", function () {
 
   const wipe = (from: number, to: number) =>
     shell(
-      'dd if=/dev/zero of="$1" bs=512 seek="$2" count="$3" conv=notrunc,fsync status=none',
+      'dd if=/dev/zero of="$1" bs=1M seek="$2" count="$3" oflag=seek_bytes iflag=count_bytes conv=fsync status=none',
       device,
-      String(from / 512),
-      String((to - from) / 512),
+      String(from),
+      String(to - from),
     );
 
   it("formats a blank 100 GiB disk, and only mounts it on later runs", () => {
