@@ -68,6 +68,10 @@ describe("client agent on a machine", function () {
     app = await network.createMachine({ name: "app-1", address: "10.16.8.5", userData: prepareUserData(userData) });
     existing = await network.createMachine({ name: "Old-Billing", address: "10.16.8.6" });
     await Promise.all([...servers, app, existing].map((machine) => machine.boot()));
+
+    // Without its user data, cloud-init still finishes. Every test would then time out without naming the cause.
+    const checkUserData = "id consul || { grep -iE 'warn|error|fail' /var/log/cloud-init.log; exit 1; }";
+    await Promise.all([...servers, app].map((machine) => machine.run(checkUserData)));
   });
   after(async () => {
     await (network as Network | undefined)?.destroy();

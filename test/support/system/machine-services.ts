@@ -79,6 +79,8 @@ async function serve(
     requests.push({ address: from, method: request.method ?? "", path: request.url ?? "", status, token });
     response.writeHead(status, { "Content-Length": Buffer.byteLength(body) }).end(body);
   });
+  // On a busy host, the idle timeout would reset a connection whose next request has arrived but has not been read.
+  server.keepAliveTimeout = 0;
   const socket = await listenIn(netns, address, 80);
   await new Promise<void>((resolve) => server.listen(socket, resolve));
   return server;
