@@ -15,7 +15,7 @@ const { join } = require("path");
  * @typedef {object} Entry
  * @property {Tier} tier
  * @property {readonly string[]} [needs] what to prepare before any test starts; see support/prepare-tools.ts
- * @property {boolean} [alone] no other file runs at the same time, because this one reports durations or fills the CPU
+ * @property {boolean} [alone] no other file of its suite runs meanwhile, because this one reports durations or fills the CPU
  */
 
 /**
@@ -28,7 +28,7 @@ const defaults = {
   unit: { tier: "test" },
   system: { tier: "ci" },
   engine: { tier: "ci", needs: ["pulumi"] },
-  e2e: { tier: "ci", needs: ["coredns", "pulumi", "nodes"] },
+  e2e: { tier: "ci", needs: ["coredns", "pulumi", "nodes", "node-app"], alone: true },
 };
 
 /**
@@ -67,16 +67,16 @@ const table = {
   "local/mirror-image": { tier: "full", needs: ["crane"] },
   "local/html-report": { tier: "full", needs: ["chromium"], alone: true },
 
-  "local/server": { tier: "ci", needs: ["pulumi"] },
-  "local/migration-tls": { tier: "ci" },
   "local/contents-command": { tier: "ci" },
   "local/operations-model": { tier: "ci" },
+  "local/migration-tls": { tier: "ci" },
   "local/recover": { tier: "ci" },
   "local/operation-lock": { tier: "ci" },
   "local/rotate-revert": { tier: "ci" },
   "local/snapshot-command": { tier: "ci" },
   "local/snapshot-restore": { tier: "ci" },
   "local/standby": { tier: "ci" },
+  "local/server": { tier: "ci", needs: ["pulumi"] },
   "local/exec": { tier: "ci" },
   "local/peering": { tier: "ci", needs: ["pulumi", "spring-app"] },
   "local/rotate": { tier: "ci" },
@@ -117,9 +117,10 @@ const table = {
   "system/machine-snapshot-command": { tier: "full", needs: ["machines"] },
   "system/machine-server": { tier: "full", needs: ["machines", "pulumi"] },
   "system/machine-snapshots": { tier: "full", needs: ["machines"] },
+  "system/package": { tier: "ci" },
+  "system/machine-agent": { tier: "ci", needs: ["machines"] },
   "system/node-cache": { tier: "ci", needs: ["nodes"] },
   "system/node-cache-rules": { tier: "ci", needs: ["nodes"] },
-  "system/package": { tier: "ci" },
   "system/manifests": { tier: "ci", needs: ["kubernetes"] },
   "system/agent-rollout": { tier: "ci", needs: ["kubernetes"] },
   "system/doctor-kubernetes": { tier: "ci", needs: ["kubernetes"] },
@@ -129,8 +130,9 @@ const table = {
   "system/machine-mirror": { tier: "full", needs: ["machines"] },
   "system/example-go": { tier: "full" },
 
-  "engine/ecs-servers": { tier: "ci" },
   "engine/contents": { tier: "ci" },
+  "engine/ecs-servers": { tier: "ci" },
+  "engine/operation-lock": { tier: "ci" },
   "engine/upgrade": { tier: "ci" },
   "engine/lost-server": { tier: "full" },
   "engine/peers": { tier: "full" },
@@ -152,9 +154,7 @@ const table = {
   "e2e/day-two": { tier: "full" },
   "e2e/server-pods": { tier: "full" },
   "e2e/runbooks": { tier: "full" },
-  "e2e/agent-pods": { tier: "ci" },
-  "e2e/dev-stack": { tier: "ci" },
-  "e2e/two-stacks": { tier: "ci", alone: true },
+  "e2e/two-stacks": { tier: "ci" },
 };
 
 /**

@@ -7,15 +7,13 @@ const { join } = require("path");
 const { parseArgs } = require("util");
 const { selectFiles } = require("./plan");
 
-const usage = `usage: node test/run.js [test|system|engine|e2e] [--core|--full] [--list]
-       node test/run.js compile [--core|--full]
+const usage = `usage: node test/run.js [test|system|engine|e2e] [--core|--full] [--list|--prepare]
 
-  compile   only builds the Go tools of all suites
-  --core    runs the part that CI runs; the default of \`npm test\`
-  --full    runs everything; the default of the other suites
-  --list    prints the files instead of running them`;
+  --core     runs the part that CI runs; the default of \`npm test\`
+  --full     runs everything; the default of the other suites
+  --list     prints the files instead of running them
+  --prepare  only installs and builds the tools that the files need`;
 
-/** In the order in which .ci/run runs them. */
 const suites = ["test", "system", "engine", "e2e"];
 
 const cores = availableParallelism();
@@ -29,7 +27,7 @@ const pools = [
   { folders: ["system"], jobs: 2, timeoutMinutes: 15 },
   { folders: ["local", "program", "unit"], jobs: Math.min(8, 3 * cores), timeoutMinutes: 5 },
   { folders: ["engine"], jobs: Math.min(4, cores + 1), timeoutMinutes: 5 },
-  { folders: ["e2e"], jobs: 2, timeoutMinutes: 30 },
+  { folders: ["e2e"], jobs: 1, timeoutMinutes: 30 },
 ];
 
 const interruptedStatus = 130;
@@ -88,9 +86,14 @@ async function runNode(args, { env = process.env, captureOutput = false } = {}) 
   return { status: interrupted ? interruptedStatus : (status ?? 1), output: output.trim() };
 }
 
-async function runSuite(files, scope) {
+/** @returns the exit code, and the path of Consul as the output */
+function prepare(files) {
   console.log("== preparing tools");
-  const prepared = await runNode([...prepareTools, ...listNeeds(files)], { captureOutput: true });
+  return runNode([...prepareTools, ...listNeeds(files)], { captureOutput: true });
+}
+
+async function runSuite(files, scope) {
+  const prepared = await prepare(files);
   if (prepared.status !== 0) return prepared.status;
 
   // All tests use this Consul binary instead of searching for their own.
@@ -109,13 +112,14 @@ async function runSuite(files, scope) {
 /** @returns undefined if the arguments are invalid */
 function parseCommandLine() {
   try {
-    const options = { core: { type: "boolean" }, full: { type: "boolean" }, list: { type: "boolean" } };
+    const flag = { type: "boolean" };
+    const options = { core: flag, full: flag, list: flag, prepare: flag };
     const { values, positionals } = parseArgs({ options, allowPositionals: true });
     const [suite = "test", ...extra] = positionals;
-    if (![...suites, "compile"].includes(suite) || extra.length > 0 || (values.core && values.full)) return undefined;
+    if (!suites.includes(suite) || extra.length > 0 || (values.core && values.full)) return undefined;
 
     const isCore = values.core ?? (suite === "test" && !values.full);
-    return { suite, scope: isCore ? "core" : "full", list: values.list };
+    return { suite, scope: isCore ? "core" : "full", list: values.list, prepareOnly: values.prepare };
   } catch {
     return undefined;
   }
@@ -128,13 +132,9 @@ async function main() {
     return process.argv.includes("--help") ? 0 : 2;
   }
 
-  const { suite, scope, list } = commandLine;
-  if (suite === "compile") {
-    const needs = listNeeds(suites.flatMap((name) => selectFiles(name, scope)));
-    return (await runNode([...prepareTools, "--compile-only", ...needs])).status;
-  }
-
+  const { suite, scope, list, prepareOnly } = commandLine;
   const files = selectFiles(suite, scope);
+  if (prepareOnly) return (await prepare(files)).status;
   if (!list) return runSuite(files, scope);
 
   console.log(files.map(({ path }) => path).join("\n"));

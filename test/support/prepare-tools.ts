@@ -5,7 +5,7 @@ import { findTool, ToolName } from "../../hack/tools/find";
 import { resolveTestedConsul } from "./consul-binary";
 import { installChromium, installNginx } from "./system/debian-packages";
 
-// Usage: prepare-tools.ts [--compile-only] [NEED…]
+// Usage: prepare-tools.ts [NEED…]
 //
 // Finds, installs or builds what test/plan.js lists as a file's needs, so that no test measures time while a compiler
 // runs and no two tests install the same tool. Prints the path of Consul, which every suite requires. Any other missing
@@ -37,19 +37,14 @@ async function prepare(need: string): Promise<void> {
   }
 }
 
-/** Leaves out everything that installs packages, so that it can run in the background of other steps. */
-function selectGoTools(needs: readonly string[]): string[] {
-  return needs.map((need) => (need === "kubernetes" ? "kwok" : need)).filter(isGoTool);
-}
-
 function describeError(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-async function main(args: readonly string[]): Promise<void> {
+async function main(needs: readonly string[]): Promise<void> {
   const consulPath = await resolveTestedConsul();
 
-  for (const need of args[0] === "--compile-only" ? selectGoTools(args) : args) {
+  for (const need of needs) {
     await prepare(need).catch((error: unknown) => logToStderr(describeError(error)));
   }
   console.log(consulPath);

@@ -211,11 +211,12 @@ describe(".ci/run", () => {
     const listTestCommands = (...args: string[]) => runCi({ npm: "npm $*" }, args).stdout.match(/^npm (run )?test.*/gm);
     const suites = ["run test:system", "run test:engine", "run test:e2e"];
 
-    deepEqual(
-      listTestCommands(),
-      ["test", ...suites].map((suite) => `npm ${suite} -- --core`),
-    );
+    deepEqual(listTestCommands(), [
+      "npm run test:e2e -- --core --prepare",
+      ...["test", ...suites].map((suite) => `npm ${suite} -- --core`),
+    ]);
     deepEqual(listTestCommands("--full"), [
+      "npm run test:e2e -- --full --prepare",
       "npm test -- --full",
       "npm run test:ahead",
       ...suites.map((suite) => `npm ${suite} -- --full`),
@@ -224,7 +225,10 @@ describe(".ci/run", () => {
 
   it("ends with the duration of each step and the counts", () => {
     const { stdout } = runCi({ npm: "  2 passing" });
-    match(stdout, /\n== +\d+ min \d\d s {2}e2e suite\n.*\n== .* total\n\d+ passed, 0 failed, 0 skipped\n$/);
+    match(
+      stdout,
+      /\n== +\d+ min \d\d s {2}waiting for the e2e suite\n.*\n== .* total\n\d+ passed, 0 failed, 0 skipped\n$/,
+    );
   });
 
   it("fails if the lint in the background fails", () => {
@@ -232,6 +236,16 @@ describe(".ci/run", () => {
 
     equal(status, 1);
     match(stdout, /^== lint\na lint error\n== FAILED: lint$/m);
+  });
+
+  it("counts the results of the e2e suite in the background, and fails if it exits with an error", () => {
+    const runWithE2e = (script: string) => runCi({ npm: `"; [ "$*" != "run test:e2e -- --core" ] || ${script} #` });
+
+    const failed = runWithE2e("printf '  700 passing\\n  2 failing\\n'");
+    match(failed.stdout, /^== FAILED: e2e suite$[^]*^7\d\d passed, 2 failed, 0 skipped$/m);
+
+    const crashed = runWithE2e("exit 1");
+    deepEqual([failed.status, crashed.status], [1, 1]);
   });
 
   it("rejects an unknown argument before it runs anything", () => {
