@@ -116,7 +116,7 @@ function formatAgents(agents: Status["agents"]): string {
 }
 
 function formatSnapshot({ snapshots, quorum }: Status): string {
-  if (!snapshots) return "not configured (consul:backups)";
+  if (!snapshots) return "no schedule (consul:backups)";
 
   const { last, ageHours, bytes, copy } = snapshots;
   if (last === undefined) return quorum === "held" ? "none yet" : "unknown";

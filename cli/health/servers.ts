@@ -31,7 +31,7 @@ const minDiskFree = 0.1;
 const quorumProblems: Readonly<Record<Exclude<QuorumState, "held">, string>> = {
   lost:
     "quorum is lost, so writes and consistent reads fail: start or reconnect the servers that are down. " +
-    "If their data is gone, follow the runbook instead",
+    "If their data is gone, follow the runbook instead of the fix for each server",
   unknown: "quorum may be lost: most servers cannot be queried, and no other sees a leader",
 };
 

@@ -27,6 +27,9 @@ describe("the runbook for a leaked credential", function () {
     match(stdout, new RegExp(`${AccessorID}\tglobal-management\tMonitoring`));
     doesNotMatch(stdout, new RegExp(prod.readFile("management-token")));
     equal(stdout.match(/Server consul-\d/g)?.length, 3);
+    const own = await page.run("grep AccessorID", { retry: true });
+    const ownId = own.stdout.trim().split(/\s+/).at(-1) ?? "";
+    match(stdout, new RegExp(`\t${ownId}\tglobal-management\tInitial Management Token`));
     await page.run("acl token delete", { placeholders: { ACCESSOR: AccessorID } });
     await page.run("acl auth-method list", { retry: true });
 
