@@ -242,8 +242,9 @@ class RunningKube implements Kube {
   readWithoutStatus(objects: readonly Manifest[]): Promise<object[]> {
     const read = async (manifest: Manifest): Promise<object> => {
       const object = await this.objects.read(structuredClone(manifest));
-      const metadata = { ...object.metadata, resourceVersion: undefined, managedFields: undefined };
-      return { ...object, metadata, status: undefined };
+      delete object.metadata?.resourceVersion;
+      delete object.metadata?.managedFields;
+      return { ...object, status: undefined };
     };
     return Promise.all(objects.map(read));
   }
