@@ -28,7 +28,7 @@ const defaults = {
   unit: { tier: "test" },
   system: { tier: "ci" },
   engine: { tier: "ci", needs: ["pulumi"] },
-  e2e: { tier: "ci", needs: ["coredns", "pulumi", "nodes", "node-app"], alone: true },
+  e2e: { tier: "ci", needs: ["coredns", "pulumi", "nodes", "node-app"] },
 };
 
 /**
@@ -154,7 +154,12 @@ const table = {
   "e2e/day-two": { tier: "full" },
   "e2e/server-pods": { tier: "full" },
   "e2e/runbooks": { tier: "full" },
-  "e2e/two-stacks": { tier: "ci" },
+  // One cluster at a time, because .ci/run runs other steps beside these, and even an idle cluster uses much CPU.
+  "e2e/dev-stack": { tier: "ci", alone: true },
+  "e2e/first-deployment": { tier: "ci", alone: true },
+  "e2e/existing-servers": { tier: "ci", alone: true },
+  "e2e/two-stacks": { tier: "ci", alone: true },
+  "e2e/agent-pods": { tier: "ci", alone: true },
 };
 
 /**

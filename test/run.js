@@ -27,7 +27,7 @@ const pools = [
   { folders: ["system"], jobs: 2, timeoutMinutes: 15 },
   { folders: ["local", "program", "unit"], jobs: Math.min(8, 3 * cores), timeoutMinutes: 5 },
   { folders: ["engine"], jobs: Math.min(4, cores + 1), timeoutMinutes: 5 },
-  { folders: ["e2e"], jobs: 1, timeoutMinutes: 30 },
+  { folders: ["e2e"], jobs: 2, timeoutMinutes: 30 },
 ];
 
 const interruptedStatus = 130;

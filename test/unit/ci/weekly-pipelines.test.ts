@@ -209,17 +209,21 @@ describe(".ci/run", () => {
 
   it("runs the core of each suite, or with --full all of it and the tests 14 months ahead", () => {
     const listTestCommands = (...args: string[]) => runCi({ npm: "npm $*" }, args).stdout.match(/^npm (run )?test.*/gm);
-    const suites = ["run test:system", "run test:engine", "run test:e2e"];
 
     deepEqual(listTestCommands(), [
       "npm run test:e2e -- --core --prepare",
-      ...["test", ...suites].map((suite) => `npm ${suite} -- --core`),
+      "npm run test:engine -- --core",
+      "npm run test:e2e -- --core",
+      "npm test -- --core",
+      "npm run test:system -- --core",
     ]);
     deepEqual(listTestCommands("--full"), [
       "npm run test:e2e -- --full --prepare",
+      "npm run test:engine -- --full",
+      "npm run test:e2e -- --full",
       "npm test -- --full",
       "npm run test:ahead",
-      ...suites.map((suite) => `npm ${suite} -- --full`),
+      "npm run test:system -- --full",
     ]);
   });
 
@@ -227,7 +231,7 @@ describe(".ci/run", () => {
     const { stdout } = runCi({ npm: "  2 passing" });
     match(
       stdout,
-      /\n== +\d+ min \d\d s {2}waiting for the e2e suite\n.*\n== .* total\n\d+ passed, 0 failed, 0 skipped\n$/,
+      /\n== +\d+ min \d\d s {2}system suite\n.*\n== .* total\n\d+ passed, 0 failed, 0 skipped\n$/,
     );
   });
 
