@@ -47,7 +47,7 @@ describe("the scenarios of `npm run drill`", function () {
   it("killing two servers stops writes but not lookups or stale reads, and loses no key", () => verify(lostQuorum));
   it("a server that lost its disk recovers from its peers", () => verify(wipedFollower));
 
-  it("an agent restart keeps its services, and an agent never appears as two nodes", async () => {
+  it("a quick agent restart goes unnoticed, and an agent never appears as two nodes", async () => {
     // A leaving agent may re-register immediately, and then its leave is not observed.
     let leave = 0;
     for (let tries = 0; leave === 0 && tries < 3; tries++) ({ leave } = await verify(restartAgents(2)));

@@ -64,12 +64,13 @@ export function restartAgents(downSeconds: number): Scenario<Cluster, AgentTraff
     },
     inject: (cluster) => disruptAgents(cluster, downSeconds),
     cleanUp: (cluster) => deregisterServices(cluster, [ttlService, leavingService, httpService, ...newServices]),
-    guarantees: ({ restartCheck, catalog }) => ({
+    // Gossip marks a silent node as failed after about 5 s, and a busy host takes a moment to notice its return.
+    guarantees: ({ away, restart, restartCheck, catalog }) => ({
+      "a quick restart goes unnoticed": away >= 3.5 || restart === 0,
       "a restart keeps the service registered and its TTL check passing": restartCheck === 0,
       "the wiped agent remains one node": catalog.nodes.join() === wipedAgent,
       "its service has one instance": catalog.instances === 1,
     }),
-    // Gossip marks a silent node as failed after about 5 s.
     limits: ({ away, restart, registered }) => [
       ["seconds that the restarted agent's service was missing", restart, away < 4.5 ? 0 : Infinity],
       ["seconds until the wiped agent registered a service", registered, 15],
