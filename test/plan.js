@@ -15,7 +15,7 @@ const { join } = require("path");
  * @typedef {object} Entry
  * @property {Tier} tier
  * @property {readonly string[]} [needs] what to prepare before any test starts; see support/prepare-tools.ts
- * @property {boolean} [alone] no other file of its suite runs meanwhile, because this one reports durations or fills the CPU
+ * @property {boolean} [alone] no other file runs meanwhile, because this one reports durations or fills the CPU
  */
 
 /**
@@ -37,6 +37,38 @@ const defaults = {
  * @type {Readonly<Record<string, Entry>>}
  */
 const table = {
+  "e2e/two-stacks": { tier: "ci" },
+  "e2e/day-two": { tier: "full" },
+  "e2e/server-pods": { tier: "full" },
+  "e2e/runbooks": { tier: "full" },
+  "e2e/dev-stack": { tier: "ci" },
+  "e2e/first-deployment": { tier: "ci" },
+  "e2e/existing-servers": { tier: "ci" },
+  "e2e/agent-pods": { tier: "ci" },
+
+  "system/agent-rollout-large": { tier: "full", needs: ["kubernetes"], alone: true },
+  "system/machine-changes": { tier: "ci", needs: ["machines"] },
+  "system/machines": { tier: "ci", needs: ["machines"] },
+  "system/machine-certificates": { tier: "full", needs: ["machines"] },
+  "system/machine-restore": { tier: "full", needs: ["machines"] },
+  "system/machine-rotate": { tier: "full", needs: ["machines", "pulumi"] },
+  "system/machine-rollback": { tier: "full", needs: ["machines"] },
+  "system/machine-snapshot-command": { tier: "full", needs: ["machines"] },
+  "system/machine-server": { tier: "full", needs: ["machines", "pulumi"] },
+  "system/machine-snapshots": { tier: "full", needs: ["machines"] },
+  "system/package": { tier: "ci" },
+  "system/machine-agent": { tier: "ci", needs: ["machines"] },
+  "system/node-cache": { tier: "ci", needs: ["nodes"] },
+  "system/node-cache-rules": { tier: "ci", needs: ["nodes"] },
+  "system/manifests": { tier: "ci", needs: ["kubernetes"] },
+  "system/agent-rollout": { tier: "ci", needs: ["kubernetes"] },
+  "system/doctor-kubernetes": { tier: "ci", needs: ["kubernetes"] },
+  "system/operate": { tier: "full", needs: ["machines"] },
+  "system/site": { tier: "full", needs: ["chromium"] },
+  "system/kube-servers": { tier: "full", needs: ["kubernetes"] },
+  "system/machine-mirror": { tier: "full", needs: ["machines"] },
+  "system/example-go": { tier: "full" },
+
   "local/matrix": { tier: "full", needs: ["porcupine", "consul-previous"], alone: true },
   "local/lost-disks": { tier: "full" },
   "local/migration": { tier: "full" },
@@ -107,29 +139,6 @@ const table = {
   "local/compose": { tier: "test", needs: ["docker-compose"] },
   "local/workflows": { tier: "test", needs: ["actionlint"] },
 
-  "system/agent-rollout-large": { tier: "full", needs: ["kubernetes"], alone: true },
-  "system/machine-changes": { tier: "ci", needs: ["machines"] },
-  "system/machines": { tier: "ci", needs: ["machines"] },
-  "system/machine-certificates": { tier: "full", needs: ["machines"] },
-  "system/machine-restore": { tier: "full", needs: ["machines"] },
-  "system/machine-rotate": { tier: "full", needs: ["machines", "pulumi"] },
-  "system/machine-rollback": { tier: "full", needs: ["machines"] },
-  "system/machine-snapshot-command": { tier: "full", needs: ["machines"] },
-  "system/machine-server": { tier: "full", needs: ["machines", "pulumi"] },
-  "system/machine-snapshots": { tier: "full", needs: ["machines"] },
-  "system/package": { tier: "ci" },
-  "system/machine-agent": { tier: "ci", needs: ["machines"] },
-  "system/node-cache": { tier: "ci", needs: ["nodes"] },
-  "system/node-cache-rules": { tier: "ci", needs: ["nodes"] },
-  "system/manifests": { tier: "ci", needs: ["kubernetes"] },
-  "system/agent-rollout": { tier: "ci", needs: ["kubernetes"] },
-  "system/doctor-kubernetes": { tier: "ci", needs: ["kubernetes"] },
-  "system/operate": { tier: "full", needs: ["machines"] },
-  "system/site": { tier: "full", needs: ["chromium"] },
-  "system/kube-servers": { tier: "full", needs: ["kubernetes"] },
-  "system/machine-mirror": { tier: "full", needs: ["machines"] },
-  "system/example-go": { tier: "full" },
-
   "engine/contents": { tier: "ci" },
   "engine/ecs-servers": { tier: "ci" },
   "engine/operation-lock": { tier: "ci" },
@@ -150,16 +159,6 @@ const table = {
   // These need the Kubernetes provider or the language hosts of a Pulumi release.
   "engine/cluster": { tier: "full", needs: ["kubernetes", "kubectl"] },
   "engine/plugin": { tier: "full" },
-
-  "e2e/day-two": { tier: "full" },
-  "e2e/server-pods": { tier: "full" },
-  "e2e/runbooks": { tier: "full" },
-  // One cluster at a time, because .ci/run runs other steps beside these, and even an idle cluster uses much CPU.
-  "e2e/dev-stack": { tier: "ci", alone: true },
-  "e2e/first-deployment": { tier: "ci", alone: true },
-  "e2e/existing-servers": { tier: "ci", alone: true },
-  "e2e/two-stacks": { tier: "ci", alone: true },
-  "e2e/agent-pods": { tier: "ci", alone: true },
 };
 
 /**
@@ -201,12 +200,20 @@ function getSuite({ folder, tier }) {
 }
 
 /**
- * @param {string} suite `test`, `system`, `engine` or `e2e`
- * @param {"core" | "full"} scope
+ * @param {readonly string[]} selectors suites (`test`, `system`, `engine`, `e2e`), and names or paths of files
+ * @param {"core" | "full"} scope which files of a suite to select
  * @returns {TestFile[]}
+ * @throws if a selector matches no file
  */
-function selectFiles(suite, scope) {
-  return listTestFiles().filter((file) => getSuite(file) === suite && (scope === "full" || file.tier !== "full"));
+function selectFiles(selectors, scope) {
+  const files = listTestFiles();
+  const isInScope = (file) => scope === "full" || file.tier !== "full";
+  const matches = (file, selector) =>
+    selector === getSuite(file) ? isInScope(file) : [file.name, file.path].includes(selector);
+
+  const unknown = selectors.find((selector) => !files.some((file) => matches(file, selector)));
+  if (unknown !== undefined) throw new Error(`${unknown} is neither a suite nor a test file`);
+  return files.filter((file) => selectors.some((selector) => matches(file, selector)));
 }
 
 module.exports = { selectFiles, table };

@@ -1,144 +1,113 @@
-// The test runner. Plain JavaScript, because it only starts other programs. test/plan.js decides which files run.
+// The test runner. test/plan.js decides which files run.
 "use strict";
+require("../lib/typescript-loader");
 const { spawn } = require("child_process");
 const { once } = require("events");
 const { availableParallelism } = require("os");
 const { join } = require("path");
 const { parseArgs } = require("util");
 const { selectFiles } = require("./plan");
+const { runSlowFiles } = require("./support/runner/slow-files");
 
-const usage = `usage: node test/run.js [test|system|engine|e2e] [--core|--full] [--list|--prepare]
+const usage = `usage: node test/run.js [SUITE|FILE]... [--core|--full] [--list|--prepare]
 
+  SUITE      test (the default), system, engine or e2e
+  FILE       a test file, such as local/restore or test/local/restore.test.ts
   --core     runs the part that CI runs; the default of \`npm test\`
-  --full     runs everything; the default of the other suites
+  --full     runs everything; the default otherwise
   --list     prints the files instead of running them
   --prepare  only installs and builds the tools that the files need`;
 
-const suites = ["test", "system", "engine", "e2e"];
-
-const cores = availableParallelism();
-
-/**
- * How the files of each folder run. Folders with the same pool run together.
- * A local cluster typically needs a third of a core and half a gigabyte of memory. A simulated instance needs as many
- * resources as a real one, and some files boot three. The Pulumi engine keeps a core busy.
- */
-const pools = [
-  { folders: ["system"], jobs: 2, timeoutMinutes: 15 },
-  { folders: ["local", "program", "unit"], jobs: Math.min(8, 3 * cores), timeoutMinutes: 5 },
-  { folders: ["engine"], jobs: Math.min(4, cores + 1), timeoutMinutes: 5 },
-  { folders: ["e2e"], jobs: 2, timeoutMinutes: 30 },
-];
-
-const interruptedStatus = 130;
+/** A local cluster typically needs a third of a core and half a gigabyte of memory. */
+const quickJobs = Math.min(8, 3 * availableParallelism());
 
 const root = join(__dirname, "..");
 const mocha = join(root, "node_modules/mocha/bin/mocha.js");
 const prepareTools = ["--require", "./lib/typescript-loader.js", "test/support/prepare-tools.ts"];
 
-/** Returns the title and the arguments of each Mocha run. */
-function planRuns(files) {
-  return pools.flatMap(({ folders, jobs, timeoutMinutes }) => {
-    const inPool = files.filter(({ folder }) => folders.includes(folder));
-    const command = [mocha, `--timeout=${timeoutMinutes}m`];
-
-    const runs = inPool.filter(({ alone }) => alone).map(({ path }) => ({ title: path, args: [...command, path] }));
-
-    const shared = inPool.filter(({ alone }) => !alone);
-    if (shared.length > 0) {
-      const sharedFolders = folders.filter((folder) => shared.some((file) => file.folder === folder));
-      runs.unshift({
-        title: `${shared.length} files of ${sharedFolders.join(", ")}, ${jobs} at a time`,
-        args: [...command, "--parallel", `--jobs=${jobs}`, ...shared.map(({ path }) => path)],
-      });
-    }
-    return runs;
-  });
-}
-
-function listNeeds(files) {
-  return [...new Set(files.flatMap(({ needs }) => needs))];
-}
+const interrupt = new AbortController();
 
 /**
  * Runs Node.js, and terminates it if this process is interrupted.
- * @returns its exit code, or 130 after an interrupt, and its stdout if captured
+ * @param {readonly string[]} args
+ * @param {import("child_process").SpawnOptions} options
+ * @returns {Promise<{ status: number, output: string }>} its exit code, and its stdout if that is a pipe
  */
-async function runNode(args, { env = process.env, captureOutput = false } = {}) {
-  const child = spawn(process.execPath, args, {
-    cwd: root,
-    env,
-    stdio: ["inherit", captureOutput ? "pipe" : "inherit", "inherit"],
-  });
+async function runNode(args, options) {
+  const child = spawn(process.execPath, args, { cwd: root, ...options });
 
   let output = "";
   child.stdout?.on("data", (text) => (output += text));
 
-  let interrupted = false;
-  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
-    process.removeAllListeners(signal).once(signal, () => {
-      interrupted = true;
-      child.kill("SIGTERM");
-    });
-  }
-
+  const terminate = () => child.kill("SIGTERM");
+  interrupt.signal.addEventListener("abort", terminate);
   const [status] = await once(child, "close");
-  return { status: interrupted ? interruptedStatus : (status ?? 1), output: output.trim() };
+  interrupt.signal.removeEventListener("abort", terminate);
+
+  return { status: status ?? 1, output: output.trim() };
 }
 
 /** @returns the exit code, and the path of Consul as the output */
 function prepare(files) {
   console.log("== preparing tools");
-  return runNode([...prepareTools, ...listNeeds(files)], { captureOutput: true });
+  const needs = new Set(files.flatMap((file) => file.needs));
+  return runNode([...prepareTools, ...needs], { stdio: ["inherit", "pipe", "inherit"] });
 }
 
-async function runSuite(files, scope) {
+/** Most of these take less time than starting Node, so they share Mocha's workers. @returns whether all passed */
+async function runQuickFiles(files, runMocha) {
+  if (files.length === 0) return true;
+
+  console.log(`== ${files.length} files, ${quickJobs} at a time`);
+  return (await runMocha(["--parallel", `--jobs=${quickJobs}`, ...files.map(({ path }) => path)], "inherit")) === 0;
+}
+
+async function runFiles(files, scope) {
   const prepared = await prepare(files);
   if (prepared.status !== 0) return prepared.status;
 
   // All tests use this Consul binary instead of searching for their own.
   const env = { ...process.env, CONSUL_BIN: prepared.output, TEST_SCOPE: scope };
+  const runMocha = async (args, output) =>
+    (await runNode([mocha, ...args], { env, stdio: ["ignore", output, output] })).status;
 
-  let firstFailure = 0;
-  for (const { title, args } of planRuns(files)) {
-    console.log(`== ${title}`);
-    const { status } = await runNode(args, { env });
-    if (status === interruptedStatus) return status;
-    firstFailure ||= status;
-  }
-  return firstFailure;
+  const quick = files.filter(({ tier }) => tier === "test");
+  const slow = files.filter(({ tier }) => tier !== "test");
+  const passed = [await runQuickFiles(quick, runMocha), await runSlowFiles(slow, runMocha, interrupt.signal)];
+  return passed.every(Boolean) ? 0 : 1;
 }
 
-/** @returns undefined if the arguments are invalid */
+/** @throws if the arguments are invalid */
 function parseCommandLine() {
-  try {
-    const flag = { type: "boolean" };
-    const options = { core: flag, full: flag, list: flag, prepare: flag };
-    const { values, positionals } = parseArgs({ options, allowPositionals: true });
-    const [suite = "test", ...extra] = positionals;
-    if (!suites.includes(suite) || extra.length > 0 || (values.core && values.full)) return undefined;
+  const flag = { type: "boolean" };
+  const options = { core: flag, full: flag, list: flag, prepare: flag, help: flag };
+  const { values, positionals } = parseArgs({ options, allowPositionals: true });
+  if (values.core && values.full) throw new Error("--core and --full cannot be combined");
 
-    const isCore = values.core ?? (suite === "test" && !values.full);
-    return { suite, scope: isCore ? "core" : "full", list: values.list, prepareOnly: values.prepare };
-  } catch {
-    return undefined;
-  }
+  const selectors = positionals.length > 0 ? positionals : ["test"];
+  const isCore = values.core ?? (selectors.join() === "test" && !values.full);
+  const scope = isCore ? "core" : "full";
+  return { flags: values, scope, files: selectFiles(selectors, scope) };
 }
 
 async function main() {
-  const commandLine = parseCommandLine();
-  if (commandLine === undefined) {
-    console.error(usage);
-    return process.argv.includes("--help") ? 0 : 2;
+  let commandLine;
+  try {
+    commandLine = parseCommandLine();
+  } catch (error) {
+    console.error(`${error.message}\n\n${usage}`);
+    return 2;
   }
 
-  const { suite, scope, list, prepareOnly } = commandLine;
-  const files = selectFiles(suite, scope);
-  if (prepareOnly) return (await prepare(files)).status;
-  if (!list) return runSuite(files, scope);
+  const { flags, scope, files } = commandLine;
+  if (flags.help || flags.list) {
+    console.log(flags.help ? usage : files.map(({ path }) => path).join("\n"));
+    return 0;
+  }
 
-  console.log(files.map(({ path }) => path).join("\n"));
-  return 0;
+  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.once(signal, () => interrupt.abort());
+  const status = flags.prepare ? (await prepare(files)).status : await runFiles(files, scope);
+  return interrupt.signal.aborted ? 130 : status;
 }
 
 main().then((status) => (process.exitCode = status));

@@ -32,7 +32,7 @@ describe("contents on existing servers", function () {
 
   before(async function () {
     await requirePulumi(this);
-    const config = loopbackConfig("127.63.0", 3, 1);
+    const config = loopbackConfig("127.63.7", 3, 1);
     cluster = await startCluster({ dir: join(directory, "run"), config, binary: await resolveTestedConsul() });
     const { managementToken, runningNodes } = cluster;
     project = new Project("existing");

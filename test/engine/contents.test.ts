@@ -22,7 +22,7 @@ describe("contents with the real engine", function () {
   });
 
   describe("and real Consul", () => {
-    const test = useContentsCluster(loopbackConfig("127.62.0", 3, 1));
+    const test = useContentsCluster(loopbackConfig("127.62.7", 3, 1));
     const orders = { name: "orders", namespace: "shop", kv: { write: ["config/"] } };
     const withOrders = { "consul:apps": [{ ...orders, contents: "data/orders" }] };
     let project: Project;

@@ -6,7 +6,7 @@ import { programDir } from "../../cli/project/paths";
 describe("test files that run in parallel", () => {
   it("share no loopback network with each other or with npm start", () => {
     const filesByNetwork = new Map<string, string[]>();
-    const tests = ["unit", "program", "local"].flatMap((suite) =>
+    const tests = ["unit", "program", "local", "system", "engine", "e2e"].flatMap((suite) =>
       readdirSync(join(programDir, "test", suite), { recursive: true, encoding: "utf8" })
         .filter((name) => /\.[jt]s$/.test(name))
         .map((name) => join("test", suite, name)),

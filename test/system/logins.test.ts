@@ -60,7 +60,7 @@ describe("login with a service account token", function () {
 
     kube = await startKubeOrSkip(this);
     core = kube.kubeconfig.makeApiClient(k8s.CoreV1Api);
-    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig("127.58.0", 3, 1) });
+    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig("127.58.7", 3, 1) });
     for (const key of ["config/shop/db", "config/pay/db"]) await cluster.api("server-1").put(`kv/${key}`, key);
   });
 

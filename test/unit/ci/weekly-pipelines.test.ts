@@ -210,26 +210,17 @@ describe(".ci/run", () => {
   it("runs the core of each suite, or with --full all of it and the tests 14 months ahead", () => {
     const listTestCommands = (...args: string[]) => runCi({ npm: "npm $*" }, args).stdout.match(/^npm (run )?test.*/gm);
 
-    deepEqual(listTestCommands(), [
-      "npm run test:e2e -- --core --prepare",
-      "npm run test:engine -- --core",
-      "npm run test:e2e -- --core",
-      "npm test -- --core",
-      "npm run test:system -- --core",
-    ]);
+    deepEqual(listTestCommands(), ["npm test -- --core", "npm test -- system engine e2e --core"]);
     deepEqual(listTestCommands("--full"), [
-      "npm run test:e2e -- --full --prepare",
-      "npm run test:engine -- --full",
-      "npm run test:e2e -- --full",
       "npm test -- --full",
       "npm run test:ahead",
-      "npm run test:system -- --full",
+      "npm test -- system engine e2e --full",
     ]);
   });
 
   it("ends with the duration of each step and the counts", () => {
     const { stdout } = runCi({ npm: "  2 passing" });
-    match(stdout, /\n== +\d+ min \d\d s {2}system suite\n.*\n== .* total\n\d+ passed, 0 failed, 0 skipped\n$/);
+    match(stdout, /\n== +\d+ min \d\d s {2}system, engine and e2e suites\n.*\n== .* total\n\d+ passed, 0 failed, 0 skipped\n$/);
   });
 
   it("fails if the lint in the background fails", () => {
@@ -239,13 +230,13 @@ describe(".ci/run", () => {
     match(stdout, /^== lint\na lint error\n== FAILED: lint$/m);
   });
 
-  it("counts the results of the e2e suite in the background, and fails if it exits with an error", () => {
-    const runWithE2e = (script: string) => runCi({ npm: `"; [ "$*" != "run test:e2e -- --core" ] || ${script} #` });
+  it("counts the results of the slow suites, and fails if they exit with an error", () => {
+    const runWithSuites = (script: string) => runCi({ npm: `"; [ "$3" != system ] || ${script} #` });
 
-    const failed = runWithE2e("printf '  700 passing\\n  2 failing\\n'");
-    match(failed.stdout, /^== FAILED: e2e suite$[^]*^7\d\d passed, 2 failed, 0 skipped$/m);
+    const failed = runWithSuites("printf '  700 passing\\n  2 failing\\n'");
+    match(failed.stdout, /^== FAILED: system, engine and e2e suites$[^]*^7\d\d passed, 2 failed, 0 skipped$/m);
 
-    const crashed = runWithE2e("exit 1");
+    const crashed = runWithSuites("exit 1");
     deepEqual([failed.status, crashed.status], [1, 1]);
   });
 

@@ -1,0 +1,63 @@
+// Runs slow test files side by side. Most alternate between waiting and computing, so a fixed number of jobs would
+// either leave the CPU idle or overload a slow host until Raft and the kubelets time out.
+import { availableParallelism, cpus } from "os";
+import { setTimeout as sleep } from "timers/promises";
+
+/** An entry of test/plan.js. */
+export interface TestFile {
+  readonly name: string;
+  readonly path: string;
+  readonly folder: string;
+  readonly alone: boolean;
+}
+
+const sampleMs = 2000;
+const minIdleCores = 0.3;
+
+/** Files that were waiting can all become busy at once, so their number is limited too. */
+const maxFiles = Math.min(8, 3 * availableParallelism());
+const maxFilesByFolder: Readonly<Record<string, number>> = { e2e: 2, system: 2, engine: 3 };
+
+async function measureIdleCores(): Promise<number> {
+  const readIdleMs = (): number => cpus().reduce((total, { times }) => total + times.idle, 0);
+  const [start, idleAtStart] = [performance.now(), readIdleMs()];
+  await sleep(sampleMs);
+  return (readIdleMs() - idleAtStart) / (performance.now() - start);
+}
+
+function selectNext(waiting: readonly TestFile[], running: readonly TestFile[], idleCores: number) {
+  if (running.length === 0) return waiting[0];
+  if (running.length >= maxFiles || idleCores < minIdleCores) return undefined;
+
+  return waiting.find(({ folder }) => {
+    const fromFolder = running.filter((file) => file.folder === folder);
+    return fromFolder.length < (maxFilesByFolder[folder] ?? maxFiles);
+  });
+}
+
+/**
+ * Starts the next file whenever the CPU has room for it. Files that must run alone come last.
+ * @param signal stops it from starting more files
+ */
+export async function scheduleFiles(
+  files: readonly TestFile[],
+  run: (file: TestFile) => Promise<void>,
+  signal: AbortSignal,
+): Promise<void> {
+  const waiting = new Set(files.filter(({ alone }) => !alone));
+  const running = new Map<TestFile, Promise<void>>();
+
+  for (let idleCores = 0; waiting.size > 0 && !signal.aborted; idleCores = await measureIdleCores()) {
+    const file = selectNext([...waiting], [...running.keys()], idleCores);
+    if (file === undefined) continue;
+
+    waiting.delete(file);
+    const finished = run(file).finally(() => running.delete(file));
+    running.set(file, finished);
+  }
+  await Promise.all(running.values());
+
+  for (const file of files.filter(({ alone }) => alone)) {
+    if (!signal.aborted) await run(file);
+  }
+}

@@ -1,0 +1,51 @@
+import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from "fs";
+import { tmpdir } from "os";
+import { join } from "path";
+import { scheduleFiles, TestFile } from "./schedule";
+
+/** Runs Mocha with its output sent to a file descriptor. @returns its exit code */
+type RunMocha = (args: readonly string[], output: number) => Promise<number>;
+
+interface FileResult {
+  readonly passed: boolean;
+  readonly seconds: number;
+}
+
+/** The time limit of one test, if it differs from the one in .mocharc.json. */
+const timeoutFlags: Readonly<Record<string, readonly string[]>> = { system: ["--timeout=15m"], e2e: ["--timeout=30m"] };
+
+function formatResult({ name }: TestFile, result: FileResult | undefined): string {
+  if (result === undefined) return `== NOT RUN        ${name}`;
+  return `== ${result.passed ? "ok    " : "FAILED"} ${String(result.seconds).padStart(4)} s  ${name}`;
+}
+
+/**
+ * Runs each file in its own process, and prints its output when it ends. Finally lists every file with its result.
+ * @returns whether all passed
+ */
+export async function runSlowFiles(files: readonly TestFile[], runMocha: RunMocha, signal: AbortSignal) {
+  const logDir = mkdtempSync(join(tmpdir(), "consul-test-logs-"));
+  const results = new Map<TestFile, FileResult>();
+
+  async function runFile(file: TestFile): Promise<void> {
+    const logFile = join(logDir, `${file.name.replaceAll("/", "-")}.log`);
+    console.log(`== started ${file.name}; follow it in ${logFile}`);
+
+    const [start, log] = [performance.now(), openSync(logFile, "a")];
+    const exitCode = await runMocha([...(timeoutFlags[file.folder] ?? []), file.path], log);
+    closeSync(log);
+
+    const result = { passed: exitCode === 0, seconds: Math.round((performance.now() - start) / 1000) };
+    results.set(file, result);
+    console.log(`${formatResult(file, result)} (${results.size} of ${files.length})\n${readFileSync(logFile, "utf8")}`);
+  }
+
+  try {
+    await scheduleFiles(files, runFile, signal);
+  } finally {
+    rmSync(logDir, { recursive: true });
+  }
+
+  for (const file of files) console.log(formatResult(file, results.get(file)));
+  return files.every((file) => results.get(file)?.passed);
+}
