@@ -199,11 +199,16 @@ function retryWithProgress(
     timeoutMs: timeoutMinutes * 60_000,
     intervalMs: pollIntervalMs,
     signal,
-    onWait: (reason) => showProgress(`waiting: ${reason}`, true),
+    onWait: (reason) => showProgress(`waiting: ${describeWait(reason)}`, true),
     onTimeout: ({ reason, cause }) => {
       throw new Error(describeTimeout(reason), { cause });
     },
   });
+}
+
+/** A refused connection is expected while Consul starts, so it must not read like an error. */
+function describeWait(reason: string): string {
+  return reason.replace(/curl: \(7\).*/, "Consul is not listening yet");
 }
 
 async function runFinishScript(
