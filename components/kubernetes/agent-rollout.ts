@@ -10,6 +10,7 @@ import { connectToApi } from "../../lib/kubernetes/api";
 import { createResourceHook } from "../hook";
 import { logProgress } from "../progress";
 import { resolveOutput } from "../resolve-output";
+import { checkCacheRemoval } from "./cache-guard";
 import { ClusterAccess } from "./cluster";
 import { Component } from "./objects";
 
@@ -84,13 +85,15 @@ export function createDaemonSetRollout(
   };
 }
 
-/** Fails the update before the DaemonSet changes if its new image or configuration is bad. */
+/** Fails the update before the DaemonSet changes if its image or configuration is bad, or the cache is still needed. */
 function createValidationHook({ name, labels, parent }: Component, cluster: ClusterAccess): pulumi.ResourceHook {
   const isPreview = pulumi.runtime.isDryRun();
 
-  return createResourceHook(`${name}-validate`, async ({ oldInputs, newInputs, oldOutputs }) => {
+  return createResourceHook(`${name}-validate`, async (args) => {
+    await checkCacheRemoval(cluster.settings, args);
     if (isPreview) return;
 
+    const { oldInputs, newInputs, oldOutputs } = args;
     const specs = await resolveOutput(pulumi.output<unknown>([oldInputs?.spec, newInputs?.spec]));
     const [before, after] = specs as [V1DaemonSetSpec | undefined, V1DaemonSetSpec];
     if (isDeepStrictEqual(before?.template.spec, after.template.spec)) return;

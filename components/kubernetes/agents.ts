@@ -11,6 +11,7 @@ import { createAgentFiles } from "./agent-files";
 import { buildAgentProbes } from "./agent-probes";
 import { createAgentRollout } from "./agent-rollout";
 import { buildFieldRefEnvVar } from "./app-environment";
+import { buildCacheAnnotations } from "./cache-guard";
 import { ClusterAccess } from "./cluster";
 import { createComponent, createNodeLocalService, createServiceAccount, skipAwait } from "./objects";
 import { buildNodeAffinity, buildPodMetadata, buildPodSpec, containerSecurityContext, Mount } from "./pod";
@@ -55,10 +56,11 @@ export function createKubernetesAgents(
 
   const { maxUnavailable, minReadySeconds } = agents.updatePace;
   const rollout = createAgentRollout(component, cluster, maxUnavailable);
+  const annotations = { ...skipAwait, ...buildCacheAnnotations(agents) };
   const daemonSet = new DaemonSet(
     name,
     {
-      metadata: { name: "consul-agent", namespace, labels, annotations: skipAwait },
+      metadata: { name: "consul-agent", namespace, labels, annotations },
       spec: {
         selector: { matchLabels: labels },
         minReadySeconds,

@@ -20,7 +20,7 @@ function listAppAddresses(run: ProgramRun): string[] {
 describe("consul:agents.cache", () => {
   const agentAddresses = ["$(HOST_IP):8500", "$(HOST_IP):8500", "consul-agent.consul.svc:8500"];
 
-  it("is off by default, and moves applications to the cache without changing the agents", async () => {
+  it("is off by default, and moves applications to the cache without restarting the agents", async () => {
     const off = await runWith({ cache: undefined });
     const on = await runWith({ cache: { enabled: true } });
 
@@ -29,7 +29,7 @@ describe("consul:agents.cache", () => {
     assert.deepEqual(listAppAddresses(on), ["$(HOST_IP):8510", "$(HOST_IP):8510", "consul-cache.consul.svc:8510"]);
 
     const readAgents = ({ resources }: ProgramRun) =>
-      resources.find(({ name, type }) => name === "consul-agent" && type.endsWith(":DaemonSet"))?.inputs;
+      resources.find(({ name, type }) => name === "consul-agent" && type.endsWith(":DaemonSet"))?.inputs.spec;
     assert.ok(readAgents(on));
     assert.deepEqual(readAgents(on), readAgents(off));
   });
