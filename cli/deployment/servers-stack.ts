@@ -31,10 +31,21 @@ export async function readServersStack(stack: Stack): Promise<Stack> {
   }
 }
 
-/** Returns the deployed stacks of this project whose stack file names `servers` in `consul:serversStack`. */
-export async function readAgentStacks(servers: Stack): Promise<Stack[]> {
+/**
+ * Returns the deployed stacks of this project whose stack file names `servers` in `consul:serversStack`.
+ * @param isRelevant selects among them by their stack file, because reading a stack is slow and needs its passphrase
+ */
+export async function readAgentStacks(
+  servers: Stack,
+  isRelevant: (config: Readonly<Record<string, string>>) => boolean = () => true,
+): Promise<Stack[]> {
+  if (servers.settings.servers?.platform === "local") return [];
+
   const suffix = `/${servers.project}/${servers.name}`;
-  const names = listStackNames().filter((name) => readStackFile(name).config["consul:serversStack"]?.endsWith(suffix));
+  const names = listStackNames().filter((name) => {
+    const { config } = readStackFile(name);
+    return config["consul:serversStack"]?.endsWith(suffix) && isRelevant(config);
+  });
   if (names.length === 0) return [];
 
   const listed = JSON.parse(await runPulumi("stack", "ls", "--json")) as { name: string; resourceCount?: number }[];

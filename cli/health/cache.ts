@@ -3,40 +3,78 @@ import { connectToApi, hasStatus } from "../../lib/kubernetes/api";
 import { buildLabels } from "../../lib/kubernetes/labels";
 import { cacheName } from "../../lib/node-cache/config";
 import { isCacheEnabled } from "../../settings/node-cache";
-import type { Deployment } from "../deployment/deployment";
+import { createDeployment, Deployment } from "../deployment/deployment";
+import { formatDeployHint } from "../deployment/hints";
+import { readAgentStacks } from "../deployment/servers-stack";
+import type { Stack } from "../deployment/stack";
 import { formatAgentList } from "./agents";
 
 export interface CacheHealth {
   readonly problems: readonly string[];
-  /** What could not be checked. It is not a problem, because `status` must work without a route to Kubernetes. */
-  readonly omissions: readonly string[];
+  /** An unfinished rollout, or what could not be checked: `status` must work without a route to Kubernetes. */
+  readonly toDo: readonly string[];
+}
+
+/** Checks the cache of a stack, and those of the stacks whose agents join its servers. Never rejects. */
+export async function queryCaches(deployment: Deployment): Promise<CacheHealth> {
+  const results = [await queryCache(deployment), ...(await queryAgentStacks(deployment))];
+  return {
+    problems: results.flatMap(({ problems }) => problems),
+    toDo: results.flatMap(({ toDo }) => toDo),
+  };
+}
+
+async function queryAgentStacks(servers: Deployment): Promise<CacheHealth[]> {
+  const query = async (stack: Stack): Promise<CacheHealth> => {
+    const { problems, toDo } = await queryCache(createDeployment(stack, servers.options));
+    const addName = (message: string): string => `stack ${stack.name}: ${message}`;
+    return { problems: problems.map(addName), toDo: toDo.map(addName) };
+  };
+
+  try {
+    return await Promise.all((await readAgentStacks(servers, configuresCache)).map(query));
+  } catch (error) {
+    return [{ problems: [], toDo: [`cannot check the caches of agent stacks: ${(error as Error).message}`] }];
+  }
+}
+
+function configuresCache(config: Readonly<Record<string, string>>): boolean {
+  return "cache" in (JSON.parse(config["consul:agents"] ?? "{}") as object);
 }
 
 /** Consul does not know the node-local cache, so this queries Kubernetes. Never rejects. */
-export async function queryCache(deployment: Pick<Deployment, "settings" | "kubernetes">): Promise<CacheHealth> {
-  if (!isCacheEnabled(deployment.settings)) return { problems: [], omissions: [] };
+export async function queryCache(deployment: Deployment): Promise<CacheHealth> {
+  if (!isCacheEnabled(deployment.settings)) return { problems: [], toDo: [] };
 
   try {
     const cluster = await deployment.kubernetes();
     const ref = { namespace: cluster.namespace, name: cacheName, labels: buildLabels("cache") };
-    return { problems: await findProblems(new AgentDaemonSet(await connectToApi(cluster), ref)), omissions: [] };
+    return await inspectPods(new AgentDaemonSet(await connectToApi(cluster), ref));
   } catch (error) {
     if (hasStatus(error, 404)) {
-      return { problems: [`the DaemonSet ${cacheName} does not exist; run \`pulumi up --refresh\``], omissions: [] };
+      const hint = formatDeployHint(deployment, "--refresh");
+      return { problems: [`the DaemonSet ${cacheName} does not exist; ${hint}`], toDo: [] };
     }
-    return { problems: [], omissions: [`cannot check the node-local cache: ${(error as Error).message}`] };
+    return { problems: [], toDo: [`cannot check the node-local cache: ${(error as Error).message}`] };
   }
 }
 
 /** Leaves out NotReady nodes, which run no applications. */
-async function findProblems(daemonSet: AgentDaemonSet): Promise<string[]> {
-  const { agents, missingPods } = await daemonSet.readServingPods();
-  const unready = agents.filter(({ nodeReady, pod }) => nodeReady && pod?.phase !== "ready").map(({ node }) => node);
-  const kubectl = `kubectl -n ${daemonSet.ref.namespace}`;
-  const problems: string[] = [];
+async function inspectPods(daemonSet: AgentDaemonSet): Promise<CacheHealth> {
+  const { agents, missingPods, revision } = await daemonSet.readServingPods();
+  const caches = agents.filter(({ nodeReady }) => nodeReady);
+  const unready = caches.filter(({ pod }) => pod?.phase !== "ready").map(({ node }) => node);
+  const outdated = caches.filter(({ pod }) => pod?.phase === "ready" && pod.revision !== revision);
 
+  const kubectl = `kubectl -n ${daemonSet.ref.namespace}`;
+  const listPods = `${kubectl} get pods -l app.kubernetes.io/component=cache -o wide`;
+  const problems: string[] = [];
+  const toDo: string[] = [];
+
+  if (outdated.length > 0) {
+    toDo.push(`the cache rollout has not finished on ${outdated.length} of the nodes; check \`${listPods}\``);
+  }
   if (unready.length > 0) {
-    const listPods = `${kubectl} get pods -l app.kubernetes.io/component=cache -o wide`;
     problems.push(`nodes have no ready cache: ${formatAgentList(unready)}; check \`${listPods}\``);
   }
   if (missingPods > 0) {
@@ -44,5 +82,5 @@ async function findProblems(daemonSet: AgentDaemonSet): Promise<string[]> {
       `the cache has no pod on ${missingPods} of the nodes; check \`${kubectl} describe daemonset ${cacheName}\``,
     );
   }
-  return problems;
+  return { problems, toDo };
 }

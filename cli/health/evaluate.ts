@@ -79,7 +79,7 @@ export function evaluateHealth(
   let { agents } = results;
   const toDo = listPeersToConnect(stack, peers);
   toDo.push(...listRotationToDos([stack, namedStack], results.unsynced), ...omissions, ...runningConfig.omissions);
-  toDo.push(...(results.cache?.omissions ?? []));
+  toDo.push(...(results.cache?.toDo ?? []));
   if (migration && !("problem" in agents)) {
     // During a migration, instances can still be deregistered without a token, so none is orphaned.
     agents = { ...agents, abandoned: [] };

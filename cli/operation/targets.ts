@@ -41,7 +41,7 @@ function assertNotReverted(deployment: Stack): void {
  * @param selected the stack that the user named, which is one of those
  */
 export async function openTargets(servers: Deployment, selected: Deployment): Promise<DeployTargets> {
-  const agentStacks = servers.settings.servers?.platform === "local" ? [] : await readAgentStacks(servers);
+  const agentStacks = await readAgentStacks(servers);
   const agents = agentStacks.map((agentStack) => createDeployment(agentStack, servers.options));
   // A program of the user's own has no stack file in which to find it.
   if (selected !== servers && !agents.some(({ name }) => name === selected.name)) agents.push(selected);

@@ -59,7 +59,8 @@ export function formatProgress({ updated, outdated, restarting, skipped }: Plan,
   const slowest = restarting.find(({ pod }) => pod?.phase === "error") ?? restarting[0];
   if (slowest) {
     const others = restarting.length > 1 ? ` and ${restarting.length - 1} more` : "";
-    parts.push(`waiting for ${slowest.node} (${slowest.pod?.detail ?? "no pod yet"})${others}`);
+    const state = slowest.pod?.phase === "ready" ? "checking that it stays ready" : slowest.pod?.detail;
+    parts.push(`waiting for ${slowest.node} (${state ?? "no pod yet"})${others}`);
   }
   return parts.join(", ");
 }

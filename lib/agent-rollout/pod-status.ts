@@ -88,7 +88,7 @@ function getPodStatus({ metadata, status }: Pod): PodStatus {
     const cause = isCache ? "" : ", usually because it cannot reach the servers or they have no leader";
     return { phase: "unready", detail: `running but not ready${cause}` };
   }
-  return { phase: "starting", detail: "Pending, usually because the image is being pulled" };
+  return { phase: "starting", detail: "Pending, while the image is pulled or the container is created" };
 }
 
 function describeError({ reason = "Failed", message }: Pick<Condition, "reason" | "message">): PodStatus {

@@ -2,7 +2,7 @@ import assert from "assert/strict";
 import { requireCluster } from "../support/e2e/prerequisites";
 import { scenarios } from "../support/scenarios/pods";
 import { formatResult, toResult } from "../support/scenarios/pods/scenario";
-import { startTestbed, Testbed } from "../support/e2e/testbed";
+import { consulNamespace, startTestbed, Testbed } from "../support/e2e/testbed";
 import { deployTwoStacks } from "../support/e2e/two-stacks";
 import { expectVerified, listChecks } from "../support/e2e/verify";
 import { runScenario } from "../support/scenarios/runner";
@@ -59,4 +59,15 @@ describe("discovery from pods, with servers on ECS, and agents and the cache in 
       assert.deepEqual(report.violations, [], `${formatResult(result)}\n${result.timeline}`);
     });
   }
+
+  it("reports a deleted cache in the status of the servers' stack", async () => {
+    const { cli } = testbed.deployment;
+    assert.ok(cli);
+    await testbed.kubectl.run(["delete", "daemonset/consul-cache", "-n", consulNamespace]);
+
+    const { status, stdout } = await cli("status servers --json");
+
+    assert.match(stdout, /stack agents: the DaemonSet consul-cache does not exist/);
+    assert.equal(status, 1);
+  });
 });

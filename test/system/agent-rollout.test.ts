@@ -136,7 +136,7 @@ describe("agent rollout on a real API server", function () {
     const readProblems = async () => (await readCacheHealth(kube.kubeconfigFile)).problems.join("\n");
 
     it("fails if no cache starts, and `status` names the nodes", async () => {
-      match(await readProblems(), /consul-cache does not exist/);
+      match(await readProblems(), /consul-cache does not exist; run `pulumi up --refresh -s prod`/);
 
       await rejects(rollOutCache(kube, missingImage), failure);
       match(await readProblems(), /^nodes have no ready cache: cn-hangzhou/);
@@ -155,12 +155,15 @@ describe("agent rollout on a real API server", function () {
 
     it("fails for a bad image while the old pods keep serving", async () => {
       await rejects(rollOutCache(kube, missingImage), failure);
-      deepEqual(await readCacheHealth(kube.kubeconfigFile), { problems: [], omissions: [] });
+
+      const { problems, toDo } = await readCacheHealth(kube.kubeconfigFile);
+      deepEqual(problems, []);
+      match(toDo.join(), /^the cache rollout has not finished on \d+ of the nodes/);
     });
 
     it("is reported as unchecked by a `status` that may not read it", async () => {
-      const { omissions } = await readCacheHealth(await createDeployer("no-access", []));
-      match(omissions.join(), /^cannot check the node-local cache: .*forbidden/);
+      const { toDo } = await readCacheHealth(await createDeployer("no-access", []));
+      match(toDo.join(), /^cannot check the node-local cache: .*forbidden/);
     });
   });
 });

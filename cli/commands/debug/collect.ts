@@ -5,7 +5,7 @@ import { Host } from "../../../lib/transport/transport";
 import type { Deployment } from "../../deployment/deployment";
 import { findLogFile } from "../../deployment/hints";
 import type { Servers } from "../../deployment/servers/servers";
-import { queryCache } from "../../health/cache";
+import { queryCaches } from "../../health/cache";
 import { evaluateHealth } from "../../health/evaluate";
 import { formatStatus } from "../../health/format";
 import { queryServers } from "../../health/query";
@@ -48,7 +48,7 @@ export async function collectDebugBundle(
   bundle.files.set("machines.json", formatJson(hosts));
 
   await bundle.runStep("status", async () => {
-    const results = { ...(await queryServers(serversDeployment)), cache: await queryCache(deployment) };
+    const results = { ...(await queryServers(serversDeployment)), cache: await queryCaches(deployment) };
     const { status } = evaluateHealth(serversDeployment, results, new Date(), deployment);
     bundle.files.set("status.txt", formatStatus(status));
     bundle.files.set("status.json", formatJson(status));

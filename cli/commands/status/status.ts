@@ -1,5 +1,5 @@
 import { Deployment, openServersDeployment } from "../../deployment/deployment";
-import { queryCache } from "../../health/cache";
+import { queryCaches } from "../../health/cache";
 import { evaluateHealth, Status } from "../../health/evaluate";
 import { formatStatus } from "../../health/format";
 import { queryServers } from "../../health/query";
@@ -14,7 +14,7 @@ export async function reportStatus(deployment: Deployment, now = () => new Date(
   const serversDeployment = await openServersDeployment(deployment);
 
   const replicaQuery = queryReplica(serversDeployment, deployment.options);
-  const cacheQuery = queryCache(deployment);
+  const cacheQuery = queryCaches(deployment);
   const responses = await queryServers(serversDeployment).catch(async (cause: unknown) => {
     // If the region is down, the recovery point is what decides the next step.
     const recoveryPoint = describeRecoveryPoint(await replicaQuery, now());

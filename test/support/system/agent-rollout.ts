@@ -1,6 +1,7 @@
 import * as k8s from "@kubernetes/client-node";
 import { ok } from "assert/strict";
 import { runFixture } from "../../../cli/offline/fixtures";
+import type { Deployment } from "../../../cli/deployment/deployment";
 import { CacheHealth, queryCache } from "../../../cli/health/cache";
 import { AgentDaemonSet } from "../../../lib/agent-rollout/daemon-set";
 import { defaultTimeouts } from "../../../lib/agent-rollout/deadlines";
@@ -197,7 +198,8 @@ export async function rollOutCache(kube: Kube, image: string): Promise<string[]>
 /** What `status` reports for a stack that enables the cache. */
 export function readCacheHealth(kubeconfig: string): Promise<CacheHealth> {
   const settings = { agents: { platform: "kubernetes", cache: { enabled: true } } } as PlainSettings;
-  return queryCache({ settings, kubernetes: () => Promise.resolve({ kubeconfig, namespace }) });
+  const kubernetes: Deployment["kubernetes"] = () => Promise.resolve({ kubeconfig, namespace });
+  return queryCache({ name: "prod", settings, kubernetes } as Deployment);
 }
 
 /** Builds a service on each pair of neighboring nodes, which a rollout in list order would empty. */
