@@ -29,7 +29,11 @@ export function installPromtool(): Promise<string | undefined> {
 }
 
 /** Tests run their own processes, so the package's service is neither started nor left enabled. */
-async function installWithoutService(tool: string, debianPackage: string, service: string): Promise<string | undefined> {
+async function installWithoutService(
+  tool: string,
+  debianPackage: string,
+  service: string,
+): Promise<string | undefined> {
   if (findOnPath(tool) !== undefined) return undefined;
 
   const needsPolicy = process.getuid?.() === 0 && findOnPath("apt-get") !== undefined && !existsSync(servicePolicy);

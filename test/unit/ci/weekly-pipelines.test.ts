@@ -220,7 +220,10 @@ describe(".ci/run", () => {
 
   it("ends with the duration of each step and the counts", () => {
     const { stdout } = runCi({ npm: "  2 passing" });
-    match(stdout, /\n== +\d+ min \d\d s {2}system, engine and e2e suites\n.*\n== .* total\n\d+ passed, 0 failed, 0 skipped\n$/);
+    match(
+      stdout,
+      /\n== +\d+ min \d\d s {2}system, engine and e2e suites\n.*\n== .* total\n\d+ passed, 0 failed, 0 skipped\n$/,
+    );
   });
 
   it("fails if the lint in the background fails", () => {
