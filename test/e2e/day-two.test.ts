@@ -80,7 +80,8 @@ describe("day-two commands, with servers in Kubernetes", function () {
   }
 
   const readServerObjects = (kind: string, field: string) =>
-    kubectl("get", kind, "-l", "app.kubernetes.io/component=server", "-o", `jsonpath={..${field}}`);
+    kubectl("get", kind, "-l", "app.kubernetes.io/component=server", "-o", `jsonpath={.items[*].${field}}`);
+  const readContainerIds = () => readServerObjects("pod", "status.containerStatuses[*].containerID");
 
   /** Resolves between the update of the servers' Secret and their reload. */
   async function waitForSecretUpdate(): Promise<void> {
@@ -308,13 +309,14 @@ describe("day-two commands, with servers in Kubernetes", function () {
 
     for (const credential of ["gossip", "ca", "agent-token", "management-token"]) {
       it(`rotates ${credential} again without restarting a server`, async () => {
-        const containers = await readServerObjects("pod", "containerID");
+        const containers = await readContainerIds();
+        equal(containers.split(" ").length, 3);
 
         const startedAt = Date.now();
         await cli(`rotate ${credential} --yes`);
         console.log(`      rotated in ${Math.round((Date.now() - startedAt) / 1000)} s`);
 
-        equal(await readServerObjects("pod", "containerID"), containers);
+        equal(await readContainerIds(), containers);
       });
     }
 
