@@ -44,13 +44,12 @@ gap, writes = 0.0, 0
 def is_running():
     return not os.path.exists("/run/observer.stop")
 down = dict((s, 0.0) for s in servers)
-def context():
-    return ssl.create_default_context(cafile="/etc/consul.d/ca.pem")
+context = ssl.create_default_context(cafile="/etc/consul.d/ca.pem")
 def send(server, path, data=None):
     url = "https://%s:8501/v1/%s" % (server, path)
     request = urllib.request.Request(url, data=data, method="PUT" if data else "GET")
     request.add_header("X-Consul-Token", token)
-    return urllib.request.urlopen(request, timeout=5, context=context()).read().decode()
+    return urllib.request.urlopen(request, timeout=5, context=context).read().decode()
 def watch(server):
     last = time.time()
     while is_running():
@@ -60,7 +59,7 @@ def watch(server):
         except Exception:
             pass
         down[server] = max(down[server], time.time() - last)
-        time.sleep(0.02)
+        time.sleep(0.2)
 for server in servers:
     threading.Thread(target=watch, args=(server,), daemon=True).start()
 last = time.time()
@@ -72,7 +71,7 @@ while is_running():
             break
         except Exception:
             continue
-    time.sleep(0.01)
+    time.sleep(0.1)
 print(json.dumps({"gap": round(gap, 2), "writes": writes, "down": dict((s, round(d, 2)) for s, d in down.items())}))
 `;
 
