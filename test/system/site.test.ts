@@ -152,8 +152,8 @@ describe("the documentation site in a real browser", function () {
   for (const { folder } of Object.values(languages)) {
     it(`lists every setting in ${folder}reference/settings.html`, async () => {
       const file = "docs/reference/settings.md";
-      const expected = parseTableRows(readFileSync(join(programDir, file), "utf8")).map(
-        ([key]) => extractCodeSpans(key)[0],
+      const expected = parseTableRows(readFileSync(join(programDir, file), "utf8")).flatMap(([key]) =>
+        extractCodeSpans(key),
       );
       ok(expected.length > 120);
 
