@@ -1,6 +1,14 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { MutableSample } from "../../../../cli/offline/fake-cloud";
-import { checkQuorum, formatBlocker, getSamples, QuorumQuery, sampling, Server } from "../../../../lib/consul/quorum";
+import {
+  checkNeededForQuorum,
+  checkQuorum,
+  formatBlocker,
+  getSamples,
+  QuorumQuery,
+  sampling,
+  Server,
+} from "../../../../lib/consul/quorum";
 import { createProbedServers, getRaftAddress, SampleModifier, serverNames } from "../../../support/quorum-samples";
 
 /** Runs the check and returns its blockers with their hints, one per line. */
@@ -364,5 +372,15 @@ describe("checkQuorum", () => {
       const notProbed = createProbedServers().map(({ name, host }) => ({ name, host }));
       match(listBlockers(scaleUp(notProbed), { candidate: "consul-1" }), /consul-4 has no host/);
     });
+  });
+});
+
+describe("checkNeededForQuorum", () => {
+  it("does not count half of the voters as a majority", () => {
+    const lostVoter = { ID: "4", Node: "consul-4", Address: getRaftAddress("consul-4"), Leader: false, Voter: true };
+    const withLostVoter = createProbedServers(({ raft }) => void raft?.Servers.push(lostVoter));
+
+    deepEqual(checkNeededForQuorum("consul-1", createProbedServers()), []);
+    match(checkNeededForQuorum("consul-1", withLostVoter).map(formatBlocker).join(), /only 2 of 4 servers/);
   });
 });
