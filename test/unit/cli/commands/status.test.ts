@@ -341,7 +341,7 @@ describe("evaluating the status of a deployment", () => {
   });
 
   it("reports a broken cache as a problem, and an unchecked one under To do", () => {
-    const cache = { problems: ["broken"], omissions: ["unchecked"] };
+    const cache = { problems: ["broken"], toDo: ["unchecked"] };
     const { problems, toDo } = evaluateHealth(stack, { ...buildResults(), cache }, now).status;
 
     deepEqual([problems, toDo], [["broken"], ["unchecked"]]);
