@@ -18,6 +18,9 @@ const minIdleCores = 0.3;
 const maxFiles = Math.min(8, 3 * availableParallelism());
 const maxFilesByFolder: Readonly<Record<string, number>> = { e2e: 2, system: 2, engine: 3 };
 
+/** Their clusters use much CPU even when idle. A second file of one starts only if no other file is waiting. */
+const heavyFolders = ["e2e", "system"];
+
 async function measureIdleCores(): Promise<number> {
   const readIdleMs = (): number => cpus().reduce((total, { times }) => total + times.idle, 0);
   const [start, idleAtStart] = [performance.now(), readIdleMs()];
@@ -29,10 +32,9 @@ function selectNext(waiting: readonly TestFile[], running: readonly TestFile[], 
   if (running.length === 0) return waiting[0];
   if (running.length >= maxFiles || idleCores < minIdleCores) return undefined;
 
-  return waiting.find(({ folder }) => {
-    const fromFolder = running.filter((file) => file.folder === folder);
-    return fromFolder.length < (maxFilesByFolder[folder] ?? maxFiles);
-  });
+  const countRunning = (folder: string): number => running.filter((file) => file.folder === folder).length;
+  const allowed = waiting.filter(({ folder }) => countRunning(folder) < (maxFilesByFolder[folder] ?? maxFiles));
+  return allowed.find(({ folder }) => !heavyFolders.includes(folder) || countRunning(folder) === 0) ?? allowed[0];
 }
 
 /**
