@@ -68,8 +68,10 @@ async function runFiles(files, scope) {
 
   // All tests use this Consul binary instead of searching for their own.
   const env = { ...process.env, CONSUL_BIN: prepared.output, TEST_SCOPE: scope };
+  // Linux shares the CPU by session. In its own, a file's fake services are not starved by the other files.
   const runMocha = async (args, output) =>
-    (await runNode([mocha, ...args], { env, stdio: ["ignore", output, output] })).status;
+    (await runNode([mocha, ...args], { env, stdio: ["ignore", output, output], detached: output !== "inherit" }))
+      .status;
 
   const quick = files.filter(({ tier }) => tier === "test");
   const slow = files.filter(({ tier }) => tier !== "test");

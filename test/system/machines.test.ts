@@ -450,7 +450,7 @@ describe("servers booted from the program's user data", function () {
     await waitUntilHealthy(server1);
     assert.equal(await readLogLevel(), "debug");
     assert.equal(await server1.run("cat /etc/machine-id /opt/consul/data/node-id"), before);
-    assert.equal(await server1.run("ls /var/lib/cloud/instances | wc -l"), "1\n");
+    assert.match(await server1.run("ls /var/lib/cloud/instances"), /^i-\S+\n$/);
   });
 
   it("upgrades Consul at the next boot, one server at a time", async () => {

@@ -246,9 +246,13 @@ export function findChild(pid: number): number | undefined {
   return undefined;
 }
 
-function readNamespacePids(pid: number): string[] {
-  const line = /^NSpid:\t(.*)$/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1] ?? "";
-  return line.split("\t");
+/** Whether a process is PID 1 of a third PID namespace, inside those of the host and the sandbox. */
+function isGuestInit(pid: number | undefined): boolean {
+  try {
+    return pid !== undefined && /^NSpid:\t\d+\t\d+\t1$/m.test(readFileSync(`/proc/${pid}/status`, "utf8"));
+  } catch {
+    return false;
+  }
 }
 
 function waitForValue<T>(seconds: number, probe: () => T | undefined | Promise<T | undefined>): Promise<T | undefined> {
@@ -478,6 +482,7 @@ async function createMachine(
   const bridgePort = `to-${address.split(".").slice(2).join("-")}`;
   const disks = new Map<string, Disk>();
   let nspawn: ChildProcess | undefined;
+  let initPid: number | undefined;
   let output = "";
 
   const write = (path: string, text: string, mode = 0o644): Promise<void> =>
@@ -505,14 +510,13 @@ async function createMachine(
   /** Returns the host PID of the guest's PID 1, or undefined if the guest is stopped. It changes with every boot. */
   const findInitPid = (): number | undefined => {
     if (!nspawn?.pid || hasExited(nspawn)) return undefined;
-    // The child of nsenter is systemd-nspawn, whose child is PID 1 of a third PID namespace.
+    // The search blocks the event loop, and so the fake metadata service, for which cloud-init waits only 5 s.
+    if (isGuestInit(initPid)) return initPid;
+
+    // The child of nsenter is systemd-nspawn, whose child is the guest.
     const supervisor = findChild(nspawn.pid);
-    const init = supervisor && findChild(supervisor);
-    try {
-      return init && readNamespacePids(init).length === 3 && readNamespacePids(init)[2] === "1" ? init : undefined;
-    } catch {
-      return undefined;
-    }
+    initPid = supervisor && findChild(supervisor);
+    return isGuestInit(initPid) ? initPid : undefined;
   };
 
   const waitForExit = async (seconds: number): Promise<boolean> => {
@@ -548,6 +552,7 @@ async function createMachine(
       sandbox.running.add(child);
       child.once("close", () => sandbox.running.delete(child));
       nspawn = child;
+      initPid = undefined;
 
       const systemd = await waitForValue(30, () => {
         const init = findInitPid();
