@@ -18,6 +18,8 @@ export interface GoTool {
   readonly package: string;
   /** A main file next to go.mod to build instead of `package`. It imports only the parts that are needed. */
   readonly main?: string;
+  /** Build tags. */
+  readonly tags?: string;
   /** A variable to set to the version at link time, if a plain `go build` leaves it empty. */
   readonly versionVariable?: string;
   /** Duration of a cold build on one core. Set for builds that start implicitly, to show the user an estimate. */
@@ -90,7 +92,7 @@ export async function buildGoTool(
 
 /** The flags are part of the cache key, so changing them rebuilds the tools. */
 function getBuildFlags(recipe: GoTool, goMod: string): string[] {
-  const { name: tool, package: goPackage, versionVariable } = recipe;
+  const { name: tool, package: goPackage, tags, versionVariable } = recipe;
 
   // Omitting debug information saves a quarter of the build time. Only Consul runs long enough to need inlining.
   let gcflags = "-gcflags=all=-dwarf=false";
@@ -99,7 +101,9 @@ function getBuildFlags(recipe: GoTool, goMod: string): string[] {
   let ldflags = "-ldflags=-s -w";
   if (versionVariable !== undefined) ldflags += ` -X ${versionVariable}=${findModuleVersion(goMod, goPackage)}`;
 
-  return ["-mod=readonly", "-buildvcs=false", "-trimpath", gcflags, ldflags];
+  const flags = ["-mod=readonly", "-buildvcs=false", "-trimpath", gcflags, ldflags];
+  if (tags !== undefined) flags.push(`-tags=${tags}`);
+  return flags;
 }
 
 /** Returns the Go version, operating system and architecture, one per line. */

@@ -9,6 +9,7 @@ export type Tool =
   | "kwok"
   | "coredns"
   | "coredns-oldest"
+  | "promtool"
   | "crane"
   | "porcupine"
   | "pulumi"
@@ -25,6 +26,12 @@ const recipes: Readonly<Record<Tool, Recipe>> = {
   kwok: { moduleDir: inModule("kwok"), package: "sigs.k8s.io/kwok/cmd/kwok" },
   coredns: { moduleDir: inModule("coredns"), package: "github.com/coredns/coredns", main: "main.go" },
   "coredns-oldest": { moduleDir: inModule("coredns-oldest"), package: "github.com/coredns/coredns", main: "main.go" },
+  // Omits service discovery, which pulls in every cloud's SDK, except for Consul's, which docs/operations/monitoring.md uses.
+  promtool: {
+    moduleDir: inModule("promtool"),
+    package: "github.com/prometheus/prometheus/cmd/promtool",
+    tags: "remove_all_sd,enable_consul_sd",
+  },
   crane: craneTool,
   // Porcupine is a library. main.go defines the model that it checks.
   porcupine: { moduleDir: inModule("porcupine"), package: "github.com/anishathalye/porcupine", main: "main.go" },

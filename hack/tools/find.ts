@@ -50,7 +50,6 @@ const sourcesByTool = {
     hint: "download it from https://github.com/docker/compose/releases",
   },
   crane: { conda: { name: "crane", version: "0.21.6" }, goModule: "crane", hint: "install Go" },
-  promtool: { hint: "run `apt-get install prometheus`" },
   kwok: { goModule: "kwok", hint: "install Go" },
   coredns: { goModule: "coredns", hint: "install Go" },
   pulumi: { goModule: "pulumi", hint: "install Go, or see https://www.pulumi.com/docs/install/" },

@@ -6,6 +6,8 @@ import { join } from "path";
 import { promisify } from "util";
 import { parse } from "yaml";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { logToStderr } from "../../cli/tools/progress";
+import { buildTool } from "../../hack/tools/build";
 import { snapshotMetricsKey } from "../../lib/consul/application-acl";
 import { ports } from "../../lib/consul/config";
 import { stableJson } from "../../lib/consul/node";
@@ -13,7 +15,6 @@ import { supportsConfigKey } from "../../lib/consul/versioned-keys";
 import { extractSection } from "../support/documents";
 import { queryDns } from "../support/local/dns-client";
 import { takeSnapshot } from "../support/local/snapshots";
-import { findToolOrSkip } from "../support/tools";
 
 const monitoring = join(__dirname, "..", "..", "monitoring");
 const readMonitoringFile = (name: string) => readFileSync(join(monitoring, name), "utf8");
@@ -40,7 +41,8 @@ describe("alerting rules and dashboard", function () {
   let promtool: string;
 
   before(async function () {
-    promtool = await findToolOrSkip(this, "promtool");
+    this.timeout(3_600_000); // the first run builds promtool
+    promtool = await buildTool("promtool", logToStderr);
   });
 
   after(() => rmSync(directory, { recursive: true, force: true }));
@@ -196,8 +198,8 @@ describe("metrics of a real cluster", function () {
     await cluster.waitUntilReady();
   });
 
-  it("are discovered on every node by the scrape jobs in docs/operations/monitoring.md, without the operator", async function () {
-    const promtool = await findToolOrSkip(this, "promtool");
+  it("are discovered on every node by the scrape jobs in docs/operations/monitoring.md, without the operator", async () => {
+    const promtool = await buildTool("promtool");
     const document = readFileSync(join(monitoring, "../docs/operations/monitoring.md"), "utf8");
     let config =
       /^```yaml\n(scrape_configs:[\s\S]*?)^```/m.exec(extractSection(document, "## Without the operator"))?.[1] ?? "";
@@ -236,8 +238,8 @@ describe("metrics of a real cluster", function () {
     }
   });
 
-  it("include snapshot metrics in valid exposition format, served over TLS as Prometheus scrapes them", async function () {
-    const promtool = await findToolOrSkip(this, "promtool");
+  it("include snapshot metrics in valid exposition format, served over TLS as Prometheus scrapes them", async () => {
+    const promtool = await buildTool("promtool");
     const { address } = cluster.node("server-1");
     const { stdout } = await promisify(execFile)("curl", [
       "-sSi",

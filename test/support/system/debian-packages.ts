@@ -20,21 +20,9 @@ export async function installChromium(): Promise<string | undefined> {
   return findChromium() === undefined ? install("chromium", "chromium") : undefined;
 }
 
+/** Tests run their own nginx processes, so the package's service is neither started nor left enabled. */
 export async function installNginx(): Promise<string | undefined> {
-  return existsSync("/usr/sbin/nginx") ? undefined : installWithoutService("nginx", "nginx-light", "nginx");
-}
-
-export function installPromtool(): Promise<string | undefined> {
-  return installWithoutService("promtool", "prometheus", "prometheus");
-}
-
-/** Tests run their own processes, so the package's service is neither started nor left enabled. */
-async function installWithoutService(
-  tool: string,
-  debianPackage: string,
-  service: string,
-): Promise<string | undefined> {
-  if (findOnPath(tool) !== undefined) return undefined;
+  if (findOnPath("nginx") !== undefined || existsSync("/usr/sbin/nginx")) return undefined;
 
   const needsPolicy = process.getuid?.() === 0 && findOnPath("apt-get") !== undefined && !existsSync(servicePolicy);
   const removePolicy = () => rmSync(servicePolicy, { force: true });
@@ -44,8 +32,8 @@ async function installWithoutService(
   }
 
   try {
-    const reason = await install(tool, debianPackage);
-    if (reason === undefined) await promisify(execFile)("/usr/sbin/update-rc.d", [service, "disable"]);
+    const reason = await install("nginx", "nginx-light");
+    if (reason === undefined) await promisify(execFile)("/usr/sbin/update-rc.d", ["nginx", "disable"]);
     return reason;
   } finally {
     if (needsPolicy) removePolicy();
