@@ -8,6 +8,7 @@ type RunMocha = (args: readonly string[], output: number) => Promise<number>;
 
 interface FileResult {
   readonly passed: boolean;
+  readonly skipped: number;
   readonly seconds: number;
 }
 
@@ -16,7 +17,9 @@ const timeoutFlags: Readonly<Record<string, readonly string[]>> = { system: ["--
 
 function formatResult({ name }: TestFile, result: FileResult | undefined): string {
   if (result === undefined) return `== NOT RUN        ${name}`;
-  return `== ${result.passed ? "ok    " : "FAILED"} ${String(result.seconds).padStart(4)} s  ${name}`;
+
+  const skipped = result.skipped > 0 ? `, ${result.skipped} skipped` : "";
+  return `== ${result.passed ? "ok    " : "FAILED"} ${String(result.seconds).padStart(4)} s  ${name}${skipped}`;
 }
 
 /**
@@ -35,9 +38,11 @@ export async function runSlowFiles(files: readonly TestFile[], runMocha: RunMoch
     const exitCode = await runMocha([...(timeoutFlags[file.folder] ?? []), file.path], log);
     closeSync(log);
 
-    const result = { passed: exitCode === 0, seconds: Math.round((performance.now() - start) / 1000) };
+    const output = readFileSync(logFile, "utf8");
+    const skipped = Number(/^ +(\d+) pending$/m.exec(output)?.[1] ?? 0);
+    const result = { passed: exitCode === 0, skipped, seconds: Math.round((performance.now() - start) / 1000) };
     results.set(file, result);
-    console.log(`${formatResult(file, result)} (${results.size} of ${files.length})\n${readFileSync(logFile, "utf8")}`);
+    console.log(`${formatResult(file, result)} (${results.size} of ${files.length})\n${output}`);
   }
 
   try {
