@@ -3,10 +3,10 @@
 require("../lib/typescript-loader");
 const { spawn } = require("child_process");
 const { once } = require("events");
-const { availableParallelism } = require("os");
 const { join } = require("path");
 const { parseArgs } = require("util");
 const { selectFiles } = require("./plan");
+const { maxFiles } = require("./support/runner/schedule");
 const { runSlowFiles } = require("./support/runner/slow-files");
 
 const usage = `usage: node test/run.js [SUITE|FILE]... [--core|--full] [--list|--prepare]
@@ -17,9 +17,6 @@ const usage = `usage: node test/run.js [SUITE|FILE]... [--core|--full] [--list|-
   --full     runs everything; the default otherwise
   --list     prints the files instead of running them
   --prepare  only installs and builds the tools that the files need`;
-
-/** A local cluster typically needs a third of a core and half a gigabyte of memory. */
-const quickJobs = Math.min(8, 3 * availableParallelism());
 
 const root = join(__dirname, "..");
 const mocha = join(root, "node_modules/mocha/bin/mocha.js");
@@ -58,8 +55,8 @@ function prepare(files) {
 async function runQuickFiles(files, runMocha) {
   if (files.length === 0) return true;
 
-  console.log(`== ${files.length} files, ${quickJobs} at a time`);
-  return (await runMocha(["--parallel", `--jobs=${quickJobs}`, ...files.map(({ path }) => path)], "inherit")) === 0;
+  console.log(`== ${files.length} files, ${maxFiles} at a time`);
+  return (await runMocha(["--parallel", `--jobs=${maxFiles}`, ...files.map(({ path }) => path)], "inherit")) === 0;
 }
 
 async function runFiles(files, scope) {

@@ -14,8 +14,10 @@ export interface TestFile {
 const sampleMs = 2000;
 const minIdleCores = 0.3;
 
+/** A local cluster typically needs a third of a core and half a gigabyte of memory. */
+export const maxFiles = Math.min(8, 3 * availableParallelism());
+
 /** Files that were waiting can all become busy at once, so their number is limited too. */
-const maxFiles = Math.min(8, 3 * availableParallelism());
 const maxFilesByFolder: Readonly<Record<string, number>> = { e2e: 2, system: 2, engine: 3 };
 
 /** Their clusters use much CPU even when idle. A second file of one starts only if no other file is waiting. */
