@@ -141,8 +141,11 @@ describe("servers in pods", () => {
 
       for (const pod of await dev.listPods("server")) {
         const name = pod.metadata?.name ?? "";
-        const input = await sh(`cat /consul/secrets/${name}/server.pem`, name);
-        const expired = execFileSync("openssl", ["x509", "-CA", caFile, "-days", "0"], { input, encoding: "utf8" });
+        // OpenSSL 3.0 signs only requests and self-signed certificates.
+        const toRequest = "openssl x509 -x509toreq -copy_extensions copy -in server.pem -key server-key.pem";
+        const input = await sh(`cd /consul/secrets/${name} && ${toRequest}`, name);
+        const sign = ["x509", "-req", "-copy_extensions", "copy", "-CA", caFile, "-days", "0"];
+        const expired = execFileSync("openssl", sign, { input, encoding: "utf8", stdio: "pipe" });
 
         await eventually("the certificate is still valid", async () => {
           await dev.overwriteSecretFiles(pod, { [`${name}/server.pem`]: expired });
