@@ -133,7 +133,7 @@ export class PodRollout extends Rollout {
     rotationStep: RotationStep | undefined,
     query: { beforeRestart: boolean },
   ): Promise<void> {
-    if (this.transport.names.every((name) => this.gate.isSkipped(name))) {
+    if (this.skipsAllServers) {
       await this.prepareWithoutGate(rotationStep);
       return;
     }

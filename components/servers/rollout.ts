@@ -57,11 +57,24 @@ export class Rollout {
         this.gate.waitUntilUnblocked(errorTitle, undefined, async () => ({ reasons: await check() })),
       );
 
+      if (this.skipsAllServers) {
+        await pulumi.log.warn(
+          "any old gossip keys and agent tokens were kept, because consul:gate.skip lists every server. " +
+            "Clear that list when the servers have recovered, and run `pulumi up` again",
+        );
+        return;
+      }
+
       const needsCleanup = (await earlyCheck) ?? (await this.mayHaveOldSecrets());
       if (needsCleanup) await this.removeOldSecrets(revokeCommand);
     });
     // The inputs are secret, but the fact that the cleanup has finished is not.
     return pulumi.unsecret(done);
+  }
+
+  /** The settings allow this only in Kubernetes, where it lets an update replace pods that cannot become healthy. */
+  protected get skipsAllServers(): boolean {
+    return this.transport.names.every((name) => this.gate.isSkipped(name));
   }
 
   /** Creates a hook that may take the lock. */

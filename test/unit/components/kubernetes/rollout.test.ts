@@ -290,4 +290,15 @@ describe("PodRollout", () => {
     await cleanUp();
     match(messages.at(-1) ?? "", /old gossip key, token or CA: node-7\. The old keys and tokens were kept/);
   });
+
+  for (const gossipGeneration of [1, 2]) {
+    it(`postpones the cleanup if gate.skip lists every server, at generation ${gossipGeneration}`, async () => {
+      pods.staleCredentials = "key\n";
+
+      await resolveOutput(createRollout({ skip: listPodNames(3), gossipGeneration }).cleanUpOldSecrets("done"));
+
+      deepEqual(pods.log, []);
+      match(messages.at(-1) ?? "", /agent tokens were kept.*Clear that list/);
+    });
+  }
 });
