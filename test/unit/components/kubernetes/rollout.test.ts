@@ -6,7 +6,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { createHealthySamples, isQuorumProbe, summarizeCommand } from "../../../../cli/offline/fake-cloud";
 import "../../../../cli/offline/run-program"; // Adds support for hooks to the mock monitor.
 import { PodRollout } from "../../../../components/kubernetes/rollout";
-import { resolveOutput } from "../../../../components/resolve-output";
+import { resolveIfKnown } from "../../../../components/resolve-output";
 import { aclOwners, buildPolicy } from "../../../../lib/consul/acl";
 import { Command, podCertificateDates, renderPlainCommand } from "../../../../lib/consul/commands";
 import { listServerPods } from "../../../../lib/consul/pod/pod";
@@ -268,7 +268,7 @@ describe("PodRollout", () => {
   });
 
   it("applies ACL policies and tokens through a shell in a server pod", async () => {
-    await resolveOutput(createRollout().applyAclObjects("done"));
+    await resolveIfKnown(createRollout().applyAclObjects("done"));
 
     deepEqual(pods.log, ["scripts/acl.sh"]);
     const script = renderPlainCommand(pods.commands[0] ?? []);
@@ -277,7 +277,7 @@ describe("PodRollout", () => {
   });
 
   it("removes stale credentials, unless an agent still uses them", async () => {
-    const cleanUp = () => resolveOutput(createRollout().cleanUpOldSecrets("done"));
+    const cleanUp = () => resolveIfKnown(createRollout().cleanUpOldSecrets("done"));
 
     await cleanUp();
     match(pods.log.join(), /^scripts\/stale-credentials\.sh \S+$/);
@@ -295,7 +295,7 @@ describe("PodRollout", () => {
     it(`postpones the cleanup if gate.skip lists every server, at generation ${gossipGeneration}`, async () => {
       pods.staleCredentials = "key\n";
 
-      await resolveOutput(createRollout({ skip: listPodNames(3), gossipGeneration }).cleanUpOldSecrets("done"));
+      await resolveIfKnown(createRollout({ skip: listPodNames(3), gossipGeneration }).cleanUpOldSecrets("done"));
 
       deepEqual(pods.log, []);
       match(messages.at(-1) ?? "", /agent tokens were kept.*Clear that list/);
