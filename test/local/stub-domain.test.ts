@@ -29,14 +29,18 @@ for (const [i, tool] of builds.entries()) {
     const resolver = { address: `127.31.${i + 1}.53`, port: coreDnsPort };
     const agent = createSocket("udp4");
     let agentResponse: keyof typeof agentResponses = "address";
-    let queryCount = 0;
+    const queriedNames: string[] = [];
+    // By name, because a cache's background refresh can arrive during the next test.
+    const countQueries = (name: string): number => queriedNames.filter((queried) => queried === name).length;
     let stopCoreDns: (() => Promise<void>) | undefined;
 
     before(async () => {
       agent.on("message", (message, from) => {
-        queryCount++;
         const { id, questions } = decode(message);
-        const reply = agentResponses[agentResponse](questions?.[0]?.name ?? "");
+        const name = questions?.[0]?.name ?? "";
+        queriedNames.push(name);
+
+        const reply = agentResponses[agentResponse](name);
         agent.send(encode({ type: "response", id, questions, ...reply }), from.port, from.address);
       });
       agent.bind(ports.dns, `127.31.${i + 1}.21`);
@@ -75,9 +79,12 @@ for (const [i, tool] of builds.entries()) {
 
       await sleep(2500); // past the TTL
       agentResponse = "SERVFAIL";
-      const countBefore = queryCount;
+      const countBefore = countQueries("late.service.consul");
       deepEqual(getAddresses(await queryDns(resolver, "late.service.consul")), ["10.0.0.9"]);
-      ok(queryCount > countBefore, "CoreDNS must query the agent before it serves a stale answer");
+      ok(
+        countQueries("late.service.consul") > countBefore,
+        "CoreDNS must query the agent before it serves a stale answer",
+      );
 
       agentResponse = "NXDOMAIN";
       equal((await queryDns(resolver, "late.service.consul")).rcode, "NXDOMAIN");
@@ -104,10 +111,10 @@ for (const [i, tool] of builds.entries()) {
     });
 
     it("answers AAAA queries itself, with a TTL that keeps them out of the cache", async () => {
-      const countBefore = queryCount;
+      const countBefore = countQueries("web.service.consul");
       const { rcode, answers, authorities } = await queryDns(resolver, "web.service.consul", "AAAA");
 
-      deepEqual([rcode, answers, queryCount], ["NOERROR", [], countBefore]);
+      deepEqual([rcode, answers, countQueries("web.service.consul")], ["NOERROR", [], countBefore]);
       const [authority] = authorities;
       ok(authority?.type === "SOA" && authority.ttl === 0, JSON.stringify(authorities));
     });
@@ -117,9 +124,9 @@ for (const [i, tool] of builds.entries()) {
       equal((await queryDns(resolver, "new.service.consul")).rcode, "SERVFAIL");
 
       agentResponse = "address";
-      const countBefore = queryCount;
+      const countBefore = countQueries("new.service.consul");
       equal((await queryDns(resolver, "new.service.consul")).rcode, "SERVFAIL");
-      equal(queryCount, countBefore);
+      equal(countQueries("new.service.consul"), countBefore);
       await sleep(6000);
       deepEqual(getAddresses(await queryDns(resolver, "new.service.consul")), ["10.0.0.9"]);
     });
