@@ -20,7 +20,9 @@ export function reportInvocation(exitCode: number | "timeout", output: Buffer): 
 /** Runs a script in a local shell as the agent would: with one stream for stdout and stderr, and killed on timeout. */
 export function runAsAgent(script: string, timeoutSeconds: number): Promise<InvocationResult> {
   return new Promise((resolve) => {
-    const child = spawn("sh", ["-c", "exec sh 2>&1"], { stdio: ["pipe", "pipe", "ignore"], detached: true });
+    // Under libfaketime, `find -mmin` would take every new file for an old one.
+    const env = { ...process.env, LD_PRELOAD: undefined };
+    const child = spawn("sh", ["-c", "exec sh 2>&1"], { env, stdio: ["pipe", "pipe", "ignore"], detached: true });
     const chunks: Buffer[] = [];
     const timeout = setTimeout(() => {
       if (child.pid !== undefined) process.kill(-child.pid, "SIGKILL");
