@@ -40,6 +40,8 @@ describe("createOnce", () => {
 
   it("stops waiting when the path appears, although the lock is still held", async () => {
     writeFileSync(lockFile, `${process.pid}\n`);
+    // A heartbeat. The file system does not follow a simulated clock.
+    utimesSync(lockFile, new Date(), new Date());
     const waiting = create(() => writeFile(path, "waiter"));
     await once(events, "wait");
 
