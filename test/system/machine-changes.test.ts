@@ -158,8 +158,9 @@ describe("in-place updates of running servers", function () {
   const quorumProbe = "quorum.sh i-consul-1 i-consul-2 i-consul-3";
   /** Reads the certificate dates. A certificate renewal looks different: it targets one machine at a time. */
   const certificateProbe = "certificate.sh i-consul-1 i-consul-2 i-consul-3";
+  const credentialProbe = "stale-credentials.sh i-consul-1";
   /** The only calls of an `up` that has nothing to change, sorted. */
-  const noOpCalls = [certificateProbe, quorumProbe];
+  const noOpCalls = [certificateProbe, quorumProbe, credentialProbe];
 
   before(async function () {
     this.timeout("30m");
@@ -217,7 +218,7 @@ describe("in-place updates of running servers", function () {
       ok(!cloud.calls.some((call) => /install|transfer-leadership|stop|reboot/.test(call)), cloud.calls.join());
       deepEqual(
         cloud.calls.filter((call) => /^\S+ i-consul-1$/.test(call)),
-        ["store i-consul-1", "upload.sh i-consul-1", "apply.sh i-consul-1"],
+        ["store i-consul-1", "upload.sh i-consul-1", "apply.sh i-consul-1", credentialProbe],
       );
     });
   }
@@ -460,7 +461,7 @@ describe("in-place updates of running servers", function () {
         // Right after a restart, it may take several probes until the cluster is healthy.
         deepEqual(
           [...new Set(cloud.calls)].filter((call) => call !== certificateProbe),
-          [quorumProbe],
+          [quorumProbe, credentialProbe],
         );
       });
     }

@@ -4,6 +4,7 @@ import { readFileSync } from "fs";
 import { join } from "path";
 import { Tags } from "../../lib/consul/instance/tags";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
+import { simulateUpdate } from "../support/harness/ecs-update";
 import { findCommand, toScript } from "../support/runbook";
 import { createNetwork, Disk, Machine, Network } from "../support/system/machine";
 import { MachineCloud } from "../support/system/machine-cloud";
@@ -11,6 +12,7 @@ import { mirrorAddress } from "../support/system/machine-services";
 import { requireMachines } from "../support/system/machines-available";
 import {
   checkThreeHealthyVoters,
+  collectUserData,
   createMockProviders,
   createRollout,
   deriveDiskId,
@@ -18,7 +20,6 @@ import {
   getProdVswitches,
   RenderedServer,
   renderProd,
-  convergeServers,
   withManagementToken,
 } from "../support/system/prod-servers";
 
@@ -78,7 +79,8 @@ describe("disaster recovery runbook (docs/operations/snapshots.md)", function ()
       }
     }
 
-    await convergeServers(createRollout(cloud, stack, { waitMinutes: 5, skip: [] }, 1000), stack.servers);
+    const rollout = createRollout(cloud, stack, { waitMinutes: 5, skip: [] }, 1000);
+    await simulateUpdate(rollout, collectUserData(stack.servers));
   }
 
   async function createInstance(machine: Machine, { name, userData, tags }: RenderedServer): Promise<void> {
@@ -131,8 +133,8 @@ describe("disaster recovery runbook (docs/operations/snapshots.md)", function ()
     }
     console.log(`      ${((Date.now() - startedAt) / 1000).toFixed(0)} s: ${commands.join("; ")}`);
 
-    // The rollout only probes health and, until all servers are healthy, certificate dates. It changes no server.
-    const probes = ["quorum.sh", "certificate.sh"];
+    // The rollout only probes health, certificate dates and credentials. It changes no server.
+    const probes = ["quorum.sh", "certificate.sh", "stale-credentials.sh"];
     deepEqual(
       [...new Set(cloud.calls.map((call) => call.split(" ")[0] ?? ""))].filter((call) => !probes.includes(call)),
       [],

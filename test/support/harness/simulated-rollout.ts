@@ -1,14 +1,13 @@
 import * as pulumi from "@pulumi/pulumi";
 import { Cluster } from "../../../cli/local-cluster/supervisor";
 import { EcsRollout } from "../../../components/ecs/rollout";
-import { resolveIfKnown } from "../../../components/resolve-output";
 import { ServerTrust } from "../../../components/trust";
 import { Cloud } from "../../../lib/alicloud/cloud";
 import { getConfigTags } from "../../../lib/consul/instance/tags";
 import { renderUserData, UserData } from "../../../lib/consul/instance/user-data";
 import { ConsulNode, stableJson } from "../../../lib/consul/node";
 import { loadSettings } from "../../../settings";
-import { callHook, createLockingRollout, runUpdate } from "./ecs-update";
+import { createLockingRollout, RunHook, simulateUpdate } from "./ecs-update";
 import { LocalCloud } from "./local-cloud";
 import { findLatestValidFrom } from "./trust";
 
@@ -80,18 +79,20 @@ export class SimulatedRollout {
     // Like the real program, create missing instances before changing any other server.
     const missing = outdated.filter(({ name, role }) => role === "server" && !this.deployedConfigs.has(name));
 
-    await runUpdate(gate, async () => {
-      for (const { name, role } of new Set([...missing, ...outdated])) {
+    const deployAll = async (role: ConsulNode["role"], deploy: (name: string) => Promise<void>): Promise<void> => {
+      for (const { name } of new Set([...missing, ...outdated].filter((node) => node.role === role))) {
         await beforeEach(name);
         const startedAt = Date.now();
-        if (role === "server") await this.deployServer(gate, name);
-        else await this.deployAgent(gate, name);
+        await deploy(name);
         this.deployedConfigs.set(name, desiredConfigs.get(name) ?? "");
         this.seconds[name] = (Date.now() - startedAt) / 1000;
       }
-
       this.restartingAgent = "";
-      await this.finishRollout(gate);
+    };
+
+    await simulateUpdate(gate, this.collectUserData(), {
+      deployServers: (runHook) => deployAll("server", (name) => this.deployServer(gate, name, runHook)),
+      deployAgents: () => deployAll("agent", (name) => this.deployAgent(name)),
     });
   }
 
@@ -117,9 +118,10 @@ export class SimulatedRollout {
   /** Rolls out the settings that a concurrent `up` has just loaded. Skips the agents, which roll once for both. */
   async upServersOnly(): Promise<void> {
     const gate = this.createGate();
-    await runUpdate(gate, async () => {
-      for (const { name } of this.servers) await this.deployServer(gate, name);
-      await this.finishRollout(gate);
+    await simulateUpdate(gate, this.collectUserData(), {
+      deployServers: async (runHook) => {
+        for (const { name } of this.servers) await this.deployServer(gate, name, runHook);
+      },
     });
   }
 
@@ -152,6 +154,10 @@ export class SimulatedRollout {
 
   private computeDesiredTags(gate: EcsRollout, server: string): Readonly<Record<string, string>> {
     return { ...gate.target, ...getConfigTags(this.renderServerUserData(server)) };
+  }
+
+  private collectUserData(): Map<string, UserData> {
+    return new Map(this.servers.map(({ name }) => [name, this.renderServerUserData(name)]));
   }
 
   /** Renders the user data that the program would give this server's instance. */
@@ -199,8 +205,8 @@ export class SimulatedRollout {
   }
 
   /** Updates a server, or creates it. As in the Pulumi engine, creation does not go through the quorum gate. */
-  private async deployServer(gate: EcsRollout, name: string): Promise<void> {
-    if (this.deployedConfigs.has(name)) return this.updateServer(gate, name);
+  private async deployServer(gate: EcsRollout, name: string, runHook: RunHook): Promise<void> {
+    if (this.deployedConfigs.has(name)) return this.updateServer(gate, name, runHook);
 
     if (this.cluster.pid(name) === undefined) this.cluster.start(name);
     this.cloud.recordStart(name);
@@ -208,11 +214,10 @@ export class SimulatedRollout {
   }
 
   /** Follows the Pulumi engine: run the hook, let the provider update the instance, then save the state. */
-  private async updateServer(gate: EcsRollout, name: string): Promise<void> {
+  private async updateServer(gate: EcsRollout, name: string, runHook: RunHook): Promise<void> {
     const tags = this.computeDesiredTags(gate, name);
-    const hook = gate.createUpdateHook(name, pulumi.secret(this.renderServerUserData(name)));
     const oldInputs = { tags: this.deployedTags.get(name), imageId: this.deployedImages.get(name) };
-    await callHook(hook, oldInputs, { tags, imageId: this.image });
+    await runHook(name, oldInputs, { tags, imageId: this.image });
 
     if (this.needsNewImage(name)) {
       await this.cluster.restart(name);
@@ -227,14 +232,11 @@ export class SimulatedRollout {
     this.deployedImages.set(server, this.image);
   }
 
-  private async deployAgent(gate: EcsRollout, name: string): Promise<void> {
+  private async deployAgent(name: string): Promise<void> {
     if (!this.deployedConfigs.has(name)) {
       this.cluster.start(name);
       return;
     }
-
-    const isFirstAgent = this.restartingAgent === "";
-    if (isFirstAgent) await this.convergeServers(gate);
 
     this.restartingAgent = name;
     await this.drainAgent(name);
@@ -254,16 +256,6 @@ export class SimulatedRollout {
       if (leader === "") throw new Error("it has no leader");
       if (Node.Meta.trust !== node_meta.trust) throw new Error("its catalog entry is out of date");
     });
-  }
-
-  private convergeServers(gate: EcsRollout): Promise<void> {
-    const userData = this.servers.map(({ name }) => pulumi.secret(this.renderServerUserData(name)));
-    return resolveIfKnown(gate.converge([], userData));
-  }
-
-  private async finishRollout(gate: EcsRollout): Promise<void> {
-    await this.convergeServers(gate);
-    await resolveIfKnown(gate.retireCredentials(pulumi.output("done")));
   }
 }
 

@@ -8,9 +8,8 @@ import { fakeServiceAccountData } from "../../../cli/offline/fixtures";
 import { MockProviders, runProgram } from "../../../cli/offline/run-program";
 import { stackConfig } from "../../../cli/project/stack-file";
 import { EcsRollout } from "../../../components/ecs/rollout";
-import { resolveIfKnown } from "../../../components/resolve-output";
 import { ServerTrust } from "../../../components/trust";
-import { callHook, createLockingRollout, runUpdate } from "../harness/ecs-update";
+import { createLockingRollout, RunHook, simulateUpdate } from "../harness/ecs-update";
 import { findLatestValidFrom } from "../harness/trust";
 import { Cloud } from "../../../lib/alicloud/cloud";
 import { Command } from "../../../lib/consul/commands";
@@ -186,39 +185,33 @@ export function createRollout(
 }
 
 /**
- * Simulates `pulumi up`: runs each server's update hook and commits its tags, one server at a time, then waits until
- * all are ready.
+ * Simulates `pulumi up` for instances that exist.
  * @param committedTags the tags in Pulumi's state, by server; updated in place
  * @param replaceImage what the provider does after the hook, if the image changes too
  */
-export async function updateServers(
+export function updateServers(
   rollout: EcsRollout,
   servers: readonly RenderedServer[],
   committedTags: Record<string, Tags>,
   replaceImage?: (id: string) => Promise<void>,
 ): Promise<void> {
-  const updates = servers.map((server) => ({
-    ...server,
-    hook: rollout.createUpdateHook(server.name, pulumi.secret(toUserData(server))),
-  }));
-
-  for (const { name, tags, hook } of updates) {
-    await callHook(
-      hook,
-      { tags: committedTags[name], imageId: "old" },
-      { tags, imageId: replaceImage ? "new" : "old" },
-    );
-    await replaceImage?.(`i-${name}`);
-    committedTags[name] = tags;
+  async function deployServers(runHook: RunHook): Promise<void> {
+    for (const { name, tags } of servers) {
+      await runHook(
+        name,
+        { tags: committedTags[name], imageId: "old" },
+        { tags, imageId: replaceImage ? "new" : "old" },
+      );
+      await replaceImage?.(`i-${name}`);
+      committedTags[name] = tags;
+    }
   }
 
-  await convergeServers(rollout, servers);
+  return simulateUpdate(rollout, collectUserData(servers), { deployServers });
 }
 
-/** Waits until every server is healthy, like the last step of `pulumi up`. */
-export function convergeServers(rollout: EcsRollout, servers: readonly RenderedServer[]): Promise<void> {
-  const userData = servers.map((server) => pulumi.secret(toUserData(server)));
-  return runUpdate(rollout, () => resolveIfKnown(rollout.converge([], userData)));
+export function collectUserData(servers: readonly RenderedServer[]): Map<string, UserData> {
+  return new Map(servers.map((server) => [server.name, toUserData(server)]));
 }
 
 /** Applies user data to one machine without a rollout. Recomputes its digest, so a test may have edited it. */
