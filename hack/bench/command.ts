@@ -21,6 +21,7 @@ import type { BenchmarkResult } from "./result";
 import { benchmarkScale } from "./scale";
 import { benchmarkThroughput } from "./throughput";
 import { formatTimelineTable, measureTimelines } from "./timeline";
+import { benchmarkUpdates } from "./updates";
 
 interface Benchmark {
   readonly title: string;
@@ -55,6 +56,10 @@ const benchmarks: Readonly<Record<string, Benchmark>> = {
   commands: {
     title: "day-two commands on the local cluster of three servers and three agents",
     run: withConsul(async (binary, commit) => ({ text: await benchmarkCommands(binary, progress, commit) })),
+  },
+  updates: {
+    title: "`pulumi up` and a rotation, for three servers in a simulated ECS region",
+    run: async (commit) => ({ text: await benchmarkUpdates(progress, commit) }),
   },
   failover: {
     title: "cold start and leader failover, compared with the Docker walk-through",

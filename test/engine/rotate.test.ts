@@ -3,7 +3,7 @@ import { readFileSync, rmSync, writeFileSync } from "fs";
 import { join } from "path";
 import { parseDocument } from "yaml";
 import { resolveTestedConsul } from "../support/consul-binary";
-import { formatFakeTransports, Project, requirePulumi } from "../support/engine/project";
+import { Project, requirePulumi } from "../support/engine/project";
 import { fakeAgentKubectl } from "../support/fake-kubectl";
 import { withDevAgent } from "../support/local/dev-agent";
 import { CliResult, RunningCli, startCli } from "../support/local/local-project";
@@ -35,18 +35,11 @@ describe("rotate, with separate stacks for servers and agents", function () {
     writeFileSync(file, document.toString());
   }
 
-  function useFakeServersInCli(): void {
-    const file = join(project.workDir, "cli/main.ts");
-    const original = readFileSync(file, "utf8");
-    ok(original.includes("createRotateCommand()"), "the CLI would call the real ECS API");
-    writeFileSync(file, original.replace("createRotateCommand()", `createRotateCommand(${formatFakeTransports()}[0])`));
-  }
-
   before(async function () {
     await requirePulumi(this);
     project = new Project("prod-servers");
     project.useFakeServers();
-    useFakeServersInCli();
+    project.useFakeServersInRotate();
 
     editStackFile("prod-servers", { "consul:backups": undefined });
     editStackFile("prod-agents", {

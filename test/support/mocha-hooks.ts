@@ -59,6 +59,8 @@ export function mochaGlobalSetup(): void {
   process.env.TMPDIR = tempDir;
   // If a test leaves Alibaba Cloud credentials unset, the SDK's default chain must not query the metadata service.
   process.env.ALIBABA_CLOUD_ECS_METADATA_DISABLED = "true";
+  // The suites are limited by CPU. Pulumi, Consul and Kubernetes use less of it if they collect garbage less often.
+  process.env.GOGC ??= "300";
 }
 
 export async function mochaGlobalTeardown(): Promise<void> {

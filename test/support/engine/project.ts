@@ -8,7 +8,7 @@ import { programDir } from "../../../cli/project/paths";
 import { pinnedVersion } from "../../../lib/consul/versions/releases";
 import { copyStackFiles } from "../project-files";
 import { findToolOrSkip, skipFor } from "../tools";
-import { addPulumiToPath, hasLanguageHost } from "./pulumi-cli";
+import { addPulumiToPath, hasLanguageHost, pluginLauncher } from "./pulumi-cli";
 
 const currentFolders = ["cli", "components", "lib", "monitoring", "policy", "settings", "stacks"];
 /** Folders that the releases in the upgrade tests also need. */
@@ -158,6 +158,19 @@ export class Project {
     return this.regionFile;
   }
 
+  /** Like `useFakeServers`, for the requests that the `rotate` command sends itself. */
+  useFakeServersInRotate(module = "region"): void {
+    const file = join(this.workDir, "cli/main.ts");
+    const original = readFileSync(file, "utf8");
+    const patched = original.replace(
+      "createRotateCommand()",
+      `createRotateCommand(${formatFakeTransports(module)}[0])`,
+    );
+    notEqual(patched, original, "the CLI was not patched and would call the real ECS API");
+
+    writeFileSync(file, patched);
+  }
+
   /** Replaces index.ts with a user's program. `ConsulCluster` and the fake `transports` are in its scope. */
   writeProgram(program: string): void {
     const lines = [
@@ -171,8 +184,7 @@ export class Project {
 
   private installPlugins(realPlugins: Readonly<Record<string, string>>): void {
     mkdirSync(this.pathDir);
-    const loader = join(programDir, "lib/typescript-loader.js");
-    const command = `exec node --require '${loader}' '${join(__dirname, "provider.ts")}' "$@"`;
+    const command = `exec '${pluginLauncher}' '${join(__dirname, "provider.ts")}' "$@"`;
 
     for (const name of fakePlugins) {
       const script = `#!/bin/sh\nFAKE_PLUGIN=${name} ${command}\n`;

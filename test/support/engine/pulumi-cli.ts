@@ -7,6 +7,9 @@ import { findTool } from "../../../hack/tools/find";
 /** Holds the launcher of language-host.ts. */
 const fallbackHostDir = join(__dirname, "launcher");
 
+/** Runs the TypeScript file of a fake plugin. */
+export const pluginLauncher = join(fallbackHostDir, "run-plugin");
+
 /** Whether Pulumi's own language host is on PATH or beside the CLI. Call `addPulumiToPath` first. */
 export function hasLanguageHost(language: string): boolean {
   const directories = (process.env.PATH ?? "").split(delimiter).filter((directory) => directory !== fallbackHostDir);

@@ -2,11 +2,11 @@ import { setTimeout as sleep } from "timers/promises";
 import { Command } from "../../../lib/consul/commands";
 import { createFakeTransports as createInstantTransports, RegionCloud, translateLegacyScripts } from "./region";
 
-// A fake region with the latency of a real one, for durations.ts.
+// A fake region with assumed latencies, for `npm run bench -- updates`.
 
-const apiCallMs = 100;
+export const apiCallMs = 100;
 /** The time that Cloud Assistant takes to deliver a command and return its result. */
-const deliveryMs = 700;
+export const deliveryMs = 700;
 
 function getScriptDurationMs(command: Command): number {
   const [{ script, args } = { script: "", args: [] }] = translateLegacyScripts(command);
