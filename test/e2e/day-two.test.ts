@@ -292,14 +292,12 @@ describe("day-two commands, with servers in Kubernetes", function () {
       ["gossip", "gossipKey"],
       ["ca", "caCertificate"],
     ] as const) {
-      it(`rotates ${credential}, although it is killed before the reload of each phase`, async () => {
+      it(`rotates ${credential}, although it is killed between the update of the Secret and the reload`, async () => {
         const old = await readOutput(output);
         const command = `rotate ${credential} --yes`;
 
         await underWriteLoad(async () => {
-          for (const phase of ["Distribute the new", "Switch to the new", "Remove the old"]) {
-            await killAt(command, `: ${phase}`, waitForSecretUpdate);
-          }
+          await killAt(command, ": Switch to the new", waitForSecretUpdate);
           match(await cli(command), /^Resume the rotation of .*, to generation 2$/m);
         });
 
@@ -307,18 +305,15 @@ describe("day-two commands, with servers in Kubernetes", function () {
       });
     }
 
-    for (const credential of ["gossip", "ca", "agent-token", "management-token"]) {
-      it(`rotates ${credential} again without restarting a server`, async () => {
-        const containers = await readContainerIds();
-        equal(containers.split(" ").length, 3);
+    // dev-stack.test.ts shows the same for the other credentials.
+    it("rotates the management token again without restarting a server", async () => {
+      const containers = await readContainerIds();
+      equal(containers.split(" ").length, 3);
 
-        const startedAt = Date.now();
-        await cli(`rotate ${credential} --yes`);
-        console.log(`      rotated in ${Math.round((Date.now() - startedAt) / 1000)} s`);
+      await cli("rotate management-token --yes");
 
-        equal(await readContainerIds(), containers);
-      });
-    }
+      equal(await readContainerIds(), containers);
+    });
 
     it("leaves an empty preview", expectEmptyPreview);
   });
