@@ -39,24 +39,21 @@ const defaults = {
  */
 const table = {
   "e2e/two-stacks": { tier: "ci" },
+  "e2e/first-deployment": { tier: "ci" },
   "e2e/day-two": { tier: "full" },
   "e2e/server-pods": { tier: "full" },
   "e2e/runbooks": { tier: "full" },
   "e2e/dev-stack": { tier: "ci" },
-  "e2e/first-deployment": { tier: "ci" },
   "e2e/existing-servers": { tier: "ci" },
   "e2e/agent-pods": { tier: "ci" },
 
   "system/agent-rollout-large": { tier: "full", needs: ["kubernetes"], alone: true },
+  "system/machine-day-two": { tier: "full", needs: ["machines", "pulumi"] },
+  "system/machine-monitoring": { tier: "full", needs: ["machines"] },
   "system/machine-changes": { tier: "ci", needs: ["machines"] },
   "system/machines": { tier: "ci", needs: ["machines"] },
-  "system/machine-certificates": { tier: "full", needs: ["machines"] },
-  "system/machine-alerts": { tier: "full", needs: ["machines"] },
   "system/machine-restore": { tier: "full", needs: ["machines"] },
-  "system/machine-rotate": { tier: "full", needs: ["machines", "pulumi"] },
   "system/machine-rollback": { tier: "full", needs: ["machines"] },
-  "system/machine-snapshot-command": { tier: "full", needs: ["machines"] },
-  "system/machine-server": { tier: "full", needs: ["machines", "pulumi"] },
   "system/machine-snapshots": { tier: "full", needs: ["machines"] },
   "system/package": { tier: "ci" },
   "system/machine-agent": { tier: "ci", needs: ["machines"] },
@@ -65,7 +62,6 @@ const table = {
   "system/manifests": { tier: "ci", needs: ["kubernetes"] },
   "system/agent-rollout": { tier: "ci", needs: ["kubernetes"] },
   "system/doctor-kubernetes": { tier: "ci", needs: ["kubernetes"] },
-  "system/operate": { tier: "full", needs: ["machines"] },
   "system/site": { tier: "full", needs: ["chromium"] },
   "system/kube-servers": { tier: "full", needs: ["kubernetes"] },
   "system/machine-mirror": { tier: "full", needs: ["machines"] },
@@ -166,9 +162,9 @@ const table = {
   "engine/replica": { tier: "full" },
   "engine/contents-agents": { tier: "full" },
   "engine/two-stacks": { tier: "full" },
-  // These need the Kubernetes provider or the language hosts of a Pulumi release.
-  "engine/cluster": { tier: "full", needs: ["kubernetes", "kubectl"] },
-  "engine/plugin": { tier: "full" },
+  "engine/cluster": { tier: "full", needs: ["kubernetes", "kubectl", "kubernetes-provider"] },
+  // It needs the language hosts of a Pulumi release.
+  "engine/plugin": { tier: "full", optional: true },
 };
 
 /**
@@ -227,4 +223,12 @@ function selectFiles(selectors, scope) {
   return files.filter((file) => selectors.some((selector) => matches(file, selector)));
 }
 
-module.exports = { selectFiles, table };
+/**
+ * @param {string | undefined} path the absolute path of a test file
+ * @returns {boolean}
+ */
+function isOptional(path) {
+  return listTestFiles().some((file) => file.optional && join(__dirname, "..", file.path) === path);
+}
+
+module.exports = { isOptional, selectFiles, table };

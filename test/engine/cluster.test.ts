@@ -2,6 +2,7 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { writeFileSync } from "fs";
 import { dirname, join } from "path";
 import { setTimeout as sleep } from "timers/promises";
+import { findRealProvider } from "../support/engine/kubernetes-plugins";
 import { Project, requirePulumi } from "../support/engine/project";
 import { appendToPath } from "../support/engine/pulumi-cli";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
@@ -18,7 +19,7 @@ describe("the dev stack on Kubernetes", function () {
 
   before(async function () {
     await requirePulumi(this);
-    const kubernetes = await findToolOrSkip(this, "pulumi-resource-kubernetes");
+    const kubernetes = await findRealProvider();
     appendToPath(dirname(await findToolOrSkip(this, "kubectl")));
     kube = await startKubeOrSkip(this);
     await kube.apply(buildZonalVolumes("alicloud-disk-topology-alltype", "20Gi", 2));
@@ -106,7 +107,10 @@ describe("the dev stack on Kubernetes", function () {
     }
   });
 
-  it("recovers by following the error hints, whenever the first `up` is killed", async () => {
+  it("recovers by following the error hints, whenever the first `up` is killed", async function () {
+    // The older provider overwrites an orphaned object, so there is no error to follow.
+    await findToolOrSkip(this, "pulumi-resource-kubernetes");
+
     const kills = 8;
     const deletions: string[] = [];
     for (let i = 1; i <= kills; i++) {

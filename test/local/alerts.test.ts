@@ -12,7 +12,7 @@ import { WebhookReceiver } from "../support/webhook-receiver";
 
 const day = 86_400;
 
-// The tests share one cluster and depend on their order. test/system/machine-alerts.test.ts covers the systemd units.
+// The tests share one cluster and depend on their order. test/system/machine-monitoring/ covers the systemd units.
 describe("alerts from the servers", function () {
   this.timeout(600_000);
   const python = findPython();

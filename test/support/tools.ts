@@ -2,6 +2,8 @@ import { logToStderr } from "../../cli/tools/progress";
 import { findTool, ToolMissingError, ToolName } from "../../hack/tools/find";
 import { isSkippingSuitesForbidden } from "./scope";
 
+const { isOptional } = require("../plan") as { isOptional: (path: string | undefined) => boolean };
+
 /**
  * Skips the test or suite because of a missing prerequisite, and prints which.
  * @throws instead of skipping if MACHINES=required. The weekly pipelines set it, so that they cannot pass by skipping.
@@ -10,7 +12,9 @@ export function skipFor(context: Pick<Mocha.Context, "skip" | "test">, reason: s
   if (process.env.MACHINES === "required") throw new Error(`${reason}; MACHINES=required does not allow skipping`);
 
   const skipsSuite = context.test?.title.startsWith('"before all" hook') === true;
-  if (skipsSuite && isSkippingSuitesForbidden()) throw new Error(`${reason}; with CI=true, root may not skip a suite`);
+  if (skipsSuite && isSkippingSuitesForbidden() && !isOptional(context.test?.file)) {
+    throw new Error(`${reason}; with CI=true, root may not skip a suite`);
+  }
 
   console.log(`    skipped: ${reason}`);
   context.skip();

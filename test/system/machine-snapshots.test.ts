@@ -1,167 +1,23 @@
-import { deepEqual, equal, match, ok } from "assert/strict";
-import { readFileSync } from "fs";
-import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
-import { createNetwork, Machine, Network } from "../support/system/machine";
-import { mirrorAddress } from "../support/system/machine-services";
+import { BootedServers } from "../support/system/booted-servers";
 import { requireMachines } from "../support/system/machines-available";
-import {
-  createMockProviders,
-  getProdConfig,
-  getProdVswitches,
-  RenderedServer,
-  renderProd,
-} from "../support/system/prod-servers";
+import { defineCommandTests } from "./machine-snapshots/command";
+import { defineScheduleTests } from "./machine-snapshots/schedule";
 
-// Tests the snapshot timer and service on machines booted from the program's user data.
-
-describe("scheduled snapshots on machines", function () {
-  this.timeout("5m");
-  const providers = createMockProviders();
-  const version = testedVersion;
-  let sha256 = "";
-  let network: Network;
-  let machines: Machine[] = [];
-
-  async function renderServers(overrides: Readonly<Record<string, string>>): Promise<readonly RenderedServer[]> {
-    const mirror = { "consul:downloadMirror": `http://${mirrorAddress}/consul`, "consul:downloadSha256": sha256 };
-    const { servers } = await renderProd({ ...getProdConfig(), ...mirror, ...overrides }, providers);
-    return servers;
-  }
+describe("snapshots on machines", function () {
+  this.timeout("15m").bail(true);
+  const servers = new BootedServers();
 
   before(async function () {
     this.timeout("30m");
     await requireMachines(this);
-    network = await createNetwork({ vswitches: getProdVswitches() });
-    sha256 = network.mirror.publish(version, readFileSync(await resolveTestedConsul()));
+    await servers.createNetwork();
 
-    const servers = await renderServers({ "consul:backups": JSON.stringify({ everyHours: 1, keep: 2 }) });
-    machines = await Promise.all(
-      servers.map(async (server) =>
-        network.createMachine({ ...server, disk: await network.createDisk({ ...server, size: 512 }) }),
-      ),
-    );
-
-    // A boot finishes only after the ACL setup, which needs a leader, so the machines must boot in parallel.
-    await Promise.all(machines.map((machine) => machine.boot()));
-    await machines[0]?.waitUntil("curl -s http://127.0.0.1:8500/v1/status/leader | grep :8300");
-    await machines[0]?.waitUntil("systemctl is-active consul-acl.service");
+    servers.config["consul:backups"] = "{}";
+    await servers.boot(512);
   });
 
-  after(async () => {
-    await (network as Network | undefined)?.destroy();
-  });
+  after(() => servers.destroy());
 
-  /** @param stopped the previous leader, which its peers keep reporting for a while */
-  async function findLeader(stopped?: Machine): Promise<Machine> {
-    const peer = machines.find((machine) => machine !== stopped);
-    const exceptStopped = `grep :8300 | grep -vF '${stopped?.address ?? "none"}:'`;
-    const response = await peer?.waitUntil(`curl -s http://127.0.0.1:8500/v1/status/leader | ${exceptStopped}`);
-
-    const leader = machines.find(({ address }) => response?.includes(`${address}:`));
-    ok(leader);
-    return leader;
-  }
-
-  it("enables the timer on every server", async () => {
-    for (const machine of machines) {
-      equal((await machine.run("systemctl is-active consul-snapshot.timer")).trim(), "active");
-      match(await machine.run("systemctl list-timers --no-legend consul-snapshot.timer"), / \d\d:17:00 /);
-      equal(await machine.run("systemctl --failed --plain --no-legend"), "");
-    }
-  });
-
-  it("takes a snapshot only on the leader, stored on the data disk and readable only by root", async () => {
-    await Promise.all(machines.map((machine) => machine.run("systemctl start consul-snapshot.service")));
-
-    const journals = await Promise.all(machines.map((machine) => machine.journal("consul-snapshot.service")));
-    const listings = await Promise.all(machines.map((machine) => machine.run("ls -A /opt/consul/snapshots || :")));
-    equal(listings.filter((files) => files !== "").length, 1, journals.join("\n"));
-
-    const leaderIndex = listings.findIndex((files) => files !== "");
-    const leader = machines[leaderIndex];
-    ok(leader);
-    match(listings[leaderIndex] ?? "", new RegExp(`^\\d{8}T\\d{6}Z-${leader.name}\\.snap\n$`));
-    equal(await leader.run("stat -c '%a %U' /opt/consul/snapshots /opt/consul/snapshots/*"), "700 root\n600 root\n");
-    equal(await leader.run("findmnt -n -o LABEL --target /opt/consul/snapshots"), "consul-data\n");
-    match(await leader.run("consul snapshot inspect /opt/consul/snapshots/*.snap"), /ACLToken/);
-    journals.forEach((journal, i) => match(journal, i === leaderIndex ? /raft index \d+/ : /skipped, the leader is/));
-  });
-
-  it("takes snapshots on the new leader after a leader change, and keeps the configured number", async () => {
-    const oldLeader = await findLeader();
-    await oldLeader.run("systemctl stop consul.service");
-    await findLeader(oldLeader);
-    await oldLeader.run("systemctl start consul.service");
-    await oldLeader.waitUntil("curl -s http://127.0.0.1:8500/v1/status/leader | grep :8300");
-
-    for (let round = 0; round < 3; round++) {
-      await Promise.all(machines.map((machine) => machine.run("systemctl start consul-snapshot.service")));
-    }
-
-    const counts = await Promise.all(
-      machines.map((machine) => machine.run("ls /opt/consul/snapshots 2>/dev/null | wc -l")),
-    );
-    deepEqual(counts.map(Number).sort(), [0, 1, 2]);
-  });
-
-  it("fails with a reason instead of filling the Raft disk, after pruning the oldest snapshots", async () => {
-    const leader = await findLeader();
-    const countFiles = "ls /opt/consul/snapshots | wc -l";
-    // Exceed the retention count, as after lowering `keep`. Then fill the disk to 95%.
-    await leader.run(
-      "mkdir -p /opt/consul/snapshots; cd /opt/consul/snapshots; touch 19990101T000000Z-a.snap 19990102T000000Z-a.snap 19990103T000000Z-a.snap",
-    );
-    const fill = "set -- $(df -Pk /opt/consul | tail -n 1); fallocate -l $(($4 - $2 / 20))K /opt/consul/fill";
-    await leader.run(fill);
-
-    equal((await leader.exec("systemctl start consul-snapshot.service")).code, 1);
-
-    match(
-      await leader.journal("consul-snapshot.service"),
-      /snapshot failed: not enough disk space in \/opt\/consul\/snapshots: \d+ KiB/,
-    );
-    equal(await leader.run(countFiles), "2\n");
-    equal(await leader.run("ls /opt/consul/snapshots | grep -c partial || :"), "0\n");
-    await leader.run(
-      "systemctl is-active consul.service && CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token consul kv put full x",
-    );
-
-    await leader.run(
-      "rm /opt/consul/fill; systemctl reset-failed consul-snapshot; systemctl start consul-snapshot.service",
-    );
-    match(await leader.run("ls -1 /opt/consul/snapshots | tail -n 1"), /^2\d{7}T/);
-  });
-
-  it("removes the partial file of a failed snapshot", async () => {
-    const leader = await findLeader();
-    // A fake consul that fails partway through writing, as on a full disk.
-    await leader.run(
-      "mkdir -p /run/full; printf '#!/bin/sh\\nfor last; do :; done; head -c 1M /dev/zero >\"$last\"; exit 1\\n' >/run/full/consul; chmod 755 /run/full/consul",
-    );
-    const readExecStart = "systemctl show -P ExecStart consul-snapshot | sed 's/.*argv\\[\\]=\\([^;]*\\);.*/\\1/'";
-    const execStart = (await leader.run(readExecStart)).trim();
-
-    const { code } = await leader.exec(
-      `PATH=/run/full:$PATH CONSUL_HTTP_ADDR=http://127.0.0.1:8500 SNAPSHOT_SERVER=${leader.address} ${execStart}`,
-    );
-
-    equal(code, 1);
-    equal(await leader.run("ls /opt/consul/snapshots | grep -c partial || :"), "0\n");
-  });
-
-  it("removes the units at the next boot if backups are disabled, and keeps existing snapshots", async () => {
-    const withoutBackups = await renderServers({});
-    for (const [i, machine] of machines.entries()) machine.setUserData(withoutBackups[i]?.userData ?? "");
-    const [first] = machines;
-    ok(first);
-    const before = await first.run("ls -A /opt/consul/snapshots 2>/dev/null || :");
-
-    await first.shutdown();
-    await first.boot();
-
-    equal((await first.exec("systemctl cat consul-snapshot.timer consul-snapshot.service")).code, 1);
-    equal(await first.run("systemctl list-timers --all --no-legend 'consul-snapshot*'"), "");
-    equal(await first.run("systemctl --failed --plain --no-legend"), "");
-    equal(await first.run("ls -A /opt/consul/snapshots 2>/dev/null || :"), before);
-  });
+  describe("the snapshot command", () => defineCommandTests(servers));
+  describe("the schedule", () => defineScheduleTests(servers));
 });

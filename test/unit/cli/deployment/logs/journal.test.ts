@@ -2,7 +2,7 @@ import { deepEqual } from "assert/strict";
 import fc from "fast-check";
 import { parseJournal } from "../../../../../cli/deployment/logs/journal";
 
-// For a real journal, see test/system/operate.test.ts.
+// For a real journal, see test/system/machine-monitoring/commands.ts.
 
 describe("parsing the journal", () => {
   it("reads both time formats of systemd, messages of several lines, and the cursor", () => {

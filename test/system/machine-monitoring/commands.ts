@@ -1,24 +1,21 @@
 import assert from "assert/strict";
 import { execFileSync } from "child_process";
-import { mkdtempSync, readFileSync, rmSync } from "fs";
+import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { delimiter, join } from "path";
 import { gunzipSync } from "zlib";
-import { createDebugCommand } from "../../cli/commands/debug/command";
-import { createStatusCommand } from "../../cli/commands/status/command";
-import type { Status } from "../../cli/health/evaluate";
-import { Command, renderInstanceCommand } from "../../lib/consul/commands";
-import { CommandResult } from "../../lib/transport/transport";
-import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
-import { fakePulumi } from "../support/fake-pulumi";
-import { eventually } from "../support/harness/health";
-import { runCommand } from "../support/run-command";
-import { itRunsConsulCommands, runConsul, runExec, runLogs, startLogs } from "../support/server-commands";
-import { createNetwork, Machine, Network } from "../support/system/machine";
-import { MachineCloud } from "../support/system/machine-cloud";
-import { mirrorAddress } from "../support/system/machine-services";
-import { requireMachines } from "../support/system/machines-available";
-import { createMockProviders, getProdConfig, getProdVswitches, renderProd } from "../support/system/prod-servers";
+import { createDebugCommand } from "../../../cli/commands/debug/command";
+import { createStatusCommand } from "../../../cli/commands/status/command";
+import type { Status } from "../../../cli/health/evaluate";
+import { Command, renderInstanceCommand } from "../../../lib/consul/commands";
+import { CommandResult } from "../../../lib/transport/transport";
+import { testedVersion } from "../../support/consul-binary";
+import { fakePulumi } from "../../support/fake-pulumi";
+import { eventually } from "../../support/harness/health";
+import { runCommand } from "../../support/run-command";
+import { itRunsConsulCommands, runConsul, runExec, runLogs, startLogs } from "../../support/server-commands";
+import { BootedServers } from "../../support/system/booted-servers";
+import { MachineCloud } from "../../support/system/machine-cloud";
 
 // Runs `status`, `debug`, `exec` and `logs` against machines booted from the program's user data. Commands run on them
 // exactly as Cloud Assistant would run them.
@@ -46,45 +43,25 @@ class RecordingCloud extends MachineCloud {
   }
 }
 
-describe("status, debug, exec and logs on machines", function () {
-  this.timeout("5m");
+export function defineCommandTests(servers: BootedServers): void {
   const originalPath = process.env.PATH;
   const directory = mkdtempSync(join(tmpdir(), "consul-status-"));
-  const version = testedVersion;
-  let network: Network;
-  let machines: Machine[] = [];
   let cloud: RecordingCloud;
   let managementToken = "";
 
-  before(async function () {
-    this.timeout("30m");
-    await requireMachines(this);
-    network = await createNetwork({ vswitches: getProdVswitches() });
-    const consul = await resolveTestedConsul();
-    const config = {
-      ...getProdConfig(),
-      "consul:downloadMirror": `http://${mirrorAddress}/consul`,
-      "consul:downloadSha256": network.mirror.publish(version, readFileSync(consul)),
-      "consul:backups": JSON.stringify({ everyHours: 1 }),
-    };
-
-    const { servers, rawOutputs } = await renderProd(config, createMockProviders());
+  before(async () => {
+    const { rawOutputs } = await servers.render();
     managementToken = String(rawOutputs.managementToken);
-    fakePulumi(directory, config, rawOutputs);
+    fakePulumi(directory, servers.config, rawOutputs);
     process.env.PATH = `${directory}${delimiter}${originalPath ?? ""}`;
 
-    machines = await Promise.all(
-      servers.map(async (server) =>
-        network.createMachine({ ...server, disk: await network.createDisk({ ...server, size: 512 }) }),
-      ),
-    );
-    await Promise.all(machines.map((machine) => machine.boot()));
-    cloud = new RecordingCloud(machines);
+    cloud = new RecordingCloud(servers.machines);
+    await servers.resetSnapshots();
   });
-  after(async () => {
+
+  after(() => {
     process.env.PATH = originalPath;
     rmSync(directory, { recursive: true });
-    await (network as Network | undefined)?.destroy();
   });
 
   async function runStatus(...args: string[]) {
@@ -115,19 +92,22 @@ describe("status, debug, exec and logs on machines", function () {
   }
 
   const getMachine = (name: string) =>
-    machines.find((machine) => machine.name === name) ?? assert.fail(`unknown machine: ${name}`);
+    servers.machines.find((machine) => machine.name === name) ?? assert.fail(`unknown machine: ${name}`);
 
   it("exits with 0 for a healthy cluster and reports each server's details", async () => {
-    const { servers, voters, leader, keys } = await waitForStatus(({ problems, code }) =>
-      assert.deepEqual([problems, code], [[], 0]),
-    );
+    const {
+      servers: reported,
+      voters,
+      leader,
+      keys,
+    } = await waitForStatus(({ problems, code }) => assert.deepEqual([problems, code], [[], 0]));
 
     assert.equal(voters, 3);
-    assert.ok(servers.some(({ name }) => name === leader));
-    for (const { name, id, state, version: runningVersion, certificate, diskFree, mayGoDown } of servers) {
+    assert.ok(reported.some(({ name }) => name === leader));
+    for (const { name, id, state, version: runningVersion, certificate, diskFree, mayGoDown } of reported) {
       assert.deepEqual(
         [id, state, runningVersion, mayGoDown],
-        [`i-${name}`, "Running", version, { ok: true, reasons: [] }],
+        [`i-${name}`, "Running", testedVersion, { ok: true, reasons: [] }],
       );
       assert.equal(certificate?.daysLeft, 364);
       assert.ok(diskFree !== undefined && diskFree > 0.5 && diskFree < 1, String(diskFree));
@@ -149,7 +129,7 @@ describe("status, debug, exec and logs on machines", function () {
   it("reports the last snapshot", async () => {
     assert.equal((await getStatus()).snapshots?.last, undefined);
 
-    await Promise.all(machines.map((machine) => machine.run("systemctl start consul-snapshot.service")));
+    await servers.runOnAll("systemctl start consul-snapshot.service");
     const { snapshots, code } = await getStatus();
 
     assert.equal(code, 0);
@@ -208,7 +188,7 @@ describe("status, debug, exec and logs on machines", function () {
     }
     assert.match(text, /consul-planted.*\[secret\]|\[secret\]/);
 
-    for (const machine of machines) {
+    for (const machine of servers.machines) {
       for (const part of ["journal", "boot", "units", "disk", "consul", "members", "self", "metrics"]) {
         assert.match(out, new RegExp(`^servers/${machine.name}/${part}\\.txt$`, "m"));
       }
@@ -238,7 +218,7 @@ describe("status, debug, exec and logs on machines", function () {
 
       assert.doesNotMatch(cloud.sent + cloud.printed, /hidden-/);
       assert.ok(!cloud.sent.includes(managementToken));
-      for (const machine of machines) {
+      for (const machine of servers.machines) {
         assert.equal(await machine.run("ls /run /tmp /var/tmp | grep -E 'consul-(exec|contents)' || :"), "");
       }
     });
@@ -314,4 +294,4 @@ describe("status, debug, exec and logs on machines", function () {
     await cloud.power("i-consul-2", "start");
     await waitForStatus((status) => assert.equal(status.code, 0));
   });
-});
+}

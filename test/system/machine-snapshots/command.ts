@@ -1,81 +1,57 @@
 import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { randomBytes } from "crypto";
-import { mkdtempSync, readFileSync, rmSync } from "fs";
+import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { findDataProblems } from "../../cli/snapshots/data-loss";
-import { download } from "../../cli/commands/snapshot/download";
-import { list } from "../../cli/commands/snapshot/list";
-import { restore } from "../../cli/commands/snapshot/restore";
-import { restoreKeys } from "../../cli/commands/snapshot/restore-keys";
-import { save } from "../../cli/commands/snapshot/save";
-import { fetchSnapshot } from "../../cli/snapshots/select";
-import { verify } from "../../cli/commands/snapshot/verify";
-import { createDeployment } from "../../cli/deployment/deployment";
-import { Stack, StackOutputs } from "../../cli/deployment/stack";
-import { createLog } from "../../components/lifecycle";
-import { takeFirstSnapshot } from "../../lib/update/changes/first-snapshot";
-import { takeUpgradeSnapshot } from "../../lib/update/changes/upgrade-snapshot";
-import { readCluster } from "../../lib/consul/snapshots/cluster";
-import { serverSnapshotDirs } from "../../lib/consul/snapshots/snapshots";
-import { loadSettings } from "../../settings";
-import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
-import { FakeBucket } from "../support/fake-bucket";
-import { saveOtherCluster } from "../support/local/snapshot-cluster";
-import { runSnapshotAction, SnapshotAction } from "../support/snapshot-actions";
-import { createNetwork, Machine, Network } from "../support/system/machine";
-import { MachineCloud } from "../support/system/machine-cloud";
-import { listenIn, mirrorAddress } from "../support/system/machine-services";
-import { requireMachines } from "../support/system/machines-available";
-import {
-  createMockProviders,
-  getProdConfig,
-  getProdVswitches,
-  renderProd,
-  withManagementToken,
-} from "../support/system/prod-servers";
+import { findDataProblems } from "../../../cli/snapshots/data-loss";
+import { download } from "../../../cli/commands/snapshot/download";
+import { list } from "../../../cli/commands/snapshot/list";
+import { restore } from "../../../cli/commands/snapshot/restore";
+import { restoreKeys } from "../../../cli/commands/snapshot/restore-keys";
+import { save } from "../../../cli/commands/snapshot/save";
+import { fetchSnapshot } from "../../../cli/snapshots/select";
+import { verify } from "../../../cli/commands/snapshot/verify";
+import { createDeployment } from "../../../cli/deployment/deployment";
+import { Stack, StackOutputs } from "../../../cli/deployment/stack";
+import { createLog } from "../../../components/lifecycle";
+import { takeFirstSnapshot } from "../../../lib/update/changes/first-snapshot";
+import { takeUpgradeSnapshot } from "../../../lib/update/changes/upgrade-snapshot";
+import { readCluster } from "../../../lib/consul/snapshots/cluster";
+import { serverSnapshotDirs } from "../../../lib/consul/snapshots/snapshots";
+import { loadSettings } from "../../../settings";
+import { resolveTestedConsul } from "../../support/consul-binary";
+import { FakeBucket } from "../../support/fake-bucket";
+import { saveOtherCluster } from "../../support/local/snapshot-cluster";
+import { runSnapshotAction, SnapshotAction } from "../../support/snapshot-actions";
+import { BootedServers } from "../../support/system/booted-servers";
+import { Machine } from "../../support/system/machine";
+import { MachineCloud } from "../../support/system/machine-cloud";
+import { listenIn, mirrorAddress } from "../../support/system/machine-services";
+import { withManagementToken } from "../../support/system/prod-servers";
 
 // Runs `snapshot` against machines booted from the program's user data, with the limits of Cloud Assistant.
 
 const bucketPort = 9000;
 
-describe("the snapshot command on machines", function () {
-  this.timeout("15m");
+export function defineCommandTests(servers: BootedServers): void {
   const directory = mkdtempSync(join(tmpdir(), "consul-machine-snapshots-"));
   const bucket = new FakeBucket();
   const { info, warn } = pulumi.log;
   const logged: string[] = [];
-  let network: Network;
-  let machines: Machine[] = [];
   let cloud: MachineCloud;
   let stack: Stack;
   let ossEndpoint = "";
 
-  before(async function () {
-    this.timeout("30m");
-    await requireMachines(this);
-    network = await createNetwork({ vswitches: getProdVswitches() });
-    const consul = await resolveTestedConsul();
-    process.env.CONSUL_BIN = consul;
-    const config = {
-      ...getProdConfig(),
-      "consul:downloadMirror": `http://${mirrorAddress}/consul`,
-      "consul:downloadSha256": network.mirror.publish(testedVersion, readFileSync(consul)),
-      "consul:backups": "{}",
-    };
-    const { servers, rawOutputs } = await renderProd(config, createMockProviders());
+  before(async () => {
+    process.env.CONSUL_BIN = await resolveTestedConsul();
+    const { rawOutputs } = await servers.render();
+    await servers.resetSnapshots();
 
     ossEndpoint = await bucket.listen();
-    await bucket.listen(await listenIn(`/proc/${network.sandbox.pid}/ns/net`, mirrorAddress, bucketPort));
-    machines = await Promise.all(
-      servers.map(async (server) =>
-        network.createMachine({ ...server, disk: await network.createDisk({ ...server, size: 512 }) }),
-      ),
-    );
-    await Promise.all(machines.map((machine) => machine.boot()));
-    cloud = new MachineCloud(machines);
+    await bucket.listen(await listenIn(`/proc/${servers.network.sandbox.pid}/ns/net`, mirrorAddress, bucketPort));
+    cloud = new MachineCloud(servers.machines);
 
     // Only the command knows the bucket. The scheduled upload has its own test, with TLS.
     const settings = loadSettings();
@@ -94,11 +70,10 @@ describe("the snapshot command on machines", function () {
     Object.assign(pulumi.log, { info: log, warn: log });
   });
 
-  after(async () => {
+  after(() => {
     Object.assign(pulumi.log, { info, warn });
     bucket.stop();
     rmSync(directory, { recursive: true });
-    await (network as Network | undefined)?.destroy();
   });
 
   const getTransport = () => createDeployment(stack, { cloud }).servers;
@@ -108,7 +83,7 @@ describe("the snapshot command on machines", function () {
   const restoreLatest = () => run((session) => restore(session, "latest", { yes: true }));
 
   function getRunningMachine(): Machine {
-    const machine = machines.find(({ name }) => cloud.running.has(name));
+    const machine = servers.machines.find(({ name }) => cloud.running.has(name));
     ok(machine);
     return machine;
   }
@@ -226,15 +201,14 @@ describe("the snapshot command on machines", function () {
     ok(commands.some((call) => call.startsWith("sandbox.sh")) && commands.length < 100, commands.join());
     equal(await consul("kv get -keys other/ | wc -l"), "10000");
     match(await consul("config list -kind service-defaults"), /^orders$/);
-    for (const machine of machines) await machine.waitUntil('[ "$(pgrep -cx consul)" = 1 ]', 30);
+    for (const machine of servers.machines) await machine.waitUntil('[ "$(pgrep -cx consul)" = 1 ]', 30);
 
     await run((session) => restore(session, String(json.safetySnapshot), { yes: true }));
     equal(await consul("kv get config/a"), "secret-value-1");
   });
 
   it("resumes with a server down, after the command died right after the restore", async () => {
-    const [down] = machines;
-    ok(down);
+    const [down] = servers.machines;
     await down.powerOff();
     cloud.running.delete(down.name);
     await consul("kv put config/a mistake");
@@ -252,12 +226,12 @@ describe("the snapshot command on machines", function () {
   });
 
   it("restores from the bucket after all disks are lost", async () => {
-    for (const machine of machines.slice(1)) await machine.run("systemctl stop consul");
-    await machines[0]?.boot({ wait: false });
-    await machines[0]?.waitUntil("systemctl is-active consul && systemctl stop consul", 300);
+    for (const machine of servers.machines.slice(1)) await machine.run("systemctl stop consul");
+    await servers.machines[0].boot({ wait: false });
+    await servers.machines[0].waitUntil("systemctl is-active consul && systemctl stop consul", 300);
     cloud.running.add("consul-1");
-    for (const machine of machines) await machine.run("rm -rf /opt/consul/data/* /opt/consul/snapshots");
-    for (const machine of machines) await machine.run("systemctl restart --no-block consul consul-acl");
+    for (const machine of servers.machines) await machine.run("rm -rf /opt/consul/data/* /opt/consul/snapshots");
+    for (const machine of servers.machines) await machine.run("systemctl restart --no-block consul consul-acl");
     await readLiveCluster();
     match((await findDataProblems(stack, getTransport()))[0]?.message ?? "", /data is gone/);
     await run((session) => save(session, undefined));
@@ -286,4 +260,4 @@ describe("the snapshot command on machines", function () {
     }
     ok(!cloud.history.some((text) => gzipInBase64.test(text) && !text.startsWith("#!")));
   });
-});
+}

@@ -1,0 +1,75 @@
+import { equal, ok } from "assert/strict";
+import { readFileSync, writeFileSync } from "fs";
+import { join } from "path";
+import { stringify } from "yaml";
+import { createAccount } from "../../support/alicloud/account";
+import { ErrorResponse } from "../../support/alicloud/handler";
+import { FakeAlicloud, startFakeAlicloud } from "../../support/alicloud/server";
+import { resolveTestedConsul, testedVersion } from "../../support/consul-binary";
+import { region } from "../../support/e2e/account";
+import { serverPlacements } from "../../support/e2e/cluster";
+import { RegionApi } from "../../support/e2e/region-api";
+import { buildServersConfig } from "../../support/e2e/two-stacks";
+import { Project } from "../../support/engine/project";
+import { eventually } from "../../support/harness/health";
+import { startCli } from "../../support/local/local-project";
+import { createNetwork, Machine, Network } from "../../support/system/machine";
+import { managementTokenFile } from "../../support/system/write-load";
+
+/** A stack of protected instances that the Pulumi engine has created and cloud-init has booted. */
+export class DeployedServers {
+  /** While it is set, ECS starts no instance. */
+  isOutOfStock = false;
+
+  // Set by `deploy`.
+  network!: Network;
+  project!: Project;
+  ecs!: RegionApi;
+  private alicloud?: FakeAlicloud;
+
+  async deploy(): Promise<void> {
+    this.network = await createNetwork({ vswitches: serverPlacements.map(({ vswitchCidr }) => vswitchCidr) });
+    this.project = new Project("servers");
+    const { network, project } = this;
+    const consulSha256 = network.mirror.publish(testedVersion, readFileSync(await resolveTestedConsul()));
+    const machines = await Promise.all(serverPlacements.map((placement) => network.createMachine(placement)));
+
+    this.ecs = new RegionApi(project.regionFile, network, machines);
+    this.alicloud = await startFakeAlicloud(createAccount(region), {
+      ...this.ecs.handlers,
+      "ecs:StartInstance": (params) => {
+        if (this.isOutOfStock) throw new ErrorResponse(403, "OperationDenied.NoStock");
+        return this.ecs.handlers["ecs:StartInstance"](params);
+      },
+    });
+    Object.assign(project.envVars, this.alicloud.env, { KUBECONFIG: join(project.workDir, "no-kubeconfig") });
+
+    const config = { ...buildServersConfig({ network, consulSha256 }), "consul:apps": [{ name: "billing" }] };
+    writeFileSync(project.stackFile, stringify({ config }));
+    await project.expectSuccess(`pulumi stack init servers && ${project.up}`);
+  }
+
+  readonly getServer = (name = "consul-1"): Machine => {
+    const machine = this.ecs.machines.find((candidate) => candidate.name === name);
+    ok(machine);
+    return machine;
+  };
+
+  readonly consul = (args: string, server?: string): Promise<string> =>
+    eventually(`consul ${args} fails`, () =>
+      this.getServer(server).run(`CONSUL_HTTP_TOKEN_FILE=${managementTokenFile} consul ${args}`),
+    );
+
+  /** Runs a command that must succeed. @returns its stdout, followed by its stderr */
+  readonly runCli = async (...args: string[]): Promise<string> => {
+    const { status, stdout, stderr } = await startCli(this.project, ...args).result;
+    equal(status, 0, stdout + stderr);
+    return stdout + stderr;
+  };
+
+  async destroy(): Promise<void> {
+    this.alicloud?.stop();
+    await (this.network as Network | undefined)?.destroy();
+    (this.project as Project | undefined)?.remove();
+  }
+}

@@ -1,0 +1,41 @@
+import { BootedServers } from "../support/system/booted-servers";
+import { listenIn, mirrorAddress } from "../support/system/machine-services";
+import { requireMachines } from "../support/system/machines-available";
+import { signingSecret, WebhookReceiver } from "../support/webhook-receiver";
+import { defineAlertTests } from "./machine-monitoring/alerts";
+import { defineCertificateTests } from "./machine-monitoring/certificates";
+import { defineCommandTests } from "./machine-monitoring/commands";
+
+describe("noticing and diagnosing faults on machines", function () {
+  this.timeout("15m").bail(true);
+  const servers = new BootedServers();
+  const receiver = new WebhookReceiver();
+
+  before(async function () {
+    this.timeout("30m");
+    await requireMachines(this);
+    await servers.createNetwork();
+    await receiver.listen(await listenIn(`/proc/${servers.network.sandbox.pid}/ns/net`, mirrorAddress, 8080));
+
+    Object.assign(servers.config, {
+      "consul:backups": JSON.stringify({ everyHours: 1 }),
+      "consul:raftMultiplier": "4",
+      "consul:alerts": JSON.stringify({
+        webhookUrl: `${receiver.url}/dingtalk?access_token=example`,
+        format: "dingtalk",
+        signingSecret,
+        heartbeatUrl: `${receiver.url}/heartbeat`,
+      }),
+    });
+    await servers.boot(2048);
+  });
+
+  after(async () => {
+    receiver.close();
+    await servers.destroy();
+  });
+
+  describe("alerts", () => defineAlertTests(servers, receiver));
+  describe("status, debug, exec and logs", () => defineCommandTests(servers));
+  describe("expired server certificates", () => defineCertificateTests(servers));
+});
