@@ -34,15 +34,23 @@ export function elementAt<T>(values: readonly T[], index = 0): T {
  * @param label the start of the error message on timeout
  */
 export function eventually<T>(label: string, attempt: () => T | Promise<T>, seconds = 180): Promise<T> {
+  const start = performance.now();
   let attemptStart = 0;
   const timedAttempt = async () => {
     attemptStart = performance.now();
     return attempt();
   };
 
+  function getPauseMs(): number {
+    if (performance.now() - attemptStart < 50) return 50;
+
+    const isLongWait = attemptStart - start > 120_000;
+    return isLongWait ? 10_000 : 300;
+  }
+
   return retry(timedAttempt, {
     timeoutMs: seconds * 1000,
-    intervalMs: () => (performance.now() - attemptStart < 50 ? 50 : 300),
+    intervalMs: getPauseMs,
     onTimeout: ({ cause }) => {
       const error: unknown = cause instanceof AggregateError ? cause.errors[0] : cause;
       throw new Error(`${label}: timed out after ${seconds} s: ${formatErrorWithCause(error)}`, { cause: error });
