@@ -18,7 +18,7 @@ module.exports = {
     "hack/site/.vitepress/config.mjs",
     "test/**/*.test.ts",
     "test/support/prepare-tools.ts",
-    "test/support/engine/{consul-region,contract-program,language-host,provider,region,slow-region}.ts",
+    "test/support/engine/{consul-region,contract-program,kwok-pods,language-host,provider,region,slow-region}.ts",
     "test/support/e2e/kubernetes-provider.ts",
     "test/support/e2e/pods/*.js",
     "test/support/program/{dynamic-resource,failing-update}.ts",

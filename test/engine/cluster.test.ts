@@ -25,7 +25,7 @@ describe("the dev stack on Kubernetes", function () {
     await kube.apply(buildZonalVolumes("alicloud-disk-topology-alltype", "20Gi", 2));
     project = new Project("dev", { KUBECONFIG: kube.kubeconfigFile }, { realPlugins: { kubernetes } });
     // Simulated pods cannot run commands.
-    project.useFakeServers();
+    project.useFakeServers("kwok-pods");
     project.editConfig((config) => {
       delete config["consul:backups"];
       config["consul:cluster"] = { context: "test" };

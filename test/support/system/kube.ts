@@ -142,6 +142,7 @@ async function startIn(
     write("accounts.key", serviceAccountKeys.privateKey.export({ type: "sec1", format: "pem" }) as string),
     write("accounts.pub", serviceAccountKeys.publicKey.export({ type: "spki", format: "pem" }) as string),
     write("admin.json", admin),
+    write("egress.json", renderEgressConfig(file("no-proxy.sock"))),
     write("controllers.json", await createKubeconfig("system:kube-controller-manager")),
     write("scheduler.json", await createKubeconfig("system:kube-scheduler")),
   ]);
@@ -173,6 +174,7 @@ async function startIn(
     "--enable-admission-plugins=NodeRestriction,PodSecurity",
     "--allow-privileged=true",
     "--anonymous-auth=false",
+    `--egress-selector-config-file=${file("egress.json")}`,
     // etcd 3.4, which Debian and conda-forge have, is too old for WatchList, and kwok's watches do not fall back by themselves.
     "--feature-gates=WatchList=false",
   ]);
@@ -233,6 +235,19 @@ async function startIn(
   );
 
   return kube;
+}
+
+/**
+ * The addresses of the simulated nodes and pods may exist in this host's network. The API server therefore sends its
+ * requests for them to a socket that nothing listens on.
+ */
+function renderEgressConfig(udsName: string): string {
+  const connection = { proxyProtocol: "HTTPConnect", transport: { uds: { udsName } } };
+  return JSON.stringify({
+    apiVersion: "apiserver.k8s.io/v1beta1",
+    kind: "EgressSelectorConfiguration",
+    egressSelections: [{ name: "cluster", connection }],
+  });
 }
 
 class RunningKube implements Kube {
