@@ -12,7 +12,8 @@ const expectedOutcomes: Readonly<Record<string, CellResult["outcome"] | "done or
   "setting/killed": "stopped",
   "setting/interrupted": "done",
   "certificates/expired": "done",
-  "certificates/twice": "done",
+  // The operation lock stops the second update.
+  "certificates/twice": "stopped",
   "tokens/behind": "done",
   "tokens/paused": "stopped",
   // A leader whose disk is full eventually loses leadership.
