@@ -85,7 +85,7 @@ const table = {
   "local/operations-version": { tier: "full", needs: ["consul-previous"] },
   "local/ci-maintain": { tier: "full" },
   "local/tour": { tier: "full" },
-  "local/tutorial": { tier: "full" },
+  "local/tutorial": { tier: "full", needs: ["dig"] },
   "local/operations-move": { tier: "full" },
   "local/verify-snapshots": { tier: "full" },
   "local/restore": { tier: "full" },

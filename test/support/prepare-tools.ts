@@ -3,7 +3,7 @@ import { buildTool, isGoTool } from "../../hack/tools/build";
 import { buildExample, Example, examples } from "../../hack/tools/examples";
 import { findTool, ToolName } from "../../hack/tools/find";
 import { resolveTestedConsul } from "./consul-binary";
-import { installChromium, installNginx, installPromtool } from "./system/debian-packages";
+import { installChromium, installDig, installNginx, installPromtool } from "./system/debian-packages";
 
 // Usage: prepare-tools.ts [NEED…]
 //
@@ -17,6 +17,7 @@ const environments: Readonly<Record<string, () => Promise<string | undefined>>> 
   kubernetes: async () => (await import("./system/kube")).findKubeSkipReason(),
   nodes: async () => (await import("./e2e/prerequisites")).findClusterSkipReason(),
   chromium: installChromium,
+  dig: installDig,
   nginx: installNginx,
   "packaged-promtool": installPromtool,
 };

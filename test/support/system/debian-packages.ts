@@ -20,6 +20,10 @@ export async function installChromium(): Promise<string | undefined> {
   return findChromium() === undefined ? install("chromium", "chromium") : undefined;
 }
 
+export async function installDig(): Promise<string | undefined> {
+  return findOnPath("dig") === undefined ? install("dig", "bind9-dnsutils") : undefined;
+}
+
 export async function installNginx(): Promise<string | undefined> {
   return existsSync("/usr/sbin/nginx") ? undefined : installWithoutService("nginx", "nginx-light", "nginx");
 }
