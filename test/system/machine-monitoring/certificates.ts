@@ -45,7 +45,7 @@ export function defineCertificateTests(servers: BootedServers): void {
     const peers = await servers.machines[0].run(
       "CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token consul operator raft list-peers",
     );
-    equal(peers?.match(/\btrue\b/g)?.length, 3, peers);
+    equal(peers.match(/\btrue\b/g)?.length, 3, peers);
     for (const machine of servers.machines) {
       await machine.run("openssl x509 -in /etc/consul.d/server.pem -noout -checkend 86400");
       equal(await machine.run("stat -c '%a %U:%G' /etc/consul.d/server-key.pem"), "640 root:consul\n");
