@@ -12,7 +12,7 @@ import { RegionApi } from "../../support/e2e/region-api";
 import { buildServersConfig } from "../../support/e2e/two-stacks";
 import { Project } from "../../support/engine/project";
 import { eventually } from "../../support/harness/health";
-import { startCli } from "../../support/local/local-project";
+import { CliResult, startCli } from "../../support/local/local-project";
 import { createNetwork, Machine, Network } from "../../support/system/machine";
 import { managementTokenFile } from "../../support/system/write-load";
 
@@ -60,12 +60,12 @@ export class DeployedServers {
       this.getServer(server).run(`CONSUL_HTTP_TOKEN_FILE=${managementTokenFile} consul ${args}`),
     );
 
-  /** Runs a command that must succeed. @returns its stdout, followed by its stderr */
-  readonly runCli = async (...args: string[]): Promise<string> => {
-    const { status, stdout, stderr } = await startCli(this.project, ...args).result;
-    equal(status, 0, stdout + stderr);
-    return stdout + stderr;
-  };
+  /** Runs a command that must succeed. */
+  async runCli(...args: string[]): Promise<CliResult> {
+    const result = await startCli(this.project, ...args).result;
+    equal(result.status, 0, result.stdout + result.stderr);
+    return result;
+  }
 
   async destroy(): Promise<void> {
     this.alicloud?.stop();

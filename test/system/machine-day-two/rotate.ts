@@ -6,7 +6,8 @@ import { managementTokenFile } from "../../support/system/write-load";
 import { DeployedServers } from "./deployed-servers";
 
 export function defineRotateTests(servers: DeployedServers): void {
-  const { consul, getServer, runCli } = servers;
+  const { consul, getServer } = servers;
+  const runCli = async (...args: string[]): Promise<string> => (await servers.runCli(...args)).stdout;
   const managementTokens: string[] = [];
 
   const readToken = async (server?: string): Promise<string> =>

@@ -7,8 +7,12 @@ import { DeployedServers } from "./deployed-servers";
 
 export function defineServerTests(servers: DeployedServers): void {
   const { consul, getServer } = servers;
-  const runCli = (...args: string[]): Promise<string> => servers.runCli(...args, "--yes");
   const countVoters = async () => (await consul("operator raft list-peers")).match(/ true /g)?.length;
+
+  async function runCli(...args: string[]): Promise<string> {
+    const { stdout, stderr } = await servers.runCli(...args, "--yes");
+    return stdout + stderr;
+  }
 
   it("restarts a server", async () => {
     const readPid = () => getServer("consul-2").run("systemctl show -p MainPID consul");

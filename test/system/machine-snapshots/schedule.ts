@@ -33,9 +33,7 @@ export function defineScheduleTests(servers: BootedServers): void {
     await servers.runOnAll("systemctl start consul-snapshot.service");
 
     const journals = await Promise.all(servers.machines.map((machine) => machine.journal("consul-snapshot.service")));
-    const listings = await Promise.all(
-      servers.machines.map((machine) => machine.run("ls -A /opt/consul/snapshots || :")),
-    );
+    const listings = await servers.runOnAll("ls -A /opt/consul/snapshots || :");
     equal(listings.filter((files) => files !== "").length, 1, journals.join("\n"));
 
     const leaderIndex = listings.findIndex((files) => files !== "");
@@ -59,9 +57,7 @@ export function defineScheduleTests(servers: BootedServers): void {
       await servers.runOnAll("systemctl start consul-snapshot.service");
     }
 
-    const counts = await Promise.all(
-      servers.machines.map((machine) => machine.run("ls /opt/consul/snapshots 2>/dev/null | wc -l")),
-    );
+    const counts = await servers.runOnAll("ls /opt/consul/snapshots 2>/dev/null | wc -l");
     deepEqual(counts.map(Number).sort(), [0, 1, 2]);
   });
 
