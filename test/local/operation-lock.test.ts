@@ -259,6 +259,10 @@ describe("the operation lock", function () {
       const asking = startCli({ workDir: local.project.workDir, envVars }, "server", "restart", "--stack", "local");
       await asking.waitForOutput(/Continue\?/);
       await supervisor.stopNode("server-3");
+      // It may have been the leader, and a repair that starts during an election has no lock to lose.
+      for (const name of servers.slice(0, 2)) {
+        await eventually("no leader", () => local.api(name).get("catalog/nodes?consistent"));
+      }
       const before = readPids();
 
       asking.child.stdin?.write("y\n");
