@@ -12,7 +12,7 @@ import { connectToApi, KubernetesApi } from "../../../lib/kubernetes/api";
 import { cacheName } from "../../../lib/node-cache/config";
 import type { PlainSettings } from "../../../settings";
 import { disableFeatures, editConfigBlock } from "../program/edit";
-import { Kube } from "./kube";
+import { ignoreNotFound, Kube } from "./kube";
 import { isKubernetesObject, kubeletStoppedAnnotation, Manifest, missingImage } from "./kube-objects";
 
 const namespace = "consul";
@@ -108,7 +108,10 @@ export class SimulatedAgents {
     const names = items.flatMap(({ metadata }) => metadata?.name ?? []);
     ok(names.length > 0, `${node} has a pod`);
 
-    for (const name of names) await this.core.patchNamespacedPod({ namespace, name, body }, mergePatch);
+    // The DaemonSet controller may still be deleting a pod of the previous rollout.
+    for (const name of names) {
+      await this.core.patchNamespacedPod({ namespace, name, body }, mergePatch).catch(ignoreNotFound);
+    }
     await this.core.patchNode({ name: node, body }, mergePatch);
     if (state === "running") return;
 
@@ -116,7 +119,9 @@ export class SimulatedAgents {
     await this.core.patchNodeStatus({ name: node, body: { status } }, mergePatch);
     const podStatus = { conditions: [{ type: "Ready", status: "False" }] };
     for (const name of names) {
-      await this.core.patchNamespacedPodStatus({ namespace, name, body: { status: podStatus } }, mergePatch);
+      await this.core
+        .patchNamespacedPodStatus({ namespace, name, body: { status: podStatus } }, mergePatch)
+        .catch(ignoreNotFound);
     }
     await this.kube.waitFor(`the pod on ${node} is not ready`, () => {
       ok(this.unready.has(node));

@@ -306,11 +306,6 @@ class RunningKube implements Kube {
   }
 
   async remove(objects: readonly Manifest[], seconds = 60): Promise<void> {
-    const ignoreNotFound = (error: unknown) => {
-      if (!(error instanceof k8s.ApiException && error.code === 404)) throw error;
-      return undefined;
-    };
-
     const reversed = sortForApply(objects).reverse();
     for (const object of reversed) {
       await this.objects
@@ -563,4 +558,9 @@ function describeError(error: unknown): string {
   }
   const { stderr, message } = error as Error & { stderr?: string };
   return stderr?.trim().split("\n").at(-1) ?? message;
+}
+
+export function ignoreNotFound(error: unknown): undefined {
+  if (!(error instanceof k8s.ApiException && error.code === 404)) throw error;
+  return undefined;
 }
