@@ -146,29 +146,17 @@ export class Project {
    * @returns the file that holds the region's state
    */
   useFakeServers(module = "region"): string {
-    const index = join(this.workDir, "index.ts");
-    const original = readFileSync(index, "utf8");
-    const patched = original.replace(
-      /(ecsApi|new EcsApi)\(loadCloudConfig\(\)\)/,
-      `...${formatFakeTransports(module)}`,
-    );
-    notEqual(patched, original, "index.ts was not patched and would call the real ECS API");
-
-    writeFileSync(index, patched);
+    this.replaceEcsApi("index.ts", /(ecsApi|new EcsApi)\(loadCloudConfig\(\)\)/, `...${formatFakeTransports(module)}`);
     return this.regionFile;
   }
 
   /** Like `useFakeServers`, for the requests that the `rotate` command sends itself. */
   useFakeServersInRotate(module = "region"): void {
-    const file = join(this.workDir, "cli/main.ts");
-    const original = readFileSync(file, "utf8");
-    const patched = original.replace(
-      "createRotateCommand()",
+    this.replaceEcsApi(
+      "cli/main.ts",
+      /createRotateCommand\(\)/,
       `createRotateCommand(${formatFakeTransports(module)}[0])`,
     );
-    notEqual(patched, original, "the CLI was not patched and would call the real ECS API");
-
-    writeFileSync(file, patched);
   }
 
   /** Replaces index.ts with a user's program. `ConsulCluster` and the fake `transports` are in its scope. */
@@ -180,6 +168,15 @@ export class Project {
       program,
     ];
     writeFileSync(join(this.workDir, "index.ts"), lines.join("\n"));
+  }
+
+  private replaceEcsApi(path: string, pattern: RegExp, replacement: string): void {
+    const file = join(this.workDir, path);
+    const original = readFileSync(file, "utf8");
+    const patched = original.replace(pattern, replacement);
+    notEqual(patched, original, `${path} was not patched and would call the real ECS API`);
+
+    writeFileSync(file, patched);
   }
 
   private installPlugins(realPlugins: Readonly<Record<string, string>>): void {
