@@ -6,6 +6,7 @@ import { version } from "@pulumi/pulumi/version";
 import { ChildProcess, spawn } from "child_process";
 import { once } from "events";
 import { Empty } from "google-protobuf/google/protobuf/empty_pb";
+import { exitWithEngine } from "./exit-with-engine";
 
 // A minimal Node.js language host, for a Pulumi CLI that was built from its Go module and therefore has none. It only
 // starts the SDK's own program runner and policy runner. It does not install dependencies, run other plugins, or tell the
@@ -118,8 +119,4 @@ server.bindAsync("127.0.0.1:0", grpc.ServerCredentials.createInsecure(), (error,
   console.log(String(port));
 });
 
-// Tests kill the engine, which then cannot stop its plugins.
-const enginePid = process.ppid;
-setInterval(() => {
-  if (process.ppid !== enginePid) process.exit(1);
-}, 1000);
+exitWithEngine();

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { LocalProviders } from "../../../cli/local-cluster/providers";
 import { unwrapSecrets } from "../../../cli/offline/secret-values";
 import { expandConfigTags } from "../../../lib/consul/instance/tags";
+import { exitWithEngine } from "./exit-with-engine";
 import { diffConfig, isUnauthorized, ProviderConfig } from "./kubernetes-config";
 import { readRegion, updateRegion } from "./region";
 
@@ -263,10 +264,7 @@ export function serveProvider(implementation: provider.Provider): void {
 
   if (process.env.FAKE_PLUGIN === "kubernetes") Reflect.set(Server.prototype, "register", registerWrapped);
 
-  // A killed engine cannot stop its plugins.
-  const enginePid = process.ppid;
-  setInterval(() => process.ppid === enginePid || process.exit(1), 1000).unref();
-
+  exitWithEngine();
   void provider.main(implementation, process.argv.slice(2));
 }
 
