@@ -1,6 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 import { AsyncResource } from "async_hooks";
-import { formatDocsPath } from "../lib/hints";
+import { formatCommand, formatDocsPath } from "../lib/hints";
 import { suggestRamPrefix } from "../settings/backups";
 
 /** Errors from Kubernetes, ECS (RunInstances), RAM and OSS for a name or an IP address that is already in use. */
@@ -8,6 +8,9 @@ const conflictError = /already ?exist|already allocated|AlreadyUsed|Duplicated/i
 
 /** Errors from ECS for an image or instance type that does not exist or is out of stock (docs/contributing/assumptions/cloud.md). */
 const unavailableError = /InvalidImageId|InvalidResourceType|InvalidInstanceType|NoStock|NotOnSale/;
+
+/** Errors from ECS (AttachDisk) for a disk that is not `Available`. */
+const diskInUseError = /IncorrectDiskStatus(?!\.Initializing)|InvalidDisk\.InUse|DiskId\.StatusNotSupported/;
 
 /**
  * One hook per program run, keyed by the run's resource monitor. The engine accepts each hook name only once, and a
@@ -52,6 +55,7 @@ const logHint: pulumi.ErrorHookFunction = async ({ type, name, newInputs, failed
 type Inputs = Readonly<Record<string, unknown>>;
 
 const instanceResourceType = "alicloud:ecs/instance:Instance";
+const attachmentResourceType = "alicloud:ecs/ecsDiskAttachment:EcsDiskAttachment";
 
 const mistakenMoveHint =
   "  - If this update replaces the Kubernetes provider, consul:cluster was taken for another cluster. Revert that change.";
@@ -59,6 +63,7 @@ const mistakenMoveHint =
 /** Explains how to fix a failed create. Undefined if the provider's own error needs no explanation. */
 export function formatCreateHint(type: string, name: string, inputs: Inputs, error: string): string | undefined {
   if (type === instanceResourceType && unavailableError.test(error)) return formatUnavailableHint(inputs);
+  if (type === attachmentResourceType) return formatAttachmentHint(inputs, error);
   if (!conflictError.test(error)) return undefined;
 
   const { subject, fix, alternative = "" } = describeConflict(type, name, inputs);
@@ -79,6 +84,21 @@ function formatUnavailableHint(inputs: Inputs): string {
     `in ${availabilityZone}. Set another imageId or instanceType for ${instanceName} in consul:servers.nodes and run ` +
     `\`pulumi up\` again. The other servers are not affected. See ${formatDocsPath("runbooks/server-down.md")}`
   );
+}
+
+function formatAttachmentHint(inputs: Inputs, error: string): string | undefined {
+  if (!diskInUseError.test(error) && !conflictError.test(error)) return undefined;
+
+  const { diskId, instanceId } = inputs as Readonly<Record<string, string>>;
+  return [
+    `Cannot attach data disk ${diskId}. Check where it is attached: \`aliyun ecs DescribeDisks --DiskIds '["${diskId}"]'\`.`,
+    `If that is ${instanceId}, an interrupted \`pulumi up\` did not record it. Do not delete the disk. Instead:`,
+    `  1. If the cluster is in use, check that \`${formatCommand("status")}\` reports all other servers as healthy voters.`,
+    `  2. Run \`aliyun ecs StopInstance --InstanceId ${instanceId} --StoppedMode KeepCharging\`, and wait until it is Stopped.`,
+    `  3. Run \`aliyun ecs DetachDisk --InstanceId ${instanceId} --DiskId ${diskId} --DeleteWithInstance false\`.`,
+    "  4. Run `pulumi up` again. It attaches the disk, and prints the command that starts the instance.",
+    `See ${formatDocsPath("runbooks/up-interrupted.md#reattach-a-data-disk")}`,
+  ].join("\n");
 }
 
 interface Conflict {

@@ -1,9 +1,9 @@
 import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { setTimeout as sleep } from "timers/promises";
 import { Project, requirePulumi } from "../support/engine/project";
-import { drainLog, readRegion, setInstanceStatus, updateRegion } from "../support/engine/region";
+import { detachDisk, drainLog, readRegion, setInstanceStatus, updateRegion } from "../support/engine/region";
 import { eventually } from "../support/harness/health";
-import { itInFullRun } from "../support/scope";
+import { describeInFullRun, itInFullRun } from "../support/scope";
 
 // Deploys prod-servers to a fake region. These tests cover the order in which the engine, the quorum gate's hooks and
 // the provider change servers, and recovery from a killed `up`.
@@ -133,23 +133,46 @@ describe("the prod-servers stack on ECS", function () {
     await project.expectSuccess(`${project.up} --expect-no-changes`);
   });
 
+  /** Does what the error of a failed `up` advises, and returns the last ECS action of that advice. */
+  function followHint(text: string): string {
+    const [, instanceId, diskId] = /StopInstance --InstanceId (\S+) [^]*DetachDisk .*--DiskId (\S+)/.exec(text) ?? [];
+    if (instanceId !== undefined && diskId !== undefined) {
+      setInstanceStatus(region, instanceId, "Stopped");
+      detachDisk(region, diskId);
+      return "DetachDisk";
+    }
+
+    const stoppedId = /StartInstance --InstanceId ([\w-]+)/.exec(text)?.[1];
+    if (stoppedId !== undefined) {
+      equal(readRegion(region).instances[stoppedId]?.disks.length, 1, "an instance must start with its data disk");
+      setInstanceStatus(region, stoppedId, "Running");
+      return "StartInstance";
+    }
+
+    const address = /An instance with \S+ IP address (\S+) already exists[^]*DeleteInstance/.exec(text)?.[1];
+    ok(address !== undefined, text);
+    updateRegion(region, ({ instances }) => {
+      const [id = "", orphan] = Object.entries(instances).find(([, instance]) => instance.address === address) ?? [];
+      deepEqual(orphan?.disks, [], "an orphaned instance must not have a data disk");
+      Reflect.deleteProperty(instances, id);
+    });
+    return "DeleteInstance";
+  }
+
   /**
    * Runs `up` until it succeeds, following the hint of each error.
-   * @returns the number of orphaned instances that had to be deleted
+   * @returns the repairs that were needed
    */
-  async function resumeUpdate(): Promise<number> {
+  async function resumeUpdate(): Promise<string[]> {
     await project.unlock();
-    for (let deleted = 0; ; deleted++) {
-      const { status, text } = await project.run(project.up);
-      if (status === 0) return deleted;
 
-      const address = /An instance with \S+ IP address (\S+) already exists[^]*DeleteInstance/.exec(text)?.[1];
-      ok(address !== undefined && deleted < 3, text);
-      updateRegion(region, ({ instances }) => {
-        const [id = "", orphan] = Object.entries(instances).find(([, instance]) => instance.address === address) ?? [];
-        deepEqual(orphan?.disks, [], "an orphaned instance must not have a data disk");
-        Reflect.deleteProperty(instances, id);
-      });
+    const repairs: string[] = [];
+    for (;;) {
+      const { status, text } = await project.run(project.up);
+      if (status === 0) return repairs;
+
+      ok(repairs.length < 3, text);
+      repairs.push(followHint(text));
     }
   }
 
@@ -161,7 +184,7 @@ describe("the prod-servers stack on ECS", function () {
     const hasStarted = eventually("no server is updated", () => notEqual(readDigests(), before), 600);
     notEqual((await project.run(project.up, hasStarted)).status, 0);
 
-    equal(await resumeUpdate(), 0);
+    deepEqual(await resumeUpdate(), []);
     for (const name of servers) assertRunsDesiredConfig(name);
   });
 
@@ -171,37 +194,11 @@ describe("the prod-servers stack on ECS", function () {
       await setConfig("consul:logLevel", i % 2 === 0 ? "warn" : "info");
       await project.run(project.up, sleep((upDurationMs * i) / kills));
 
-      equal(await resumeUpdate(), 0);
+      deepEqual(await resumeUpdate(), []);
 
       await project.expectSuccess(`${project.up} --expect-no-changes`);
       for (const name of servers) assertRunsDesiredConfig(name);
     }
-  });
-
-  itInFullRun("recovers by following the error hints, whenever the first `up` is killed", async () => {
-    const kills = 8;
-    let totalOrphans = 0;
-    for (let i = 1; i <= kills; i++) {
-      await project.expectSuccess("pulumi state unprotect --all --yes -s prod-servers");
-      await project.expectSuccess(project.destroy);
-      updateRegion(region, ({ instances }) => {
-        for (const id of Object.keys(instances)) Reflect.deleteProperty(instances, id);
-      });
-
-      // The last kill comes after an instance is created but before Pulumi records it.
-      const killWhen = i < kills ? sleep((upDurationMs * i) / kills) : waitForInstance("consul-2");
-      await project.run(project.up, killWhen);
-      const orphans = await resumeUpdate();
-      totalOrphans += orphans;
-
-      if (i === kills) equal(orphans, 1);
-      await project.expectSuccess(`${project.up} --expect-no-changes`);
-      deepEqual(
-        Object.values(readRegion(region).instances).map(({ disks }) => disks.length),
-        [1, 1, 1],
-      );
-    }
-    console.log(`      ${kills} kills, ${totalOrphans} orphaned instances deleted`);
   });
 
   it("leaves an instance that was converted in the console, and converts the others while they run", async () => {
@@ -231,5 +228,43 @@ describe("the prod-servers stack on ECS", function () {
     await project.expectSuccess("pulumi state unprotect --all --yes -s prod-servers");
     await project.expectSuccess("pulumi destroy -s prod-servers --yes --non-interactive");
     deepEqual(readRegion(region).instances, {});
+  });
+
+  describeInFullRun("recovers by following the error hints, if the first `up` is killed", () => {
+    before(() => project.expectSuccess("pulumi config rm -s prod-servers --path consul:servers.subscription"));
+
+    /** Starts and ends with an empty stack. Returns the repairs that were needed. */
+    async function killFirstUpdate(waitForKill: () => Promise<unknown>): Promise<string[]> {
+      await project.run(project.up, waitForKill());
+      updateRegion(region, (state) => (state.holdsAttachments = false));
+      const repairs = await resumeUpdate();
+
+      await project.expectSuccess(`${project.up} --expect-no-changes`);
+      deepEqual(
+        Object.values(readRegion(region).instances).map(({ disks }) => disks.length),
+        [1, 1, 1],
+      );
+
+      await project.expectSuccess("pulumi state unprotect --all --yes -s prod-servers");
+      await project.expectSuccess(project.destroy);
+      return repairs;
+    }
+
+    it("before it has recorded an attached disk", async () => {
+      updateRegion(region, (state) => (state.holdsAttachments = true));
+      const waitForDisk = () =>
+        eventually("no disk is attached", () => equal(getInstance("consul-1")?.disks.length, 1), 600);
+
+      deepEqual(await killFirstUpdate(waitForDisk), ["DetachDisk", "StartInstance"]);
+    });
+
+    it("before it has recorded an instance", async () => {
+      deepEqual(await killFirstUpdate(() => waitForInstance("consul-2")), ["DeleteInstance"]);
+    });
+
+    it("at any other point", async () => {
+      const parts = 8;
+      for (let part = 1; part < parts; part++) await killFirstUpdate(() => sleep((upDurationMs * part) / parts));
+    });
   });
 });

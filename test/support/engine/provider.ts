@@ -9,7 +9,7 @@ import { unwrapSecrets } from "../../../cli/offline/secret-values";
 import { expandConfigTags } from "../../../lib/consul/instance/tags";
 import { exitWithEngine } from "./exit-with-engine";
 import { diffConfig, isUnauthorized, ProviderConfig } from "./kubernetes-config";
-import { readRegion, updateRegion } from "./region";
+import { detachDisk, readRegion, updateRegion } from "./region";
 
 // A fake of Pulumi's provider plugins for the engine suite. Keys and certificates are real. It accepts any Alibaba
 // Cloud or Kubernetes resource, and records instances in the fake region (region.ts).
@@ -125,10 +125,7 @@ export class FakeProvider implements provider.Provider {
 
     const id = `${idPrefixes[type] ?? "x"}-${randomBytes(6).toString("hex")}`;
     if (type === instanceResource) await createInstance(id, inputs as unknown as InstanceInputs);
-    if (type === attachmentResource) {
-      const { diskId, instanceId } = inputs as { diskId: string; instanceId: string };
-      updateRegion(regionFile, ({ instances }) => instances[instanceId]?.disks.push(diskId));
-    }
+    if (type === attachmentResource) await attachDisk(String(inputs.diskId), String(inputs.instanceId));
     return { id, outs: { ...inputs, ...readComputedOutputs(id), arn: `acs:ram::1234567890123456:role/${id}` } };
   }
 
@@ -156,6 +153,7 @@ export class FakeProvider implements provider.Provider {
   }
 
   delete(id: string, urn: string, props: unknown) {
+    if (getType(urn) === attachmentResource) detachDisk(regionFile, String((props as Inputs).diskId));
     if (getType(urn) !== instanceResource) return Promise.resolve();
     updateRegion(regionFile, ({ instances, log }) => {
       if (instances[id]?.paidUntil !== undefined && (props as Inputs).forceDelete !== true) {
@@ -210,6 +208,17 @@ async function createInstance(id: string, inputs: InstanceInputs) {
 
   // Gives a test time to kill `up` after the instance exists but before the engine has recorded it.
   await sleep(1000);
+}
+
+async function attachDisk(diskId: string, instanceId: string): Promise<void> {
+  updateRegion(regionFile, ({ instances }) => {
+    if (Object.values(instances).some(({ disks }) => disks.includes(diskId))) {
+      throw new Error("ErrorCode: IncorrectDiskStatus");
+    }
+    instances[instanceId]?.disks.push(diskId);
+  });
+
+  while (readRegion(regionFile).holdsAttachments) await sleep(100);
 }
 
 function updateInstance(id: string, keys: readonly string[], inputs: InstanceInputs) {

@@ -32,7 +32,7 @@ export interface FakeInstance {
   installedVersion?: string;
   /** The user data that the instance was created with, in base64. */
   readonly userData?: string;
-  readonly disks: string[];
+  disks: string[];
   /** Set for a subscription instance. */
   paidUntil?: string;
 }
@@ -46,12 +46,20 @@ export interface Region {
   clusterId?: string;
   /** Images and instance types that the region no longer offers. */
   unavailable?: string[];
+  /** While this is set, the provider attaches disks, but does not report that to the engine. */
+  holdsAttachments?: boolean;
   /** Every change to an instance and every command run on one, except probes and uploads. */
   readonly log: string[];
 }
 
 export function readRegion(file: string): Region {
   return existsSync(file) ? (JSON.parse(readFileSync(file, "utf8")) as Region) : { instances: {}, log: [] };
+}
+
+export function detachDisk(file: string, diskId: string): void {
+  updateRegion(file, ({ instances }) => {
+    for (const instance of Object.values(instances)) instance.disks = instance.disks.filter((id) => id !== diskId);
+  });
 }
 
 /** Updates the region's file atomically. */

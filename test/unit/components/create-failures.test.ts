@@ -82,6 +82,26 @@ describe("formatCreateHint", () => {
     });
   });
 
+  describe("for a data disk that cannot be attached", () => {
+    const type = "alicloud:ecs/ecsDiskAttachment:EcsDiskAttachment";
+    const inputs = { diskId: "d-1", instanceId: "i-1" };
+
+    for (const code of ["IncorrectDiskStatus.", "InvalidDisk.InUse", "DiskId.StatusNotSupported"]) {
+      it(`stops the instance before it detaches the disk: ${code}`, () => {
+        match(
+          formatCreateHint(type, "thing", inputs, code) ?? "",
+          /healthy voters[^]*StopInstance --InstanceId i-1 [^]*DetachDisk --InstanceId i-1 --DiskId d-1 /,
+        );
+      });
+    }
+
+    it("returns nothing if the disk is not in use", () => {
+      for (const code of ["IncorrectDiskStatus.Initializing", "IncorrectInstanceStatus"]) {
+        equal(formatCreateHint(type, "thing", inputs, code), undefined);
+      }
+    });
+  });
+
   describe("for an instance whose image or instance type is unavailable", () => {
     const inputs = {
       instanceName: "consul-3",
