@@ -71,15 +71,38 @@ export interface QueryResults {
 export async function queryServers(deployment: Deployment): Promise<QueryResults> {
   const transport = deployment.servers;
   const hosts = await transport.list();
-  const runningHosts = hosts.filter(({ status }) => status === "Running");
 
+  // Whether a server is safe to stop takes samples that are seconds apart. Everything else is read meanwhile.
+  const [probes, early] = await Promise.all([
+    transport.run(hosts.filter(isRunning), probeQuorum()),
+    queryCluster(deployment, hosts),
+  ]);
+
+  // Which queries are sent depends on who responds and who leads, so an election can make them skip a check.
+  const hasSameRole = (server: QueriedServer): boolean => getRole(server) === getRole(addProbe(server, probes));
+  const results = early.servers.every(hasSameRole) ? early : await queryCluster(deployment, hosts);
+
+  return { ...results, servers: results.servers.map((server) => addProbe(server, probes)) };
+}
+
+/** Replaces a server's single sample with those of its probe. If either command has failed, the server shows that. */
+function addProbe(server: QueriedServer, probes: ReadonlyMap<string, CommandResult>): QueriedServer {
+  if (server.facts === undefined) return server;
+
+  const probed = parseServerResult(server.host, probes.get(server.host.id));
+  return probed.facts === undefined ? probed : { ...server, view: probed.view };
+}
+
+/** Takes one sample on each server, then queries those that respond. */
+async function queryCluster(deployment: Deployment, hosts: readonly Host[]): Promise<QueryResults> {
+  const transport = deployment.servers;
   const { dataDir, snapshotDir, unitPattern } = transport.layout;
   const configFields = protectedFields.map((field) => `DebugConfig.${field}`).join(" ");
   const command: Command = [
-    ...probeQuorum(),
+    ...probeQuorum(1),
     { script: "diagnostics/status.sh", args: [dataDir, snapshotDir, unitPattern, configFields] },
   ];
-  const results = await transport.run(runningHosts, command);
+  const results = await transport.run(hosts.filter(isRunning), command);
   const servers = hosts.map((host) => parseServerResult(host, results.get(host.id)));
 
   // The leader comes first, because followers forward their requests to it.
@@ -124,6 +147,15 @@ async function queryAgents(
     problem = `${host.name}: ${result.problem}`;
   }
   return { agents: { problem } };
+}
+
+function isRunning({ status }: Host): boolean {
+  return status === "Running";
+}
+
+function getRole(server: Server): "leader" | "follower" | "unresponsive" {
+  if (isLeader(server)) return "leader";
+  return isResponding(server) ? "follower" : "unresponsive";
 }
 
 /** Unlike its facts, this needs no token, which a server with other data may not know. */

@@ -1,6 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, doesNotMatch, equal, match, ok, rejects, throws } from "assert/strict";
 import { spawnSync } from "child_process";
+import { EventEmitter, once } from "events";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { basename, delimiter, join } from "path";
@@ -22,6 +23,7 @@ import { generatePrivateKey, issueSelfSignedCert } from "../../../../cli/local-c
 import { FakeCloud, MutableSample } from "../../../../cli/offline/fake-cloud";
 import { stackConfig } from "../../../../cli/project/stack-file";
 import { Command, probeQuorum } from "../../../../lib/consul/commands";
+import type { CommandResult } from "../../../../lib/transport/transport";
 import { loadSettings } from "../../../../settings";
 import { FakeBucket } from "../../../support/fake-bucket";
 import { fakePulumi } from "../../../support/fake-pulumi";
@@ -564,14 +566,19 @@ describe("evaluating the status of a deployment", () => {
   });
 });
 
+function listScripts(command: Command): string {
+  return command.map(({ script }) => script).join(" ");
+}
+
 /** Healthy servers that also respond to the scripts that `status` runs. */
 class StatusCloud extends FakeCloud {
-  override respond(server: string, command: Command) {
+  override respond(server: string, command: Command): CommandResult {
     const quorum = super.respond(server, probeQuorum());
-    const scripts = command.map(({ script }) => script).join(" ");
+    const scripts = listScripts(command);
 
     if (scripts === "instance/quorum.sh diagnostics/status.sh" && "output" in quorum) {
-      return { output: `${quorum.output}version ${serverVersion}\ncertificate Nov 29 13:40:08 2027 GMT\n` };
+      const samples = quorum.output.split("\n").slice(0, Number(command[0]?.args[0]));
+      return { output: [...samples, `version ${serverVersion}`, "certificate Nov 29 13:40:08 2027 GMT"].join("\n") };
     }
     if (scripts === "diagnostics/agents.sh scripts/outdated-nodes.sh scripts/without-token.sh") {
       return { output: "members 2\nconsul-1\nconsul-2\nconsul-3\n" };
@@ -584,6 +591,32 @@ class CloudWithStoppedServer extends StatusCloud {
   override async machines() {
     const hosts = await super.machines();
     return hosts.map((host) => (host.name === "consul-2" ? { ...host, status: "Stopped" } : host));
+  }
+}
+
+/** The quorum probe returns only after the agents have been queried. */
+class CloudWithSlowProbe extends StatusCloud {
+  private readonly events = new EventEmitter();
+
+  override async run(ids: readonly string[], command: Command) {
+    const scripts = listScripts(command);
+    if (scripts === "instance/quorum.sh") await once(this.events, "agents");
+    if (scripts.startsWith("diagnostics/agents.sh")) this.events.emit("agents");
+    return super.run(ids, command);
+  }
+}
+
+/** Has an unfinished restore. Each server sees no leader when it first reports its status. */
+class CloudAfterElection extends StatusCloud {
+  private readonly queried = new Set<string>();
+
+  override respond(server: string, command: Command): CommandResult {
+    const scripts = listScripts(command);
+    if (scripts === "snapshots/cluster.sh") return { output: "restore {}\n" };
+    if (!scripts.endsWith("status.sh") || this.queried.has(server)) return super.respond(server, command);
+
+    this.queried.add(server);
+    return { output: `${JSON.stringify({ leader: "", health: null, raft: null, self: { state: "Candidate" } })}\n` };
   }
 }
 
@@ -689,6 +722,36 @@ describe("the status command", () => {
     equal(code, 1);
     match(stdout, /^- consul-2 \(i-consul-2\) is Stopped: start it/m);
   });
+
+  it("sends its other queries while the servers take their samples", async () => {
+    const cloud = new CloudWithSlowProbe(fakeServers);
+    const { code, stdout } = await runStatus(["prod"], cloud);
+
+    equal(code, 0, stdout);
+    equal(cloud.commands.filter(([call]) => call?.script === "diagnostics/consistency.sh").length, 1);
+  });
+
+  it("checks for an unfinished restore even if a leader is elected just after its first query", async () => {
+    const { code, stdout } = await runStatus(["prod"], new CloudAfterElection(fakeServers));
+
+    equal(code, 1);
+    match(stdout, /^- .*restore/m);
+    doesNotMatch(stdout, /no leader/);
+  });
+
+  for (const scripts of ["instance/quorum.sh", "instance/quorum.sh diagnostics/status.sh"]) {
+    it(`exits with 1 if only ${scripts} fails on a server`, async () => {
+      const cloud = new StatusCloud(fakeServers);
+      const respond = cloud.respond.bind(cloud);
+      cloud.respond = (server, command) =>
+        server === "consul-2" && listScripts(command) === scripts ? { problem: "Timeout" } : respond(server, command);
+
+      const { code, stdout } = await runStatus(["prod"], cloud);
+
+      equal(code, 1);
+      match(stdout, /^- consul-2 is not responding \(Timeout\)/m);
+    });
+  }
 
   it("neither prints a secret nor sends one to the servers", async () => {
     const secrets = { managementToken: "s3cret-1", agentToken: "s3cret-2", gossipKeys: ["s3cret-3"] };
