@@ -70,10 +70,8 @@ function readMemory({ nodes, servers }: Testbed): Promise<number[]> {
 export const agentRollout: ClusterEvent = {
   name: "Agent rollout",
   async inject(testbed) {
-    const start = Date.now();
     const { agents, caches } = await countRestarts(testbed, () => testbed.deployment.updateAgents());
     return {
-      note: `took ${Math.round((Date.now() - start) / 1000)} s`,
       targets: { "every agent restarts": agents === testbed.nodes.length, "no cache restarts": caches === 0 },
     };
   },

@@ -23,10 +23,9 @@ export const logLevelChange: ClusterEvent = {
 };
 
 async function observeReload(testbed: Testbed, change: () => Promise<void>): Promise<Observation> {
-  const start = Date.now();
   const { agents, caches } = await countRestarts(testbed, change);
   return {
-    note: `${agents + caches} pods restarted, took ${Math.round((Date.now() - start) / 1000)} s`,
+    note: `${agents + caches} pods restarted`,
     targets: { "no pod restarts": agents + caches === 0 },
   };
 }
