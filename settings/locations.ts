@@ -30,9 +30,10 @@ export function listLocations({ cluster, servers }: Settings): Location[] {
   return locations;
 }
 
-export function describeMove({ kind, value }: Location, deployedValue: string): string {
+/** @param lastValue that of the last update. Even if it failed, it may have started servers there. */
+export function describeMove({ kind, value }: Location, lastValue: string): string {
   return (
-    `${effects[kind]} (deployed: ${deployedValue}; now: ${value}). Undo the change. ` +
-    `If it is intended, first download a snapshot of any data that you need, then add ${kind} to consul:gate.allowDeletion`
+    `${effects[kind]} (last update: ${lastValue}; now: ${value}). Undo the change. If it is intended, or corrects ` +
+    `a failed update, first download a snapshot of any data that you need, then add ${kind} to consul:gate.allowDeletion`
   );
 }

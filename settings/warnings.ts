@@ -60,6 +60,13 @@ export function collectWarnings(settings: Settings, region = ""): string[] {
     );
   }
 
+  const { allowDeletion = [] } = settings.gate;
+  if (allowDeletion.length > 0) {
+    warnings.push(
+      `consul:gate.allowDeletion ${allowDeletion.join(", ")} turns off a check that prevents an outage or data loss. Remove it once the update that needs it has succeeded`,
+    );
+  }
+
   warnings.push(...collectProductionWarnings(settings));
   return [...warnings, ...collectCidrWarnings(settings), ...collectEncryptionWarnings(settings)];
 }

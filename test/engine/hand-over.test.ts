@@ -1,6 +1,7 @@
 import { doesNotMatch, match } from "assert/strict";
 import { readFileSync, writeFileSync } from "fs";
 import { Project, requirePulumi } from "../support/engine/project";
+import { readRegion, setInstanceStatus } from "../support/engine/region";
 import { itInFullRun } from "../support/scope";
 import { applyChange } from "../support/setting-changes";
 
@@ -58,6 +59,28 @@ describe("a change that would delete an object in use", function () {
     project.editConfig((config) => applyChange(config, change));
 
     match(await project.expectFailure("pulumi preview"), /add namespace to[^]*add server-volumes to/);
+  });
+
+  itInFullRun("rolls back a move that has failed halfway only once that is confirmed too", async () => {
+    const confirm = (): void => configure({ "consul:gate": { allowDeletion: ["namespace"] } });
+    const setServerStatus = (status: "Running" | "Stopped"): void => {
+      const [id = ""] = Object.keys(readRegion(project.regionFile).instances);
+      setInstanceStatus(project.regionFile, id, status);
+    };
+
+    project.editConfig((config) => applyChange(config, { "cluster.namespace": "other" }));
+    confirm();
+    setServerStatus("Stopped");
+    match(await project.expectFailure(project.up), /is Stopped/);
+    setServerStatus("Running");
+
+    writeFileSync(project.stackFile, deployed);
+    match(await project.expectFailure("pulumi preview"), /last update: other; now: consul\).*corrects a failed update/);
+
+    confirm();
+    match(await project.expectSuccess(project.up), /allowDeletion namespace turns off a check/);
+    writeFileSync(project.stackFile, deployed);
+    await project.expectSuccess("pulumi preview --expect-no-changes");
   });
 
   it("deletes the CoreDNS patch and the nodes' rules only once that is confirmed", async () => {

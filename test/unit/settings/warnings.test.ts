@@ -15,6 +15,7 @@ describe("the Docker Hub warning for mainland China", () => {
       downloadMirror: "https://mirror.example.com",
       downloadSha256: "0".repeat(64),
       apps: [],
+      gate: {},
       ...overrides,
       servers: { platform: "ecs", nodes: [], allowedCidrs: { nodes: [], api: [] } },
     };
@@ -37,7 +38,7 @@ describe("warnings for values that work but are risky", () => {
     const input = replaceValueAt(decodeSettings(stackConfig(stack), "consul"), path, value) as Record<string, unknown>;
     const warnings = collectWarnings(parseSettings(input, undefined, "cn-hangzhou"));
 
-    const relevant = warnings.filter((warning) => /^consul:(servers|agents)\./.test(warning));
+    const relevant = warnings.filter((warning) => /^consul:(servers|agents|gate)\./.test(warning));
     return relevant.map((warning) => warning.split(" ", 2).join(" "));
   }
 
@@ -67,6 +68,13 @@ describe("warnings for values that work but are risky", () => {
 
     deepEqual(listWarnedSettings("prod", path, "59s"), ["consul:agents.reconnectTimeout 59s"]);
     deepEqual(listWarnedSettings("prod", path, "1m"), []);
+  });
+
+  it("names a permission to delete, which would otherwise stay in the stack file", () => {
+    deepEqual(listWarnedSettings("prod", ["gate"], { allowDeletion: ["namespace"] }), [
+      "consul:gate.allowDeletion namespace",
+    ]);
+    deepEqual(listWarnedSettings("prod", ["gate"], { allowDeletion: [] }), []);
   });
 });
 
