@@ -1,27 +1,37 @@
 import { existsSync, readFileSync } from "fs";
 import { join } from "path";
+import type { PlainSettings } from "../../settings";
 import type { Stack } from "../deployment/stack";
 
 /** The secrets in the stack's outputs and settings and, for a local cluster, in its state file. */
 export function listKnownSecrets({ outputs, settings, directory }: Stack): string[] {
-  const secrets = [
-    ...outputs.gossipKeys,
-    outputs.agentToken,
-    outputs.managementToken,
-    settings.gossip.existingKey,
-    settings.migration?.legacyTls?.caKey,
-    settings.cluster?.kubeconfig,
-    settings.registryCredentials?.password,
-    settings.alerts?.signingSecret,
-    ...listUrlSecrets(settings.alerts?.webhookUrl),
-    ...listUrlSecrets(settings.alerts?.heartbeatUrl),
-  ].filter((secret) => secret !== undefined);
+  const secrets = [...outputs.gossipKeys, outputs.agentToken, outputs.managementToken, ...listSecretSettings(settings)];
 
   const stateFile = directory === undefined ? undefined : join(directory, "state.json");
   if (stateFile !== undefined && existsSync(stateFile)) {
     secrets.push(...findGeneratedSecrets(JSON.parse(readFileSync(stateFile, "utf8"))));
   }
   return secrets;
+}
+
+export function listSecretSettings({
+  gossip,
+  migration,
+  cluster,
+  registryCredentials,
+  alerts,
+}: PlainSettings): string[] {
+  return [
+    gossip.existingKey,
+    migration?.legacyTls?.caKey,
+    cluster?.kubeconfig,
+    registryCredentials?.password,
+    // A pull secret holds this in base64.
+    registryCredentials && `${registryCredentials.username}:${registryCredentials.password}`,
+    alerts?.signingSecret,
+    ...listUrlSecrets(alerts?.webhookUrl),
+    ...listUrlSecrets(alerts?.heartbeatUrl),
+  ].filter((secret) => secret !== undefined);
 }
 
 /** A secret URL, and those of its parts that are long enough to be its token. */

@@ -51,10 +51,15 @@ export function redactLines(lines: readonly string[], knownSecrets: readonly str
   });
 }
 
-function createRedactor(texts: readonly string[], knownSecrets: readonly string[]): (text: string) => string {
-  const secrets = [...new Set(knownSecrets.flatMap(listEncodings))]
+/** What to replace in a text to remove these secrets, longest first. A very short one would match unrelated text. */
+export function listSecretForms(knownSecrets: readonly string[]): string[] {
+  return [...new Set(knownSecrets.flatMap(listEncodings))]
     .filter((secret) => secret.length >= minSecretLength)
     .sort((a, b) => b.length - a.length);
+}
+
+function createRedactor(texts: readonly string[], knownSecrets: readonly string[]): (text: string) => string {
+  const secrets = listSecretForms(knownSecrets);
 
   const publicIds = new Set(texts.flatMap(findPublicIds));
   for (const secret of secrets) publicIds.delete(secret);

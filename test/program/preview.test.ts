@@ -1,4 +1,4 @@
-import { deepEqual, equal, match, ok, rejects } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, match, ok, rejects } from "assert/strict";
 import { execFile } from "child_process";
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
@@ -195,6 +195,22 @@ describe("npm run preview", () => {
         !text.includes(Buffer.from("encrypted ").toString("base64").slice(0, 12)),
         "the placeholder key is not masked",
       );
+    });
+
+    it("masks secret settings that are not encrypted", async () => {
+      const alerts = {
+        webhookUrl: "https://oapi.dingtalk.com/robot/send?access_token=s3cret&a='b'",
+        signingSecret: 's3cret"signing',
+        heartbeatUrl: "https://ping.example.com/s3cret",
+      };
+      const result = await previewWith(
+        `  consul:alerts: ${JSON.stringify(alerts)}\n  consul:registryCredentials: { username: ci, password: s3cret }\n`,
+      );
+      const text = formatPreview(result, { full: true });
+
+      match(text, /consul-alerts\.service/);
+      match(text, /"auth":"\[secret\]"/);
+      doesNotMatch(text + JSON.stringify(result), /s3cret/);
     });
 
     it("substitutes a valid placeholder for each encrypted value", async () => {

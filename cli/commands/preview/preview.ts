@@ -6,10 +6,13 @@ import { DeclaredItem, pathOf } from "../../../lib/contents/model";
 import { escapeControlCharacters } from "../../../lib/escape";
 import type { ResourceView } from "../../../policy/resources";
 import { findViolations, readStackSettings } from "../../../policy/rules";
+import { readSettings } from "../../../settings";
 import { FixtureRun, runFixture } from "../../offline/fixtures";
 import type { RegisteredResource } from "../../offline/resource-recorder";
 import { projectDir } from "../../project/paths";
 import { readStackFile } from "../../project/stack-file";
+import { listSecretSettings } from "../../redaction/known-secrets";
+import { listSecretForms } from "../../redaction/redact";
 import { formatUnresolvedSettings, formatYaml, Preview, PreviewResource, ResourceDiff } from "./format";
 import { formatGoldenFile, readGoldenFile } from "./golden-files";
 import { findUserProgram, runUserProgram } from "../../offline/user-program";
@@ -40,7 +43,9 @@ export async function preview(stack: string, golden = readGoldenFile(stack), dir
     throw new Error(`${(cause as Error).message}\n${formatUnresolvedSettings(unresolved)}`, { cause });
   });
 
-  const secrets = listSecrets(run);
+  // A stack file can hold a secret setting without encryption.
+  const secretSettings = userProgram === undefined ? listSecretSettings(readSettings(run.config)) : [];
+  const secrets = [...listSecretForms(secretSettings), ...listSecrets(run)];
   const resources = parseResources(formatGoldenFile(run), secrets);
 
   // As in the policy pack, the stack name stands in for a missing environment: prod-b is prod.
