@@ -37,6 +37,11 @@ export const contentsSettings: readonly string[] = [
   "consul:contentsAllowDeletions",
 ];
 
+/** Unlike `readProject`, this does not fall back to the package's own file. */
+export function hasProjectFile(directory = projectDir): boolean {
+  return ["Pulumi.yaml", "Pulumi.yml", "Pulumi.json"].some((name) => existsSync(join(directory, name)));
+}
+
 export function hasStackFile(stack: string): boolean {
   return existsSync(resolvePulumiFile(projectDir, `Pulumi.${stack}.yaml`));
 }

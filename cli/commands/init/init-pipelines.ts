@@ -2,7 +2,7 @@ import { Streams, UsageError } from "../../framework/command";
 import { projectDir } from "../../project/paths";
 import { createPipelines } from "./create";
 import { InitOptions, Warn } from "./model";
-import { assertPipelinesAbsent, planPipelines, warnAboutInstallation } from "./pipelines/plan";
+import { assertPipelinesAbsent, assertProjectExists, planPipelines, warnAboutInstallation } from "./pipelines/plan";
 import { describePipelines, formatFiles, showWarnings } from "./report";
 
 /** `init` without a stack adds pipelines to an existing project. @returns the exit code */
@@ -12,6 +12,8 @@ export async function runInitPipelines(options: InitOptions, write: Streams["wri
   if (forge === undefined || describesStack) {
     throw new UsageError("missing required argument 'stack'. Pass the name of the new stack, or only --pipelines");
   }
+
+  assertProjectExists(projectDir);
 
   const warnings: string[] = [];
   const warn: Warn = (message) => void warnings.push(message);

@@ -7,7 +7,7 @@ import { formatDocsPath, packaged } from "../../../lib/hints";
 import { UsageError } from "../../framework/command";
 import { bundledProgramEntry, runsBundledProgram } from "../../project/bundled-program";
 import { programDir, projectDir } from "../../project/paths";
-import { readProject } from "../../project/stack-file";
+import { hasProjectFile, readProject } from "../../project/stack-file";
 
 const packageName = "consul-alicloud";
 /** CommonJS even if the directory's package.json has "type": "module". */
@@ -38,7 +38,7 @@ export function planProjectSetup(): ProjectSetup {
   const hasFile = (name: string) => existsSync(join(projectDir, name));
   const install = isInstalled() ? undefined : findPackageSource();
 
-  if (["Pulumi.yaml", "Pulumi.yml", "Pulumi.json"].some(hasFile)) {
+  if (hasProjectFile()) {
     const { name, main } = readProject();
     if (hasFile("Pulumi.yaml") && runsBundledProgram(projectDir, main)) return { name, files: {}, install };
 

@@ -1,8 +1,9 @@
 import { spawnSync } from "child_process";
 import { existsSync, lstatSync, readFileSync } from "fs";
 import { isAbsolute, join, relative, resolve } from "path";
+import { formatDocsPath } from "../../../../lib/hints";
 import { UsageError } from "../../../framework/command";
-import { listStackNames, parseConfigValue, readStackFile } from "../../../project/stack-file";
+import { hasProjectFile, listStackNames, parseConfigValue, readStackFile } from "../../../project/stack-file";
 import { Forge, Warn } from "../model";
 import { inferEnvironment, NewStack } from "../names";
 import { githubWorkflow, renderGithubFiles } from "./github";
@@ -60,10 +61,10 @@ function listCloudStacks(project: string, warn: Warn): PipelineStack[] {
 
     const { config } = readStackFile(name, project);
     const servers = parseConfigValue(config, "consul:servers") as { platform?: string } | undefined;
-    if (servers?.platform === "local") return [];
-
     // A user's own program has its settings in code.
     const environment = config["consul:environment"] ?? inferEnvironment(name);
+    if (servers?.platform === "local" || environment === "local") return [];
+
     const hasOnlyAgents = config["consul:serversStack"] !== undefined || (!servers && name.endsWith("-agents"));
     return { ref: name, name, environment, role: hasOnlyAgents ? "agents" : "all" };
   });
@@ -100,6 +101,16 @@ export function assertPipelinesAbsent({ files }: Pipelines, project: string): vo
 
   const names = existing.map(({ file }) => file).join(" and ");
   throw new UsageError(`will not overwrite ${names}. Pass --dry-run to print the new version, or delete the old one`);
+}
+
+/** @throws UsageError if `pulumi` would find no project, although the offline commands work without one */
+export function assertProjectExists(project: string): void {
+  if (hasProjectFile(project)) return;
+
+  throw new UsageError(
+    "this directory has no Pulumi.yaml, so the pipelines could not deploy it. Create a stack with `init STACK`, or " +
+      `add the project's files yourself (${formatDocsPath("operations/init.md#without-a-clone")})`,
+  );
 }
 
 /** For a new stack in a project that already has pipelines. */

@@ -8,6 +8,7 @@ import { Forge } from "../../../../../cli/commands/init/model";
 import { pulumiVersion } from "../../../../../cli/commands/init/pipelines/model";
 import {
   assertPipelinesAbsent,
+  assertProjectExists,
   Pipelines,
   PipelineStack,
   planPipelines,
@@ -50,9 +51,17 @@ describe("the pipelines that init writes", () => {
     write("Pulumi.b copy.yaml", "");
     write("Pulumi.dev.yaml", "");
     write("Pulumi.local.yaml", "config: { consul:servers: { platform: local } }");
+    write("Pulumi.unfinished.yaml", "config: { consul:environment: local }");
 
     deepEqual(plan("github").stacks, ["dev", "b", "prod", "a"]);
     match(warnings.join(), /leave out Pulumi\.b copy\.yaml/);
+  });
+
+  it("need a Pulumi project", () => {
+    assertProjectExists(project);
+
+    rmSync(join(project, "Pulumi.yaml"));
+    throws(() => assertProjectExists(project), /has no Pulumi\.yaml.*init\.md#without-a-clone/);
   });
 
   it("are at the root of the repository, and run in the project's directory", () => {
