@@ -7,7 +7,8 @@ import { join } from "path";
 /** Whether this is the compiled npm package rather than the sources. */
 export const packaged = __filename.endsWith(".js");
 
-const installedDocsDir = "node_modules/consul-alicloud/docs";
+const installedDir = "node_modules/consul-alicloud";
+const installedDocsDir = `${installedDir}/docs`;
 const ownDocsDir = join(__dirname, packaged ? "../../docs" : "../docs");
 
 let userHasClone = !packaged;
@@ -36,4 +37,10 @@ export function formatDocsPath(page: string): string {
 /** For a file that the user commits, which must not contain a path of this machine. */
 export function formatPortableDocsPath(page: string): string {
   return `${userHasClone ? "docs" : installedDocsDir}/${page}`;
+}
+
+/** The first line of a stack file, with which editors complete and validate its settings. */
+export function formatSchemaComment(): string {
+  const schema = "settings/stack-file.schema.json";
+  return `# yaml-language-server: $schema=${userHasClone ? schema : `${installedDir}/${schema}`}`;
 }

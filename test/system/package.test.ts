@@ -81,6 +81,7 @@ describe("the package", function () {
       "dist/Pulumi.local.yaml",
       "dist/cli/tools/consul/go.sum",
       "dist/cli/tools/crane/go.sum",
+      "settings/stack-file.schema.json",
       "docs/ram-policy.json",
       "docs/ram-policy-read-only.json",
       "docs/ram-policy-verify.json",

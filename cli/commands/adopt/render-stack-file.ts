@@ -1,7 +1,7 @@
 import { isIPv4 } from "net";
 import { ports } from "../../../lib/consul/config/node-config";
 import { escapeControlCharacters } from "../../../lib/escape";
-import { formatPortableDocsPath, packaged } from "../../../lib/hints";
+import { formatPortableDocsPath, formatSchemaComment } from "../../../lib/hints";
 import { schema } from "../../../settings";
 import { listServerGossipPorts } from "./blockers";
 import { Cluster, coversName, usesTls } from "./cluster";
@@ -17,10 +17,8 @@ export function renderStackFile(cluster: Cluster, plan: AdoptionPlan, ca: string
   const { document, version } = plan;
   const replacesServers = plan.way !== "stay";
   const hasValidDatacenter = datacenter !== undefined && schema.shape.datacenter.safeParse(datacenter).success;
-  const lines: string[] = [];
 
-  if (!packaged) lines.push("# yaml-language-server: $schema=settings/stack-file.schema.json");
-  lines.push(`# See ${document} for the steps. Replace every <placeholder>.`);
+  const lines = [formatSchemaComment(), `# See ${document} for the steps. Replace every <placeholder>.`];
   if (plan.obstacles.length > 0) {
     lines.push("# Do not deploy this file. Fix these blockers, delete the file and run `adopt` again:");
     lines.push(...plan.obstacles.map((obstacle) => `# - ${escapeLine(obstacle)}`));

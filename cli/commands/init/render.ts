@@ -1,6 +1,6 @@
 import { canEncryptSystemDisk, isMainlandChina } from "../../../lib/alicloud/regions";
 import { recommendedVersion } from "../../../lib/consul/versions/releases";
-import { formatCommand, formatPortableDocsPath, packaged } from "../../../lib/hints";
+import { formatCommand, formatPortableDocsPath, formatSchemaComment } from "../../../lib/hints";
 import { suggestRamPrefix } from "../../../settings/backups";
 import { certificateDefaults, chooseBucketName, chooseTimeZone } from "./defaults";
 import { Plan, Server } from "./model";
@@ -41,9 +41,8 @@ export function renderStackFile(plan: Plan, role: NewStack["role"], serversStack
     ...(plan.environment === "dev" ? [] : renderMaintenance(plan)),
   ];
 
-  const schemaHint = packaged ? [] : ["# yaml-language-server: $schema=settings/stack-file.schema.json"];
   const header = `# Written by \`init\`. All settings are in ${formatPortableDocsPath("reference/settings.md")}.`;
-  return `${[...schemaHint, header, "config:", ...indent(config)].join("\n")}\n`;
+  return `${[formatSchemaComment(), header, "config:", ...indent(config)].join("\n")}\n`;
 }
 
 function renderMirrorHint(location: string, checksum: string): string {
