@@ -86,7 +86,7 @@ function collectProductionWarnings({ environment, servers, backups, alerts, moni
   if (alerts === undefined && !monitoring?.rules) {
     warnings.push(
       servers.platform === "ecs"
-        ? `consul:alerts is not set, so this prod stack notifies nobody of a failure. Run \`pulumi config set --secret --path consul:alerts.webhookUrl\` (${formatDocsPath("operations/alerts.md")})`
+        ? `consul:alerts is not set, so this prod stack notifies nobody of a failure. Run \`pulumi config set -s STACK --secret --path consul:alerts.webhookUrl\` (${formatDocsPath("operations/alerts.md")})`
         : `consul:monitoring installs no alert rules, so this prod stack notifies nobody of a failure. Enable them (${formatDocsPath("operations/monitoring.md")})`,
     );
   }

@@ -14,6 +14,7 @@ import { recommendedVersion } from "../../../../../lib/consul/versions/releases"
 import { elementAt } from "../../../../support/harness/health";
 import { Account, ackClusterId, createAccount, createImage, imageId } from "../../../../support/alicloud/account";
 import { useFakeAlicloud } from "../../../../support/alicloud/hooks";
+import { readProjectFile } from "../../../../support/project-files";
 import { runCommand } from "../../../../support/run-command";
 
 // Covers discovery with --dry-run. test/engine/init.test.ts covers the files, the stacks and the prompts.
@@ -82,6 +83,13 @@ describe("init", function () {
     account.vswitches.push({ ...getVswitch(zoneIndex), id, cidr });
     account.snatEntries.push(...account.snatEntries.slice(0, 1).map((entry) => ({ ...entry, vswitchId: id })));
   }
+
+  it("writes the stack file that the manual shows", async () => {
+    const { stacks } = await init("prod-a", "--datacenter", "prod");
+    const withoutComments = stacks[0]?.content.replace(/^ *#.*\n/gm, "");
+
+    equal(withoutComments, /```yaml\n(config:[^]*?)```/.exec(readProjectFile("docs/operations/init.md"))?.[1]);
+  });
 
   it("writes a short stack file for a trial, in which nothing is protected", async () => {
     const report = await init();
