@@ -111,7 +111,8 @@ describe("consul:alerts", () => {
   });
 
   it("is redacted in logs and debug bundles, also if only its token appears", () => {
-    const stack = { settings: parseSettings({ environment, servers, alerts }), outputs: { gossipKeys: [] } };
+    const outputs = { gossipKeys: [], agentToken: "", managementToken: "" };
+    const stack = { settings: parseSettings({ environment, servers, alerts }), outputs };
     const lines = [...Object.values(alerts), `invalid: ${token}`, `GET /${checkId}`];
 
     doesNotMatch(redactLines(lines, listKnownSecrets(stack as unknown as Stack)).join(), anySecret);
