@@ -73,7 +73,7 @@ describe("contents with the real engine", function () {
     });
     afterEach(() => project.remove());
 
-    it("keeps a key that moves between two folders", async () => {
+    itInFullRun("keeps a key that moves between two folders", async () => {
       configure(withOrders);
       await up();
       await createAppToken();
@@ -90,7 +90,7 @@ describe("contents with the real engine", function () {
       }
     });
 
-    it("keeps a key that moves between two stacks, in either order", async () => {
+    itInFullRun("keeps a key that moves between two stacks, in either order", async () => {
       await createStack("two", withOrders);
       await up();
       const before = await test.consul.get("kv/config/limit");

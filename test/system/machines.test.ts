@@ -591,7 +591,7 @@ describe("servers booted from the program's user data", function () {
     assert.equal(await readNodeId(server3), id);
   });
 
-  it("does not touch a disk with a foreign file system", async () => {
+  itInFullRun("does not touch a disk with a foreign file system", async () => {
     const [, , disk] = disks as [Disk, Disk, Disk];
     const foreign = await network.createDisk({ serial: disk.serial, size: 64 });
     await server2.attach(foreign);

@@ -110,7 +110,6 @@ export const rolloutWithNotReadyNode: ClusterEvent = {
 
 export const badImage: ClusterEvent = {
   name: "Agent rollout of a bad image, then a rollback",
-  core: true,
   async inject(testbed) {
     const { deployment, nodes } = testbed;
 

@@ -37,7 +37,7 @@ export const scenarios: readonly PodScenario[] = [
   hungCache,
   buildRotation("gossip key"),
   buildRotation("CA"),
-  { ...buildRotation("agent token"), core: true },
+  buildRotation("agent token"),
   buildRotation("application token"),
   // Late, when the other deployments no longer compete for the CPU.
   cacheCost,
