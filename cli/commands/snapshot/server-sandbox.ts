@@ -9,7 +9,7 @@ import { Snapshot } from "../../snapshots/select";
 import { reserveWorkDir, uploadFile } from "../../snapshots/transfer";
 import { buildSandboxConfig, Sandbox } from "./sandbox";
 
-/** What Consul needs to load a snapshot (docs/reference/measurements.md), with a margin. */
+/** The peak resident size of Consul 1.14.11 while it loads an empty, a large or a many-key snapshot, with a margin. */
 const memory = { baseBytes: 128 << 20, bytesPerStateByte: 2, bytesPerKey: 2048 };
 
 /** Loads a snapshot into a throwaway Consul on a server, with that server's binary. */
