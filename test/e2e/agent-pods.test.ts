@@ -14,6 +14,8 @@ import { eventually } from "../support/harness/health";
 
 const dataDir = "/var/lib/consul-agent";
 
+const countRestarts = ({ status }: V1Pod): number => status?.containerStatuses?.[0]?.restartCount ?? 0;
+
 describe("an agent's pod", () => {
   let dev: DevStack;
   let node: KubeNode;
@@ -37,7 +39,7 @@ describe("an agent's pod", () => {
 
   const findPodName = async (on = node) => (await findPod(on)).metadata?.name ?? "";
   const sh = async (script: string, on = node) => (await dev.exec(await findPodName(on), "sh", "-c", script)).trim();
-  const readLog = async (...flags: string[]) => dev.kubectl("logs", await findPodName(), "-c", "consul", ...flags);
+  const readLog = async () => dev.kubectl("logs", await findPodName(), "-c", "consul");
 
   const curl = (path: string) => `curl -sSf -m 30 -H 'X-Consul-Token: ${token}' "$CONSUL_HTTP_ADDR/v1/${path}"`;
   const get = (path: string, on = node) => eventually(`GET ${path} fails`, () => sh(curl(path), on));
@@ -140,10 +142,15 @@ describe("an agent's pod", () => {
   it("restarts if it has missed a new gossip key", async () => {
     const keys = [await dev.readOutput("gossipKey"), Buffer.alloc(32).toString("base64")];
     const pod = await findPod();
+    const restarts = countRestarts(pod);
+    // The kubelet may remove an exited container at any time, and its log with it. A hard link keeps the log.
+    const keptLog = "/var/log/agent-before-restart.log";
+    await node.run(`ln /var/log/pods/*_${pod.metadata?.uid}/consul/${restarts}.log ${keptLog}`);
 
     await eventually("the agent has not restarted", async () => {
       await dev.overwriteSecretFiles(pod, { "gossip.keyring": formatKeyring(keys), revision: "missed\n" });
-      match(await readLog("--previous"), /has missed a change of the gossip keys/);
+      match(await node.run(`cat ${keptLog}`), /has missed a change of the gossip keys/);
+      ok(countRestarts(await findPod()) > restarts);
     });
     await restartAgent();
   });
