@@ -1,5 +1,5 @@
 import type { V1DaemonSet, V1Pod } from "@kubernetes/client-node";
-import { doesNotMatch, equal, match, notEqual, ok, rejects } from "assert/strict";
+import { doesNotMatch, equal, match, ok, rejects } from "assert/strict";
 import { execFileSync } from "child_process";
 import { deriveAgentNodeId } from "../../lib/consul/config/node-config";
 import { formatKeyring } from "../../lib/consul/config/gossip";
@@ -248,10 +248,10 @@ describe("an agent's pod", () => {
       await stopAgent(node);
 
       await waitForMember("alive", otherNode);
-      const restarts = "jsonpath={.status.containerStatuses[0].restartCount}";
-      await eventually("it has not restarted", async () =>
-        notEqual(await dev.kubectl("get", "pod/namesake", "-o", restarts), "0"),
-      );
+      await eventually("it has not restarted", async () => {
+        const pod = await dev.cluster.kubectl.json<V1Pod>(["get", "pod/namesake", "-n", consulNamespace]);
+        ok(countRestarts(pod) > 0);
+      });
     });
   });
 });
