@@ -43,6 +43,6 @@ config:
   consul:backups:
     bucket: example-consul-prod-sh
     prefix: prod-servers/
-  # Maintenance window for scheduled renewals (docs/operations/environments.md).
+  # Maintenance window for scheduled renewals (docs/operations/pipelines.md).
   consul:maintenance:
     timeZone: Asia/Shanghai

@@ -98,7 +98,7 @@ config:
     namespace: monitoring
     labels:
       release: kube-prometheus-stack
-  # Maintenance window for scheduled renewals (docs/operations/environments.md).
+  # Maintenance window for scheduled renewals (docs/operations/pipelines.md).
   consul:maintenance:
     timeZone: Asia/Shanghai
   # Recommended if no scheduled pipeline renews the server certificates, which otherwise expire after a year:

@@ -46,6 +46,6 @@ config:
     bucket: example-consul-staging-pair
     prefix: staging-servers/
     bucketDays: 7
-  # Maintenance window for scheduled renewals (docs/operations/environments.md).
+  # Maintenance window for scheduled renewals (docs/operations/pipelines.md).
   consul:maintenance:
     timeZone: Asia/Shanghai

@@ -75,6 +75,6 @@ config:
     namespace: monitoring
     labels:
       release: kube-prometheus-stack
-  # Maintenance window for scheduled renewals (docs/operations/environments.md).
+  # Maintenance window for scheduled renewals (docs/operations/pipelines.md).
   consul:maintenance:
     timeZone: Asia/Shanghai

@@ -33,6 +33,8 @@ export const movedPages: Readonly<Record<string, string>> = {
   "moving-up": "operations/kubernetes-servers.md",
   "not-covered": "reference/limits.md",
   operations: "operations/change-settings.md",
+  "operations/environments": "operations/pipelines.md",
+  "operations/pull-requests": "operations/pipelines.md",
   "operations/shared-cluster": "operations/init.md",
   "operations/ui": "operations/exec.md",
   origins: "reference/test-coverage.md",

@@ -9,7 +9,7 @@ const description = `List the maintenance that is due on a deployed stack: certi
 Consul version that was merged but not deployed. Also shows whether the window of consul:maintenance is open.
 
 Read-only, except with --apply, which is for a scheduled pipeline. Inside the window, that runs \`pulumi up\` from the last \
-deployed commit if something is due, and otherwise checks for drift. See ${formatDocsPath("operations/environments.md")}.`;
+deployed commit if something is due, and otherwise checks for drift. See ${formatDocsPath("operations/pipelines.md")}.`;
 
 const examples = formatExamples(
   ["consul-alicloud due --stack prod", "consul-alicloud due --stack prod --at 2027-06-01T02:30:00Z"],

@@ -128,7 +128,7 @@ export function describePipelines({ files, stacks }: Pipelines): string {
   return [
     `Wrote ${files.map(({ file }) => file).join(" and ")}.`,
     `Every merge deploys ${stacks.join(", then ")}.`,
-    `Give the jobs their credentials before you push: ${formatDocsPath("operations/pull-requests.md")}`,
+    `Give the jobs their credentials before you push: ${formatDocsPath("operations/pipelines.md")}`,
   ].join("\n");
 }
 

@@ -11,7 +11,7 @@ The program runs against mock providers, so no account or network is needed. IDs
 Encrypted settings cannot be read; the preview names them.
 
 With --live, it is the check for pull requests: it runs \`pulumi preview\` with the policy pack against the deployed stack, \
-and fails if a server, disk, key or backup would be replaced or deleted. See ${formatDocsPath("operations/pull-requests.md")}.`;
+and fails if a server, disk, key or backup would be replaced or deleted. See ${formatDocsPath("operations/pipelines.md")}.`;
 
 const examples = formatExamples(
   [

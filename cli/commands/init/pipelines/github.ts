@@ -12,7 +12,7 @@ export function renderGithubFiles({ stacks, directory }: PipelineArgs): Record<s
 
 function renderWorkflow(stacks: readonly string[]): string {
   return `# Previews pull requests, deploys the default branch, and checks every stack hourly.
-# Needs three environments per stack: see ${formatPortableDocsPath("operations/pull-requests.md")}.
+# Needs three environments per stack: see ${formatPortableDocsPath("operations/pipelines.md")}.
 name: consul
 on:
   pull_request:

@@ -17,7 +17,7 @@ workflow:
 /** Sets nothing global, so that an existing .gitlab-ci.yml can include it. */
 export function renderGitlabPipeline({ stacks, directory }: PipelineArgs): string {
   return `# Previews merge requests, deploys the default branch, and checks every stack on a schedule.
-# Needs variables and a schedule: see ${formatPortableDocsPath("operations/pull-requests.md")}.
+# Needs variables and a schedule: see ${formatPortableDocsPath("operations/pipelines.md")}.
 .consul:
   image: pulumi/pulumi-nodejs:${pulumiVersion}
   stage: deploy
