@@ -2,18 +2,20 @@ import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import { spawn } from "child_process";
 import { once } from "events";
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "fs";
-import { dirname, join } from "path";
+import { dirname, join, posix } from "path";
 import { defineCommand, formatExamples } from "../../cli/framework/command";
 import { parsePort } from "../../cli/framework/options";
 import { waitForInterrupt } from "../../cli/framework/signals";
 import { programDir } from "../../cli/project/paths";
 import { isUserPath } from "../user-folders";
+import { isLiveLink, removeDeadLinks } from "./dead-links";
 import { languages, picturesDir, resolveLink, toPagePath } from "./links";
 import { formatRedirect, movedPages } from "./moved-pages";
 import { isSearchable } from "./search";
 import { serve } from "./serve";
-import { japaneseReadme } from "./translated-pages";
-import { uiStrings } from "./ui-strings";
+import { findEnglishSource, japaneseReadme } from "./translated-pages";
+import { isCurrent } from "./translations";
+import { japaneseStaleNotice, uiStrings } from "./ui-strings";
 
 const { setUp } = require("../../cli/setup") as { setUp: (directory: string) => void };
 
@@ -21,12 +23,20 @@ const siteDir = __dirname;
 const pagesDir = join(siteDir, ".cache/pages");
 export const siteOutputDir = join(siteDir, "dist");
 
+const read = (file: string): string => readFileSync(join(programDir, file), "utf8");
+
+/** Whether a file translates a page that has been removed. */
+function isOrphaned(file: string): boolean {
+  const englishFile = findEnglishSource(file);
+  return englishFile !== undefined && !existsSync(join(programDir, englishFile));
+}
+
 /** The Markdown files of the site, relative to the repository. */
 export function listSiteDocuments(): string[] {
   const readmes = Object.values(languages).map(({ readme }) => readme);
   const docs = readdirSync(join(programDir, "docs"), { recursive: true, encoding: "utf8" })
     .map((name) => `docs/${name}`)
-    .filter((name) => name.endsWith(".md") && !isUserPath(name));
+    .filter((name) => name.endsWith(".md") && !isUserPath(name) && !isOrphaned(name));
 
   return [...readmes, japaneseReadme, ...docs].sort();
 }
@@ -41,12 +51,34 @@ function addFrontMatter(file: string, text: string): string {
   return `---\nsource: ${file}\nsearch: ${isSearchable(file)}\n---\n\n${text}`;
 }
 
+function addNotice(text: string, notice: string): string {
+  return text.replace(/^# .*\n/m, (title) => `${title}\n${notice}\n`);
+}
+
+/**
+ * Returns a document as the site shows it. Translations are brought up to date only for a release, so one may be older
+ * than its English page, and link to what no longer exists.
+ */
+export function preparePage(file: string, text: string): string {
+  const englishFile = findEnglishSource(file);
+  if (englishFile === undefined) return text;
+
+  const folder = posix.dirname(file);
+  const isOnSite = (link: string): boolean =>
+    isLiveLink(join(programDir, file), link) && !isOrphaned(posix.join(folder, link.replace(/#.*/, "")));
+  const page = removeDeadLinks(text, isOnSite);
+  if (isCurrent(text, read(englishFile))) return page;
+
+  const formatNotice = file === japaneseReadme ? japaneseStaleNotice : uiStrings.zh.staleNotice;
+  return addNotice(page, formatNotice(posix.relative(folder, englishFile)));
+}
+
 /** Copies the documents and images into the site's folder, because VitePress reads no page outside it. */
 function copyPages(): void {
   const pages = listSiteDocuments().map((file) => ({
     file,
     path: toPagePath(file) ?? file,
-    text: readFileSync(join(programDir, file), "utf8"),
+    text: preparePage(file, read(file)),
   }));
 
   rmSync(pagesDir, { recursive: true, force: true });
@@ -57,8 +89,7 @@ function copyPages(): void {
     const chinesePage = join(pagesDir, languages.zh.folder, path);
     if (path.startsWith(languages.zh.folder) || existsSync(chinesePage)) continue;
 
-    const notice = file === japaneseReadme ? "" : `\n${uiStrings.zh.untranslatedNotice}\n`;
-    const copy = text.replace(/^# .*\n/m, (title) => title + notice);
+    const copy = file === japaneseReadme ? text : addNotice(text, uiStrings.zh.untranslatedNotice);
     writePage(chinesePage, addFrontMatter(file, copy));
   }
 

@@ -6,6 +6,7 @@ import { defineCommand, formatExamples, UsageError } from "../../cli/framework/c
 import { programDir } from "../../cli/project/paths";
 import { isUserPath } from "../user-folders";
 import { compareTranslation, findLinksToEnglish, translateAnchors } from "./compare-translation";
+import { isLiveLink, listRelativeLinks } from "./dead-links";
 import { findChinesePage, findEnglishSource, japaneseReadme } from "./translated-pages";
 
 // A translation starts with a comment that names the revision of its English source. It is stale once that has changed.
@@ -58,10 +59,15 @@ export function checkTranslation(file: string): string[] {
     const revision = revisionHeader.exec(translation.text)?.[1] ?? "?";
     return [`${file} is older than ${englishFile}: git diff ${revision} HEAD:${englishFile}`];
   }
-  if (file === japaneseReadme) return [];
+
+  const deadLinks = listRelativeLinks(translation.text)
+    .filter((link) => !isLiveLink(join(programDir, file), link))
+    .map((link) => `${file}: links to ${link}, which does not exist`);
+  if (file === japaneseReadme) return deadLinks;
 
   const wrongLinks = findLinksToEnglish(translation).map((target) => `links to ${target} instead of its translation`);
-  return [...compareTranslation(english, translation), ...wrongLinks].map((problem) => `${file}: ${problem}`);
+  const differences = [...compareTranslation(english, translation), ...wrongLinks];
+  return [...deadLinks, ...differences.map((problem) => `${file}: ${problem}`)];
 }
 
 function markAsCurrent(file: string): void {
@@ -78,7 +84,7 @@ function fixAnchors(file: string): void {
 }
 
 const description = `Check the translations. List those that are missing or stale, or that differ from the English page in \
-their headings, code, links, table rows or numbers.`;
+their headings, code, links, table rows or numbers. The release pipeline runs this.`;
 
 const examples = formatExamples(
   ["npm run translations", "npm run translations -- --done --fix-anchors README.zh-CN.md"],

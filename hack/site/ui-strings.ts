@@ -14,6 +14,8 @@ interface UiStrings {
 interface TranslatedUiStrings extends UiStrings {
   /** Shown above the English text of a page that has no translation. */
   readonly untranslatedNotice: string;
+  /** Shown above a translation that is older than its English page. */
+  readonly staleNotice: (englishLink: string) => string;
 }
 
 export const uiStrings: { readonly en: UiStrings; readonly zh: TranslatedUiStrings } = {
@@ -33,6 +35,7 @@ export const uiStrings: { readonly en: UiStrings; readonly zh: TranslatedUiStrin
     description: "在阿里云上运行高可用的 HashiCorp Consul：用 TypeScript 写的 Pulumi 程序",
     home: "概览",
     untranslatedNotice: "> 本页仅提供英文版。",
+    staleNotice: (englishLink) => `> 本页译文已过期，请以[英文版](${englishLink})为准。`,
     theme: {
       outline: { level: [2, 3], label: "本页内容" },
       docFooter: { prev: "上一篇", next: "下一篇" },
@@ -62,3 +65,8 @@ export const uiStrings: { readonly en: UiStrings; readonly zh: TranslatedUiStrin
     },
   },
 };
+
+/** The Japanese summary is a single page, so it has no other UI strings. */
+export function japaneseStaleNotice(englishLink: string): string {
+  return `> このページは最新ではありません。[英語版](${englishLink})を参照してください。`;
+}

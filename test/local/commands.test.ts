@@ -8,7 +8,6 @@ import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/s
 import { programDir } from "../../cli/project/paths";
 import { logToStderr } from "../../cli/tools/progress";
 import { eventually, waitUntilHealthy } from "../support/harness/health";
-import { findEnglishSource } from "../../hack/site/translated-pages";
 import { supportsLeadershipTransfer } from "../../lib/consul/versions/releases";
 import { testedVersion } from "../support/consul-binary";
 import { documents } from "../support/documents";
@@ -148,7 +147,6 @@ describe("documented commands on a local cluster", function () {
 
   /** Commands for a server shell. Runbooks have their own tests, and background pages give no instructions. */
   const operatorCommands = documents
-    .filter((document) => findEnglishSource(document) === undefined)
     .filter((document) => !/\/(runbooks|assumptions)\/|origins\.md$/.test(document))
     .flatMap(readRunbook)
     .filter(({ command }) => /(^|\| |&& )([A-Z_]+=\S+ )?(consul|curl) /.test(command))

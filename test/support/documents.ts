@@ -4,10 +4,9 @@ import { programDir } from "../../cli/project/paths";
 import { findEnglishSource } from "../../hack/site/translated-pages";
 import { isUserPath } from "../../hack/user-folders";
 
-/** All documents in this repository that contain instructions to run. */
+/** The English documents that contain instructions to run. `npm run translations` checks their translations. */
 export const documents = [
   "README.md",
-  "README.zh-CN.md",
   ...readdirSync(join(programDir, "docs"), { recursive: true, encoding: "utf8" })
     .filter((name) => name.endsWith(".md"))
     .map((name) => `docs/${name}`),
@@ -17,7 +16,7 @@ export const documents = [
   "reader/README.md",
   "hack/tools/README.md",
 ]
-  .filter((path) => !isUserPath(path))
+  .filter((path) => !isUserPath(path) && findEnglishSource(path) === undefined)
   .sort();
 
 /** Matches inline code that is a command. */
@@ -38,12 +37,9 @@ export function extractCommands(text: string): string[] {
   return [...new Set([...blocks, ...inline].map((line) => line.replace(/\s+/g, " ").trim()))].filter(Boolean);
 }
 
-/** The English documents. Their translations have the same commands. */
-const englishDocuments = documents.filter((document) => findEnglishSource(document) === undefined);
-
 /** Lists all commands in the English documents, each with its document. */
 export function listDocumentedCommands(): { document: string; command: string }[] {
-  return englishDocuments.flatMap((document) =>
+  return documents.flatMap((document) =>
     extractCommands(readFileSync(join(programDir, document), "utf8")).map((command) => ({ document, command })),
   );
 }

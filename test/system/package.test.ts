@@ -10,6 +10,7 @@ import { programDir } from "../../cli/project/paths";
 import { stackConfig } from "../../cli/project/stack-file";
 import { findConsul, getReleaseSettings } from "../../cli/tools/consul-binary";
 import { runProcess } from "../../hack/bench/program-process";
+import { findEnglishSource } from "../../hack/site/translated-pages";
 import { createAccount } from "../support/alicloud/account";
 import { startFakeAlicloud } from "../support/alicloud/server";
 import { readClusterArgs } from "../support/cluster-args";
@@ -93,7 +94,9 @@ describe("the package", function () {
   it("contains every file and heading that its pages link to", () => {
     const root = join(project, "node_modules/consul-alicloud");
     const files = readdirSync(root, { recursive: true, encoding: "utf8" });
-    const pages = files.filter((name) => name.endsWith(".md") && !name.startsWith("node_modules/"));
+    const pages = files.filter(
+      (name) => name.endsWith(".md") && !name.startsWith("node_modules/") && findEnglishSource(name) === undefined,
+    );
 
     deepEqual(findDeadLinks(root, pages), []);
   });

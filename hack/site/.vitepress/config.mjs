@@ -1,6 +1,15 @@
 import { readFileSync } from "fs";
 import { defineConfig } from "vitepress";
-import { buildSidebar, indexFile, keepLanguage, languages, resolveLink, slugifyHeading, toSourcePath } from "../links";
+import {
+  buildSidebar,
+  indexFile,
+  keepLanguage,
+  languages,
+  resolveLink,
+  slugifyHeading,
+  toPagePath,
+  toSourcePath,
+} from "../links";
 import { searchOptions, tokenize } from "../search";
 import { uiStrings } from "../ui-strings";
 
@@ -54,8 +63,11 @@ function buildLocale(language) {
   const index = documents + indexFile;
   const { label, lang, title, description, home, theme } = uiStrings[language];
 
+  // The copy has no links to pages that were removed since the index was translated.
+  const indexText = readFileSync(`.cache/pages/${toPagePath(index)}`, "utf8");
+
   // A topic opens when one of its pages is shown. A part with one topic lists its pages directly.
-  const groups = buildSidebar(index, readFileSync(`../../${index}`, "utf8")).map(({ text, items: topics }) => ({
+  const groups = buildSidebar(index, indexText).map(({ text, items: topics }) => ({
     text,
     items: topics.length === 1 ? topics[0].items : topics.map((topic) => ({ ...topic, collapsed: true })),
   }));

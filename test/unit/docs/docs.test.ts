@@ -4,6 +4,7 @@ import { join } from "path";
 import { parse } from "yaml";
 import { programDir } from "../../../cli/project/paths";
 import { stackConfig } from "../../../cli/project/stack-file";
+import { findEnglishSource } from "../../../hack/site/translated-pages";
 import { isUserPath } from "../../../hack/user-folders";
 import { ports } from "../../../lib/consul/config/node-config";
 import { pinnedVersion } from "../../../lib/consul/versions/releases";
@@ -21,13 +22,13 @@ import {
 } from "../../support/documents";
 import { listTrackedFiles, readProjectFile as read } from "../../support/project-files";
 
-/** Every document and source file. */
+/** Every English document and source file. */
 function listProseFiles(): string[] {
   const skippedFolders = /^(node_modules|dist|bin|expected|\..*)$/;
   const walk = (directory: string): string[] =>
     readdirSync(join(programDir, directory), { withFileTypes: true }).flatMap((entry) => {
       const path = join(directory, entry.name);
-      if (isUserPath(path)) return [];
+      if (isUserPath(path) || findEnglishSource(path) !== undefined) return [];
       if (entry.isDirectory()) return skippedFolders.test(entry.name) ? [] : walk(path);
       return /\.(md|ts|js|sh|py|ya?ml)$/.test(entry.name) ? [path] : [];
     });
@@ -133,7 +134,7 @@ describe("the manual", () => {
   });
 
   it("links only to existing files and headings", () => {
-    deepEqual(findDeadLinks(programDir, [...documents, "README.ja.md", "CHANGELOG.md"]), []);
+    deepEqual(findDeadLinks(programDir, [...documents, "CHANGELOG.md"]), []);
   });
 });
 
@@ -144,10 +145,8 @@ describe("documents and comments", () => {
       "docs/reference/cli.md",
       "stacks/component/args.ts",
       "docs/reference/settings.md",
-      // The READMEs say that CI tests another version.
+      // The README says that CI tests another version.
       "README.md",
-      "README.ja.md",
-      "README.zh-CN.md",
       // Records of what was tested with a version remain true after an upgrade.
       "docs/reference/test-coverage.md",
       "docs/reference/measurements.md",

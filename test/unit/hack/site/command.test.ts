@@ -1,5 +1,5 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
-import { command, listSiteDocuments } from "../../../../hack/site/command";
+import { command, listSiteDocuments, preparePage } from "../../../../hack/site/command";
 import {
   buildSidebar,
   indexFile,
@@ -11,6 +11,7 @@ import {
 } from "../../../../hack/site/links";
 import { movedPages } from "../../../../hack/site/moved-pages";
 import { isSearchable } from "../../../../hack/site/search";
+import { stampRevision } from "../../../../hack/site/translations";
 import { uiStrings } from "../../../../hack/site/ui-strings";
 import { readProjectFile } from "../../../support/project-files";
 import { runCommand } from "../../../support/run-command";
@@ -56,20 +57,32 @@ describe("the documentation site", () => {
     equal(resolveLink("docs/operations/dns.md", "../../cli/bin.js", undefined), undefined);
   });
 
-  for (const { documents, folder } of Object.values(languages)) {
-    const index = documents + indexFile;
+  it("lists every page for operators once, in four parts, in the sidebar", () => {
+    const index = languages.en.documents + indexFile;
+    const parts = buildSidebar(index, readProjectFile(index));
+    equal(parts.length, 4);
 
-    it(`lists every page for operators once, in four parts, in the sidebar built from ${index}`, () => {
-      const parts = buildSidebar(index, readProjectFile(index));
-      equal(parts.length, 4);
+    const sidebarLinks = parts.flatMap(({ items }) => items).flatMap(({ items }) => items.map(({ link }) => link));
+    const pageLinks = listSiteDocuments()
+      .filter((file) => /^docs\/(?!zh\/|contributing\/|README\.md)/.test(file))
+      .map((file) => resolveLink("README.md", file, undefined));
+    deepEqual(sidebarLinks.sort(), pageLinks.sort());
+  });
 
-      const sidebarLinks = parts.flatMap(({ items }) => items).flatMap(({ items }) => items.map(({ link }) => link));
-      const pageLinks = listSiteDocuments()
-        .filter((file) => /^docs\/(?!zh\/|contributing\/|README\.md)/.test(file))
-        .map((file) => resolveLink("README.md", file, undefined)?.replace("/", `/${folder}`));
-      deepEqual(sidebarLinks.sort(), pageLinks.sort());
-    });
-  }
+  it("marks a translation as stale only if its English page has changed", () => {
+    const [file, englishFile] = ["docs/zh/runbooks/drift.md", "docs/runbooks/drift.md"];
+    const current = stampRevision("# 甲\n\n乙\n", englishFile, readProjectFile(englishFile));
+    const stale = stampRevision(current, englishFile, "an earlier text");
+
+    equal(preparePage(file, current), current);
+    match(preparePage(file, stale), /^# 甲\n\n> 本页译文已过期.*\(\.\.\/\.\.\/runbooks\/drift\.md\).*\n\n乙$/m);
+  });
+
+  it("turns a translation's links to removed pages and headings into text", () => {
+    const links = "[甲](removed.md) [乙](../../reference/cli.md#removed) [丙](../../reference/cli.md#init)";
+
+    equal(preparePage("docs/zh/runbooks/drift.md", links), "甲 乙 [丙](../../reference/cli.md#init)");
+  });
 
   it("leaves the contributors' pages, the index and the Japanese summary out of the search", () => {
     const hidden = listSiteDocuments().filter((file) => !isSearchable(file));

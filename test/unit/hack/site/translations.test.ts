@@ -1,6 +1,5 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { execFileSync } from "child_process";
-import { japaneseReadme } from "../../../../hack/site/translated-pages";
 import {
   checkTranslation,
   command,
@@ -9,36 +8,22 @@ import {
   listTranslations,
   stampRevision,
 } from "../../../../hack/site/translations";
-import { extractCommands } from "../../../support/documents";
-import { readProjectFile } from "../../../support/project-files";
 import { runCommand } from "../../../support/run-command";
 
-describe("the committed translations", () => {
-  for (const file of listTranslations()) {
-    it(`${file} is current, and matches its English page`, () => {
-      deepEqual(checkTranslation(file), []);
-    });
-  }
-
-  it("cover the README, the index, tutorials, operations and runbooks, and nothing else", () => {
+// Whether the committed translations are current is checked for a release, by `npm run translations`.
+describe("checking translations", () => {
+  it("requires them for the README, the index, tutorials, operations and runbooks", () => {
     const parts = listTranslations().map((file) => file.split("/")[2] ?? file);
 
     deepEqual(
       [...new Set(parts)],
       ["README.ja.md", "README.zh-CN.md", "README.md", "operations", "runbooks", "tutorials"],
     );
-    match(checkTranslation("docs/zh/reference/cli.md").join(), /delete it$/);
   });
 
-  it("have only commands of the English README in the Japanese summary", () => {
-    const english = extractCommands(readProjectFile("README.md"));
-    const japanese = extractCommands(readProjectFile(japaneseReadme));
-
-    ok(japanese.includes("npm start"));
-    deepEqual(
-      japanese.filter((line) => !english.includes(line)),
-      [],
-    );
+  it("rejects the translation of a reference page, or of a page that was removed", () => {
+    match(checkTranslation("docs/zh/reference/cli.md").join(), /delete it$/);
+    match(checkTranslation("docs/zh/operations/removed.md").join(), /delete it$/);
   });
 });
 
