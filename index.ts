@@ -7,6 +7,7 @@ import {
   repairUncaughtStackTraces,
   withRejectionHandlers,
 } from "./components/error-reporting";
+import { skipPromiseStackTraces } from "./components/promise-stacks";
 import { replaceDefaultProviders } from "./components/providers";
 import { ecsApi } from "./lib/alicloud/ecs-api";
 import { loadCloudConfig, loadSettings } from "./settings";
@@ -14,6 +15,7 @@ import { createConsulStack } from "./stacks/consul";
 import { withReadme } from "./stacks/readme";
 
 disableUnneededSourceMaps();
+skipPromiseStackTraces();
 exitWhenInterrupted();
 exitWhenOrphaned();
 repairUncaughtStackTraces();

@@ -1,5 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 import { MockMonitor } from "@pulumi/pulumi/runtime/mocks";
+import { skipPromiseStackTraces } from "../../components/promise-stacks";
 import { Cloud } from "../../lib/alicloud/cloud";
 import { expandConfigTags } from "../../lib/consul/instance/tags";
 import { Transport } from "../../lib/transport/transport";
@@ -40,6 +41,8 @@ interface OutputInternals {
 }
 
 const project = readProject();
+
+skipPromiseStackTraces();
 
 // The mock monitor advertises support for hooks but lacks these two methods, so registering a hook would fail.
 Object.assign(MockMonitor.prototype, {

@@ -7,6 +7,9 @@ import { basename, join } from "path";
 
 // Global fixtures and root hooks for every Mocha run. Loaded by .mocharc.json.
 
+// Mocha lifts the limit, and the Pulumi SDK captures a stack trace for each of its promises.
+Error.stackTraceLimit = 20;
+
 /** The environment variable that identifies a test run. Every process that the tests start inherits it. */
 const runIdVariable = "CONSUL_TEST_RUN";
 
