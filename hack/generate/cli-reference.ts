@@ -14,9 +14,9 @@ const introduction = `# CLI reference
 
 Each section is the output of \`consul-alicloud COMMAND --help\`.
 
-- **In a clone**, run \`npm run COMMAND -- OPTIONS\`. Without the \`--\`, npm consumes the options. To parse or redirect the
-  output, use \`npm run --silent\`. \`completion\` has no npm alias: run \`node cli/bin.js completion\`.
-- **With the package**, run \`npx consul-alicloud COMMAND OPTIONS\`.
+Run \`npx consul-alicloud COMMAND OPTIONS\` [inside your project](../README.md). A clone also has the alias
+\`npm run COMMAND -- OPTIONS\` for every command but \`completion\`. Without the \`--\`, npm consumes the options. To parse or
+redirect an alias's output, use \`npm run --silent\`.
 
 Select the stack with \`--stack\`. If the usage line has \`[stack]\`, the first argument does the same.
 

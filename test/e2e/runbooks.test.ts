@@ -95,7 +95,7 @@ describe("runbooks, as printed, on real nodes and cloud-init servers", function 
     await kubectl.restart("kube-system", "deployment/coredns");
 
     try {
-      await page.run("npm run verify", { status: 1, retry: true });
+      await page.run("consul-alicloud verify", { status: 1, retry: true });
       await page.run("get service");
     } finally {
       await setCorefile(data.Corefile);
@@ -104,7 +104,7 @@ describe("runbooks, as printed, on real nodes and cloud-init servers", function 
 
     await page.run("catalog nodes", { retry: true });
     await page.run("consul watch", { retry: true });
-    await page.run("npm run verify", { retry: true });
+    await page.run("consul-alicloud verify", { retry: true });
     page.assertComplete();
   });
 
@@ -115,16 +115,17 @@ describe("runbooks, as printed, on real nodes and cloud-init servers", function 
 
     await fillDisk(server);
     try {
-      await page.run("npm run status", { status: 1, retry: true });
+      await page.run("consul-alicloud status", { status: 1, retry: true });
       const { stdout } = await page.run("df -h", { shell: openServerShell(server) });
       assert.match(stdout, /\/opt\/consul\/filler$/m);
     } finally {
       await freeDisks();
     }
 
-    await page.run("npm run logs");
-    await page.run("npm run status", { retry: true });
-    for (const text of ["dataDisk.size", "npm run server"]) page.skip(text, "test/engine/runbooks.test.ts runs it");
+    await page.run("consul-alicloud logs");
+    await page.run("consul-alicloud status", { retry: true });
+    for (const text of ["dataDisk.size", "consul-alicloud server"])
+      page.skip(text, "test/engine/runbooks.test.ts runs it");
     page.assertComplete();
   });
 
@@ -138,11 +139,11 @@ describe("runbooks, as printed, on real nodes and cloud-init servers", function 
     const leader = stacks.region.machines[results.findIndex(({ code }) => code !== 0)];
     assert.ok(leader, "no snapshot failed");
 
-    await page.run("npm run status", { status: 1, retry: true });
-    await page.run("npm run logs", { placeholders: { "consul-2": leader.name } });
+    await page.run("consul-alicloud status", { status: 1, retry: true });
+    await page.run("consul-alicloud logs", { placeholders: { "consul-2": leader.name } });
     await page.run("systemctl start", { shell: openServerShell(leader) });
 
-    await page.run("npm run status", { retry: true });
+    await page.run("consul-alicloud status", { retry: true });
     await page.run("verify");
     page.assertComplete();
   });
@@ -153,12 +154,12 @@ describe("runbooks, as printed, on real nodes and cloud-init servers", function 
     const placeholders = { NODE: node.name };
 
     await whileDropping(node, `OUTPUT -d ${listServerAddresses()} -p tcp --dport 8300`, async () => {
-      await page.run("npm run verify", { status: 1, retry: true });
+      await page.run("consul-alicloud verify", { status: 1, retry: true });
       await page.run("describe", { placeholders });
     });
 
     await page.run("delete pod", { placeholders });
-    await page.run("npm run verify", { retry: true });
+    await page.run("consul-alicloud verify", { retry: true });
     page.assertComplete();
   });
 
@@ -171,11 +172,11 @@ describe("runbooks, as printed, on real nodes and cloud-init servers", function 
     await waitForNode(cluster, node, "NotReady");
 
     await page.run("kubectl get nodes");
-    await page.run("npm run status", { status: 1, retry: true });
+    await page.run("consul-alicloud status", { status: 1, retry: true });
     await page.run("kubectl describe node", { placeholders });
     await page.run("kubectl delete node", { placeholders });
     await page.run("force-leave", { placeholders, retry: true });
-    await page.run("npm run status", { retry: true });
+    await page.run("consul-alicloud status", { retry: true });
     page.assertComplete();
 
     // The page's rollback.

@@ -102,9 +102,9 @@ describe("recover", function () {
     it("regains quorum from one survivor, and returns to full size", async () => {
       wipe(2, 3);
 
-      await page.run("npm run status", { status: 1 });
+      await page.run("consul-alicloud status", { status: 1 });
       const startedAt = Date.now();
-      await page.run("npm run recover");
+      await page.run("consul-alicloud recover");
       console.log(`      recovered in ${((Date.now() - startedAt) / 1000).toFixed(1)} s, with ${acknowledged} writes`);
 
       equal((await listKeys(1, "load/")).length, acknowledged);
@@ -115,7 +115,7 @@ describe("recover", function () {
       await waitForVoters(1, 3);
       await page.run("pulumi up", { heading: "5. Return to full size" });
       await page.run("pulumi preview", { retry: true });
-      await page.run("snapshot -- save");
+      await page.run("snapshot save");
     });
 
     it("restarts reachable servers empty if they are declared lost", async () => {

@@ -91,7 +91,7 @@ describe("the runbooks that restore snapshots", function () {
     match((await prod.start("npm run status -- prod").result).stdout, /data is gone[^]*data-lost\.md/);
 
     await page.run("restore latest");
-    await page.run("npm run status", { retry: true });
+    await page.run("consul-alicloud status", { retry: true });
     equal(await readKey("config/orders/db"), "before the loss");
 
     await loseAllDisks();
@@ -110,7 +110,7 @@ describe("the runbooks that restore snapshots", function () {
     const placeholders = { "prod-standby": "prod", [url]: `${url} --from-endpoint ${await bucket.listen()}` };
     Object.assign(prod.project.envVars, { ALICLOUD_ACCESS_KEY: "test-id", ALICLOUD_SECRET_KEY: "test-secret" });
 
-    await page.run("npm run status", { placeholders, retry: true });
+    await page.run("consul-alicloud status", { placeholders, retry: true });
     await page.run("-- list", { placeholders });
     const { stdout } = await page.run("-- restore", { placeholders });
     await page.run("-- save", { placeholders });

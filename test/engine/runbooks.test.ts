@@ -42,7 +42,7 @@ describe("runbooks, as printed, on local servers", function () {
     const readAgentCa = async (): Promise<string> =>
       (await prod.api("node-1").get<{ ActiveRootID: string }>("agent/connect/ca/roots")).ActiveRootID;
 
-    await page.run("npm run status", { status: 1, retry: true });
+    await page.run("consul-alicloud status", { status: 1, retry: true });
     prod.project.editConfig((config) => delete config["consul:certificates"]);
     await page.run("pulumi up");
 
@@ -52,8 +52,8 @@ describe("runbooks, as printed, on local servers", function () {
     await eventually("the agent cannot write", () => prod.api("node-1").put("kv/after-rotation", "x"));
 
     // This restarts the agent, which then needs a certificate from the new root.
-    await page.run("npm run rotate");
-    await page.run("npm run status", { retry: true });
+    await page.run("consul-alicloud rotate");
+    await page.run("consul-alicloud status", { retry: true });
     page.skip("kubectl", "test/e2e/server-pods.test.ts and test/system/kubectl.test.ts have this step");
     page.assertComplete();
   });
@@ -61,8 +61,8 @@ describe("runbooks, as printed, on local servers", function () {
   it("starts with status, and collects a debug bundle", async () => {
     const page = prod.open("docs/runbooks/README.md");
 
-    await page.run("npm run status", { retry: true });
-    await page.run("npm run debug");
+    await page.run("consul-alicloud status", { retry: true });
+    await page.run("consul-alicloud debug");
     await page.run("list-peers", { retry: true });
     page.assertComplete();
   });
@@ -74,7 +74,7 @@ describe("runbooks, as printed, on local servers", function () {
     await page.run("serverDays");
     await page.run("pulumi up");
 
-    const { stdout } = await page.run("npm run status", { retry: true });
+    const { stdout } = await page.run("consul-alicloud status", { retry: true });
     match(stdout, /^consul-1 .* 363 days /m);
     page.assertComplete();
   });
@@ -84,7 +84,7 @@ describe("runbooks, as printed, on local servers", function () {
     const readTimeout = (): Promise<unknown> => readRuntimeConfig("consul-2", "ConsulRaftElectionTimeout");
 
     await page.run("autopilot state", { retry: true });
-    await page.run("npm run logs");
+    await page.run("consul-alicloud logs");
     await page.run("raftMultiplier 3");
     equal(await readTimeout(), "3s");
 
@@ -113,7 +113,7 @@ describe("runbooks, as printed, on local servers", function () {
     await page.run("-- save");
     await prod.run("snapshot", "save", "--stack", "prod");
     await page.run("-- download", { placeholders: { SNAPSHOT_ID: "latest" } });
-    await page.run("npm run status", { retry: true });
+    await page.run("consul-alicloud status", { retry: true });
     for (const text of ["consul:version", "config rm"]) page.skip(text, "the tests on a fake region run it");
     page.skip("delete statefulset", "test/e2e/day-two.test.ts runs it");
     page.skip("npm ci", "it would empty the node_modules that the project's copy links to");
@@ -121,7 +121,7 @@ describe("runbooks, as printed, on local servers", function () {
   });
 
   it("restarts a server for its disk metrics", async () => {
-    await prod.open("docs/runbooks/disk-full.md").run("npm run server");
+    await prod.open("docs/runbooks/disk-full.md").run("consul-alicloud server");
   });
 
   it("removes a node whose name is taken", async () => {

@@ -22,7 +22,7 @@ describe("the runbook for a leaked credential", function () {
       prod.api("consul-1").put<{ AccessorID: string }>("acl/token", backdoor),
     );
 
-    await page.run("rotate -- management-token");
+    await page.run("rotate management-token");
     const { stdout } = await page.run("acl token list", { retry: true });
     match(stdout, new RegExp(`${AccessorID}\tglobal-management\tMonitoring`));
     doesNotMatch(stdout, new RegExp(prod.readFile("management-token")));
@@ -33,15 +33,15 @@ describe("the runbook for a leaked credential", function () {
     await page.run("acl token delete", { placeholders: { ACCESSOR: AccessorID } });
     await page.run("acl auth-method list", { retry: true });
 
-    await page.run("rotate -- ca");
-    await page.run("rotate -- agent-token");
+    await page.run("rotate ca");
+    await page.run("rotate agent-token");
     await page.run("consul members", { retry: true });
-    await page.run("rotate -- gossip");
-    page.skip("rotate -- app-token", "local clusters have no applications; see test/engine/rotate.test.ts");
+    await page.run("rotate gossip");
+    page.skip("rotate app-token", "local clusters have no applications; see test/engine/rotate.test.ts");
 
     const revoked = await page.run("echo LEAKED", { placeholders: { LEAKED: leaked }, retry: true });
     doesNotMatch(revoked.stdout, /Policies/);
-    await page.run("npm run status", { retry: true });
+    await page.run("consul-alicloud status", { retry: true });
     page.assertComplete();
   });
 });

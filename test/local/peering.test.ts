@@ -199,7 +199,7 @@ describe("cluster peering between two local clusters", function () {
     const restore = await saveSnapshot();
 
     await whileDown(secondary, async () => {
-      await page.run("npm run status", { status: 1, retry: true });
+      await page.run("consul-alicloud status", { status: 1, retry: true });
       stopInstance(localAddress);
       await waitForAddresses(primary, "failover-web.query.consul", [remoteAddress]);
 
@@ -214,8 +214,8 @@ describe("cluster peering between two local clusters", function () {
     await connect("--force");
     await restore();
     await page.run("pulumi up");
-    await page.run("peer -- connect");
-    await page.run("npm run status", { retry: true });
+    await page.run("peer connect");
+    await page.run("consul-alicloud status", { retry: true });
     page.assertComplete();
     await assertReplicating();
   });

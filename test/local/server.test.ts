@@ -100,10 +100,10 @@ describe("server, on a local cluster under write load", function () {
         }
         deepEqual(readPids(), before);
 
-        await page.run("npm run status", { status: 1, retry: true });
-        await page.run("npm run logs");
-        await page.run("server -- restart");
-        await page.run("npm run status", { retry: true });
+        await page.run("consul-alicloud status", { status: 1, retry: true });
+        await page.run("consul-alicloud logs");
+        await page.run("server restart");
+        await page.run("consul-alicloud status", { retry: true });
         await page.run("autopilot state", { retry: true });
       });
 
@@ -125,11 +125,11 @@ describe("server, on a local cluster under write load", function () {
         equal((await run("restart", "consul-2")).status, 1);
 
         await underLoad(async () => {
-          await page.run("npm run logs");
-          await page.run("npm run status", { status: 1, retry: true });
+          await page.run("consul-alicloud logs");
+          await page.run("consul-alicloud status", { status: 1, retry: true });
           for (const step of [/Step 1 of 3/, /Step 2 of 3/]) await killAt(step, "replace", "consul-2");
-          await page.run("server -- replace");
-          await page.run("npm run status", { retry: true });
+          await page.run("server replace");
+          await page.run("consul-alicloud status", { retry: true });
         });
         page.assertComplete();
 

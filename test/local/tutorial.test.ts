@@ -57,21 +57,21 @@ describe("docs/tutorials/local-cluster.md", function () {
     const page = openPage("docs/tutorials/local-cluster.md", { start: (script) => startInTerminal(workspace, script) });
     const placeholders = { [printedPrefix]: testPrefix };
 
-    const welcome = await page.run("npm start", { shell: openFirstTerminal(workspace) });
-    await page.run("npm run status", { retry: true });
+    const welcome = await page.run("consul-alicloud start", { shell: openFirstTerminal(workspace) });
+    await page.run("consul-alicloud status", { retry: true });
 
     await page.run("services register", { placeholders, retry: true });
     await page.run("dig", { placeholders, retry: true });
 
-    await page.run("snapshot -- save", { retry: true });
-    await page.run("snapshot -- restore", { retry: true });
+    await page.run("snapshot save", { retry: true });
+    await page.run("snapshot restore", { retry: true });
     await page.run("kv get", { retry: true });
 
     const leaderPid = /^server-\d +leader .* (\d+)$/m.exec(welcome.stdout)?.[1];
     ok(leaderPid, welcome.stdout);
     await page.run("kill", { placeholders: { LEADER_PID: leaderPid } });
     await page.run("goodbye", { placeholders, retry: true });
-    await page.run("npm run status", { status: 1, retry: true });
+    await page.run("consul-alicloud status", { status: 1, retry: true });
 
     page.assertComplete();
   });

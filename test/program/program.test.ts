@@ -55,7 +55,10 @@ describe("the whole program", () => {
 
   it("exports a README for the Pulumi console that lists the servers and commands", async () => {
     const { readme } = (await runFixture("prod")).outputs;
-    match(String(readme?.value), /^# Consul aly-consul \(prod\)\n[^]*- consul-1: https:[^]*npm run status -- prod/);
+    match(
+      String(readme?.value),
+      /^# Consul aly-consul \(prod\)\n[^]*- consul-1: https:[^]*npx consul-alicloud status prod/,
+    );
   });
 
   it("writes no secret to its log or its standard output", async () => {

@@ -13,7 +13,7 @@ retry_or_fail() {
   attempts=$((attempts + 1))
   if [ "$attempts" -lt 5 ]; then sleep 2 && return; fi
   echo "consul-snapshot: snapshot failed: $1. Check that the servers can reach each other on ports 8300 and 8301" \
-    "(security group, routes), and run npm run status. The next scheduled run retries" >&2
+    "(security group, routes), and run npx consul-alicloud status. The next scheduled run retries" >&2
   exit 1
 }
 

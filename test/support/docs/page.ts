@@ -108,6 +108,14 @@ export function openPage(document: string, shell: PageShell): Page {
   };
 }
 
+/**
+ * In a clone, npx reads all of node_modules before it runs the CLI, which takes seconds. Elsewhere, `--no` keeps it from
+ * downloading a package of this name.
+ */
+const npxFunction = `npx() {
+  if [ "$1" = consul-alicloud ] && [ -f cli/main.ts ]; then shift; node cli/bin.js "$@"; else command npx --no "$@"; fi
+}`;
+
 async function runBlock(
   shell: PageShell,
   block: Block,
@@ -116,7 +124,7 @@ async function runBlock(
   let { script } = block;
   for (const [placeholder, value] of Object.entries(placeholders)) script = script.replaceAll(placeholder, () => value);
 
-  const result = await shell.start(`set -e\n${script}`).result;
+  const result = await shell.start(`set -e\n${npxFunction}\n${script}`).result;
   const printed = `${result.stderr}\n${result.stdout}`;
   if (process.env.SHOW_OUTPUT !== undefined) console.error(`$ ${script}\n${printed}`);
   const isExpected = status === "failure" ? result.status !== 0 : result.status === status;

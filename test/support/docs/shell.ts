@@ -33,7 +33,7 @@ type Workspace = Pick<Project, "workDir" | "envVars">;
 const confirmationPrompt = "[y/N] ";
 
 /**
- * Lets `npm run` work in a copy of the program. Without a matching lockfile, the CLI would run `npm ci`, which empties
+ * Lets the CLI work in a copy of the program. Without a matching lockfile, the CLI would run `npm ci`, which empties
  * the node_modules that the copy links to.
  */
 export function enableCli(workDir: string): void {

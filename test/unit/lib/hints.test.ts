@@ -81,7 +81,6 @@ describe("hints", () => {
         // Stack outputs and user data must not depend on the installation.
         "components/kubernetes/stub-domain.ts",
         "lib/consul/alerts/alerts.ts",
-        "stacks/readme.ts",
       ],
     );
   });

@@ -178,7 +178,7 @@ describe("snapshot.sh", () => {
     equal(status, 1);
     match(
       stderr,
-      /^consul-snapshot: snapshot failed: the leader did not return a snapshot\. .* ports 8300 and 8301 .*npm run status/m,
+      /^consul-snapshot: snapshot failed: the leader did not return a snapshot\. .* ports 8300 and 8301 .*npx consul-alicloud status/m,
     );
   });
 
@@ -209,7 +209,7 @@ describe("snapshot.sh", () => {
     it(`fails if the server ${what}, because no server may be taking a snapshot`, () => {
       const { status, stderr } = run({ curl });
       equal(status, 1);
-      match(stderr, /^consul-snapshot: snapshot failed: no cluster leader\. .*npm run status/);
+      match(stderr, /^consul-snapshot: snapshot failed: no cluster leader\. .*npx consul-alicloud status/);
     });
   }
 
