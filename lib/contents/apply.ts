@@ -1,6 +1,5 @@
-// Carries out a plan, which has one step per item (a KV key, config entry, prepared query or external service). Updates
-// the ledger (the ownership record stored in Consul KV) before and after the writes, so that an interrupted run can
-// resume.
+// Carries out a plan, which has one step per item. Updates the ledger before and after the writes, so that an
+// interrupted run can resume.
 
 import { chunk } from "../collections";
 import { isSuccess, Response, Send } from "../consul/api/client";

@@ -1,6 +1,5 @@
-// Updates the ledger (the ownership record stored in Consul KV) when a stack gains a folder, is upgraded from the
-// legacy state format or is renamed. The items themselves (KV keys, config entries, prepared queries and external
-// services) are not written.
+// Updates the ledger when a stack gains a folder, is upgraded from the legacy state format or is renamed. The items
+// themselves are not written.
 
 import type { Send } from "../consul/api/client";
 import type { DesiredState } from "./desired";

@@ -1,6 +1,5 @@
 // Finds unmanaged data that registering an external service would overwrite: its node, and any check on that node with
-// the same ID. Data is managed if the stack has a record of it in the ledger (the ownership record stored in Consul
-// KV).
+// the same ID. Data is managed if the stack has a record of it in the ledger.
 
 import { isDeepStrictEqual } from "util";
 import { groupBy } from "../collections";

@@ -1,6 +1,5 @@
-// Compares items (KV keys, config entries, prepared queries and external services) as declared in a folder with what
-// Consul returns (live), and computes the digests that the ledger (the ownership record stored in Consul KV) holds in
-// place of values.
+// Compares items as declared in a folder with what Consul returns (live), and computes the digests that the ledger
+// holds in place of values.
 
 import { isDeepStrictEqual } from "util";
 import { digestOf, idOf, Item, Json, omit, splitName, Value } from "./model";

@@ -1,6 +1,5 @@
-// Loads and validates the desired state: the items (KV keys, config entries, prepared queries and external services)
-// that a stack declares in its folders and in consul:secretKeys. Its `owner` is the stack's ID in the ledger (the
-// ownership record stored in Consul KV).
+// Loads and validates the desired state: the items that a stack declares in its folders and in consul:secretKeys. Its
+// `owner` is the stack's ID in the ledger.
 
 import { existsSync } from "fs";
 import { relative, resolve } from "path";

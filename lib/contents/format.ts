@@ -1,5 +1,5 @@
-// Formats lists, counts and diffs of items (KV keys, config entries, prepared queries and external services) for
-// terminals and pull request comments, with secrets masked. "Kept" items are no longer declared but stay in Consul.
+// Formats lists, counts and diffs of items for terminals and pull request comments, with secrets masked. "Kept" items
+// are no longer declared but stay in Consul.
 
 import { createHash } from "crypto";
 import { structuredPatch } from "diff";

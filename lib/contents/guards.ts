@@ -1,5 +1,5 @@
 // Rejects a sync plan before it writes anything if it creates keys with invalid names, or deletes too many of the items
-// (KV keys, config entries, prepared queries and external services) that the stack manages.
+// that the stack manages.
 
 import { groupBy } from "../collections";
 import type { DesiredState } from "./desired";

@@ -1,5 +1,5 @@
-// Reads and writes the ledger, the ownership record stored in Consul KV. It says which stack manages which item (a KV
-// key, config entry, prepared query or external service), and has digests of what that stack last wrote.
+// Reads and writes the ledger, the ownership record stored in Consul KV. It says which stack manages which item, and
+// has digests of what that stack last wrote.
 
 import { hash } from "crypto";
 import { chunk, groupBy } from "../collections";

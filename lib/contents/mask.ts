@@ -1,5 +1,5 @@
-// Heuristics that keep credentials in the values of items (KV keys, config entries, prepared queries and external
-// services) out of logs and pull request comments. They prefer hiding too much.
+// Heuristics that keep credentials in the values of items out of logs and pull request comments. They prefer hiding too
+// much.
 
 import { canonicalJson, Item } from "./model";
 

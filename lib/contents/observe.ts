@@ -1,5 +1,4 @@
-// Reads what a sync plan needs: the live state of items (KV keys, config entries, prepared queries and external
-// services) and their records in the ledger (the ownership record stored in Consul KV). The ledger is split into
+// Reads what a sync plan needs: the live state of items and their records in the ledger. The ledger is split into
 // shards, one KV key each, and only those that may need work are loaded.
 
 import { groupBy } from "../collections";

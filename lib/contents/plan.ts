@@ -1,6 +1,5 @@
-// Decides on a step, such as create, delete or conflict, for each item (a KV key, config entry, prepared query or
-// external service). It compares what the stack declares, what Consul has (`live`) and the item's records in the ledger
-// (the ownership record stored in Consul KV). It does no I/O.
+// Decides on a step, such as create, delete or conflict, for each item. It compares what the stack declares, what
+// Consul has (`live`) and the item's records in the ledger. It does no I/O.
 
 import { isDeepStrictEqual } from "util";
 import { groupBy } from "../collections";

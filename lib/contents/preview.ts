@@ -1,5 +1,5 @@
-// Computes the changes to items (KV keys, config entries, prepared queries and external services) that `pulumi preview`
-// shows, without querying Consul. "Kept" items are no longer declared but stay in Consul.
+// Computes the changes to items that `pulumi preview` shows, without querying Consul. "Kept" items are no longer
+// declared but stay in Consul.
 
 import { isDeepStrictEqual } from "util";
 import { DesiredState, reasonToRelease, resolveItem, SecretValues } from "./desired";

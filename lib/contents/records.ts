@@ -1,6 +1,5 @@
-// Builds the records of the ledger (the ownership record stored in Consul KV). A record says that a stack manages an
-// item (a KV key, config entry, prepared query or external service). It is pending before a write and confirmed after
-// it.
+// Builds the records of the ledger. A record says that a stack manages an item. It is pending before a write and
+// confirmed after it.
 
 import { fingerprint, liveDigest, valueDigest } from "./compare";
 import type { LedgerRecord } from "./ledger";

@@ -1,5 +1,4 @@
-// Retries after transient Consul errors, including a concurrent update of the ledger (the ownership record stored in
-// Consul KV).
+// Retries after transient Consul errors, including a concurrent update of the ledger.
 
 import { isTransient } from "../consul/api/client";
 import { retry } from "../poll";

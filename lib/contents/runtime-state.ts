@@ -1,5 +1,5 @@
-// Recognizes runtime state: items (KV keys, config entries, prepared queries and external services) that a running
-// program maintains, such as locks and Terraform state. By default, `pull` does not copy them into a folder.
+// Recognizes runtime state: items that a running program maintains, such as locks and Terraform state. By default,
+// `pull` does not copy them into a folder.
 
 import { failoverQueryName, isManaged } from "../consul/peering/model";
 import type { Json, LiveItem } from "./model";

@@ -1,5 +1,4 @@
-// The types of a sync plan. It has one step per item (a KV key, config entry, prepared query or external service),
-// decided from the folders, Consul and the ledger (the ownership record stored in Consul KV).
+// The types of a sync plan. It has one step per item, decided from the folders, Consul and the ledger.
 
 import type { Collision } from "./collisions";
 import type { LedgerRecord } from "./ledger";

@@ -1,6 +1,5 @@
-// Syncs a stack's folders to Consul: plans one step per item (a KV key, config entry, prepared query or external
-// service), checks the plan, and applies it. Drift is detected with the ledger (the ownership record stored in Consul
-// KV).
+// Syncs a stack's folders to Consul: plans one step per item, checks the plan, and applies it. Drift is detected with
+// the ledger.
 
 import { ConsulClient, ConsulError, isTransient } from "../consul/api/client";
 import { shellQuote } from "../consul/commands";

@@ -1,5 +1,5 @@
-// Sets up what `pull`, `diff` and `push` share: a Consul client, the items (KV keys, config entries, prepared queries
-// and external services) that the stack's folders declare, and the selection of them from the command line.
+// Sets up what `pull`, `diff` and `push` share: a Consul client, the items that the stack's folders declare, and the
+// selection of them from the command line.
 
 import { existsSync } from "fs";
 import { join, relative, resolve, sep } from "path";

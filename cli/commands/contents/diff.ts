@@ -1,6 +1,5 @@
-// `contents diff`: plans a sync and reports it without writing. The plan has one step per item (a KV key, config entry,
-// prepared query or external service), with what the folder declares, what Consul has (`live`) and its `record` in the
-// ledger (the ownership record stored in Consul KV).
+// `contents diff`: plans a sync and reports it without writing. The plan has one step per item, with what the folder
+// declares, what Consul has (`live`) and its `record` in the ledger.
 
 import { formatChanges, formatList, toChange } from "../../../lib/contents/format";
 import { pathOf } from "../../../lib/contents/model";

@@ -1,6 +1,5 @@
-// `contents pull`: copies items (KV keys, config entries, prepared queries and external services) from Consul into
-// files. By default it skips runtime state (data of running programs, such as locks) and items that another stack
-// manages according to the ledger (the ownership record stored in Consul KV).
+// `contents pull`: copies items from Consul into files. By default it skips runtime state (data of running programs,
+// such as locks) and items that another stack manages according to the ledger.
 
 import { relative } from "path";
 import { groupBy } from "../../../lib/collections";

@@ -1,5 +1,4 @@
-// `contents push`: writes the selected items (KV keys, config entries, prepared queries and external services) from the
-// folders to Consul, overwriting drift, and updates the ledger (the ownership record stored in Consul KV).
+// `contents push`: writes the selected items from the folders to Consul, overwriting drift, and updates the ledger.
 
 import { formatKept, formatSection } from "../../../lib/contents/format";
 import { pathOf } from "../../../lib/contents/model";

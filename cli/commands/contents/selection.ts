@@ -1,5 +1,5 @@
-// Turns the PATH arguments and --without into a filter on items (KV keys, config entries, prepared queries and external
-// services). An item is declared if a file or consul:secretKeys defines it.
+// Turns the PATH arguments and --without into a filter on items. An item is declared if a file or consul:secretKeys
+// defines it.
 
 import { distance } from "fastest-levenshtein";
 import type { DesiredState } from "../../../lib/contents/desired";

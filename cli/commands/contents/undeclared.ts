@@ -1,5 +1,5 @@
-// Computes the "Only in Consul" count of `contents diff`: the items (KV keys, config entries, prepared queries and
-// external services) that exist in Consul but that no loaded folder declares.
+// Computes the "Only in Consul" count of `contents diff`: the items that exist in Consul but that no loaded folder
+// declares.
 
 import { folderFor } from "../../../lib/contents/desired";
 import { isReserved, reservedPrefixes } from "../../../lib/contents/folder/ignore";

@@ -1,6 +1,5 @@
-// Decides which items (KV keys, config entries, prepared queries and external services) are not managed: those in
-// .consulignore, default exclusions such as editor files, and reserved keys such as the ledger (the ownership record
-// stored in Consul KV).
+// Decides which items are not managed: those in .consulignore, default exclusions such as editor files, and reserved
+// keys such as the ledger.
 
 import ignore, { Ignore } from "ignore";
 import { snapshotMetricsKey } from "../../consul/acl/applications";

@@ -1,5 +1,4 @@
-// Checks the names and values of items (KV keys, config entries, prepared queries and external services) in a folder.
-// The `check` functions throw; `lintItem` returns warnings.
+// Checks the names and values of items in a folder. The `check` functions throw; `lintItem` returns warnings.
 
 import { extname } from "path";
 import { parseAllDocuments } from "yaml";

@@ -1,5 +1,4 @@
-// Reads a contents folder into items (KV keys, config entries, prepared queries and external services), and collects
-// errors and warnings with the path of their file.
+// Reads a contents folder into items, and collects errors and warnings with the path of their file.
 
 import { Dirent, existsSync, readdirSync, readFileSync, statSync } from "fs";
 import { join } from "path";

@@ -1,5 +1,4 @@
-// Writes the items (KV keys, config entries, prepared queries and external services) that `contents pull` downloaded to
-// the files of a folder.
+// Writes the items that `contents pull` downloaded to the files of a folder.
 
 import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, rmSync, writeFileSync } from "fs";
 import { dirname, join } from "path";

@@ -1,5 +1,4 @@
-// Reads items (KV keys, config entries, prepared queries and external services) through the store, or API adapter, of
-// their kind. An object is any item but a key.
+// Reads items through the store, or API adapter, of their kind. An object is any item but a key.
 
 import { groupBy } from "../../collections";
 import { mergeConcurrentCalls, Send } from "../../consul/api/client";

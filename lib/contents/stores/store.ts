@@ -1,5 +1,4 @@
-// The interface of a store: the adapter to Consul's API for one kind of item (a KV key, config entry, prepared query or
-// external service). A step is the planned change to one item.
+// The interface of a store: the adapter to Consul's API for one kind of item. A step is the planned change to one item.
 
 import type { Request, Send } from "../../consul/api/client";
 import type { DeclaredItem, ItemRef, LiveItem } from "../model";
