@@ -1,5 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 import { createEcsServers } from "../components/ecs/servers";
+import { checkRoomForRotation } from "../components/ecs/user-data";
 import { createKubernetesServers } from "../components/kubernetes/servers";
 import { createUpdateLock, unlessPreview } from "../components/lifecycle";
 import { LocalNode } from "../components/local/nodes";
@@ -93,7 +94,6 @@ function createManagedServers(stack: Stack, servers: ManagedServersSettings): Se
   const { settings, scope } = stack;
   const endpoints = listEndpoints(servers, settings.cluster?.namespace ?? "");
   const retryJoin = endpoints.map(({ host }) => host);
-  const trust = createTrust(getTrustName(scope.name), { ...settings, servers: endpoints }, scope.opts);
 
   const config: ServerConfig = {
     // The log level and the other options that are the same on every server.
@@ -107,6 +107,9 @@ function createManagedServers(stack: Stack, servers: ManagedServersSettings): Se
     joinFirst: settings.migration?.servers ?? [],
     rpcVerification: getRpcVerification(settings.migration),
   };
+  if (servers.platform === "ecs") checkRoomForRotation({ settings, servers, config });
+
+  const trust = createTrust(getTrustName(scope.name), { ...settings, servers: endpoints }, scope.opts);
 
   return {
     ...deployServers(stack, servers, config, trust),

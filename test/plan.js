@@ -57,6 +57,7 @@ const table = {
   "system/machine-snapshots": { tier: "full", needs: ["machines"] },
   "system/package": { tier: "ci" },
   "system/machine-agent": { tier: "ci", needs: ["machines"] },
+  "program/user-data-size": { tier: "ci" },
   "system/node-cache": { tier: "ci", needs: ["nodes"] },
   "system/node-cache-rules": { tier: "ci", needs: ["nodes"] },
   "system/manifests": { tier: "ci", needs: ["kubernetes"] },

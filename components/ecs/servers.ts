@@ -6,9 +6,8 @@ import { SecurityGroup } from "@pulumi/alicloud/ecs/securityGroup";
 import * as pulumi from "@pulumi/pulumi";
 import { Cloud } from "../../lib/alicloud/cloud";
 import { ServerConfig } from "../../lib/consul/config/node-config";
-import { getInstanceLayout } from "../../lib/consul/instance/layout";
 import { addConfigTags, expandConfigTags, Tags } from "../../lib/consul/instance/tags";
-import { encodeUserData, renderUserData, UserData } from "../../lib/consul/instance/user-data";
+import { encodeUserData, UserData } from "../../lib/consul/instance/user-data";
 import { getEcsResourceNames, getDiskName } from "../../lib/resource-names";
 import { createEcsTransport } from "../../lib/transport/ecs-transport";
 import { createServerSend } from "../../lib/transport/server-requests";
@@ -20,12 +19,12 @@ import { EcsServersSettings, Settings } from "../../settings";
 import { listPeerCidrs } from "../../settings/peers";
 import { createUpdateLock } from "../lifecycle";
 import { resolveOutput, waitUntilRegistered } from "../resolve-output";
-import { describeServer } from "../server-node";
 import { Trust } from "../trust";
 import { createPurchaseHooks, describeBilling } from "./billing";
 import { createPlacementGuard, getSystemDiskCategory } from "./placement-guard";
 import { EcsRollout } from "./rollout";
 import { createSecurityGroup } from "./security-group";
+import { buildUserData } from "./user-data";
 
 export interface EcsServersArgs {
   readonly settings: Settings;
@@ -175,7 +174,7 @@ function createServer(
 ): ServerResources {
   const { name, parent, rollout, servers, settings, tags, roleName } = context;
   const disk = createDataDisk(node, context);
-  const userData = buildUserData(node, disk.id, context);
+  const userData = buildUserData(node, disk.id, context.trust, context);
   const imageId = node.imageId ?? servers.imageId;
   const instanceType = node.instanceType ?? servers.instanceType;
   const billing = describeBilling(servers.subscription);
@@ -262,29 +261,5 @@ function createDataDisk(node: NodeSettings, { name, parent, rollout, servers, se
       tags,
     },
     { parent, protect: settings.protect, hooks: { afterUpdate: [rollout.createResizeHook(node.name)] } },
-  );
-}
-
-/** The result is a Pulumi secret, because it contains keys and tokens. */
-function buildUserData(
-  node: NodeSettings,
-  diskId: pulumi.Output<string>,
-  { trust, config, settings, servers }: Context,
-): pulumi.Output<UserData> {
-  const { managementToken, acl } = trust;
-  const consulNode = describeServer(trust, node.name, config, node, getInstanceLayout(settings.version));
-  const previousManagementTokens = trust.rotatedTokens?.previous;
-  const alerts = settings.alerts && {
-    ...settings.alerts,
-    environment: settings.environment,
-    datacenter: settings.datacenter,
-    certificates: settings.certificates,
-    snapshotEveryHours: settings.backups?.everyHours,
-    servers: servers.nodes.map(({ name, address }) => ({ name, address })),
-  };
-
-  const inputs = pulumi.output({ node: consulNode, diskId, managementToken, previousManagementTokens, acl, alerts });
-  return pulumi.secret(
-    inputs.apply((resolved) => renderUserData({ ...settings, ...resolved, snapshots: settings.backups })),
   );
 }

@@ -262,7 +262,7 @@ describe("client agent on a machine", function () {
     const settings = JSON.parse(getProdConfig()["consul:servers"] ?? "") as object;
     const stack = await render({ servers: { ...settings, extraConfig: { node_meta: Object.fromEntries(entries) } } });
     const dense = stack.servers[0]?.userData ?? "";
-    assert.match(dense, /a85decode/);
+    assert.match(dense, /lzma\.decompress/);
 
     server.setUserData(dense);
     await server.shutdown();

@@ -2,7 +2,7 @@
 import { gunzipSync, gzipSync } from "fflate";
 import { ConsulFile } from "../node";
 import { readScript, ScriptPath, stripComments } from "../scripts";
-import { decodeAscii85, encodeAscii85 } from "./ascii85";
+import { decodeDense, encodeDense, pythonDecoder } from "./dense-encoding";
 import { dataMount, etcDir } from "./layout";
 
 /** ECS accepts 32 KB of user data, measured before base64 encoding (RunInstances, ModifyInstanceAttribute). */
@@ -11,29 +11,15 @@ export const userDataLimit = 32 * 1024;
 /** Leaves room for the boothook's header. */
 const maxBodySize = userDataLimit - 512;
 
-interface Encoding {
-  /** The shell command that decodes stdin. */
-  readonly command: string;
-  readonly encode: (bytes: Buffer) => string[];
-  readonly decode: (text: string) => Buffer;
-}
-
-const base64: Encoding = {
-  command: "base64 -d",
-  encode: (bytes) => bytes.toString("base64").match(/.{1,120}/g) ?? [],
-  decode: (text) => Buffer.from(text, "base64"),
-};
-
-const ascii85: Encoding = {
-  command:
-    '"$(command -v python3 || echo /usr/libexec/platform-python)" -Ic ' +
-    "'import base64, sys; sys.stdout.buffer.write(base64.a85decode(input()))'",
-  encode: (bytes) => [encodeAscii85(bytes)],
-  decode: decodeAscii85,
-};
-
-const archiveStart = "<<'END_OF_PACK' | gzip -dc >\"$stage/pack\"";
 const archiveEnd = "END_OF_PACK";
+const gzipArchiveStart = `base64 -d <<'${archiveEnd}' | gzip -dc >"$stage/pack"`;
+
+/** A Python that was built from source can lack the lzma module. The distribution's Python has it. */
+const denseArchiveStart = `for python in python3 /usr/libexec/platform-python /usr/bin/python3; do
+  "$python" -Ic 'import lzma' 2>/dev/null && break
+done
+unpack() {
+  "$python" -Ic '${pythonDecoder}' <<'${archiveEnd}'`;
 
 /**
  * Renders the lines after the boothook's header. They take a lock, stage `files`, and then run `scripts`.
@@ -72,12 +58,10 @@ export function renderBoothookBody(
   ];
 
   // Secrets stay uncompressed if they fit, so that a search for a leaked one also finds it in user data.
-  const body = [...preamble, ...secretFileLines, ...compressScript([...publicFileLines, scriptText], base64)];
+  const body = [...preamble, ...secretFileLines, ...renderGzipArchive([...publicFileLines, scriptText])];
   if (Buffer.byteLength(body.join("\n")) <= maxBodySize) return body;
 
-  // The dense form holds about 3 KB more.
-  const archive = compressScript([...secretFileLines, ...publicFileLines, scriptText], ascii85);
-  return [...preamble, 'mkdir "$stage"', ...archive];
+  return renderDenseArchive([...preamble, ...secretFileLines, ...publicFileLines, scriptText]);
 }
 
 function renderStagedFile(file: ConsulFile): string[] {
@@ -92,22 +76,29 @@ function renderStagedFile(file: ConsulFile): string[] {
 }
 
 /**
- * Returns shell lines that decompress and run `script`, which would not fit in user data uncompressed. This uses a
+ * Returns shell lines that decompress and run `lines`, which would not fit in user data uncompressed. This uses a
  * pinned fflate rather than zlib so that the bytes are the same on every Node.js version.
  */
-function compressScript(lines: readonly string[], { command, encode }: Encoding): string[] {
+function renderGzipArchive(lines: readonly string[]): string[] {
   const compressed = Buffer.from(gzipSync(Buffer.from(lines.join("\n")), { level: 9, mtime: 0 }));
-  return [`${command} ${archiveStart}`, ...encode(compressed), archiveEnd, '. "$stage/pack"', ""];
+  const encoded = compressed.toString("base64").match(/.{1,120}/g) ?? [];
+  return [gzipArchiveStart, ...encoded, archiveEnd, '. "$stage/pack"', ""];
+}
+
+/** Like `renderGzipArchive`, in the dense encoding. Nothing runs unless the whole script was decoded. */
+function renderDenseArchive(lines: readonly string[]): string[] {
+  const encoded = encodeDense(lines.join("\n"));
+  return [denseArchiveStart, encoded, archiveEnd, "}", "script=$(unpack) || exit", 'eval "$script"', ""];
 }
 
 /** Returns an equivalent script with the compressed part expanded, for display and for tests. */
 export function decompressUserData(userData: string): string {
-  const { command, decode } = userData.includes(ascii85.command) ? ascii85 : base64;
-  const [uncompressed = "", archive = ""] = userData.split(`${command} ${archiveStart}\n`);
+  const isDense = userData.includes(denseArchiveStart);
+  const [uncompressed = "", archive = ""] = userData.split(`${isDense ? denseArchiveStart : gzipArchiveStart}\n`);
   const [encoded = ""] = archive.split(`\n${archiveEnd}\n`);
   if (encoded === "") return userData;
 
-  const script = Buffer.from(gunzipSync(decode(encoded))).toString();
+  const script = isDense ? decodeDense(encoded) : Buffer.from(gunzipSync(Buffer.from(encoded, "base64"))).toString();
   return `${uncompressed}# The rest is compressed in the real user data.\n${script}`;
 }
 

@@ -70,6 +70,17 @@ export function encodeUserDataForBoot(userData: UserData): string {
  * @throws if the result exceeds the ECS size limit
  */
 export function renderUserData(server: ServerInstanceConfig): UserData {
+  const userData = assembleUserData(server);
+  checkUserDataSize(userData.text, server.node.name);
+  return userData;
+}
+
+/** Returns the size of a server's user data in bytes, even if it exceeds the limit. */
+export function measureUserData(server: ServerInstanceConfig): number {
+  return Buffer.byteLength(assembleUserData(server).text);
+}
+
+function assembleUserData(server: ServerInstanceConfig): UserData {
   const files = buildServerFiles(server);
   const restartDigest = computeRestartDigest(server, files);
 
@@ -95,7 +106,6 @@ export function renderUserData(server: ServerInstanceConfig): UserData {
 
   const configDigest = digest([...header, ...body].join("\n")).slice(0, 16);
   const text = [...header, `config=${configDigest}`, ...body].join("\n");
-  checkUserDataSize(text, server.node.name);
 
   return {
     text,
