@@ -46,7 +46,7 @@ config:
     tags:
       team: platform
   consul:agents:
-    # Keeps HTTP lookups working while an agent is down (docs/operations/cache.md).
+    # Keeps HTTP lookups working while an agent is down (docs/reference/cache.md).
     # cache: { enabled: true }
     updatePace:
       minReadySeconds: 10
@@ -103,7 +103,7 @@ config:
     timeZone: Asia/Shanghai
   # Recommended if no scheduled pipeline renews the server certificates, which otherwise expire after a year:
   # consul:certificates: { serverDays: 1095, renewDays: 365 }
-  # Recommended for Spring applications (docs/operations/discovery.md):
+  # Recommended for Spring applications (docs/reference/discovery.md):
   # consul:springDiscovery: heartbeat
   # Recommended, for alerts that do not depend on the Kubernetes cluster:
   #   pulumi config set --secret --path consul:alerts.webhookUrl

@@ -43,7 +43,7 @@ config:
     ui: true
     tags:
       team: platform
-  # `cache: { enabled: true }` keeps HTTP lookups working while an agent is down (docs/operations/cache.md).
+  # `cache: { enabled: true }` keeps HTTP lookups working while an agent is down (docs/reference/cache.md).
   consul:agents: {}
   consul:dns:
     coredns: patch

@@ -32,7 +32,7 @@ export const nodeCache = z
   })
   .prefault({})
   .describe(
-    "A node-local HTTP cache that answers lookups while an agent or the servers are down. See docs/operations/cache.md.",
+    "A node-local HTTP cache that answers lookups while an agent or the servers are down. See docs/reference/cache.md.",
   );
 
 export function isCacheEnabled({ agents }: { readonly agents?: AgentsWithCache | undefined }): boolean {

@@ -68,7 +68,7 @@ export async function findDataProblems(stack: Stack, transport: Pick<Transport, 
 
   if (live.pendingRestore !== "") {
     const message = describeUnfinishedRestore(parsePendingRestore(live.pendingRestore), stack.name);
-    return [{ message, status: "fail", docs: formatDocsPath("operations/snapshots.md#restore-a-snapshot") }];
+    return [{ message, status: "fail", docs: formatDocsPath("runbooks/restore-snapshot.md") }];
   }
 
   if (!isForeignCluster(live, readRecordedClusterId(stack))) return [];

@@ -1,6 +1,6 @@
 # An application that is not managed by Pulumi. The Consul stack's `consul:apps` setting creates the ConfigMap and the
 # Secret in this namespace. After rotating the token, run: kubectl -n shop rollout restart deployment/orders
-# With consul:springDiscovery, use the ConfigMap orders-consul-access and the hooks of docs/operations/discovery.md.
+# With consul:springDiscovery, use the ConfigMap orders-consul-access and the hooks of docs/operations/applications.md.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

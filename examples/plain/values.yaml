@@ -1,5 +1,5 @@
 # The equivalent values for a Helm chart with the usual environment settings. Key names vary by chart.
-# With consul:springDiscovery, use the ConfigMap orders-consul-access and the hooks of docs/operations/discovery.md.
+# With consul:springDiscovery, use the ConfigMap orders-consul-access and the hooks of docs/operations/applications.md.
 extraEnvFrom:
   - configMapRef: { name: consul-access }
 extraEnv:

@@ -11,6 +11,7 @@ import { createLineDiff } from "../../cli/commands/preview/line-diff";
 import { defineCommand } from "../../cli/framework/command";
 import { environments, runFixture } from "../../cli/offline/fixtures";
 import { programDir } from "../../cli/project/paths";
+import { checksReferenceFile, generateChecksReference } from "./checks-reference";
 import { cliReferenceFile, generateCliReference } from "./cli-reference";
 import {
   generateArgTypes,
@@ -23,7 +24,7 @@ import {
 import { generateUpdateSteps, updateStepsFile } from "./update-steps";
 
 const description = `Regenerate the resource snapshots in test/expected/, ${cliReferenceFile}, the steps in \
-${updateStepsFile}, and the \
+${updateStepsFile}, the lists in ${checksReferenceFile}, and the \
 files that derive from the settings schema: ${tablesFile}, ${schemaFile} and ${typesFile}.
 
 Commit them with the change that causes the difference, so that reviewers see its effect.`;
@@ -38,6 +39,7 @@ export const command = defineCommand(
     };
 
     save(cliReferenceFile, await generateCliReference());
+    save(checksReferenceFile, await generateChecksReference());
     save(updateStepsFile, await generateUpdateSteps());
     save(tablesFile, await generateSettingsDoc());
     save(schemaFile, await generateStackFileSchema());

@@ -3,6 +3,7 @@ import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import type { LockPolicy } from "../../lib/update/run";
 import { steps } from "../../lib/update/steps";
+import { replaceBetweenMarkers } from "./markers";
 import { formatWithPrettier } from "./prettier";
 
 export const updateStepsFile = "docs/reference/architecture.md";
@@ -20,9 +21,5 @@ export function generateUpdateSteps(): Promise<string> {
   const table = ["| Step | Condition | During another operation |", "| - | - | - |", ...rows].join("\n");
 
   const page = readFileSync(join(programDir, updateStepsFile), "utf8");
-  const betweenMarkers = /(?<=<!-- steps -->)[^]*(?=<!-- \/steps -->)/;
-  return formatWithPrettier(
-    page.replace(betweenMarkers, () => `\n\n${table}\n\n`),
-    updateStepsFile,
-  );
+  return formatWithPrettier(replaceBetweenMarkers(page, "steps", table), updateStepsFile);
 }

@@ -731,7 +731,7 @@ export interface ConsulClusterArgs {
      */
     listen?: string[];
     /**
-     * A node-local HTTP cache that answers lookups while an agent or the servers are down. See docs/operations/cache.md.
+     * A node-local HTTP cache that answers lookups while an agent or the servers are down. See docs/reference/cache.md.
      */
     cache?: {
       /**
@@ -914,7 +914,7 @@ export interface ConsulClusterArgs {
     revokeOldToken?: boolean;
   }[];
   /**
-   * Adds variables to the applications' environment that override Spring Cloud Consul's registration and lookup settings. `heartbeat` needs version 3.1.3 or later, and `http-check` 2.2. If omitted, none are added. See docs/operations/discovery.md.
+   * Adds variables to the applications' environment that override Spring Cloud Consul's registration and lookup settings. `heartbeat` needs version 3.1.3 or later, and `http-check` 2.2. If omitted, none are added. See docs/reference/discovery.md.
    */
   springDiscovery?: "heartbeat" | "http-check" | "none";
   /**

@@ -73,7 +73,7 @@ describe("ACL tokens for applications outside Kubernetes", function () {
     await project.expectSuccess(`${project.up} --expect-no-changes`);
   });
 
-  it("are recreated by the steps in docs/operations/snapshots.md after restoring an older snapshot", async () => {
+  it("are recreated by the steps in docs/runbooks/restore-snapshot.md after restoring an older snapshot", async () => {
     const management = cluster.api("server-1");
     const tokens = await management.get<{ AccessorID: string; Description: string }[]>("acl/tokens");
     for (const { AccessorID, Description } of tokens) {
@@ -84,7 +84,7 @@ describe("ACL tokens for applications outside Kubernetes", function () {
     const urns = await project.expectSuccess("pulumi stack --show-urns -s tokens");
     const [urn = ""] = /urn:\S+::consul-access-grants/.exec(urns) ?? [];
     const command = /pulumi state delete .*'<urn>'/.exec(
-      readFileSync(join(programDir, "docs/operations/snapshots.md"), "utf8"),
+      readFileSync(join(programDir, "docs/runbooks/restore-snapshot.md"), "utf8"),
     );
     await project.expectSuccess(`${command?.[0].replace("<urn>", urn)} -s tokens --yes`);
     await project.expectSuccess(project.up);

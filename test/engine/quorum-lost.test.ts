@@ -132,6 +132,7 @@ describe("recover", function () {
 
     it("has run every command of the runbook", () => {
       page.skip("pulumi up", "test/engine/lost-server.test.ts recreates instances");
+      page.skip("aliyun", "test/system/machine-restore.test.ts simulates it");
       page.skip("kubectl", "test/e2e/day-two.test.ts runs it");
       page.assertComplete();
     });

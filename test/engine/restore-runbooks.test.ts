@@ -96,6 +96,7 @@ describe("the runbooks that restore snapshots", function () {
 
     await loseAllDisks();
     await page.run("accept-loss");
+    page.skip("aliyun", "test/system/machine-restore.test.ts simulates it");
     page.assertComplete();
   });
 

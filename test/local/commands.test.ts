@@ -23,6 +23,8 @@ interface Case {
   readonly retry?: boolean;
 }
 
+const manualRestorePage = "docs/runbooks/restore-snapshot.md";
+
 describe("documented commands on a local cluster", function () {
   this.timeout(600_000);
   const directory = mkdtempSync(join(tmpdir(), "commands-"));
@@ -81,7 +83,7 @@ describe("documented commands on a local cluster", function () {
       placeholders: () => Promise.resolve({ FILE: "before.snap" }),
       expected: /Restored snapshot/,
     },
-    [findCommand("docs/operations/snapshots.md", "Restore a snapshot manually", "catalog/deregister").command]: {
+    [findCommand(manualRestorePage, "Restore a snapshot manually", "catalog/deregister").command]: {
       placeholders: () => Promise.resolve({ $server: "server-3" }),
       expected: /^true$/,
     },
@@ -145,9 +147,9 @@ describe("documented commands on a local cluster", function () {
 
   const shell = (script: string): Promise<string> => runInServerShell(cluster, "server-1", script, directory);
 
-  /** Commands for a server shell. Runbooks have their own tests, and background pages give no instructions. */
+  /** Commands for a server shell. The other runbooks have their own tests, and background pages give no instructions. */
   const operatorCommands = documents
-    .filter((document) => !/\/(runbooks|assumptions)\/|origins\.md$/.test(document))
+    .filter((document) => document === manualRestorePage || !/\/(runbooks|assumptions)\//.test(document))
     .flatMap(readRunbook)
     .filter(({ command }) => /(^|\| |&& )([A-Z_]+=\S+ )?(consul|curl) /.test(command))
     .filter(({ command }) => !mention.test(command));

@@ -19,7 +19,7 @@ import { buildLoginObjects, getAuthMethodName } from "../../lib/consul/acl/login
 import { supportsPolicyBinding } from "../../lib/consul/versions/releases";
 import { extractSection } from "../support/documents";
 
-// Verifies every cell of the permissions table in docs/operations/applications.md on a real cluster, with the tokens that the
+// Verifies every cell of the permissions table in docs/reference/security.md on a real cluster, with the tokens that the
 // program creates. The login is real, but Consul sends its TokenReview to a fake Kubernetes API server.
 // test/system/logins.test.ts uses a real one.
 
@@ -228,14 +228,14 @@ describe("ACL permissions", function () {
     return cells;
   }
 
-  it("match every cell of the table in docs/operations/applications.md", async () => {
+  it("match every cell of the table in docs/reference/security.md", async () => {
     const actual: Record<string, Record<string, string>> = {};
     for (const [name, secret] of holders) actual[name] = await probePermissions(name, secret);
     const names = [...holders.keys()];
     const table = Object.keys(attempts).map((row) => [row, ...names.map((name) => actual[name]?.[row] ?? "")]);
 
     const text = extractSection(
-      readFileSync(join(programDir, "docs/operations/applications.md"), "utf8"),
+      readFileSync(join(programDir, "docs/reference/security.md"), "utf8"),
       "## Token permissions",
     );
     const documented = [...text.matchAll(/^\|(.*)\|$/gm)].map(([, row = ""]) =>

@@ -28,7 +28,7 @@ const set =
   (config) =>
     void (config[`consul:${key}`] = text);
 
-/** One change to Pulumi.prod.yaml for each setting in the table in docs/operations/change-settings.md. */
+/** One change to Pulumi.prod.yaml for each setting in the table in docs/operations/change-and-upgrade.md. */
 const edits: Readonly<Record<string, Edit>> = {
   "servers.dataDisk.size": setServers({ dataDisk: { size: 200 } }),
   "servers.systemDisk.size": setServers({ systemDisk: { size: 50 } }),
@@ -67,7 +67,7 @@ const edits: Readonly<Record<string, Edit>> = {
   })),
 };
 
-/** Each effect with its label in docs/operations/change-settings.md, from least to most disruptive. */
+/** Each effect with its label in docs/operations/change-and-upgrade.md, from least to most disruptive. */
 const effects: readonly (readonly [label: string, effect: UpdateEffect])[] = [
   ["nothing", "none"],
   ["Consul reloads", "reload"],
@@ -83,7 +83,7 @@ async function listInstances(edit?: Edit) {
   return resources.filter(({ type }) => type === "alicloud:ecs/instance:Instance");
 }
 
-describe("docs/operations/change-settings.md and docs/reference/settings.md", () => {
+describe("docs/operations/change-and-upgrade.md and docs/reference/settings.md", () => {
   it("list every Consul configuration key that is reloaded without a restart", () => {
     const text = extractSection(
       readFileSync(join(programDir, "docs/reference/settings.md"), "utf8"),
@@ -96,7 +96,8 @@ describe("docs/operations/change-settings.md and docs/reference/settings.md", ()
 
   it("document how a change to each setting affects an ECS server", async function () {
     this.timeout(300_000);
-    const [table = ""] = readFileSync(join(programDir, "docs/operations/change-settings.md"), "utf8").split("\n## ");
+    const page = readFileSync(join(programDir, "docs/operations/change-and-upgrade.md"), "utf8");
+    const table = extractSection(page, "## Change a setting");
     const documented = parseTableRows(table).flatMap(([, keys, description = ""]) =>
       extractCodeSpans(keys).map((key) => [key, effects.find(([label]) => description.startsWith(label))?.[0]]),
     );

@@ -4,7 +4,9 @@ import { readFileSync } from "fs";
 import { join } from "path";
 import { Tags } from "../../lib/consul/instance/tags";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
+import { parseBlocks } from "../support/docs/page";
 import { simulateUpdate } from "../support/harness/ecs-update";
+import { readProjectFile } from "../support/project-files";
 import { findCommand, toScript } from "../support/runbook";
 import { createNetwork, Disk, Machine, Network } from "../support/system/machine";
 import { MachineCloud } from "../support/system/machine-cloud";
@@ -23,19 +25,23 @@ import {
   withManagementToken,
 } from "../support/system/prod-servers";
 
-// Runs the procedures in docs/operations/snapshots.md. The commands are read from the page, and each is simulated on test machines
-// as the cloud, Pulumi or a server's shell would run it. An unrecognized command fails the test.
+// Runs the runbooks' procedures for lost instances and disks. The commands are read from the pages, and each is simulated
+// on test machines as the cloud, Pulumi or a server's shell would run it. An unrecognized command fails the test.
 
-/** Returns the commands under a heading of docs/operations/snapshots.md, without comments. */
-function readCommands(heading: string): string[] {
-  const page = readFileSync(join(__dirname, "..", "..", "docs", "operations", "snapshots.md"), "utf8");
-  const [, section = ""] = page.split(new RegExp(`^### ${heading}$`, "m"));
-  const block = /^```sh\n([^]*?)^```$/m.exec(section.split(/^##/m)[0] ?? "")?.[1] ?? "";
-  const commands = block.split("\n").map((line) => line.replace(/ *#.*$/, ""));
-  return commands.filter((line) => line !== "");
+/** Returns the commands of the first block under a heading of a runbook, without comments. */
+function readCommands(runbook: string, heading: string): string[] {
+  const block = parseBlocks(readProjectFile(`docs/runbooks/${runbook}.md`)).find((each) => each.heading === heading);
+  ok(block, `${runbook}.md has no commands under "${heading}"`);
+
+  return block.script.split("\n").map((line) => line.replace(/ *#.*$/, ""));
 }
 
-describe("disaster recovery runbook (docs/operations/snapshots.md)", function () {
+const recoverFromSurvivor = [
+  ...readCommands("quorum-lost", "Recover from one surviving disk"),
+  ...readCommands("quorum-lost", "3. Recreate the deleted servers"),
+];
+
+describe("the runbooks for lost instances and disks", function () {
   this.timeout("10m");
   const version = testedVersion;
   let network: Network;
@@ -105,10 +111,7 @@ describe("disaster recovery runbook (docs/operations/snapshots.md)", function ()
   }
 
   /** Runs a section's commands. The cloud commands apply to the `lost` servers; shell commands run on `shell`. */
-  async function runSection(heading: string, lost: readonly string[], shell = "consul-1"): Promise<void> {
-    const commands = readCommands(heading);
-    ok(commands.length > 0, `docs/operations/snapshots.md has no commands under "${heading}"`);
-
+  async function runSection(commands: readonly string[], lost: readonly string[], shell = "consul-1"): Promise<void> {
     const startedAt = Date.now();
     cloud.calls.length = 0;
     let tokenSetup = "";
@@ -121,14 +124,14 @@ describe("disaster recovery runbook (docs/operations/snapshots.md)", function ()
           disks.delete(name);
           generations.set(name, (generations.get(name) ?? 0) + 1);
         }
-      } else if (command === "pulumi up --refresh") {
+      } else if (/^pulumi up (--refresh -s prod|-s prod --refresh)$/.test(command)) {
         await up();
       } else if (command.startsWith("export ")) {
         tokenSetup = command;
       } else if (/^(consul|systemctl) /.test(command)) {
         await getMachine(shell).run(toScript({ tokenSetup, command: command.replace(/ FILE$/, ` ${snapshotFile}`) }));
       } else {
-        throw new Error(`unrecognized command in docs/operations/snapshots.md: ${command}`);
+        throw new Error(`unrecognized command in a runbook: ${command}`);
       }
     }
     console.log(`      ${((Date.now() - startedAt) / 1000).toFixed(0)} s: ${commands.join("; ")}`);
@@ -178,7 +181,7 @@ describe("disaster recovery runbook (docs/operations/snapshots.md)", function ()
     await deleteInstance("consul-2");
     await putKey("without-2");
 
-    await runSection("Recreate a deleted instance", []);
+    await runSection(readCommands("server-down", "The instance was deleted"), []);
 
     equal(await readNodeId("consul-2"), id);
     await assertKeysExist("old", "without-2");
@@ -187,7 +190,7 @@ describe("disaster recovery runbook (docs/operations/snapshots.md)", function ()
   it("replaces one server that lost its disk while the cluster keeps quorum", async () => {
     const id = await readNodeId("consul-1");
 
-    await runSection("Recover from one surviving disk", ["consul-1"]);
+    await runSection(recoverFromSurvivor, ["consul-1"]);
 
     notEqual(await readNodeId("consul-1"), id);
     await assertKeysExist("old", "without-2");
@@ -205,7 +208,7 @@ describe("disaster recovery runbook (docs/operations/snapshots.md)", function ()
     await getMachine("consul-3").boot({ wait: false });
     cloud.running.add("consul-3");
 
-    await runSection("Recover from one surviving disk", ["consul-1", "consul-2"]);
+    await runSection(recoverFromSurvivor, ["consul-1", "consul-2"]);
 
     equal(await readNodeId("consul-3"), id);
     await assertKeysExist("old", "without-2", "last");
@@ -222,18 +225,21 @@ describe("disaster recovery runbook (docs/operations/snapshots.md)", function ()
     await putKey("too-late");
 
     await runSection(
-      "Recover from the loss of all disks",
+      [
+        ...readCommands("data-lost", "1. Delete what is left of the servers"),
+        ...readCommands("data-lost", "2. Recreate the servers"),
+      ],
       machines.map(({ name }) => name),
     );
     notEqual((await getMachine("consul-1").exec(`${withManagementToken} consul kv get old`)).code, 0);
 
     await getMachine("consul-2").run(`base64 -d >${snapshotFile}`, { input: file });
-    await runSection("Restore a snapshot manually", [], "consul-2");
+    await runSection(readCommands("restore-snapshot", "Restore a snapshot manually"), [], "consul-2");
 
     await assertKeysExist("old", "without-2", "last");
     equal(
       await getMachine("consul-2").run(
-        toScript(findCommand("docs/operations/snapshots.md", "Restore a snapshot manually", "wc -l")),
+        toScript(findCommand("docs/runbooks/restore-snapshot.md", "Restore a snapshot manually", "wc -l")),
       ),
       "3\n",
     );

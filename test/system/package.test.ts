@@ -131,7 +131,7 @@ console.log(process.argv.slice(2).map((page) => formatDocsPath(page)).join("\\n"
         [],
       );
     }
-    match(runCli(project, ["doctor", "--help"]).stdout, /node_modules\/consul-alicloud\/docs\/operations\/doctor\.md/);
+    match(runCli(project, ["doctor", "--help"]).stdout, /node_modules\/consul-alicloud\/docs\/reference\/checks\.md/);
   });
 
   it("shows the status of a component in a user's program, which has no stack file", () => {

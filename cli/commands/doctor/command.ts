@@ -9,7 +9,7 @@ const description = `Check a stack's settings, Alibaba Cloud account and Kuberne
 estimate the monthly cost. Reports every problem in one run, each with its fix. Read-only.
 
 A check that lacks a permission, or that depends on a failed check, is reported as unknown. The stack need not be \
-deployed. See ${formatDocsPath("operations/doctor.md")}.`;
+deployed. See ${formatDocsPath("reference/checks.md")}.`;
 
 const examples = formatExamples(
   [

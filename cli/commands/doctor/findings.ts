@@ -43,7 +43,7 @@ function describeError(error: unknown): Finding {
   const denied = [error, (error as Error).cause].find((candidate) => candidate instanceof AccessDeniedError);
   if (denied) {
     const { permission } = denied;
-    const fix = `Allow ${permission} in a RAM policy of these credentials. See ${formatDocsPath("operations/doctor.md#permissions")}.`;
+    const fix = `Allow ${permission} in a RAM policy of these credentials. See ${formatDocsPath("reference/checks.md#permissions-of-doctor")}.`;
     return { ...unknown(`not checked: the credentials lack ${permission}`, fix), permission };
   }
 

@@ -47,7 +47,7 @@ export function createResult({ stack, checks, skip, allowUnknown, monthlyCost, s
       message: clean(message),
       ...(fix === undefined ? {} : { fix: clean(fix) }),
       ...(permission === undefined ? {} : { permission }),
-      docs: formatDocsPath(`operations/doctor.md#${id}`),
+      docs: formatDocsPath(`reference/checks.md#${id}`),
     })),
     summary,
     skipped: skip,

@@ -70,7 +70,7 @@ export function isPatchUpgrade(desiredVersion: string, deployedVersion: string):
   return major === deployedMajor && minor === deployedMinor && patch > deployedPatch;
 }
 
-/** A rotation has three steps: trust the new generation, switch to it, and remove the old one (docs/operations/change-settings.md). */
+/** A rotation has three steps: trust the new generation, switch to it, and remove the old one (docs/operations/rotate.md). */
 function getNextCaSettings({ certificates }: DueSettings): string {
   const current = certificates.caGeneration;
   const [other] = certificates.caAlsoTrusted;
@@ -88,5 +88,5 @@ function getNextGossipSettings({ gossip }: DueSettings): string {
 }
 
 function describeNextStep(settings: string): string {
-  return `the next step is to set ${settings} (${formatDocsPath("operations/change-settings.md")})`;
+  return `the next step is to set ${settings} (${formatDocsPath("operations/rotate.md#rotate-manually")})`;
 }

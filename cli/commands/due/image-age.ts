@@ -7,7 +7,7 @@ export function listImageWarnings({ servers }: Pick<PlainSettings, "servers">, n
   if (servers?.platform !== "ecs") return [];
 
   const images = new Set(servers.nodes.map(({ imageId }) => imageId ?? servers.imageId));
-  const fix = `Set a current imageId to get its security fixes (${formatDocsPath("operations/change-settings.md")})`;
+  const fix = `Set a current imageId to get its security fixes (${formatDocsPath("operations/change-and-upgrade.md")})`;
 
   return [...images]
     .filter((image) => isOlderThanAYear(image, now))

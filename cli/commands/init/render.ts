@@ -117,12 +117,12 @@ function renderAgents({ network, context }: Plan, needsMirror: boolean): string[
     ...indent(access),
     "# One agent on every node.",
     "consul:agents:",
-    `  # Keeps HTTP lookups working while an agent is down (${formatPortableDocsPath("operations/cache.md")}).`,
+    `  # Keeps HTTP lookups working while an agent is down (${formatPortableDocsPath("reference/cache.md")}).`,
     "  cache:",
     "    enabled: true",
     ...(needsMirror ? [`    # Add the image here, as \`${formatCommand("mirror")}\` prints it.`] : []),
     "# Applications on Spring Cloud Consul before 3.1.3 need http-check, here or in their consul:apps entry.",
-    `# See ${formatPortableDocsPath("operations/discovery.md")}.`,
+    `# See ${formatPortableDocsPath("reference/discovery.md")}.`,
     "consul:springDiscovery: heartbeat",
   ];
 }

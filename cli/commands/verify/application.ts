@@ -101,7 +101,7 @@ export function checkServiceRouting(
     const message = `the Service ${service} sends requests of the pod on ${node} to another node's agent`;
     const fix =
       "The Service needs `internalTrafficPolicy: Local`, and a network plugin that supports it " +
-      `(${formatDocsPath("operations/doctor.md#terway")}). Until then, applications must use the host IP`;
+      `(${formatDocsPath("reference/checks.md#terway")}). Until then, applications must use the host IP`;
     return fail(hop, message, fix);
   };
   return retryCheck(context, attempt, describeFailure(context, hop, writer, `query the Service ${service}`));

@@ -4,7 +4,7 @@ import { formatTable } from "../../framework/output";
 import type { Report } from "../../report/define-report";
 import { Check, FindingStatus, hasFailure } from "../../report/finding";
 
-/** The hops, in the order in which they are reported. docs/operations/verify.md describes each. */
+/** The hops, in the order in which they are reported. docs/reference/checks.md describes each. */
 export const hops = [
   "servers",
   "agents",

@@ -44,6 +44,6 @@ export function listVersionWarnings(version: string): string[] {
     faults.push("exports no Raft or gossip metrics, so the alerts that use them cannot fire");
   }
 
-  const fix = `Upgrade to ${recommendedVersion} (${formatDocsPath("operations/upgrade.md#upgrade-consul")})`;
+  const fix = `Upgrade to ${recommendedVersion} (${formatDocsPath("operations/change-and-upgrade.md#upgrade-consul")})`;
   return faults.map((fault) => `consul:version ${version} ${fault}. ${fix}`);
 }

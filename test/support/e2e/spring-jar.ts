@@ -26,7 +26,7 @@ export async function deploySpringJar({ kubectl, nodes }: Cluster): Promise<void
     await cp(jar, join(varLib, "spring/stock.jar"));
   }
 
-  const manual = readFileSync(join(programDir, "docs/operations/discovery.md"), "utf8");
+  const manual = readFileSync(join(programDir, "docs/operations/applications.md"), "utf8");
   const [, spec = ""] = /```yaml\n(envFrom:[^]*?)```/.exec(manual) ?? [];
   const container = {
     ...(parse(spec.replaceAll("orders", "stock")) as StockContainer),

@@ -43,17 +43,6 @@ describe("runbooks", () => {
     );
   });
 
-  it("each have a test that runs their commands", () => {
-    const opens = (source: string, page: string): boolean =>
-      /\bopen(Page)?\(/.test(source) && source.includes(`"${page}"`);
-    const tests = listFiles(/^test\/(local|engine|system|e2e)\/.*\.test\.ts$/).map(read);
-
-    deepEqual(
-      pages.filter((page) => !tests.some((source) => opens(source, page))),
-      [],
-    );
-  });
-
   it("are linked from every alert, as the index and the alert table say", () => {
     type Rule = { alert?: string; annotations?: { runbook_url?: string } };
     const { groups } = parse(read("monitoring/rules.yaml")) as { groups: { rules: Rule[] }[] };

@@ -109,7 +109,7 @@ export function assertProjectExists(project: string): void {
 
   throw new UsageError(
     "this directory has no Pulumi.yaml, so the pipelines could not deploy it. Create a stack with `init STACK`, or " +
-      `add the project's files yourself (${formatDocsPath("operations/init.md#without-a-clone")})`,
+      `add the project's files yourself (${formatDocsPath("reference/init.md#without-a-clone")})`,
   );
 }
 

@@ -34,7 +34,7 @@ describe("the doctor command", function () {
     equal(code, 1);
     match(
       stdout,
-      /^fail +placeholders +consul:servers\.vpcId .*\n +Fix: Replace .*\n +See docs\/operations\/doctor\.md#placeholders$/m,
+      /^fail +placeholders +consul:servers\.vpcId .*\n +Fix: Replace .*\n +See docs\/reference\/checks\.md#placeholders$/m,
     );
     match(stdout, /^ok +balance +12500\.00 USD available$/m);
     match(stdout, /^unknown +\d+ checks +not checked: consul:cluster\.ackClusterId is a placeholder$/m);

@@ -577,7 +577,7 @@ describe("doctor", function () {
   });
 
   it("has a section in the manual for every check", () => {
-    const manual = readProjectFile("docs/operations/doctor.md");
+    const manual = readProjectFile("docs/reference/checks.md");
     deepEqual(
       checkIds.filter((id) => !manual.includes(`\n### ${id}\n`)),
       [],

@@ -88,7 +88,7 @@ describe("init", function () {
     const { stacks } = await init("prod-a", "--datacenter", "prod");
     const withoutComments = stacks[0]?.content.replace(/^ *#.*\n/gm, "");
 
-    equal(withoutComments, /```yaml\n(config:[^]*?)```/.exec(readProjectFile("docs/operations/init.md"))?.[1]);
+    equal(withoutComments, /```yaml\n(config:[^]*?)```/.exec(readProjectFile("docs/reference/init.md"))?.[1]);
   });
 
   it("writes a short stack file for a trial, in which nothing is protected", async () => {

@@ -1,0 +1,57 @@
+// Generates the lists of what `doctor` and `verify` check. Each of doctor's checks links to a section, which the test of
+// the manual's links requires to exist.
+import { readFileSync } from "fs";
+import { join } from "path";
+import { cloudCheckIds } from "../../cli/commands/doctor/cloud";
+import { checkIds } from "../../cli/commands/doctor/doctor";
+import { kubernetesCheckIds } from "../../cli/commands/doctor/kubernetes";
+import { Hop, hops } from "../../cli/commands/verify/report";
+import { programDir } from "../../cli/project/paths";
+import { replaceBetweenMarkers } from "./markers";
+import { formatWithPrettier } from "./prettier";
+
+export const checksReferenceFile = "docs/reference/checks.md";
+
+const hopDescriptions: Readonly<Record<Hop, string>> = {
+  servers: "Every server is alive, and there is a leader",
+  agents: "Every Ready node has a ready agent",
+  "agent-to-servers": "TCP 8300 from agents to each server that is alive",
+  gossip: "TCP and UDP 8301 from agents to servers, from a server to agents, and between agents",
+  pods: "A test pod starts on each of two nodes",
+  "pod-to-agent": "Both pods reach their agent on port 8500, on the host IP and through the Service `consul-agent`",
+  register: "The first pod registers a service with its agent",
+  "http-lookup": "The second pod finds it through the HTTP API of its own agent",
+  "agent-dns": "The second pod resolves it at its agent, on UDP 8600",
+  "cluster-dns": "The second pod resolves it through CoreDNS",
+  kv: "The first pod writes a key, and the second reads it",
+  acl: "A write without a token is denied",
+  cleanup: "Everything that the run created is gone",
+  alerts:
+    "If [alerts](../operations/alerts.md) are set and you can read the servers' stack, one server sends a test message and a heartbeat. Not retried",
+};
+
+function formatChecks(): string {
+  const onlineIds = new Set<string>([...cloudCheckIds, ...kubernetesCheckIds]);
+  const offlineIds = checkIds.filter((id) => !onlineIds.has(id));
+  const formatItem = (subject: string, ids: readonly string[]): string =>
+    `- **${subject}:** ${ids.map((id) => `[\`${id}\`](#${id})`).join(", ")}`;
+
+  return [
+    formatItem("The stack file", offlineIds),
+    formatItem("Alibaba Cloud", cloudCheckIds),
+    formatItem("Kubernetes", kubernetesCheckIds),
+  ].join("\n");
+}
+
+function formatHops(): string {
+  const rows = [...hops, "alerts" as const].map((hop) => `| \`${hop}\` | ${hopDescriptions[hop]} |`);
+  return ["| Hop | What it tests |", "| - | - |", ...rows].join("\n");
+}
+
+/** Returns the page with current lists between its markers. */
+export function generateChecksReference(): Promise<string> {
+  const page = readFileSync(join(programDir, checksReferenceFile), "utf8");
+  const withChecks = replaceBetweenMarkers(page, "checks", formatChecks());
+
+  return formatWithPrettier(replaceBetweenMarkers(withChecks, "hops", formatHops()), checksReferenceFile);
+}
