@@ -85,6 +85,7 @@ const table = {
   "local/monitoring": { tier: "ci", needs: ["packaged-promtool"] },
   "local/operations-version": { tier: "full", needs: ["consul-previous"] },
   "local/ci-maintain": { tier: "full" },
+  "local/schedule": { tier: "ci" },
   "local/tour": { tier: "full" },
   "local/tutorial": { tier: "full", needs: ["dig"] },
   "local/operations-move": { tier: "full" },

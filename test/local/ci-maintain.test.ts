@@ -3,6 +3,7 @@ import { execFileSync, spawnSync } from "child_process";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { delimiter, join } from "path";
+import { scheduledUpdateMessage, versionKeys } from "../../cli/commands/due/history";
 import { programDir } from "../../cli/project/paths";
 import { stackConfig } from "../../cli/project/stack-file";
 import { listVersionWarnings } from "../../lib/consul/versions/advisories";
@@ -64,6 +65,14 @@ describe(".ci/maintain", function () {
     readonly contentsSetting?: string;
   }
 
+  /** An update by the schedule, which may have another version than its commit. */
+  function createUpdate(head: string): object {
+    const settings = Object.entries(stackConfig("prod")).filter(([key]) => !versionKeys.includes(key));
+    const config = Object.fromEntries(settings.map(([key, value]) => [key, { value }]));
+    const environment = { "git.head": head };
+    return { kind: "update", result: "succeeded", message: scheduledUpdateMessage, environment, config };
+  }
+
   function runMaintain({
     at = "2026-11-30T18:30:00Z",
     expiry,
@@ -87,7 +96,7 @@ describe(".ci/maintain", function () {
       consulVersion: version ?? stackConfig("prod")["consul:version"],
       expiry: { ca: farFuture, serverCertificate: farFuture, gossipKey: farFuture, ...expiry },
     };
-    const history = [{ kind: "update", result: "succeeded", environment: { "git.head": head } }];
+    const history = [createUpdate(head)];
     const urn = "urn:pulumi:prod::consul::alicloud:ecs/ecsDisk:EcsDisk::data";
     const preview = { steps: [{ op, urn, oldState: {}, newState: {}, detailedDiff: null }], changeSummary: {} };
     writeFileSync(join(directory, "history.json"), JSON.stringify(history));
@@ -107,6 +116,7 @@ esac
 if [ "$1" = preview ]; then ${onPreview}; fi
 case "$*" in
   preview*--expect-no-changes*) ${drift ? 'echo "error: no changes were expected but changes were proposed" >&2; exit 1' : "exit"} ;;
+  preview*--exclude*) echo '{"steps":[]}' ;;
   preview*) cat '${directory}/preview.json' ;;
 esac`;
     fakePulumi(bin, stackConfig("prod"), outputs, script);
@@ -166,11 +176,13 @@ exit ${contents ? 1 : 0}
     const { status, calls, output } = runMaintain({ expiry: expiringSoon });
     equal(status, 0, output);
     const version = stackConfig("prod")["consul:version"] ?? "";
-    equal(calls.length, 2);
+    equal(calls.length, 3);
     match(calls[0] ?? "", new RegExp(`${commit} pulumi preview --stack prod .*--policy-pack policy`));
     match(
-      calls[1] ?? "",
-      new RegExp(`${commit} pulumi up --yes --stack prod .*--policy-pack policy.*--config consul:version=${version}$`),
+      calls[2] ?? "",
+      new RegExp(
+        `${commit} pulumi up --yes .*--stack prod .*--policy-pack policy.*--config consul:version=${version}$`,
+      ),
     );
   });
 
@@ -180,10 +192,10 @@ exit ${contents ? 1 : 0}
     const earlier = `${minor}.${Number(patch) - 1}`;
     // The checksum and image digest depend on the version, so they are overridden with it.
     const merged = `--config consul:version=${version} --config consul:downloadSha256=[0-9a-f]{64} --config consul:imageDigest=$`;
-    match(runMaintain({ version: earlier }).calls[1] ?? "", new RegExp(`pulumi up .*${merged}`));
+    match(runMaintain({ version: earlier }).calls[2] ?? "", new RegExp(`pulumi up .*${merged}`));
 
     const other = runMaintain({ version: "1.20.1", expiry: expiringSoon });
-    match(other.calls[1] ?? "", /pulumi up .*--config consul:version=1\.20\.1$/);
+    match(other.calls[2] ?? "", /pulumi up .*--config consul:version=1\.20\.1$/);
     equal(other.status, 1);
     match(other.output, /a manual task is due/);
   });
@@ -202,12 +214,12 @@ exit ${contents ? 1 : 0}
   });
 
   it("does not revert a commit that was deployed during its preview", () => {
-    const history = [{ kind: "update", result: "succeeded", environment: { "git.head": git("rev-parse", "HEAD") } }];
-    const onPreview = `echo '${JSON.stringify(history)}' >'${directory}/history.json'`;
+    writeFileSync(join(directory, "new-history.json"), JSON.stringify([createUpdate(git("rev-parse", "HEAD"))]));
+    const onPreview = `cp '${directory}/new-history.json' '${directory}/history.json'`;
     const { status, calls, output } = runMaintain({ expiry: expiringSoon, onPreview });
 
-    deepEqual([status, calls.length], [1, 1]);
-    match(output, /another commit was deployed meanwhile/);
+    deepEqual([status, calls.length], [1, 2]);
+    match(output, /the stack was updated meanwhile/);
   });
 
   it("cancels Pulumi and removes its checkout if it is interrupted", () => {

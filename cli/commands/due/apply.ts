@@ -1,26 +1,38 @@
+import { isDeepStrictEqual } from "util";
 import { packaged } from "../../../lib/hints";
-import { formatReport } from "../../../policy/check-preview";
+import { Change, formatReport } from "../../../policy/check-preview";
 import { showProgress } from "../../framework/output";
 import { Job, runJob, runTool, ToolResult } from "../../pipeline/job";
-import { listPulumiOptions, runLivePreview } from "../../pipeline/pulumi";
-import { projectDir } from "../../project/paths";
+import { listPulumiOptions, LivePreview, runLivePreview } from "../../pipeline/pulumi";
 import { withDeployedCommit } from "./deployed-commit";
-import { DueResult, readDeployedCommit } from "./report";
+import { findChangedSettings } from "./deployed-settings";
+import { readUpdates, scheduledUpdateMessage } from "./history";
+import { DueReport } from "./report";
+
+/** Matches the URNs of the server certificates. Their provider replaces one when it is due. */
+const serverCertificates = "**tls:index/locallySignedCert:LocallySignedCert::**";
+
+const maxListedResources = 10;
 
 /**
- * Scheduled maintenance. It runs the commit that was last deployed, so it applies nothing unapproved except a newer
- * Consul patch release.
+ * Scheduled maintenance. It repeats the last update, from its commit, and stops if that would change anything but the
+ * certificates that are due. The one exception is in patches.ts.
  * @returns the exit code, which is 1 if a person has to act
  */
-export async function applyDue(result: DueResult): Promise<number> {
-  const { stack, window, commit, due } = result;
+export async function applyDue(report: DueReport, directory: string): Promise<number> {
+  const { stack, window, commit, due } = report.json;
   if (!window?.open) {
     showProgress(`the maintenance window of ${stack} is closed: skipping`);
     return 0;
   }
 
-  return runJob(projectDir, async (job) => {
-    const problems = await withDeployedCommit(job, commit, (deployed) => maintain(deployed, result)).catch(
+  if (report.isBlocked) {
+    showProgress(`${stack}: the last update cannot be repeated, so nothing was changed. See the report above`);
+    return 1;
+  }
+
+  return runJob(directory, async (job) => {
+    const problems = await withDeployedCommit(job, commit, (deployed) => maintain(deployed, report)).catch(
       (error: unknown) => [`${stack}: ${(error as Error).message}`],
     );
     job.signal.throwIfAborted();
@@ -32,30 +44,87 @@ export async function applyDue(result: DueResult): Promise<number> {
 }
 
 /** @returns the drift that was found */
-async function maintain(job: Job, result: DueResult): Promise<string[]> {
-  const { stack, run, config } = result;
-  const options = [...listPulumiOptions(job, stack), ...config.flatMap((setting) => ["--config", setting])];
+async function maintain(job: Job, report: DueReport): Promise<string[]> {
+  const { stack, run } = report.json;
+  const deployedOptions = listOptions(job, stack, report.deployedConfig);
 
-  if (run) await update(job, result, options);
+  // This comes first, because Pulumi writes the overrides to the stack file.
+  await checkSettings(job, report);
 
-  const resourceDrift = run ? [] : await findResourceDrift(job, stack, options);
-  return [...resourceDrift, ...(await findContentsDrift(job, stack))];
+  const resourceDrift = run ? [] : await findResourceDrift(job, stack, deployedOptions);
+  const contentsDrift = await findContentsDrift(job, stack);
+  if (!run) return [...resourceDrift, ...contentsDrift];
+
+  // Every update syncs the folder, which would revert a `contents push` that is not merged.
+  if (contentsDrift.length > 0) return [...contentsDrift, `${stack}: the update that is due was not run`];
+
+  await checkResources(job, stack, deployedOptions);
+  await update(job, report);
+  return [];
 }
 
-async function update(job: Job, { stack, commit }: DueResult, options: readonly string[]): Promise<void> {
-  const { succeeded, changes, contentsDiff } = await runLivePreview(job, options);
-  if (!succeeded) throw new Error("the preview failed. See the errors above");
+function listOptions(job: Job, stack: string, config: readonly string[]): string[] {
+  return [...listPulumiOptions(job, stack), ...config.flatMap((setting) => ["--config", setting])];
+}
+
+/** @throws if the deployed commit has other settings than its update had */
+async function checkSettings(job: Job, { json: { stack }, project }: DueReport): Promise<void> {
+  const keys = await findChangedSettings(job, stack, project);
+  if (keys.length === 0) return;
+
+  throw new Error(
+    `the deployed settings differ from their commit: ${keys.join(", ")}. They were deployed without being committed, ` +
+      `or an ESC environment has changed. ${describeResume(stack)}`,
+  );
+}
+
+/**
+ * Finds what the history does not record: uncommitted code, packages or contents, an update that was killed or had
+ * targets, and new outputs of the servers' stack.
+ * @throws if the deployed commit would change a resource even without a renewal or a patch
+ */
+async function checkResources(job: Job, stack: string, options: readonly string[]): Promise<void> {
+  const { changes } = await preview(job, [...options, "--exclude", serverCertificates]);
+  const names = changes.filter((change) => !isCredentialChange(change)).map(({ name }) => name);
+  if (names.length === 0) return;
+
+  const listed = names.length > maxListedResources ? [...names.slice(0, maxListedResources), "…"] : names;
+  throw new Error(
+    `the deployed resources differ from their commit: ${listed.join(", ")}. An update had uncommitted changes or did ` +
+      `not finish, or something that the stack reads has changed. ${describeResume(stack)}`,
+  );
+}
+
+/** A provider's credentials differ between users. A provider for another cluster is a replacement. */
+function isCredentialChange({ op, type }: Change): boolean {
+  return op === "update" && type.startsWith("pulumi:providers:");
+}
+
+function describeResume(stack: string): string {
+  return `Nothing was changed. Merge what should stay, and run \`pulumi up -s ${stack}\` or the deploy job`;
+}
+
+async function preview(job: Job, options: readonly string[]): Promise<LivePreview> {
+  const result = await runLivePreview(job, options);
+  if (!result.succeeded) throw new Error("the preview failed. See the errors above");
+  return result;
+}
+
+async function update(job: Job, { json: { stack, config }, lastUpdate }: DueReport): Promise<void> {
+  const options = listOptions(job, stack, config);
+  const { changes, contentsDiff } = await preview(job, options);
 
   showProgress(formatReport(stack, changes, false, contentsDiff));
   if (changes.some(({ destroys }) => destroys !== undefined)) {
     throw new Error("an unattended update never destroys a server, disk, key or backup. Deploy this branch instead");
   }
 
-  if ((await readDeployedCommit(stack)) !== commit) {
-    throw new Error("another commit was deployed meanwhile, and this update would revert it. Run this again");
+  const [newestUpdate] = await readUpdates(stack);
+  if (!isDeepStrictEqual(newestUpdate, lastUpdate)) {
+    throw new Error("the stack was updated meanwhile, and this update could revert that. Run this again");
   }
 
-  const { status } = await runTool(job, ["pulumi", "up", "--yes", ...options]);
+  const { status } = await runTool(job, ["pulumi", "up", "--yes", "--message", scheduledUpdateMessage, ...options]);
   if (status !== 0) throw new Error("`pulumi up` failed. See the errors above");
 }
 

@@ -3,13 +3,15 @@ import { formatDocsPath } from "../../../lib/hints";
 import { defineCommand, formatExamples, Streams, throwAsUsageError } from "../../framework/command";
 import { componentOption, resolveStack, stackOption } from "../../framework/options";
 import { showProgress } from "../../framework/output";
+import { projectDir } from "../../project/paths";
 import { printReport } from "../../report/define-report";
 
 const description = `List the maintenance that is due on a deployed stack: certificates to renew, keys to rotate, and a \
 Consul version that was merged but not deployed. Also shows whether the window of consul:maintenance is open.
 
-Read-only, except with --apply, which is for a scheduled pipeline. Inside the window, that runs \`pulumi up\` from the last \
-deployed commit if something is due, and otherwise checks for drift. See ${formatDocsPath("operations/pipelines.md")}.`;
+Read-only, except with --apply, which is for a scheduled pipeline. Inside the window, that repeats the last update \
+if something is due, and otherwise checks for drift. It stops if that update failed or differs from its commit. A merged \
+Consul patch release is installed only if no pipeline deploys the stack on merge. See ${formatDocsPath("operations/pipelines.md")}.`;
 
 const examples = formatExamples(
   ["consul-alicloud due --stack prod", "consul-alicloud due --stack prod --at 2027-06-01T02:30:00Z"],
@@ -43,6 +45,8 @@ export const dueCommand = defineCommand(
       .option("--at <time>", "evaluate at this time instead of now", parseTime)
       .option("--open", "only list the stacks whose maintenance window is open, as JSON; reads just the stack files")
       .addOption(new Option("--apply", "inside the window, renew what is due or check for drift").conflicts("open"))
+      .option("--patches", "install a merged patch release, even if a pipeline seems to deploy the stack")
+      .option("--no-patches", "leave a merged patch release to the deploy job, and only report it")
       .option("--json", "print JSON")
       .addHelpText("after", examples),
 
@@ -56,12 +60,12 @@ export const dueCommand = defineCommand(
     const { reportDue } = await import("./report");
 
     const report = await openDeployment(stack, options)
-      .then((deployment) => reportDue(deployment, now))
+      .then((deployment) => reportDue(deployment, now, { directory: projectDir, patches: options.patches }))
       .catch(throwAsUsageError);
     const exitCode = printReport(report, invocation);
     if (!options.apply) return exitCode;
 
     const { applyDue } = await import("./apply");
-    return applyDue(report.json);
+    return applyDue(report, projectDir);
   },
 );

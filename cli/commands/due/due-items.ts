@@ -19,10 +19,18 @@ type DueSettings = Pick<Settings, "version" | "certificates" | "gossip" | "serve
 
 const dayMs = 86_400_000;
 
-/** Lists the maintenance that is due at a given time. */
-export function listDueItems(settings: DueSettings, outputs: MaintenanceOutputs, now: Date): DueItem[] {
+/**
+ * Lists the maintenance that is due at a given time.
+ * @param patchBlocker why the schedule must not install a merged patch release
+ */
+export function listDueItems(
+  settings: DueSettings,
+  outputs: MaintenanceOutputs,
+  now: Date,
+  patchBlocker?: string,
+): DueItem[] {
   const { certificates, gossip, servers, serversStack } = settings;
-  const items = listDueUpgrades(settings.version, outputs.consulVersion);
+  const items = listDueUpgrades(settings.version, outputs.consulVersion, patchBlocker);
 
   // Certificates and keys are rotated by whoever manages the servers.
   if (serversStack !== undefined || servers?.platform === "existing") return items;
@@ -52,12 +60,13 @@ export function listDueItems(settings: DueSettings, outputs: MaintenanceOutputs,
   return items;
 }
 
-/** A patch upgrade runs unattended, because merging it counts as approval. Other version changes need supervision. */
-function listDueUpgrades(desiredVersion: string, deployedVersion: string): DueItem[] {
+/** Only a patch upgrade can run unattended. Other version changes need supervision. */
+function listDueUpgrades(desiredVersion: string, deployedVersion: string, patchBlocker: string | undefined): DueItem[] {
   if (desiredVersion === deployedVersion) return [];
 
   const message = `Consul ${desiredVersion} is configured, but ${deployedVersion} is deployed`;
   if (isPatchUpgrade(desiredVersion, deployedVersion)) {
+    if (patchBlocker !== undefined) return [{ ...fail(message, patchBlocker), by: "person" }];
     return [{ ...fail(message, "`pulumi up` installs it"), by: "up" }];
   }
   return [{ ...fail(message, "deploy it manually and monitor the rollout"), by: "person" }];

@@ -1,11 +1,14 @@
 import { listVersionWarnings } from "../../../lib/consul/versions/advisories";
+import { formatDocsPath } from "../../../lib/hints";
 import { Settings } from "../../../settings";
-import type { Deployment } from "../../deployment/deployment";
-import { runPulumi } from "../../deployment/stack";
+import type { Stack } from "../../deployment/stack";
 import type { Report } from "../../report/define-report";
+import { fail } from "../../report/finding";
 import { DueItem, isPatchUpgrade, listDueItems, MaintenanceOutputs } from "./due-items";
+import { findLastDeployment, readUpdates, Update, versionKeys } from "./history";
 import { listImageWarnings } from "./image-age";
 import { findNextOpening, isWindowOpen } from "./maintenance-window";
+import { findPatchBlocker, PatchContext } from "./patches";
 
 /** The output of `due --json`, which the scheduled pipeline acts on. */
 export interface DueResult {
@@ -18,64 +21,96 @@ export interface DueResult {
   /** Whether `up` has work to do and the window is open. */
   readonly run: boolean;
   /**
-   * KEY=VALUE overrides for that `up`: the deployed Consul version, or a newer patch release that was merged. Empty for
-   * a `ConsulCluster` component, whose settings are in the user's code.
+   * KEY=VALUE overrides for that `up`: the deployed Consul version, or a merged patch release that it may install.
+   * Empty for a `ConsulCluster` component, whose settings are in the user's code.
    */
   readonly config: readonly string[];
   /** The commit that was last deployed. The pipeline runs that commit, not what was merged since. */
   readonly commit: string | undefined;
 }
 
-/** One entry of `pulumi stack history --json`. */
-interface HistoryEntry {
-  readonly kind?: string;
-  readonly result?: string;
-  readonly environment?: Readonly<Record<string, string | undefined>>;
+export interface DueReport extends Report<DueResult> {
+  /** The name of the Pulumi project. */
+  readonly project: string;
+  readonly lastUpdate: Update | undefined;
+  /** Whether the last update cannot be repeated. One of the due items says why. */
+  readonly isBlocked: boolean;
+  /** Like `config`, but always with the deployed Consul version. */
+  readonly deployedConfig: readonly string[];
 }
 
-/** @throws if the Pulumi CLI cannot read the stack */
-export async function reportDue(deployment: Deployment, now: Date): Promise<Report<DueResult>> {
-  const { name, reference: stack = name, settings, outputs, component } = deployment;
-  const { consulVersion, expiry } = outputs as unknown as MaintenanceOutputs;
+type DueStack = Pick<Stack, "name" | "reference" | "project" | "settings" | "outputs" | "component">;
 
-  const due = listDueItems(settings, { consulVersion, expiry }, now);
+/** @throws if the Pulumi CLI cannot read the stack */
+export async function reportDue(
+  { name, reference: stack = name, project, settings, outputs, component }: DueStack,
+  now: Date,
+  { directory, patches }: Pick<PatchContext, "directory" | "patches">,
+): Promise<DueReport> {
+  const { consulVersion, expiry } = outputs as unknown as MaintenanceOutputs;
+  const updates = await readUpdates(stack);
+  const [lastUpdate] = updates;
+  const lastDeployment = findLastDeployment(updates);
+
+  const hasPatch = isPatchUpgrade(settings.version, consulVersion);
+  const patchBlocker = hasPatch ? await findPatchBlocker({ name, directory, settings, updates, patches }) : undefined;
+  const blockers = lastUpdate === undefined ? [] : listBlockers(stack, lastUpdate, component !== undefined);
+  const isBlocked = blockers.length > 0;
+
+  const items = listDueItems(settings, { consulVersion, expiry }, now, patchBlocker);
+  const due = [...blockers, ...items.map((item): DueItem => (isBlocked ? { ...item, by: "person" } : item))];
   const window = settings.maintenance && {
     open: isWindowOpen(settings.maintenance, now),
     next: findNextOpening(settings.maintenance, now).toISOString(),
   };
 
+  const deployedConfig = component === undefined ? listDeployedVersionConfig(consulVersion, lastDeployment) : [];
+  const installsPatch = hasPatch && patchBlocker === undefined && !isBlocked;
   const result: DueResult = {
     stack,
     due: due.map(({ message, by, fix = "" }) => ({ what: message, by, remedy: fix })),
     warnings: [...listVersionWarnings(consulVersion), ...listImageWarnings(settings, now)],
     window,
     run: window?.open === true && due.some(({ by }) => by === "up"),
-    config: component === undefined ? listVersionOverrides(settings, consulVersion) : [],
-    commit: await readDeployedCommit(stack),
+    config: installsPatch && component === undefined ? listMergedVersionConfig(settings) : deployedConfig,
+    commit: lastDeployment?.commit,
   };
-  return { findings: due, json: result, formatText: () => formatResult(result) };
+
+  const formatText = () => formatResult(result);
+  return { findings: due, json: result, formatText, project, lastUpdate, isBlocked, deployedConfig };
 }
 
-function listVersionOverrides({ version, downloadSha256, imageDigest }: Settings, deployedVersion: string): string[] {
-  if (!isPatchUpgrade(version, deployedVersion)) return [`consul:version=${deployedVersion}`];
+/** Why the schedule cannot repeat the last update. Empty if the history shows no reason. */
+function listBlockers(stack: string, update: Update, hasSettingsInCode: boolean): DueItem[] {
+  const { kind, result, startTime, dirty, startedBy } = update;
+  const block = (problem: string, fix: string): DueItem[] => [
+    { ...fail(`the last ${kind}, at ${startTime}, ${problem}`, `the schedule is paused. ${fix}`), by: "person" },
+  ];
+  const deploy = `run \`pulumi up -s ${stack}\` or the deploy job`;
 
-  // The checksum and the image digest belong to the version, so all three change together (docs/operations/mainland-china.md).
+  if (result === "in-progress" || result === "not-started") {
+    return block("has not finished", `If it was killed, see ${formatDocsPath("runbooks/up-interrupted.md")}`);
+  }
+  if (result !== "succeeded") return block("failed or was cancelled", `Fix or revert the change, and ${deploy}`);
+  if (kind === "destroy") return block("removed resources", `To create them again, ${deploy}`);
+
+  // The history does not record such settings, so nothing shows whether the commit has the same ones.
+  if (hasSettingsInCode && dirty && startedBy !== "schedule") {
+    return block("had uncommitted changes", `Commit and merge them, and ${deploy}`);
+  }
+  return [];
+}
+
+/** After an unattended patch, the deployed commit still has the old version, checksum and image digest. */
+function listDeployedVersionConfig(version: string, deployment: Update | undefined): string[] {
+  return versionKeys.flatMap((key) => {
+    const value = key === "consul:version" ? version : deployment?.config[key]?.value;
+    return value === undefined ? [] : `${key}=${value}`;
+  });
+}
+
+function listMergedVersionConfig({ version, downloadSha256, imageDigest }: Settings): string[] {
   return [`consul:version=${version}`, `consul:downloadSha256=${downloadSha256}`, `consul:imageDigest=${imageDigest}`];
-}
-
-export async function readDeployedCommit(stack: string): Promise<string | undefined> {
-  const history = await runPulumi("stack", "history", "--json", "--page-size", "50", "-s", stack);
-  return findDeployedCommit(JSON.parse(history));
-}
-
-/** Returns the commit of the last successful update. Pulumi lists the history newest first. */
-export function findDeployedCommit(history: unknown): string | undefined {
-  const lastUpdate = (history as HistoryEntry[]).find(
-    ({ kind, result }) => kind === "update" && result === "succeeded",
-  );
-  const commit = lastUpdate?.environment?.["git.head"];
-
-  return commit !== undefined && /^[0-9a-f]{40}$/.test(commit) ? commit : undefined;
 }
 
 function formatResult({ stack, due, warnings, window, commit }: DueResult): string {

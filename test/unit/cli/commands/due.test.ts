@@ -5,10 +5,10 @@ import { tmpdir } from "os";
 import { delimiter, join } from "path";
 import { parse } from "yaml";
 import { listDueItems, MaintenanceOutputs } from "../../../../cli/commands/due/due-items";
+import { findLastDeployment, parseUpdates } from "../../../../cli/commands/due/history";
 import { listImageWarnings } from "../../../../cli/commands/due/image-age";
 import { findNextOpening, isWindowOpen } from "../../../../cli/commands/due/maintenance-window";
 import { findStacksWithOpenWindow } from "../../../../cli/commands/due/open-windows";
-import { findDeployedCommit } from "../../../../cli/commands/due/report";
 import { LocalProviders } from "../../../../cli/local-cluster/providers";
 import { loopbackConfig } from "../../../../cli/local-cluster/supervisor";
 import { environments } from "../../../../cli/offline/fixtures";
@@ -197,6 +197,7 @@ describe("the scheduled pipeline", () => {
       environment: { "git.head": head },
       ...overrides,
     });
+    const findDeployedCommit = (history: object[]) => findLastDeployment(parseUpdates(history))?.commit;
     const [a, b] = ["a".repeat(40), "b".repeat(40)];
     equal(
       findDeployedCommit([update(a, { result: "failed" }), update(b, { kind: "preview" }), update(b), update(a)]),
