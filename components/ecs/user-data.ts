@@ -63,7 +63,10 @@ export function checkRoomForRotation(args: UserDataArgs): void {
   );
 }
 
-function buildAlertConfig({ settings, servers }: UserDataArgs): AlertConfig | undefined {
+/** Its secrets can be outputs. */
+type AlertInputs = NonNullable<Settings["alerts"]> & Omit<AlertConfig, keyof NonNullable<Settings["alerts"]>>;
+
+function buildAlertConfig({ settings, servers }: UserDataArgs): AlertInputs | undefined {
   return (
     settings.alerts && {
       ...settings.alerts,
@@ -79,11 +82,11 @@ function buildAlertConfig({ settings, servers }: UserDataArgs): AlertConfig | un
 const alertSecrets = new Set(["webhookUrl", "signingSecret", "heartbeatUrl"]);
 
 /** A secret can be an output, or a short placeholder in an offline preview. A sample of the usual size replaces it. */
-function replaceUnknownSecrets(alerts: AlertConfig): AlertConfig {
+function replaceUnknownSecrets(alerts: AlertInputs): AlertConfig {
   const samples = Object.entries(alerts).flatMap(([key, value]: [string, unknown]): [string, string][] => {
     const sample = `https://example.com/${createSample(key, 40).toString("hex")}`;
     const isShortSecret = alertSecrets.has(key) && typeof value === "string" && value.length < sample.length;
     return isShortSecret || pulumi.Output.isInstance(value) ? [[key, sample]] : [];
   });
-  return { ...alerts, ...Object.fromEntries(samples) };
+  return { ...alerts, ...Object.fromEntries(samples) } as AlertConfig;
 }

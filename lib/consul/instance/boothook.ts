@@ -4,6 +4,7 @@ import { ConsulFile } from "../node";
 import { readScript, ScriptPath, stripComments } from "../scripts";
 import { decodeDense, encodeDense, pythonDecoder } from "./dense-encoding";
 import { dataMount, etcDir } from "./layout";
+import { minifyFile, minifyShell } from "./minify";
 
 /** ECS accepts 32 KB of user data, measured before base64 encoding (RunInstances, ModifyInstanceAttribute). */
 export const userDataLimit = 32 * 1024;
@@ -61,7 +62,9 @@ export function renderBoothookBody(
   const body = [...preamble, ...secretFileLines, ...renderGzipArchive([...publicFileLines, scriptText])];
   if (Buffer.byteLength(body.join("\n")) <= maxBodySize) return body;
 
-  return renderDenseArchive([...preamble, ...secretFileLines, ...publicFileLines, scriptText]);
+  const minifiedFileLines = files.map(minifyFile).flatMap(renderStagedFile);
+  const setupText = stripComments(`${preamble.join("\n")}\n`);
+  return renderDenseArchive([minifyShell(setupText), ...minifiedFileLines, minifyShell(scriptText)]);
 }
 
 function renderStagedFile(file: ConsulFile): string[] {
