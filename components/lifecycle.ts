@@ -1,5 +1,6 @@
-// Binds the steps of an update (lib/update/steps.ts) to Pulumi. ESLint allows no other file to create a resource hook
-// or to tell a preview from an update.
+// Resource hooks, with which components attach the steps of an update (lib/update/steps.ts) to their resources. This file
+// does not order the steps: Pulumi's dependency graph does. ESLint allows no other file to create a hook or to tell a
+// preview from an update.
 
 import * as pulumi from "@pulumi/pulumi";
 import { AsyncResource } from "async_hooks";

@@ -203,7 +203,7 @@ export function listMissingPackages(servers: readonly QueriedServer[]): string[]
 
   return [
     `install nftables on ${names.join(", ")}, or agents may read outdated data after a restart ` +
-      `(${formatDocsPath("operations/servers.md#when-a-server-starts")})`,
+      `(${formatDocsPath("reference/architecture.md#when-a-server-starts")})`,
   ];
 }
 

@@ -1,5 +1,5 @@
 /**
- * The hand-built deployment that this program replaces (docs/reference/test-coverage.md): three servers with ACLs and gossip encryption
+ * The hand-built deployment that this program replaces (docs/contributing/test-coverage.md): three servers with ACLs and gossip encryption
  * but no TLS, and a DaemonSet that keeps that write-up's Consul options, probes, hooks and update pace. The write-up has
  * no DNS, so `.consul` is forwarded as in HashiCorp's guide: to a Service over all agents, with `cache 30`.
  */

@@ -40,10 +40,10 @@ export const reproducibleImages: Readonly<Record<string, ImageGenerator>> = {
     },
   },
   gaps: {
-    title: "longest write gap per operation, from docs/reference/measurements.md and hack/bench/results.md",
+    title: "longest write gap per operation, from docs/contributing/measurements.md and hack/bench/results.md",
     generate: async () => {
       const chart = await plotWriteGaps(
-        readProjectFile("docs/reference/measurements.md"),
+        readProjectFile("docs/contributing/measurements.md"),
         readProjectFile(resultsFile),
       );
       return { "write-gaps.svg": chart.svg };

@@ -135,7 +135,7 @@ export async function plotLeaderFailure(timelines: readonly Timeline[]): Promise
 
 /**
  * Plots the longest write gap of each operation and of a leader failure.
- * @param figures the contents of docs/reference/measurements.md
+ * @param figures the contents of docs/contributing/measurements.md
  * @param results the contents of hack/bench/results.md
  */
 export async function plotWriteGaps(figures: string, results: string): Promise<Chart> {

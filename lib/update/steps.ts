@@ -1,4 +1,5 @@
-// Everything that an update can do to a live cluster, besides what the providers do to resources, in the usual order.
+// The catalogue of what an update can do to a live cluster, besides what the providers do to resources. The order here has
+// no effect: components attach the steps to resources, and Pulumi's dependency graph decides when each one runs.
 // No other file may import changes/. `npm run expected` generates the table in docs/reference/architecture.md.
 
 import { applyServerAcl, syncGrantsWithRetry } from "./changes/acl";

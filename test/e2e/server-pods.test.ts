@@ -49,7 +49,7 @@ describe("servers in pods", () => {
       kubectl.run(["exec", "consul-0", "--", "consul", "kv", "put", "text", value]),
     );
 
-    await openPage("docs/operations/migration-snapshot.md", dev.stacks).run("consul kv export");
+    await openPage("docs/operations/migration.md", dev.stacks).run("consul kv export");
 
     equal(await dev.consul("kv", "get", "text"), `${value}\n`);
     await kubectl.run(["delete", "pod", "consul-0"]);

@@ -72,7 +72,7 @@ describe("the runbooks that restore snapshots", function () {
     await eventually("cannot delete", () => prod.api("consul-1").delete("kv/config/orders/?recurse"));
     for (const name of ["flags", "new"]) await putKey(`config/orders/${name}`, "later");
 
-    await page.run("-- list");
+    await page.run("snapshot list");
     const { stdout } = await page.run("restore latest");
     await page.run("kv get");
     equal(await readKey("config/orders/flags"), "saved");
@@ -112,9 +112,9 @@ describe("the runbooks that restore snapshots", function () {
     Object.assign(prod.project.envVars, { ALICLOUD_ACCESS_KEY: "test-id", ALICLOUD_SECRET_KEY: "test-secret" });
 
     await page.run("consul-alicloud status", { placeholders, retry: true });
-    await page.run("-- list", { placeholders });
-    const { stdout } = await page.run("-- restore", { placeholders });
-    await page.run("-- save", { placeholders });
+    await page.run("snapshot list", { placeholders });
+    const { stdout } = await page.run("snapshot restore", { placeholders });
+    await page.run("snapshot save", { placeholders });
     await page.run("pulumi preview", { placeholders });
     page.assertComplete();
     equal(await readKey("config/from-source"), "source");

@@ -110,9 +110,9 @@ describe("runbooks, as printed, on local servers", function () {
     await page.run("pulumi up");
     notEqual(await readRuntimeConfig("node-1", "RPCRateLimit"), 500);
 
-    await page.run("-- save");
+    await page.run("snapshot save");
     await prod.run("snapshot", "save", "--stack", "prod");
-    await page.run("-- download", { placeholders: { SNAPSHOT_ID: "latest" } });
+    await page.run("snapshot download", { placeholders: { SNAPSHOT_ID: "latest" } });
     await page.run("consul-alicloud status", { retry: true });
     for (const text of ["consul:version", "config rm"]) page.skip(text, "the tests on a fake region run it");
     page.skip("delete statefulset", "test/e2e/day-two.test.ts runs it");

@@ -13,7 +13,7 @@ import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { eventually } from "../support/harness/health";
 import { runCommand } from "../support/run-command";
 
-// Runs `adopt` against manually configured servers (docs/reference/test-coverage.md): one cluster with gossip encryption and ACLs, and
+// Runs `adopt` against manually configured servers (docs/contributing/test-coverage.md): one cluster with gossip encryption and ACLs, and
 // one without any security. Also covers servers that respond late, never respond, or are not Consul.
 
 const managementToken = "5eed0000-0000-4000-8000-000000000001";

@@ -189,9 +189,7 @@ describe("documented commands on a local cluster", function () {
       shift
       env -i PATH="$PWD:$PATH" CONSUL_HTTP_ADDR=${api().address} "$@"
     }`;
-    const script = toScript(
-      findCommand("docs/operations/migration-snapshot.md", "From pods in Kubernetes", "kv export"),
-    );
+    const script = toScript(findCommand("docs/operations/migration.md", "From pods in Kubernetes", "kv export"));
 
     match(await shell(`ln -s "$CONSUL_BIN" consul\n${kubectl}\n${script}\ncat keys.json`), /"key": "exported"/);
   });

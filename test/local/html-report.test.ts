@@ -25,7 +25,7 @@ async function renderAllPlots(): Promise<Chart[]> {
   const timelines = JSON.parse(read("hack/bench/data/timeline.json")) as Timeline[];
   return [
     await plotLeaderFailure(timelines),
-    await plotWriteGaps(read("docs/reference/measurements.md"), read("hack/bench/results.md")),
+    await plotWriteGaps(read("docs/contributing/measurements.md"), read("hack/bench/results.md")),
     await plotServicePropagation(read("hack/bench/results.md")),
     await plotDurations("each time", { one: [1, 2.5, 3], other: [0.1, 9] }),
     await plotFailureRates("failed", [

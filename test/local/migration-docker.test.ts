@@ -1,6 +1,6 @@
 import { describeInsecureMigration } from "../support/local/insecure-migration";
 
-/** The configuration that all nodes of the Docker walk-through share (docs/reference/test-coverage.md). */
+/** The configuration that all nodes of the Docker walk-through share (docs/contributing/test-coverage.md). */
 const legacyConfig = {
   datacenter: "dc1",
   log_level: "INFO",

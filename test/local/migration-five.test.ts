@@ -2,7 +2,7 @@ import { findPreviousConsul } from "../support/harness/previous-consul";
 import { testedVersion } from "../support/consul-binary";
 import { describeInsecureMigration } from "../support/local/insecure-migration";
 
-/** The ConfigMap from the guide that runs servers on physical hosts and agents in a DaemonSet (docs/reference/test-coverage.md). */
+/** The ConfigMap from the guide that runs servers on physical hosts and agents in a DaemonSet (docs/contributing/test-coverage.md). */
 const legacyConfig = {
   datacenter: "dc1",
   client_addr: "0.0.0.0",

@@ -13,7 +13,7 @@ import { runCommand } from "../support/run-command";
 import { runSnapshotProcess } from "../support/snapshot-actions";
 import { findToolOrSkip } from "../support/tools";
 
-const page = "docs/operations/migration-snapshot.md";
+const page = "docs/operations/migration.md";
 const appToken = "5eed0000-0000-4000-8000-000000000005";
 const legacyToken = "5eed0000-0000-4000-8000-000000000006";
 const config = { ...loopbackConfig("127.51.41", 3, 1), "consul:datacenter": "dc1" };

@@ -26,7 +26,7 @@ const legacyManagementToken = "5eed0000-0000-4000-8000-000000000001";
 const legacyAgentToken = "5eed0000-0000-4000-8000-000000000002";
 const appToken = "5eed0000-0000-4000-8000-000000000003";
 
-/** The legacy cluster's consul.json (docs/reference/test-coverage.md). The original omits its tokens, so this test supplies some. */
+/** The legacy cluster's consul.json (docs/contributing/test-coverage.md). The original omits its tokens, so this test supplies some. */
 const legacyConfig = {
   datacenter: "aly-consul",
   addresses: { http: "0.0.0.0", dns: "0.0.0.0" },

@@ -54,7 +54,7 @@ describe("documented kubectl delete commands on a real API server", function () 
 
     const objects = resources.filter(isKubernetesObject).map(({ inputs }) => inputs as unknown as Manifest);
     const shop: Manifest = { apiVersion: "v1", kind: "Namespace", metadata: { name: "shop" } };
-    // The legacy cluster's agents (docs/reference/test-coverage.md). Only the names matter here.
+    // The legacy cluster's agents (docs/contributing/test-coverage.md). Only the names matter here.
     const labels = { app: "consul", component: "client" };
 
     const legacyDaemonSet = {

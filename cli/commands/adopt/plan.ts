@@ -201,7 +201,7 @@ function planRestore(cluster: Cluster, stack: string): AdoptionPlan {
   return {
     way: "restore",
     about: "Restore a snapshot into a new cluster, with downtime but without upgrading the old one",
-    document: formatDocsPath("operations/migration-snapshot.md"),
+    document: formatDocsPath("operations/migration.md#migrate-with-a-snapshot"),
     // The new servers' version reads the snapshot, and this is the one that is tested with old snapshots.
     version: fallbackVersion,
     obstacles: findRestoreBlockers(cluster),

@@ -144,7 +144,7 @@ function formatPlanList(plans: readonly PlanWithStackFile[]): string[] {
   const lines = plans.flatMap((plan) => [`- ${plan.way}: ${plan.about}`, `  ${plan.file}: ${formatFileStatus(plan)}`]);
   if (plans.some(({ way }) => way === "restore")) return lines;
 
-  const page = formatDocsPath("operations/migration-snapshot.md");
+  const page = formatDocsPath("operations/migration.md#migrate-with-a-snapshot");
   return [...lines, `If downtime is acceptable, you can also restore a snapshot into a new cluster (${page}).`];
 }
 

@@ -206,7 +206,7 @@ class Lease implements OperationLock {
   private createLockedError(holder: LockHolder): LockedError {
     return new LockedError(
       `${this.args.cluster} is locked by ${formatHolder(holder)}. Wait for it to finish, then try again. If it was ` +
-        `killed, try again in ${this.leaseMs / 1000} s (see ${formatDocsPath("operations/servers.md#one-operation-at-a-time")})`,
+        `killed, try again in ${this.leaseMs / 1000} s (see ${formatDocsPath("reference/architecture.md#one-operation-at-a-time")})`,
     );
   }
 

@@ -55,7 +55,7 @@ describe("runbooks", () => {
 
     const tables = [
       extractSection(read(index), "## By alert"),
-      extractSection(read("docs/operations/monitoring.md"), "## Alerts"),
+      extractSection(read("docs/reference/metrics.md"), "## Alerts"),
     ];
     for (const table of tables) {
       const documented = parseTableRows(table).flatMap((row) => {
