@@ -1,7 +1,8 @@
-import * as provider from "@pulumi/pulumi/provider";
 import { setTimeout as sleep } from "timers/promises";
 import { unwrapSecrets } from "../../../cli/offline/secret-values";
-import { FakeProvider, serveProvider } from "../engine/provider";
+import { exitWithEngine } from "../engine/exit-with-engine";
+import { FakeProvider } from "../engine/provider";
+import { Provider, serveProvider } from "../engine/provider-service";
 import { Kubectl } from "./kubectl";
 
 // Replaces Pulumi's Kubernetes provider if that is not installed. It applies the program's manifests to a real cluster
@@ -22,7 +23,7 @@ interface KubeObject {
 type State = KubeObject & { readonly __inputs: KubeObject };
 
 const kubectl = new Kubectl(process.env.KUBECTL ?? "", process.env.KUBECONFIG ?? "");
-const fake = new FakeProvider();
+const fake = new FakeProvider("kubernetes", process.env);
 
 const isPatch = (urn: string): boolean => urn.split("::")[2]?.endsWith("Patch") ?? false;
 
@@ -50,8 +51,12 @@ async function waitUntilReady({ kind, metadata: { name, namespace = "" } }: Kube
   }
 }
 
-const kubernetesProvider: provider.Provider = {
+const kubernetesProvider: Provider = {
+  name: fake.name,
   version: fake.version,
+  env: fake.env,
+  configure: (config) => fake.configure(config),
+  invoke: (token) => fake.invoke(token),
   check: (urn, olds, news) => fake.check(urn, olds, news),
 
   async diff(id, urn, olds, news) {
@@ -93,4 +98,6 @@ const kubernetesProvider: provider.Provider = {
   },
 };
 
-serveProvider(kubernetesProvider);
+exitWithEngine();
+// The engine reads the port from the first line of output.
+void serveProvider(kubernetesProvider).then(({ port }) => console.log(String(port)));

@@ -38,13 +38,14 @@ export function diffConfig(olds: ProviderConfig, news: ProviderConfig): { diffs:
 }
 
 /** Whether the kubeconfig yields no token, or one that ../alicloud/ack-identities.ts has revoked. */
-export function isUnauthorized(config: ProviderConfig): boolean {
-  const revokedFile = process.env.ACK_REVOKED_FILE;
+export function isUnauthorized(config: ProviderConfig, env: NodeJS.ProcessEnv): boolean {
+  const revokedFile = env.ACK_REVOKED_FILE;
   const user = readKubeconfig(config).users?.[0]?.user;
   if (revokedFile === undefined || user === undefined) return false;
 
   try {
-    const output = user.exec && execFileSync(user.exec.command, user.exec.args, { encoding: "utf8" });
+    const output =
+      user.exec && execFileSync(user.exec.command, user.exec.args, { encoding: "utf8", env, cwd: env.PWD });
     const { token } = output === undefined ? user : (JSON.parse(output) as { status: { token?: string } }).status;
     return token !== undefined && readFileSync(revokedFile, "utf8").includes(token);
   } catch {

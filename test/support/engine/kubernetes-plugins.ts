@@ -25,7 +25,7 @@ export async function findRealProvider(): Promise<string> {
 export function installKubectlProvider(directory: string, kubectl: Kubectl): string {
   const launcher = join(directory, "kubernetes-provider");
   const script = join(__dirname, "../e2e/kubernetes-provider.ts");
-  const env = `FAKE_PLUGIN=kubernetes KUBECTL='${kubectl.binary}' KUBECONFIG='${kubectl.kubeconfigFile}'`;
+  const env = `KUBECTL='${kubectl.binary}' KUBECONFIG='${kubectl.kubeconfigFile}'`;
 
   writeFileSync(launcher, `#!/bin/sh\n${env} exec '${pluginLauncher}' '${script}' "$@"\n`, { mode: 0o755 });
   return launcher;

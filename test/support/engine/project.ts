@@ -8,7 +8,7 @@ import { programDir } from "../../../cli/project/paths";
 import { pinnedVersion } from "../../../lib/consul/versions/releases";
 import { copyStackFiles } from "../project-files";
 import { findToolOrSkip, skipFor } from "../tools";
-import { addPulumiToPath, hasLanguageHost, pluginLauncher } from "./pulumi-cli";
+import { addPulumiToPath, formatFakeProviderScript, getPluginVersion, hasLanguageHost } from "./pulumi-cli";
 
 const currentFolders = ["cli", "components", "lib", "monitoring", "policy", "settings", "stacks"];
 /** Folders that the releases in the upgrade tests also need. */
@@ -35,10 +35,6 @@ export function requireLanguageHost(context: Mocha.Context, language: string): v
 
 /** The plugins that provider.ts fakes. The engine never downloads one. */
 const fakePlugins = ["alicloud", "kubernetes", "random", "tls"];
-
-function getPluginVersion(name: string): string {
-  return (require(`@pulumi/${name}/package.json`) as { version: string }).version;
-}
 
 /**
  * Extracts a commit of this repository into a subdirectory.
@@ -181,10 +177,9 @@ export class Project {
 
   private installPlugins(realPlugins: Readonly<Record<string, string>>): void {
     mkdirSync(this.pathDir);
-    const command = `exec '${pluginLauncher}' '${join(__dirname, "provider.ts")}' "$@"`;
 
     for (const name of fakePlugins) {
-      const script = `#!/bin/sh\nFAKE_PLUGIN=${name} ${command}\n`;
+      const script = formatFakeProviderScript(name);
       const cacheDir = join(this.directory, `home/plugins/resource-${name}-v${getPluginVersion(name)}`);
       mkdirSync(cacheDir, { recursive: true });
 

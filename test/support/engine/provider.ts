@@ -1,28 +1,21 @@
-import { handleUnaryCall, Server } from "@grpc/grpc-js";
-import { ConfigureRequest, DiffRequest, DiffResponse } from "@pulumi/pulumi/proto/provider_pb";
-import * as provider from "@pulumi/pulumi/provider";
 import { randomBytes } from "crypto";
 import { readFile } from "fs/promises";
 import { setTimeout as sleep } from "timers/promises";
 import { LocalProviders } from "../../../cli/local-cluster/providers";
 import { unwrapSecrets } from "../../../cli/offline/secret-values";
 import { expandConfigTags } from "../../../lib/consul/instance/tags";
-import { exitWithEngine } from "./exit-with-engine";
-import { diffConfig, isUnauthorized, ProviderConfig } from "./kubernetes-config";
+import type { ProviderConfig } from "./kubernetes-config";
+import type { Provider } from "./provider-service";
+import { getPluginVersion } from "./pulumi-cli";
 import { detachDisk, readRegion, updateRegion } from "./region";
 
 // A fake of Pulumi's provider plugins for the engine suite. Keys and certificates are real. It accepts any Alibaba
 // Cloud or Kubernetes resource, and records instances in the fake region (region.ts).
 
-const regionFile = process.env.REGION_FILE ?? "";
 const instanceResource = "alicloud:ecs/instance:Instance";
 const getClusterCredential = "alicloud:cs/getClusterCredential:getClusterCredential";
 const attachmentResource = "alicloud:ecs/ecsDiskAttachment:EcsDiskAttachment";
 const secretResource = "kubernetes:core/v1:Secret";
-
-/** Set by `serveProvider`. The engine starts a process for each provider. */
-let providerConfig: ProviderConfig = {};
-let isUnreachable: boolean | undefined;
 
 /** ID prefixes, for the resource types whose IDs are validated or asserted on. */
 const idPrefixes: Readonly<Record<string, string>> = {
@@ -78,20 +71,35 @@ function getJsonAt(inputs: unknown, path: string): string | undefined {
   return JSON.stringify(value);
 }
 
-function listReplacingInputs(type: string, olds: unknown, news: unknown): string[] {
+function listReplacingInputs(type: string, olds: unknown, news: unknown, config: ProviderConfig): string[] {
   const paths = isGeneratedValue(type)
     ? ["*"]
     : [...(immutableInputs[type] ?? []), ...(isKubernetesObject(type) ? identityInputs : [])];
   // As in the Kubernetes provider's forceNewProperties (docs/contributing/assumptions/pulumi.md).
-  const isMutable = providerConfig.enableSecretMutable === "true" && getJsonAt(news, "immutable") !== "true";
+  const isMutable = config.enableSecretMutable === "true" && getJsonAt(news, "immutable") !== "true";
   if (type === secretResource && !isMutable) paths.push("data", "stringData");
 
   if (paths.includes("*")) return listChangedInputs(olds, news);
   return paths.filter((path) => getJsonAt(olds, path) !== getJsonAt(news, path));
 }
 
-export class FakeProvider implements provider.Provider {
-  readonly version = (require(`@pulumi/${process.env.FAKE_PLUGIN}/package.json`) as { version: string }).version;
+export class FakeProvider implements Provider {
+  readonly version: string;
+  private config: ProviderConfig = {};
+  private readonly regionFile: string;
+
+  /** @param env the environment that the engine has started the plugin with */
+  constructor(
+    readonly name: string,
+    readonly env: NodeJS.ProcessEnv,
+  ) {
+    this.version = getPluginVersion(name);
+    this.regionFile = env.REGION_FILE ?? "";
+  }
+
+  configure(config: ProviderConfig): void {
+    this.config = config;
+  }
 
   /** Keeps secret inputs wrapped, so that the engine encrypts them in the state. */
   check(urn: string, olds: unknown, news: unknown) {
@@ -103,7 +111,7 @@ export class FakeProvider implements provider.Provider {
   }
 
   diff(_: string, urn: string, olds: unknown, news: unknown) {
-    const replaces = listReplacingInputs(getType(urn), olds, news);
+    const replaces = listReplacingInputs(getType(urn), olds, news, this.config);
     return Promise.resolve({ changes: listChangedInputs(olds, news).length > 0, replaces, deleteBeforeReplace: false });
   }
 
@@ -124,13 +132,17 @@ export class FakeProvider implements provider.Provider {
     }
 
     const id = `${idPrefixes[type] ?? "x"}-${randomBytes(6).toString("hex")}`;
-    if (type === instanceResource) await createInstance(id, inputs as unknown as InstanceInputs);
-    if (type === attachmentResource) await attachDisk(String(inputs.diskId), String(inputs.instanceId));
-    return { id, outs: { ...inputs, ...readComputedOutputs(id), arn: `acs:ram::1234567890123456:role/${id}` } };
+    if (type === instanceResource) await createInstance(this.regionFile, id, inputs as unknown as InstanceInputs);
+    if (type === attachmentResource)
+      await attachDisk(this.regionFile, String(inputs.diskId), String(inputs.instanceId));
+    return {
+      id,
+      outs: { ...inputs, ...readComputedOutputs(this.regionFile, id), arn: `acs:ram::1234567890123456:role/${id}` },
+    };
   }
 
   async invoke(token: string) {
-    const file = process.env.ACK_KUBECONFIG_FILE;
+    const file = this.env.ACK_KUBECONFIG_FILE;
     if (token !== getClusterCredential || file === undefined) {
       throw new Error(`the fake provider cannot invoke ${token}`);
     }
@@ -138,24 +150,28 @@ export class FakeProvider implements provider.Provider {
   }
 
   read(id: string, urn: string, props: unknown) {
-    const isDeleted = getType(urn) === instanceResource && !(id in readRegion(regionFile).instances);
+    const isDeleted = getType(urn) === instanceResource && !(id in readRegion(this.regionFile).instances);
     return Promise.resolve(
-      isDeleted ? { id: "", props: {} } : { id, props: { ...(props as Inputs), ...readComputedOutputs(id) } },
+      isDeleted
+        ? { id: "", props: {} }
+        : { id, props: { ...(props as Inputs), ...readComputedOutputs(this.regionFile, id) } },
     );
   }
 
   update(id: string, urn: string, olds: unknown, news: unknown) {
     const inputs = unwrapSecrets(news) as Inputs;
     if (getType(urn) === instanceResource) {
-      updateInstance(id, listChangedInputs(olds, news), inputs as unknown as InstanceInputs);
+      updateInstance(this.regionFile, id, listChangedInputs(olds, news), inputs as unknown as InstanceInputs);
     }
-    return Promise.resolve({ outs: { ...(unwrapSecrets(olds) as Inputs), ...inputs, ...readComputedOutputs(id) } });
+    return Promise.resolve({
+      outs: { ...(unwrapSecrets(olds) as Inputs), ...inputs, ...readComputedOutputs(this.regionFile, id) },
+    });
   }
 
   delete(id: string, urn: string, props: unknown) {
-    if (getType(urn) === attachmentResource) detachDisk(regionFile, String((props as Inputs).diskId));
+    if (getType(urn) === attachmentResource) detachDisk(this.regionFile, String((props as Inputs).diskId));
     if (getType(urn) !== instanceResource) return Promise.resolve();
-    updateRegion(regionFile, ({ instances, log }) => {
+    updateRegion(this.regionFile, ({ instances, log }) => {
       if (instances[id]?.paidUntil !== undefined && (props as Inputs).forceDelete !== true) {
         throw new Error("convert the 'PrePaid' instance to 'PostPaid', or set 'force_delete'");
       }
@@ -171,7 +187,7 @@ export class FakeProvider implements provider.Provider {
 }
 
 /** Empty for any resource but an instance. */
-function readComputedOutputs(id: string): Inputs {
+function readComputedOutputs(regionFile: string, id: string): Inputs {
   const instance = readRegion(regionFile).instances[id];
   if (!instance) return {};
   return { status: instance.status, instanceChargeType: instance.paidUntil === undefined ? "PostPaid" : "PrePaid" };
@@ -181,7 +197,7 @@ function getPaidUntil({ instanceChargeType }: InstanceInputs): string | undefine
   return instanceChargeType === "PrePaid" ? "2099-01-01T16:00Z" : undefined;
 }
 
-async function createInstance(id: string, inputs: InstanceInputs) {
+async function createInstance(regionFile: string, id: string, inputs: InstanceInputs) {
   const { instanceName: name, privateIp: address, tags, userData } = inputs;
   updateRegion(regionFile, ({ instances, log, unavailable = [] }) => {
     if (unavailable.includes(inputs.imageId)) throw new Error("ErrorCode: InvalidImageId.NotFound");
@@ -210,7 +226,7 @@ async function createInstance(id: string, inputs: InstanceInputs) {
   await sleep(1000);
 }
 
-async function attachDisk(diskId: string, instanceId: string): Promise<void> {
+async function attachDisk(regionFile: string, diskId: string, instanceId: string): Promise<void> {
   updateRegion(regionFile, ({ instances }) => {
     if (Object.values(instances).some(({ disks }) => disks.includes(diskId))) {
       throw new Error("ErrorCode: IncorrectDiskStatus");
@@ -221,7 +237,7 @@ async function attachDisk(diskId: string, instanceId: string): Promise<void> {
   while (readRegion(regionFile).holdsAttachments) await sleep(100);
 }
 
-function updateInstance(id: string, keys: readonly string[], inputs: InstanceInputs) {
+function updateInstance(regionFile: string, id: string, keys: readonly string[], inputs: InstanceInputs) {
   updateRegion(regionFile, ({ instances, log }) => {
     const instance = instances[id];
     if (!instance) return;
@@ -234,47 +250,3 @@ function updateInstance(id: string, keys: readonly string[], inputs: InstanceInp
     instance.tags = inputs.tags;
   });
 }
-
-type Handler = handleUnaryCall<unknown, unknown>;
-
-/** Adds what the SDK's server lacks: it discards the provider's configuration, and cannot compare two of them. */
-function wrapKubernetesHandler(method: string, handler: Handler): Handler {
-  return (call, callback) => {
-    if (method === "DiffConfig") return void callback(null, buildConfigDiff(call.request as DiffRequest));
-    if (method === "Configure") providerConfig = parseConfig((call.request as ConfigureRequest).getArgs());
-
-    const needsCluster = ["Create", "Read", "Update", "Delete"].includes(method);
-    if (needsCluster && (isUnreachable ??= isUnauthorized(providerConfig))) {
-      return void callback(new Error("configured Kubernetes cluster is unreachable"));
-    }
-    handler(call, callback);
-  };
-}
-
-function parseConfig(struct: { toJavaScript(): unknown } | undefined): ProviderConfig {
-  return unwrapSecrets(struct?.toJavaScript() ?? {}) as ProviderConfig;
-}
-
-function buildConfigDiff(request: DiffRequest): DiffResponse {
-  const { diffs, replaces } = diffConfig(parseConfig(request.getOlds()), parseConfig(request.getNews()));
-  const { DIFF_SOME, DIFF_NONE } = DiffResponse.DiffChanges;
-  return new DiffResponse()
-    .setChanges(diffs.length > 0 ? DIFF_SOME : DIFF_NONE)
-    .setDiffsList(diffs)
-    .setReplacesList(replaces);
-}
-
-/** Runs a provider plugin. */
-export function serveProvider(implementation: provider.Provider): void {
-  const register = Reflect.get(Server.prototype, "register") as (...args: unknown[]) => boolean;
-  function registerWrapped(this: Server, path: string, handler: Handler, ...rest: unknown[]): boolean {
-    return register.call(this, path, wrapKubernetesHandler(path.replace(/.*\//, ""), handler), ...rest);
-  }
-
-  if (process.env.FAKE_PLUGIN === "kubernetes") Reflect.set(Server.prototype, "register", registerWrapped);
-
-  exitWithEngine();
-  void provider.main(implementation, process.argv.slice(2));
-}
-
-if (require.main === module) serveProvider(new FakeProvider());

@@ -1,4 +1,8 @@
-import { realpathSync } from "fs";
+import { spawn } from "child_process";
+import { once } from "events";
+import { realpathSync, writeFileSync } from "fs";
+import type { Socket } from "net";
+import { tmpdir } from "os";
 import { delimiter, dirname, join } from "path";
 import { findOnPath } from "../../../cli/tools/consul-binary";
 import { logToStderr, Progress } from "../../../cli/tools/progress";
@@ -9,6 +13,31 @@ const fallbackHostDir = join(__dirname, "launcher");
 
 /** Runs the TypeScript file of a fake plugin. */
 export const pluginLauncher = join(fallbackHostDir, "run-plugin");
+
+export function getPluginVersion(name: string): string {
+  return (require(`@pulumi/${name}/package.json`) as { version: string }).version;
+}
+
+const getPortFile = (): string => join(tmpdir(), `provider-host-${process.pid}.port`);
+
+/** Returns the executable of a fake provider. It works once `addPulumiToPath` has been called. */
+export function formatFakeProviderScript(name: string): string {
+  return `#!/bin/sh\nFAKE_PLUGIN=${name} exec '${join(fallbackHostDir, "connect-provider")}' '${getPortFile()}'\n`;
+}
+
+let providerHost: Promise<void> | undefined;
+
+/** Starts provider-host.ts, which ends with this process. */
+async function startProviderHost(): Promise<void> {
+  const args = ["--require", require.resolve("../../../lib/typescript-loader"), join(__dirname, "provider-host.ts")];
+  const host = spawn(process.execPath, args, { stdio: ["pipe", "pipe", "inherit"] });
+
+  const failed = once(host, "exit").then(() => Promise.reject(new Error("the host of the fake providers has exited")));
+  const [port] = (await Promise.race([once(host.stdout, "data"), failed])) as [Buffer];
+  writeFileSync(getPortFile(), port);
+
+  for (const handle of [host, host.stdin as Socket, host.stdout as Socket]) handle.unref();
+}
 
 /** Whether Pulumi's own language host is on PATH or beside the CLI. Call `addPulumiToPath` first. */
 export function hasLanguageHost(language: string): boolean {
@@ -21,13 +50,14 @@ export function hasLanguageHost(language: string): boolean {
 
 /**
  * Finds or builds the Pulumi CLI and adds it to this process's PATH, so that child processes and the Automation API
- * use it. If the CLI has no Node.js language host, language-host.ts is added too.
+ * use it. If the CLI has no Node.js language host, language-host.ts is added too. Also starts the fake providers.
  *
  * @throws like `findTool`
  */
 export async function addPulumiToPath(progress: Progress = logToStderr): Promise<void> {
   appendToPath(dirname(await findTool("pulumi", progress)));
   if (!hasLanguageHost("nodejs")) appendToPath(fallbackHostDir);
+  await (providerHost ??= startProviderHost());
 }
 
 export function appendToPath(directory: string): void {

@@ -1,0 +1,42 @@
+// Runs all fake providers of a test process. Every Pulumi command starts several, and a Node.js process for each would
+// take longer to load than to do its work. launcher/connect-provider is the plugin that the engine sees.
+
+import { once } from "events";
+import { AddressInfo, createServer, Socket } from "net";
+import { FakeProvider } from "./provider";
+import { serveProvider } from "./provider-service";
+
+/** Reads `NAME=VALUE` entries that each end with NUL, up to an empty one. */
+function readEnvironment(socket: Socket): Promise<NodeJS.ProcessEnv> {
+  const parseEntry = (entry: string): [string, string] => {
+    const separator = entry.indexOf("=");
+    return [entry.slice(0, separator), entry.slice(separator + 1)];
+  };
+
+  return new Promise((resolve) => {
+    let text = "";
+    socket.setEncoding("utf8").on("data", (data: string) => {
+      text += data;
+      if (text.endsWith("\0\0")) resolve(Object.fromEntries(text.slice(0, -2).split("\0").map(parseEntry)));
+    });
+  });
+}
+
+/** Serves a new provider for as long as its plugin stays connected. */
+async function servePlugin(socket: Socket): Promise<void> {
+  // The engine kills its plugins, which may reset the connection.
+  const closed = once(socket, "close").catch(() => undefined);
+
+  const env = await readEnvironment(socket);
+  const { port, stop } = await serveProvider(new FakeProvider(env.FAKE_PLUGIN ?? "", env));
+  socket.write(`${port}\n`);
+
+  await closed;
+  stop();
+}
+
+const server = createServer((socket) => void servePlugin(socket));
+server.listen(0, "127.0.0.1", () => console.log(String((server.address() as AddressInfo).port)));
+
+// The test process holds the other end.
+process.stdin.resume().on("close", () => process.exit());

@@ -1,0 +1,133 @@
+// The gRPC service of a fake provider. The SDK's own serves one provider per process, discards the provider's
+// configuration, and cannot compare two configurations.
+
+import * as grpc from "@grpc/grpc-js";
+import { PluginInfo } from "@pulumi/pulumi/proto/plugin_pb";
+import { IResourceProviderServer, ResourceProviderService } from "@pulumi/pulumi/proto/provider_grpc_pb";
+import * as proto from "@pulumi/pulumi/proto/provider_pb";
+import type * as sdk from "@pulumi/pulumi/provider";
+import { Empty } from "google-protobuf/google/protobuf/empty_pb";
+import { JavaScriptValue, Struct } from "google-protobuf/google/protobuf/struct_pb";
+import { promisify } from "util";
+import { unwrapSecrets } from "../../../cli/offline/secret-values";
+import { diffConfig, isUnauthorized, ProviderConfig } from "./kubernetes-config";
+
+type Operations = Required<Pick<sdk.Provider, "check" | "diff" | "create" | "read" | "update" | "delete">>;
+
+export interface Provider extends Operations {
+  /** Such as `kubernetes`. */
+  readonly name: string;
+  readonly version: string;
+  readonly env: NodeJS.ProcessEnv;
+  configure(config: ProviderConfig): void;
+  invoke(token: string): Promise<sdk.InvokeResult>;
+}
+
+const { DIFF_SOME, DIFF_NONE } = proto.DiffResponse.DiffChanges;
+
+const toStruct = (value: unknown): Struct => Struct.fromJavaScript((value ?? {}) as Record<string, JavaScriptValue>);
+const fromStruct = (struct: Struct | undefined): object => struct?.toJavaScript() ?? {};
+const parseConfig = (struct: Struct | undefined) => unwrapSecrets(fromStruct(struct)) as ProviderConfig;
+
+function toHandler<Request, Response>(
+  respond: (request: Request) => Response | Promise<Response>,
+): grpc.handleUnaryCall<Request, Response> {
+  return ({ request }, callback) => {
+    Promise.resolve(request)
+      .then(respond)
+      .then(
+        (response) => callback(null, response),
+        (error: unknown) => callback(error as Error),
+      );
+  };
+}
+
+function diffKubernetesConfig(request: proto.DiffRequest): proto.DiffResponse {
+  const { diffs, replaces } = diffConfig(parseConfig(request.getOlds()), parseConfig(request.getNews()));
+  return new proto.DiffResponse()
+    .setChanges(diffs.length > 0 ? DIFF_SOME : DIFF_NONE)
+    .setDiffsList(diffs)
+    .setReplacesList(replaces);
+}
+
+/** Other methods fail with UNIMPLEMENTED. */
+function createHandlers(provider: Provider): Partial<IResourceProviderServer> {
+  const isKubernetes = provider.name === "kubernetes";
+  let config: ProviderConfig = {};
+  let isUnreachable: boolean | undefined;
+
+  function requireAccess(): void {
+    isUnreachable ??= isKubernetes && isUnauthorized(config, provider.env);
+    if (isUnreachable) throw new Error("configured Kubernetes cluster is unreachable");
+  }
+
+  return {
+    ...(isKubernetes && { diffConfig: toHandler(diffKubernetesConfig) }),
+    getPluginInfo: toHandler(() => new PluginInfo().setVersion(provider.version)),
+    getSchema: toHandler(() => new proto.GetSchemaResponse().setSchema("{}")),
+    cancel: toHandler(() => new Empty()),
+
+    configure: toHandler((request) => {
+      config = parseConfig(request.getArgs());
+      provider.configure(config);
+      return new proto.ConfigureResponse().setAcceptsecrets(true).setAcceptresources(true).setAcceptoutputs(true);
+    }),
+
+    invoke: toHandler(async (request) => {
+      const result = await provider.invoke(request.getTok());
+      return new proto.InvokeResponse().setReturn(toStruct(result.outputs));
+    }),
+
+    check: toHandler(async (request) => {
+      const result = await provider.check(
+        request.getUrn(),
+        fromStruct(request.getOlds()),
+        fromStruct(request.getNews()),
+      );
+      return new proto.CheckResponse().setInputs(toStruct(result.inputs));
+    }),
+
+    diff: toHandler(async (request) => {
+      const [olds, news] = [fromStruct(request.getOlds()), fromStruct(request.getNews())];
+      const result = await provider.diff(request.getId(), request.getUrn(), olds, news);
+      return new proto.DiffResponse()
+        .setChanges(result.changes ? DIFF_SOME : DIFF_NONE)
+        .setReplacesList(result.replaces ?? [])
+        .setDeletebeforereplace(result.deleteBeforeReplace ?? false);
+    }),
+
+    create: toHandler(async (request) => {
+      requireAccess();
+      const result = await provider.create(request.getUrn(), fromStruct(request.getProperties()));
+      return new proto.CreateResponse().setId(result.id).setProperties(toStruct(result.outs));
+    }),
+
+    read: toHandler(async (request) => {
+      requireAccess();
+      const result = await provider.read(request.getId(), request.getUrn(), fromStruct(request.getProperties()));
+      return new proto.ReadResponse().setId(result.id ?? "").setProperties(toStruct(result.props));
+    }),
+
+    update: toHandler(async (request) => {
+      requireAccess();
+      const [olds, news] = [fromStruct(request.getOlds()), fromStruct(request.getNews())];
+      const result = await provider.update(request.getId(), request.getUrn(), olds, news);
+      return new proto.UpdateResponse().setProperties(toStruct(result.outs));
+    }),
+
+    delete: toHandler(async (request) => {
+      requireAccess();
+      await provider.delete(request.getId(), request.getUrn(), fromStruct(request.getProperties()));
+      return new Empty();
+    }),
+  };
+}
+
+/** Serves a provider on a free loopback port. */
+export async function serveProvider(provider: Provider): Promise<{ port: number; stop: () => void }> {
+  const server = new grpc.Server({ "grpc.max_receive_message_length": 400 * 1024 * 1024 });
+  server.addService(ResourceProviderService, createHandlers(provider) as grpc.UntypedServiceImplementation);
+
+  const port = await promisify(server.bindAsync.bind(server))("127.0.0.1:0", grpc.ServerCredentials.createInsecure());
+  return { port, stop: () => server.forceShutdown() };
+}
