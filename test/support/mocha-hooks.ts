@@ -8,7 +8,7 @@ import { basename, join } from "path";
 // Global fixtures and root hooks for every Mocha run. Loaded by .mocharc.json.
 
 // Mocha lifts the limit, and the Pulumi SDK captures a stack trace for each of its promises.
-Error.stackTraceLimit = 20;
+Error.stackTraceLimit = 10;
 
 /** The environment variable that identifies a test run. Every process that the tests start inherits it. */
 const runIdVariable = "CONSUL_TEST_RUN";
@@ -29,6 +29,8 @@ const watchdogScript = `
   [ -z "$pids" ] || echo "killing orphaned test processes: $(ps -o args= -p "$(echo $pids | tr ' ' ,)")" >&2
   while pids=$(list_pids "$1"); [ -n "$pids" ]; do kill -9 $pids 2>/dev/null; sleep 0.1; done
   grep -qsF "$2" /proc/mounts || rm -rf "$2"`;
+
+const compileCache = join(__dirname, "compile-cache.js");
 
 let triggerWatchdog = () => Promise.resolve();
 
@@ -64,6 +66,7 @@ export function mochaGlobalSetup(): void {
   process.env.ALIBABA_CLOUD_ECS_METADATA_DISABLED = "true";
   // The suites are limited by CPU. Pulumi, Consul and Kubernetes use less of it if they collect garbage less often.
   process.env.GOGC ??= "300";
+  process.env.NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ""} --require ${JSON.stringify(compileCache)}`.trim();
 }
 
 export async function mochaGlobalTeardown(): Promise<void> {
