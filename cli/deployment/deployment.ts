@@ -28,6 +28,8 @@ export interface DeploymentOptions extends StackOptions {
   readonly serverOssEndpoint?: string | undefined;
   /** Replaces the ECS API in tests. */
   readonly cloud?: Pick<Cloud, "machines" | "run"> | undefined;
+  /** Replaces the Consul client in tests. */
+  readonly consul?: ConsulClient | undefined;
 }
 
 /** Each client is created once, when it is first read. Spreading a deployment reads them all. */
@@ -61,7 +63,7 @@ export async function openServersDeployment(deployment: Deployment): Promise<Dep
 
 export function createDeployment(stack: Stack, options: DeploymentOptions = {}): Deployment {
   let servers: Servers | undefined;
-  let consul: ConsulClient | undefined;
+  let { consul } = options;
   let kubernetes: Promise<KubectlOptions> | undefined;
 
   const deployment: Deployment = {

@@ -50,11 +50,13 @@ export function createLocalClient(servers: LocalServers, overrides: Partial<Exch
 /**
  * Returns the step of `npm start` that syncs consul:contents, if it is set. The step must run after the Pulumi program,
  * which loads the settings.
+ * @param consul replaces the client in tests
  */
 export function createContentsSteps(
   cluster: Cluster,
   config: Readonly<Record<string, string>>,
   isCheck: boolean,
+  consul?: ConsulClient,
 ): StartupStep[] {
   const folder = config["consul:contents"];
   if (folder === undefined) return [];
@@ -72,7 +74,7 @@ export function createContentsSteps(
     });
     if (desired.warnings.length > 0) progress(`Check these files:\n${formatList(desired.warnings)}`);
 
-    const client = createLocalClient(getLocalServers(cluster));
+    const client = consul ?? createLocalClient(getLocalServers(cluster));
     const legacyFile = join(cluster.dir, "contents.json");
     if (existsSync(legacyFile)) {
       const legacy = legacyItems(JSON.parse(readFileSync(legacyFile, "utf8")) as LegacyState, mainFolder);

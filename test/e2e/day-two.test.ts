@@ -3,6 +3,7 @@ import { once } from "events";
 import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
+import { useCleanups } from "../support/cleanup";
 import { eventually } from "../support/harness/health";
 import { testedVersion } from "../support/consul-binary";
 import { openPage } from "../support/docs/page";
@@ -41,6 +42,7 @@ describe("day-two commands, with servers in Kubernetes", function () {
   this.timeout("30m");
   let cluster: Cluster;
   let stacks: Stacks;
+  const defer = useCleanups();
 
   const kubectl = (...args: string[]) => cluster.kubectl.run(["-n", consulNamespace, ...args]);
   const inServer = (script: string, pod = "consul-server-0") =>
@@ -115,11 +117,13 @@ describe("day-two commands, with servers in Kubernetes", function () {
   before(async function () {
     await requireCluster(this);
     cluster = await startCluster();
+    defer(() => cluster.destroy());
     for (const [i, node] of cluster.nodes.entries()) await createVolume(cluster, node, `data-consul-server-${i}`);
     await createVolume(cluster, cluster.nodes[0], "consul-snapshots");
     await createAppNamespace(cluster.kubectl);
 
     stacks = await createStacks(cluster, []);
+    defer(() => stacks.remove());
     await stacks.create("dev", {
       "consul:environment": "dev",
       "consul:version": testedVersion,
@@ -138,11 +142,6 @@ describe("day-two commands, with servers in Kubernetes", function () {
   afterEach(async function () {
     const { currentTest } = this;
     if (currentTest?.isFailed()) console.error(`${currentTest.err?.stack}\n${await cluster.describe()}`);
-  });
-
-  after(async () => {
-    await (cluster as Cluster | undefined)?.destroy();
-    (stacks as Stacks | undefined)?.remove();
   });
 
   describe("server", () => {
@@ -355,7 +354,7 @@ describe("day-two commands, with servers in Kubernetes", function () {
     it("fails over another cluster's data with a server's Consul binary, and undoes that", async () => {
       const directory = mkdtempSync(join(tmpdir(), "consul-e2e-failover-"));
       try {
-        const file = await saveOtherCluster(directory, "other", "127.215.3");
+        const file = await saveOtherCluster(directory, "other");
         const command = `node cli/bin.js snapshot restore dev --from ${file} --ignore-datacenter --yes`;
 
         const startedAt = Date.now();

@@ -3,6 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { parse } from "yaml";
 import { programDir } from "../../cli/project/paths";
+import { useCleanups } from "../support/cleanup";
 import { resolveTestedConsul } from "../support/consul-binary";
 import { Cluster, startCluster } from "../support/e2e/cluster";
 import { imageRegistry } from "../support/e2e/images";
@@ -105,6 +106,7 @@ describe("the stack file that adopt writes for existing servers", function () {
   let stacks: Stacks;
   let manual: ManualConsul;
   let serverCount = 0;
+  const defer = useCleanups();
   const serverPids: string[] = [];
 
   const runInVpc = (command: string, args: readonly string[]) =>
@@ -114,7 +116,9 @@ describe("the stack file that adopt writes for existing servers", function () {
   before(async function () {
     await requireCluster(this);
     cluster = await startCluster();
+    defer(() => cluster.destroy());
     stacks = await createStacks(cluster, []);
+    defer(() => stacks.remove());
     mkdirSync(join(stacks.workDir, "contents/kv"), { recursive: true });
     writeFileSync(join(stacks.workDir, "contents/kv/greeting"), "hello");
   });
@@ -129,11 +133,6 @@ describe("the stack file that adopt writes for existing servers", function () {
     for (const node of cluster.nodes) await node.run("rm -rf /var/lib/consul-agent");
     await runInVpc("kill", ["-KILL", ...serverPids.splice(0)]);
     await manual.stop();
-  });
-
-  after(async () => {
-    await (cluster as Cluster | undefined)?.destroy();
-    (stacks as Stacks | undefined)?.remove();
   });
 
   async function startServer(buildHcl: (address: string) => string[]): Promise<string> {

@@ -7,6 +7,7 @@ import type { DueResult } from "../../cli/commands/due/report";
 import { programDir } from "../../cli/project/paths";
 import { getPermission } from "../../lib/alicloud/actions";
 import { AckIdentities, createAckIdentities } from "../support/alicloud/ack-identities";
+import { useCleanups } from "../support/cleanup";
 import { FakeForge, startFakeForge } from "../support/fake-forge";
 import { eventually } from "../support/harness/health";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
@@ -57,6 +58,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
   let stacks: Stacks;
   let team: AckIdentities;
   let forge: FakeForge;
+  const defer = useCleanups();
 
   /** Runs a command that must succeed. @returns its output */
   async function run(command: string, env: Readonly<Record<string, string>> = {}): Promise<string> {
@@ -123,20 +125,17 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
   before(async function () {
     await requireCluster(this);
     cluster = await startCluster();
+    defer(() => cluster.destroy());
     stacks = await createStacks(cluster, [], { withKubectl: false, fromTarball: true, withRealProvider: isFullRun });
+    defer(() => stacks.remove());
     forge = await startFakeForge();
+    defer(() => forge.stop());
     team = createAckIdentities(stacks.alicloud, dirname(stacks.workDir));
     Object.assign(stacks.env, await addIdentity("founder", "cluster-admin"));
   });
 
   afterEach(async function () {
     if (this.currentTest?.isFailed()) console.error(await cluster.describe());
-  });
-
-  after(async () => {
-    (forge as FakeForge | undefined)?.stop();
-    await (cluster as Cluster | undefined)?.destroy();
-    (stacks as Stacks | undefined)?.remove();
   });
 
   it("deploys and verifies Consul in four commands", async () => {

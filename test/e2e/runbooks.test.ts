@@ -1,5 +1,6 @@
 import assert from "assert/strict";
 import { readFileSync } from "fs";
+import { useCleanups } from "../support/cleanup";
 import { eventually } from "../support/harness/health";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { openPage, PageShell } from "../support/docs/page";
@@ -57,6 +58,7 @@ function fillDisk(server: Machine): Promise<string> {
 describe("runbooks, as printed, on real nodes and cloud-init servers", function () {
   let cluster: Cluster;
   let stacks: Stacks;
+  const defer = useCleanups();
 
   const onAllServers = <T>(action: (server: Machine) => Promise<T>): Promise<T[]> =>
     Promise.all(stacks.region.machines.map(action));
@@ -66,7 +68,9 @@ describe("runbooks, as printed, on real nodes and cloud-init servers", function 
   before(async function () {
     await requireCluster(this);
     cluster = await startCluster();
+    defer(() => cluster.destroy());
     stacks = await createStacks(cluster, []);
+    defer(() => stacks.remove());
 
     await stacks.create("prod", await buildConfig(cluster));
     await stacks.up("prod");
@@ -76,11 +80,6 @@ describe("runbooks, as printed, on real nodes and cloud-init servers", function 
 
   afterEach(async function () {
     if (this.currentTest?.isFailed()) console.error(await cluster.describe());
-  });
-
-  after(async () => {
-    await (cluster as Cluster | undefined)?.destroy();
-    (stacks as Stacks | undefined)?.remove();
   });
 
   it("repairs .consul names after CoreDNS has lost the stub domain", async () => {

@@ -1,5 +1,6 @@
 import assert from "assert/strict";
 import { dirname } from "path";
+import { useCleanups } from "../support/cleanup";
 import { requireCluster } from "../support/e2e/prerequisites";
 import { scenarios } from "../support/scenarios/pods";
 import { callAgent, listRegistrations } from "../support/scenarios/pods/registrations";
@@ -13,17 +14,17 @@ import { execute } from "../support/system/machine";
 
 describe("discovery from pods, with servers on ECS, and agents and the cache in a second stack", function () {
   let testbed: Testbed;
+  const defer = useCleanups();
 
   before(async function () {
     await requireCluster(this);
     testbed = await startTestbed((site) => deployTwoStacks(site, { withCache: true }));
+    defer(() => testbed.destroy());
   });
 
   afterEach(async function () {
     if (this.currentTest?.isFailed()) console.error(await testbed.describe());
   });
-
-  after(() => (testbed as Testbed | undefined)?.destroy());
 
   for (const stack of ["servers", "agents"]) {
     it(`passes verify, including cluster DNS, when given the stack of the ${stack}`, async () => {

@@ -1,12 +1,11 @@
 import { deepEqual, match, ok, rejects } from "assert/strict";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { readdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { getLocalServers } from "../../cli/local-cluster/contents";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
-import { resolveTestedConsul } from "../support/consul-binary";
+import { useCleanups } from "../support/cleanup";
 import { Project, requirePulumi } from "../support/engine/project";
+import { useCluster } from "../support/local/cluster";
 
 /** A program that issues tokens for applications outside Kubernetes, using the local servers. */
 const program = `
@@ -26,9 +25,12 @@ export const tokens = pulumi.secret(access.secrets);
 
 describe("ACL tokens for applications outside Kubernetes", function () {
   this.timeout(300_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-tokens-engine-"));
   let project: Project;
-  let cluster: Cluster;
+
+  before(function () {
+    return requirePulumi(this);
+  });
+  const cluster = useCluster();
 
   const setHolders = (...holders: readonly object[]) =>
     writeFileSync(join(project.workDir, "holders.json"), JSON.stringify(holders));
@@ -41,23 +43,14 @@ describe("ACL tokens for applications outside Kubernetes", function () {
   const register = (token: string) =>
     cluster.api("server-1", token).put("agent/service/register", { Name: "billing", Port: 80 });
   let token = "";
+  const defer = useCleanups();
 
   before(async function () {
-    await requirePulumi(this);
-    cluster = await startCluster({
-      dir: directory,
-      config: loopbackConfig("127.98.0", 3, 1),
-      binary: await resolveTestedConsul(),
-    });
     project = new Project("tokens");
+    defer(() => project.remove());
     project.writeProgram(program);
     writeFileSync(join(project.workDir, "servers.json"), JSON.stringify(getLocalServers(cluster)));
     await project.expectSuccess("pulumi stack init tokens");
-  });
-  after(async () => {
-    await (cluster as Cluster | undefined)?.stop();
-    (project as Project | undefined)?.remove();
-    rmSync(directory, { recursive: true, force: true });
   });
 
   it("are valid when `up` finishes, and are not in its output or state as plaintext", async () => {

@@ -2,6 +2,7 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { writeFileSync } from "fs";
 import { dirname, join } from "path";
 import { setTimeout as sleep } from "timers/promises";
+import { useCleanups } from "../support/cleanup";
 import { findRealProvider } from "../support/engine/kubernetes-plugins";
 import { Project, requirePulumi } from "../support/engine/project";
 import { appendToPath } from "../support/engine/pulumi-cli";
@@ -16,14 +17,17 @@ describe("the dev stack on Kubernetes", function () {
   this.timeout(900_000);
   let project: Project;
   let kube: Kube;
+  const defer = useCleanups();
 
   before(async function () {
     await requirePulumi(this);
     const kubernetes = await findRealProvider();
     appendToPath(dirname(await findToolOrSkip(this, "kubectl")));
     kube = await startKubeOrSkip(this);
+    defer(() => kube.stop());
     await kube.apply(buildZonalVolumes("alicloud-disk-topology-alltype", "20Gi", 2));
     project = new Project("dev", { KUBECONFIG: kube.kubeconfigFile }, { realPlugins: { kubernetes } });
+    defer(() => project.remove());
     // Simulated pods cannot run commands.
     project.useFakeServers("kwok-pods");
     project.editConfig((config) => {
@@ -32,11 +36,6 @@ describe("the dev stack on Kubernetes", function () {
       config["consul:agents"] = { updatePace: { minReadySeconds: 0, maxUnavailable: 4 } };
     });
     await project.expectSuccess("pulumi stack init dev");
-  });
-
-  after(async () => {
-    await (kube as Kube | undefined)?.stop();
-    (project as Project | undefined)?.remove();
   });
 
   const listObjects = async (kind: string, name: string) => {

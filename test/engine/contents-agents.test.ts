@@ -1,24 +1,29 @@
 import { equal, match } from "assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { mkdirSync, writeFileSync } from "fs";
 import { dirname, join } from "path";
 import { stringify } from "yaml";
 import { parseState } from "../../cli/deployment/state";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { deriveAccessorId } from "../../lib/consul/acl/objects";
 import { formatTokenUuid } from "../../lib/consul/config/secrets";
-import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
+import { useCleanups } from "../support/cleanup";
+import { testedVersion } from "../support/consul-binary";
 import { Project, requirePulumi } from "../support/engine/project";
 import { fakeAgentKubectl } from "../support/fake-kubectl";
+import { useCluster } from "../support/local/cluster";
 
 // A stack of agents for existing servers: `up` writes to Consul through an agent pod. A fake kubectl runs the pod's
 // commands against a local agent.
 
 describe("contents on existing servers", function () {
   this.timeout(300_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-contents-agents-"));
   let project: Project;
-  let cluster: Cluster;
+  const defer = useCleanups();
+
+  before(function () {
+    return requirePulumi(this);
+  });
+  const cluster = useCluster();
+  const { tempDir: directory } = cluster;
   const formatCommand = (subcommand: string) =>
     `PATH='${directory}':"$PATH" pulumi ${subcommand} -s existing --non-interactive`;
   const up = formatCommand("up --yes --skip-preview");
@@ -31,11 +36,9 @@ describe("contents on existing servers", function () {
   const readKey = (key: string) => cluster.api("server-1").get<string>(`kv/${key}?raw&consistent`);
 
   before(async function () {
-    await requirePulumi(this);
-    const config = loopbackConfig("127.63.7", 3, 1);
-    cluster = await startCluster({ dir: join(directory, "run"), config, binary: await resolveTestedConsul() });
     const { managementToken, runningNodes } = cluster;
     project = new Project("existing");
+    defer(() => project.remove());
     const addresses = runningNodes.filter(({ role }) => role === "server").map(({ address }) => address);
     const settings = {
       "consul:environment": "prod",
@@ -53,11 +56,6 @@ describe("contents on existing servers", function () {
     writeFile("contents/existing/entries/web.json", '{"Kind":"service-defaults","Name":"web","Protocol":"http"}');
     writeFile("contents/orders/kv/config/orders/currency", "EUR");
     await project.expectSuccess("pulumi stack init existing");
-  });
-  after(async () => {
-    await (cluster as Cluster | undefined)?.stop();
-    (project as Project | undefined)?.remove();
-    rmSync(directory, { recursive: true, force: true });
   });
 
   it("fail the update if no agent pod is ready", async () => {

@@ -3,7 +3,6 @@ import { readFileSync } from "fs";
 import { join } from "path";
 import { stringify } from "yaml";
 import { parseState } from "../../cli/deployment/state";
-import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
 import { formatTokenUuid } from "../../lib/consul/config/secrets";
 import { formatReport } from "../../policy/check-preview";
@@ -22,7 +21,7 @@ describe("contents with the real engine", function () {
   });
 
   describe("and real Consul", () => {
-    const test = useContentsCluster(loopbackConfig("127.62.7", 3, 1));
+    const test = useContentsCluster({ servers: 1 });
     const orders = { name: "orders", namespace: "shop", kv: { write: ["config/"] } };
     const withOrders = { "consul:apps": [{ ...orders, contents: "data/orders" }] };
     let project: Project;

@@ -5,6 +5,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "fs
 import { join } from "path";
 import { InitReport } from "../../cli/commands/init/report";
 import { findOnPath } from "../../cli/tools/consul-binary";
+import { useCleanups } from "../support/cleanup";
 import { elementAt } from "../support/harness/health";
 import { createAccount } from "../support/alicloud/account";
 import { FakeAlicloud, startFakeAlicloud } from "../support/alicloud/server";
@@ -21,12 +22,13 @@ describe("init, with the Pulumi CLI", function () {
   this.timeout(600_000);
   let fake: FakeAlicloud;
   let project: Project;
+  const defer = useCleanups();
 
   before(async function () {
     await requirePulumi(this);
     fake = await startFakeAlicloud();
+    defer(() => fake.stop());
   });
-  after(() => (fake as FakeAlicloud | undefined)?.stop());
 
   beforeEach(() => {
     fake.account = createAccount("ap-southeast-5");

@@ -3,6 +3,7 @@ import { copyFileSync } from "fs";
 import { dirname, join } from "path";
 import { connectToApi } from "../../lib/kubernetes/api";
 import { renderKubeconfig } from "../support/alicloud/ack-identities";
+import { useCleanups } from "../support/cleanup";
 import { Kubectl } from "../support/e2e/kubectl";
 import { TestCluster, testClusterChanges } from "../support/engine/cluster-changes";
 import { findRealProvider, installKubectlProvider } from "../support/engine/kubernetes-plugins";
@@ -17,6 +18,7 @@ describe("Pulumi's Kubernetes provider, on a real API server", function () {
   let kubectl: Kubectl;
   let realProvider: string;
   let endpoints: TestCluster["endpoints"];
+  const defer = useCleanups();
   const tokens = new Map<string, string>();
 
   const run = (command: string): Promise<string> => kubectl.run(command.split(" "));
@@ -27,6 +29,7 @@ describe("Pulumi's Kubernetes provider, on a real API server", function () {
     await findToolOrSkip(this, "kube-apiserver");
     realProvider = await findRealProvider();
     kube = await startControlPlane();
+    defer(() => kube.stop());
     kubectl = new Kubectl(await findToolOrSkip(this, "kubectl"), kube.kubeconfigFile);
 
     await run("create clusterrolebinding team --clusterrole=cluster-admin --group=system:serviceaccounts:default");
@@ -35,8 +38,6 @@ describe("Pulumi's Kubernetes provider, on a real API server", function () {
     const ca = { "certificate-authority-data": caData };
     endpoints = { public: { ...ca, server }, private: { ...ca, server: server.replace("127.0.0.1", "localhost") } };
   });
-
-  after(() => (kube as Kube | undefined)?.stop());
 
   async function createToken(name: string): Promise<string> {
     await kubectl.apply({ apiVersion: "v1", kind: "ServiceAccount", metadata: { name } });

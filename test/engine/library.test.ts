@@ -3,6 +3,7 @@ import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
 import { readFileSync } from "fs";
 import { createFakePodTransport } from "../../cli/offline/fake-cloud";
 import { ConsulCluster } from "../../stacks/component";
+import { useCleanups } from "../support/cleanup";
 import { readClusterArgs } from "../support/cluster-args";
 import { formatFakeTransports, Project, requirePulumi } from "../support/engine/project";
 import { drainLog, readRegion, RegionCloud, setInstanceStatus } from "../support/engine/region";
@@ -12,17 +13,17 @@ describe("ConsulCluster in a user's program, with a fake cloud", function () {
   let project: Project;
   let region: string;
   let args: Record<string, unknown> & { servers: { nodes: Record<string, unknown>[] } };
+  const defer = useCleanups();
 
   before(async function () {
     await requirePulumi(this);
     project = new Project("prod-servers");
+    defer(() => project.remove());
     region = project.useFakeServers();
     args = { ...readClusterArgs("prod-servers", project.workDir), gate: { waitMinutes: 1 } };
     project.editConfig((config) => (config["consul:gate"] = args.gate));
     await project.expectSuccess("pulumi stack init prod-servers");
   });
-
-  after(() => (project as Project | undefined)?.remove());
 
   const renderCluster = (name: string, overrides: object = {}) =>
     `new ConsulCluster("${name}", ${JSON.stringify({ ...args, ...overrides })}, {}, transports);`;

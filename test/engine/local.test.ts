@@ -6,6 +6,7 @@ import { readdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { secretOutputs } from "../../stacks/outputs";
+import { useCleanups } from "../support/cleanup";
 import { listDocumentedPulumiCommands, pulumiCommandGroups } from "../support/docs/tested-commands";
 import { Project, requireLanguageHost, requirePulumi } from "../support/engine/project";
 import { itInFullRun } from "../support/scope";
@@ -27,6 +28,7 @@ describe("the local stack", function () {
   let settings: string;
   /** Runs a command from the docs non-interactively. */
   let pulumi: (command: string, input?: string) => string;
+  const defer = useCleanups();
 
   const listResources = async () =>
     ((await stack.exportStack()).deployment as { resources?: { urn: string; type: string }[] }).resources ?? [];
@@ -35,6 +37,7 @@ describe("the local stack", function () {
     await requirePulumi(this);
     // A documented command reads a secret from $KUBECONFIG. Any file will do.
     project = new Project("local", { KUBECONFIG: join(programDir, "package.json") });
+    defer(() => project.remove());
     const { workDir, envVars } = project;
     pulumi = (command, input) =>
       execFileSync("sh", ["-c", `${command} --non-interactive`], {
@@ -44,11 +47,7 @@ describe("the local stack", function () {
         input,
       }).trim();
     stack = await LocalWorkspace.createOrSelectStack({ stackName: "local", workDir }, { envVars });
-  });
-
-  after(async () => {
-    await (stack as Stack | undefined)?.destroy();
-    (project as Project | undefined)?.remove();
+    defer(() => stack.destroy());
   });
 
   it("is previewed without creating anything", async () => {

@@ -1,4 +1,5 @@
 import { deepEqual, equal, match } from "assert/strict";
+import { useCleanups } from "../support/cleanup";
 import { Project, requirePulumi } from "../support/engine/project";
 import { drainLog, readRegion, updateRegion } from "../support/engine/region";
 
@@ -8,17 +9,17 @@ describe("a server whose instance was deleted outside Pulumi", function () {
   this.timeout(900_000);
   let project: Project;
   let region: string;
+  const defer = useCleanups();
 
   before(async function () {
     await requirePulumi(this);
     project = new Project("prod-servers");
+    defer(() => project.remove());
     region = project.useFakeServers();
     project.editConfig((config) => (config["consul:gate"] = { waitMinutes: 1 }));
     await project.expectSuccess("pulumi stack init prod-servers");
     await project.expectSuccess(project.up);
   });
-
-  after(() => (project as Project | undefined)?.remove());
 
   const setConfig = (path: string, value: string) =>
     project.expectSuccess(`pulumi config set -s prod-servers --path '${path}' '${value}'`);

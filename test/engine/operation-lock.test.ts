@@ -1,21 +1,21 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { eventually } from "../support/harness/health";
 import { shellQuote } from "../../lib/consul/commands";
 import { operationLockKey, operationPrefix } from "../../lib/consul/lock/operation-lock";
 import { Project, requirePulumi } from "../support/engine/project";
 import { drainLog, updateRegion } from "../support/engine/region";
+import { useCluster } from "../support/local/cluster";
 
 // The real engine with fake instances and pods, which store the lock in a real Consul cluster.
 
 describe("the operation lock in `pulumi up`", function () {
   this.timeout(900_000);
-  const directory = mkdtempSync(join(tmpdir(), "operation-lock-"));
   const projects: Project[] = [];
-  let cluster: Cluster;
+
+  before(function () {
+    return requirePulumi(this);
+  });
+  const cluster = useCluster({ servers: 1 });
 
   const request = <T>(method: "GET" | "PUT" | "POST" | "DELETE", path: string, body?: object): Promise<T> =>
     eventually(path, () => cluster.api("server-1").request<T>(method, path, JSON.stringify(body)));
@@ -54,14 +54,8 @@ describe("the operation lock in `pulumi up`", function () {
     return project;
   }
 
-  before(async function () {
-    await requirePulumi(this);
-    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig("127.211.1", 3, 1) });
-  });
   after(async () => {
-    await (cluster as Cluster | undefined)?.stop();
     for (const project of projects) project.remove();
-    rmSync(directory, { recursive: true, force: true });
   });
 
   describe("on ECS", () => {

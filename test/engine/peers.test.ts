@@ -1,23 +1,28 @@
 import { deepEqual, doesNotMatch, match } from "assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { writeFileSync } from "fs";
 import { join } from "path";
 import { parseState } from "../../cli/deployment/state";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { useCleanups } from "../support/cleanup";
 import { eventually } from "../support/harness/health";
 import type { ExportsEntry } from "../../lib/consul/peering/exports";
 import { managedLabel } from "../../lib/consul/peering/model";
 import { Project, requirePulumi } from "../support/engine/project";
+import { useCluster } from "../support/local/cluster";
 
 // The real engine and fake instances, whose API requests reach a real Consul cluster. The peer does not exist, so every
 // update here also shows that it needs no running peer.
 
 describe("consul:peers with ECS servers", function () {
   this.timeout(900_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-peers-"));
   const peer = { name: "prod-dr", cidrs: ["10.32.190.0/24"], exportedServices: ["orders"] };
   let project: Project;
-  let cluster: Cluster;
+  const defer = useCleanups();
+
+  before(function () {
+    return requirePulumi(this);
+  });
+  const cluster = useCluster({ config: { "consul:peers": "[]" } });
+  const { tempDir: directory } = cluster;
 
   const request = <T>(method: "GET" | "PUT" | "POST" | "DELETE", path: string, body?: object): Promise<T> =>
     eventually(path, () => cluster.api("server-1").request<T>(method, path, JSON.stringify(body)));
@@ -30,11 +35,8 @@ describe("consul:peers with ECS servers", function () {
   }
 
   before(async function () {
-    await requirePulumi(this);
-    const config = { ...loopbackConfig("127.204.0", 3, 1), "consul:peers": "[]" };
-    cluster = await startCluster({ dir: join(directory, "cluster"), config });
-
     project = new Project("prod-servers");
+    defer(() => project.remove());
     project.useFakeServers("consul-region");
     project.editConfig((config) => delete config["consul:backups"]);
     setPeers([peer]);
@@ -45,12 +47,6 @@ describe("consul:peers with ECS servers", function () {
     project.envVars.REAL_CONSUL_ADDRESS = cluster.node("server-1").address;
     project.envVars.REAL_CONSUL_TOKEN_FILE = join(directory, "token");
     writeFileSync(project.envVars.REAL_CONSUL_TOKEN_FILE, token);
-  });
-
-  after(async () => {
-    await (cluster as Cluster | undefined)?.stop();
-    (project as Project | undefined)?.remove();
-    rmSync(directory, { recursive: true, force: true });
   });
 
   it("fails the update if another owner has the query's name", async () => {

@@ -5,6 +5,7 @@ import { join, relative, sep } from "path";
 import { parse, stringify } from "yaml";
 import { programDir } from "../../cli/project/paths";
 import { findOnPath } from "../../cli/tools/consul-binary";
+import { useCleanups } from "../support/cleanup";
 import { readClusterArgs } from "../support/cluster-args";
 import { GitServer } from "../support/engine/git-server";
 import {
@@ -41,6 +42,7 @@ describe("the ConsulCluster plugin in other languages", function () {
   let gitServer: GitServer;
   let region: string;
   let args: object;
+  const defer = useCleanups();
 
   before(async function () {
     await requirePulumi(this);
@@ -53,6 +55,7 @@ describe("the ConsulCluster plugin in other languages", function () {
     }
 
     project = new Project("prod-servers");
+    defer(() => project.remove());
     region = project.useFakeServers();
     const { config } = parse(readFileSync(project.stackFile, "utf8")) as { config: Record<string, unknown> };
     args = readClusterArgs("prod-servers", project.workDir);
@@ -92,6 +95,7 @@ describe("the ConsulCluster plugin in other languages", function () {
     mkdirSync(directory);
     // Pulumi 3.260 cannot add a package from a URL with a port.
     gitServer = await GitServer.start(directory, "v9.9.9", clone, 443);
+    defer(() => gitServer.stop());
 
     rmSync(join(project.workDir, "node_modules"));
     writeFileSync(
@@ -107,11 +111,6 @@ describe("the ConsulCluster plugin in other languages", function () {
 
   const addPackage = () =>
     project.expectSuccess(`SSL_CERT_FILE='${gitServer.caFile}' pulumi package add '${gitServer.url}/plugin@9.9.9'`);
-
-  after(() => {
-    (gitServer as GitServer | undefined)?.stop();
-    (project as Project | undefined)?.remove();
-  });
 
   const writeProgram = (change: object = {}) =>
     writeFileSync(join(project.workDir, "__main__.py"), renderProgram(toPythonArgs({ ...args, ...change })));

@@ -6,6 +6,7 @@ import { eventually } from "../support/harness/health";
 import type { Page } from "../support/docs/page";
 import { Prod, startProd } from "../support/docs/prod";
 import { requirePulumi } from "../support/engine/project";
+import { reservePrefix } from "../support/local/addresses";
 import { startCli, underWriteLoad } from "../support/local/local-project";
 
 // Runs `recover` and its runbook against local servers. test/e2e/day-two.test.ts runs it in pods.
@@ -74,7 +75,7 @@ describe("recover", function () {
     let acknowledged = 0;
 
     before(async function () {
-      await startCluster(this, "127.193.0", 3);
+      await startCluster(this, reservePrefix(), 3);
       page = prod.open("docs/runbooks/quorum-lost.md");
     });
 
@@ -155,7 +156,7 @@ describe("recover", function () {
     }
 
     before(function () {
-      return startCluster(this, "127.194.0", 5);
+      return startCluster(this, reservePrefix(), 5);
     });
 
     after(() => (prod as Prod | undefined)?.stop());

@@ -1,4 +1,5 @@
 import { deepEqual, doesNotMatch, equal, match } from "assert/strict";
+import { useCleanups } from "../support/cleanup";
 import { readClusterArgs } from "../support/cluster-args";
 import { Project, requirePulumi } from "../support/engine/project";
 
@@ -10,14 +11,14 @@ interface Resource {
 describe("the snapshot replica under a component with its own provider, with a fake cloud", function () {
   this.timeout("15m");
   let project: Project;
+  const defer = useCleanups();
 
   before(async function () {
     await requirePulumi(this);
     project = new Project("prod-servers");
+    defer(() => project.remove());
     await project.expectSuccess("pulumi stack init prod-servers");
   });
-
-  after(() => (project as Project | undefined)?.remove());
 
   /** Deploys only the buckets, because the servers do not depend on the replica. */
   function writeProgram(replica: object | undefined): void {

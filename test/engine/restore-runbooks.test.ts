@@ -10,6 +10,7 @@ import { eventually } from "../support/harness/health";
 import { Prod, startProd } from "../support/docs/prod";
 import { requirePulumi } from "../support/engine/project";
 import { FakeBucket } from "../support/fake-bucket";
+import { reservePrefix } from "../support/local/addresses";
 import { LocalProject, superviseProject } from "../support/local/local-project";
 import { runSnapshotAction } from "../support/snapshot-actions";
 
@@ -22,7 +23,7 @@ describe("the runbooks that restore snapshots", function () {
 
   before(async function () {
     await requirePulumi(this);
-    prod = await startProd("127.199.0");
+    prod = await startProd(reservePrefix());
   });
 
   after(async () => {
@@ -53,7 +54,7 @@ describe("the runbooks that restore snapshots", function () {
 
   async function saveSourceSnapshot(): Promise<Buffer> {
     const file = join(directory, "source.snap");
-    const config = { ...loopbackConfig("127.199.1", 3, 1), "consul:datacenter": "aly-consul" };
+    const config = { ...loopbackConfig(reservePrefix(), 3, 1), "consul:datacenter": "aly-consul" };
     const options = { dir: join(directory, "source"), config };
     const source = await startCluster(options);
     try {

@@ -2,18 +2,23 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { readFileSync, rmSync, writeFileSync } from "fs";
 import { join } from "path";
 import { parseDocument } from "yaml";
+import { useCleanups } from "../support/cleanup";
 import { resolveTestedConsul } from "../support/consul-binary";
 import { Project, requirePulumi } from "../support/engine/project";
 import { fakeAgentKubectl } from "../support/fake-kubectl";
+import { reservePrefix } from "../support/local/addresses";
 import { withDevAgent } from "../support/local/dev-agent";
 import { CliResult, RunningCli, startCli } from "../support/local/local-project";
 import { itInFullRun } from "../support/scope";
+
+const prefix = reservePrefix();
 
 // The real engine and Automation API, with fake instances.
 
 describe("rotate, with separate stacks for servers and agents", function () {
   this.timeout(1_200_000);
   let project: Project;
+  const defer = useCleanups();
 
   const start = (...args: string[]): RunningCli => startCli(project, "rotate", ...args);
   const readOutput = (name: string, stack: string): Promise<string> =>
@@ -38,6 +43,7 @@ describe("rotate, with separate stacks for servers and agents", function () {
   before(async function () {
     await requirePulumi(this);
     project = new Project("prod-servers");
+    defer(() => project.remove());
     project.useFakeServers();
     project.useFakeServersInRotate();
 
@@ -52,8 +58,6 @@ describe("rotate, with separate stacks for servers and agents", function () {
       await project.expectSuccess(`pulumi stack init ${stack} && pulumi up --yes --skip-preview --non-interactive`);
     }
   });
-
-  after(() => (project as Project | undefined)?.remove());
 
   it("resumes after it is killed while Pulumi holds the lock, and updates both stacks", async () => {
     const [before, oldToken] = [readFileSync(project.stackFile, "utf8"), await readOutput("agentToken", "prod-agents")];
@@ -90,7 +94,7 @@ describe("rotate, with separate stacks for servers and agents", function () {
     const first = await rotate("app-token", "billing", "--yes", "--stack", "prod-servers");
 
     // The selected stack is that of the agents, which takes the lock through one of their pods.
-    const second = await withDevAgent(await resolveTestedConsul(), "127.219.0.1", ({ address }) => {
+    const second = await withDevAgent(await resolveTestedConsul(), `${prefix}.1`, ({ address }) => {
       fakeAgentKubectl(project.pathDir, address);
       return rotate("app-token", "billing", "--yes", "--json");
     }).finally(() => rmSync(join(project.pathDir, "kubectl"), { force: true }));

@@ -1,6 +1,7 @@
 import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
+import { useCleanups } from "../support/cleanup";
 import { eventually } from "../support/harness/health";
 import { pinnedVersion } from "../../lib/consul/versions/releases";
 import { openPage, PageShell } from "../support/docs/page";
@@ -8,6 +9,7 @@ import { Prod, startProd } from "../support/docs/prod";
 import { startCommand } from "../support/docs/shell";
 import { Project, requirePulumi } from "../support/engine/project";
 import { drainLog, FakeInstance, readRegion, setInstanceStatus, updateRegion } from "../support/engine/region";
+import { reservePrefix } from "../support/local/addresses";
 
 // Runs the runbooks as printed. Commands that act on Consul run against local servers. Those that depend on instances,
 // the quorum gate's hooks or Pulumi's state run against a fake ECS region. test/e2e/runbooks.test.ts has the runbooks
@@ -23,6 +25,7 @@ function withRpcLimit(agents: unknown): object {
 describe("runbooks, as printed, on local servers", function () {
   this.timeout(900_000);
   let prod: Prod;
+  const defer = useCleanups();
 
   /** Returns a value from the configuration that a node is running. */
   async function readRuntimeConfig(node: string, key: string): Promise<unknown> {
@@ -32,10 +35,9 @@ describe("runbooks, as printed, on local servers", function () {
 
   before(async function () {
     await requirePulumi(this);
-    prod = await startProd("127.206.0", { config: { "consul:certificates": { serverDays: 20, renewDays: 10 } } });
+    prod = await startProd(reservePrefix(), { config: { "consul:certificates": { serverDays: 20, renewDays: 10 } } });
+    defer(() => prod.stop());
   });
-
-  after(() => (prod as Prod | undefined)?.stop());
 
   it("renews server certificates, and rotates both CAs", async () => {
     const page = prod.open("docs/runbooks/certificate-expired.md");
@@ -143,6 +145,7 @@ describe("runbooks, as printed, on a fake ECS region", function () {
   this.timeout(900_000);
   let ecs: Project;
   let ecsShell: PageShell;
+  const defer = useCleanups();
 
   const listInstances = (): [string, FakeInstance][] => Object.entries(readRegion(ecs.regionFile).instances);
   const listVersions = (): string[] => listInstances().map(([, { version }]) => version);
@@ -153,6 +156,7 @@ describe("runbooks, as printed, on a fake ECS region", function () {
   before(async function () {
     await requirePulumi(this);
     ecs = new Project("prod", { PULUMI_SKIP_CONFIRMATIONS: "true" });
+    defer(() => ecs.remove());
     ecsShell = { start: (script) => startCommand(ecs, script) };
 
     // The committed prod stack would also need a Kubernetes cluster.
@@ -161,8 +165,6 @@ describe("runbooks, as printed, on a fake ECS region", function () {
     ecs.useFakeServers();
     await ecs.expectSuccess("pulumi stack init prod --no-select");
   });
-
-  after(() => (ecs as Project | undefined)?.remove());
 
   it("resumes a first update that was killed while it created an instance", async () => {
     const page = openPage("docs/runbooks/up-interrupted.md", ecsShell);

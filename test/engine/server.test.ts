@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { refundSubscriptions } from "../support/alicloud/instances";
 import { FakeAlicloud, startFakeAlicloud } from "../support/alicloud/server";
+import { useCleanups } from "../support/cleanup";
 import { openPage } from "../support/docs/page";
 import { enableCli, startInTerminal } from "../support/docs/shell";
 import { formatFakeTransports, Project, requirePulumi } from "../support/engine/project";
@@ -231,6 +232,7 @@ describe("server, on ECS", function () {
   });
 
   describeInFullRun("with the settings in a program", () => {
+    const defer = useCleanups();
     const writeProgram = (servers: object, skip: readonly string[] = []): void => {
       const args = JSON.stringify({ environment: "prod", servers, gate: { skip } });
       project.writeProgram(`new ConsulCluster("mine", ${args}, {}, transports);`);
@@ -238,10 +240,10 @@ describe("server, on ECS", function () {
 
     before(async () => {
       project = createProject();
+      defer(() => project.remove());
       writeProgram(buildServers("hijhi"));
       await project.expectSuccess(`pulumi stack init prod && ${project.up}`);
     });
-    after(() => (project as Project | undefined)?.remove());
 
     it("takes the servers out, and prints the edit that deletes them", async () => {
       const output = await expectSuccess("remove", "consul-4", "consul-5");

@@ -4,6 +4,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { parse } from "yaml";
 import { programDir } from "../../cli/project/paths";
+import { useCleanups } from "../support/cleanup";
 import { GitServer } from "../support/engine/git-server";
 import { Project, requirePulumi } from "../support/engine/project";
 
@@ -13,15 +14,17 @@ describe("`pulumi new` with the project template", function () {
   const files = [".gitignore", "Pulumi.yaml", "index.ts", "package.json", "tsconfig.json"];
   let project: Project;
   let gitServer: GitServer;
+  const defer = useCleanups();
 
   before(async function () {
     await requirePulumi(this);
     project = new Project("prod");
+    defer(() => project.remove());
     gitServer = await GitServer.start(directory, "v9.9.9");
+    defer(() => gitServer.stop());
   });
+
   after(() => {
-    (gitServer as GitServer | undefined)?.stop();
-    (project as Project | undefined)?.remove();
     rmSync(directory, { recursive: true });
   });
 

@@ -1,18 +1,20 @@
 import { doesNotMatch, equal, match } from "assert/strict";
+import { useCleanups } from "../support/cleanup";
 import { eventually } from "../support/harness/health";
 import { Prod, startProd } from "../support/docs/prod";
 import { requirePulumi } from "../support/engine/project";
+import { reservePrefix } from "../support/local/addresses";
 
 describe("the runbook for a leaked credential", function () {
   this.timeout("20m");
   let prod: Prod;
+  const defer = useCleanups();
 
   before(async function () {
     await requirePulumi(this);
-    prod = await startProd("127.195.0");
+    prod = await startProd(reservePrefix());
+    defer(() => prod.stop());
   });
-
-  after(() => (prod as Prod | undefined)?.stop());
 
   it("replaces every credential, and finds a token that the intruder created", async () => {
     const page = prod.open("docs/runbooks/token-leaked.md");

@@ -4,6 +4,7 @@ import { dirname, join } from "path";
 import { parse, stringify } from "yaml";
 import { programDir } from "../../cli/project/paths";
 import { recommendedVersion } from "../../lib/consul/versions/releases";
+import { useCleanups } from "../support/cleanup";
 import { Project, requireLanguageHost, requirePulumi } from "../support/engine/project";
 import { findToolOrSkip } from "../support/tools";
 
@@ -12,6 +13,7 @@ import { findToolOrSkip } from "../support/tools";
 describe("separate stacks for servers and agents", function () {
   this.timeout(900_000); // about fifteen CLI commands
   let project: Project;
+  const defer = useCleanups();
   const oldVersion = "1.22.6";
   const command = (subcommand: string, stack: string) => `pulumi ${subcommand} -s ${stack} --non-interactive`;
   const up = (stack: string) => command("up --yes --skip-preview", stack);
@@ -19,6 +21,7 @@ describe("separate stacks for servers and agents", function () {
   before(async function () {
     await requirePulumi(this);
     project = new Project("prod-servers");
+    defer(() => project.remove());
     project.useFakeServers();
     project.editConfig((config) =>
       Object.assign(config, { "consul:gate": { waitMinutes: 1 }, "consul:version": oldVersion }),
@@ -32,8 +35,6 @@ describe("separate stacks for servers and agents", function () {
     await project.expectSuccess("pulumi stack init prod-servers");
     await project.expectSuccess(up("prod-servers"));
   });
-
-  after(() => (project as Project | undefined)?.remove());
 
   it("reports that both stacks need the same passphrase", async () => {
     const setOtherPassphrase = "PULUMI_CONFIG_PASSPHRASE='of the agents alone'; export PULUMI_CONFIG_PASSPHRASE;";

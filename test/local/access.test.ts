@@ -1,13 +1,11 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { execFile } from "child_process";
 import { generateKeyPairSync, randomUUID, sign } from "crypto";
-import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { chmodSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from "fs";
 import { delimiter, join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { promisify } from "util";
 import { ApiError } from "../../cli/local-cluster/api";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { AclObject, aclOwners, buildServerAclObjects } from "../../lib/consul/acl/objects";
 import {
   buildAppRules,
@@ -22,7 +20,9 @@ import {
 import { ports } from "../../lib/consul/config/node-config";
 import { readApiScript } from "../../lib/consul/scripts";
 import { testedVersion } from "../support/consul-binary";
+import { useCluster } from "../support/local/cluster";
 
+const aclCacheSeconds = 10;
 const uuid = (n: number) => `f1c70e5a-0000-4000-8000-${String(n).padStart(12, "0")}`;
 const rules = {
   orders: buildAppRules({
@@ -41,14 +41,11 @@ const clusterB: StackName = { project: "consul", stack: "prod-cluster-b" };
 
 describe("ACL tokens on a real cluster", function () {
   this.timeout(600_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-access-"));
-  let cluster: Cluster;
+  const cluster = useCluster({ agents: 2, timing: { aclCacheSeconds } });
+  const { tempDir: directory } = cluster;
   let curlArguments: string;
 
   before(async function () {
-    this.timeout(1_800_000); // may build Consul
-    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig("127.61.0", 3, 2) });
-
     // Wrap curl to record its arguments.
     const bin = join(directory, "bin");
     mkdirSync(bin);
@@ -61,11 +58,6 @@ describe("ACL tokens on a real cluster", function () {
     await applyGrants([orders, billing, metrics, snapshots]);
     await cluster.api("server-1").put("kv/config/orders/db", "orders-db");
     await cluster.api("server-1").put("kv/config/billing/db", "billing-db");
-  });
-
-  after(async () => {
-    await cluster.stop();
-    rmSync(directory, { recursive: true, force: true });
   });
 
   /** Runs acl.sh the way the Job for application tokens does. */
@@ -122,7 +114,7 @@ describe("ACL tokens on a real cluster", function () {
       await assertDenied(apiFor(orders).put("agent/service/register", { Name, Port: 80 }));
     }
 
-    const node = { Node: "agent-1", Address: "127.61.0.21" };
+    const node = { Node: "agent-1", Address: cluster.node("agent-1").address };
     await assertDenied(apiFor(orders).put("catalog/register", { ...node, Service: { Service: "billing", Port: 80 } }));
     await assertDenied(apiFor(orders).put("catalog/register", { Node: "made-up", Address: "10.0.0.1" }));
     await assertDenied(apiFor(orders).put("catalog/deregister", { Node: "agent-2" }));
@@ -274,7 +266,7 @@ describe("ACL tokens on a real cluster", function () {
     await applyGrants([billing]);
     const services = () => apiFor(billing).get<object>("agent/services");
     await eventually(services);
-    await sleep(31_000);
+    await sleep((aclCacheSeconds + 1) * 1000);
 
     const servers = ["server-1", "server-2", "server-3"];
     for (const server of servers) cluster.pause(server);
@@ -288,11 +280,11 @@ describe("ACL tokens on a real cluster", function () {
   it("are accepted once more by an idle agent after revocation, and then denied", async () => {
     const services = () => apiFor(billing).get("agent/services");
     await eventually(services);
-    await sleep(31_000);
+    await sleep((aclCacheSeconds + 1) * 1000);
     await applyGrants([]);
     await services();
-    // The timeout is well below the agent's 30 s ACL cache TTL.
-    await cluster.waitFor("the revoked token is still accepted", () => assertDenied(services()), 10);
+    // The timeout is well below the time that the agent caches a token.
+    await cluster.waitFor("the revoked token is still accepted", () => assertDenied(services()), aclCacheSeconds / 2);
   });
 
   it("are created while the first server is down", async () => {

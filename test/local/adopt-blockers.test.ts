@@ -7,6 +7,7 @@ import { Api } from "../../cli/local-cluster/api";
 import { programDir } from "../../cli/project/paths";
 import { resolveTestedConsul } from "../support/consul-binary";
 import { eventually } from "../support/harness/health";
+import { reservePrefix } from "../support/local/addresses";
 import {
   aclHcl,
   AdoptResult,
@@ -16,11 +17,13 @@ import {
   serverHcl,
 } from "../support/local/manual-consul";
 
+const prefix = reservePrefix();
+
 // Runs `adopt` against manually configured clusters that cannot be adopted as they are, or not without losses.
 
-const server = "127.51.3.1";
-const second = "127.51.3.2";
-const third = "127.51.3.3";
+const server = `${prefix}.1`;
+const second = `${prefix}.2`;
+const third = `${prefix}.3`;
 const encrypt = `encrypt = "${gossipKey}"`;
 const autoEncrypt = "auto_encrypt { allow_tls = true }";
 const join = `retry_join = ["${server}"]`;

@@ -7,12 +7,15 @@ import { join } from "path";
 import { promisify } from "util";
 import { resolveTestedConsul } from "../support/consul-binary";
 import { eventually } from "../support/harness/health";
+import { reservePrefix } from "../support/local/addresses";
 import { aclHcl, AdoptResult, managementToken, ManualConsul, serverHcl } from "../support/local/manual-consul";
+
+const prefix = reservePrefix();
 
 // Gives `adopt` and the consul CLI the same environment, and compares how far each gets.
 
-const address = "127.51.4.1";
-const proxyAddress = "127.51.4.2";
+const address = `${prefix}.1`;
+const proxyAddress = `${prefix}.2`;
 
 type Environment = Readonly<Record<string, string>>;
 type Outcome = "authorized" | "denied" | "failed";

@@ -11,14 +11,19 @@ import { NodeProcess } from "../../cli/local-cluster/processes";
 import { stableJson } from "../../lib/consul/node";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { eventually } from "../support/harness/health";
+import { reservePrefix } from "../support/local/addresses";
 import { runCommand } from "../support/run-command";
 
 // Runs `adopt` against manually configured servers (docs/contributing/test-coverage.md): one cluster with gossip encryption and ACLs, and
 // one without any security. Also covers servers that respond late, never respond, or are not Consul.
 
+const securedPrefix = reservePrefix();
+const insecurePrefix = reservePrefix();
+const unusedPrefix = reservePrefix();
+
 const managementToken = "5eed0000-0000-4000-8000-000000000001";
-const secured = [1, 2, 3].map((n) => `127.51.1.${n}`);
-const insecure = [1, 2, 3].map((n) => `127.51.2.${n}`);
+const secured = [1, 2, 3].map((n) => `${securedPrefix}.${n}`);
+const insecure = [1, 2, 3].map((n) => `${insecurePrefix}.${n}`);
 
 describe("npm run adopt", function () {
   this.timeout(300_000);
@@ -127,7 +132,7 @@ describe("npm run adopt", function () {
   it("lists what it cannot inspect without a token if ACLs are enabled", async () => {
     const { status, stdout } = await adoptWhenStable([secured[1] ?? "", "--stack", "blind"], /Blocker/);
     equal(status, 0);
-    match(stdout, /^Servers +3: 127\.51\.1\.1, 127\.51\.1\.2, 127\.51\.1\.3$/m);
+    match(stdout, /^Servers +3: 127\.\d+\.\d+\.1, 127\.\d+\.\d+\.2, 127\.\d+\.\d+\.3$/m);
     match(stdout, /^ACLs +enabled$/m);
     match(stdout, /^Could not be inspected$/m);
     match(stdout, /^- server configuration: 403/m);
@@ -175,7 +180,7 @@ describe("npm run adopt", function () {
     const cases: readonly (readonly [string, RegExp])[] = [
       [silent, /^adopt: http:\/\/127\.0\.0\.1:\d+: request timed out after 0\.5 s\n$/m],
       [page, /unexpected response \(HTTP 200\): check that this is Consul's HTTP API address\n$/],
-      ["127.51.9.9", /connection refused\n$/],
+      [`${unusedPrefix}.9`, /connection refused\n$/],
     ];
 
     for (const [address, expected] of cases) {
@@ -188,8 +193,8 @@ describe("npm run adopt", function () {
 
   it("continues if some requests fail or time out, and lists them", async () => {
     const address = await serve(({ url = "" }, response) => {
-      if (url.endsWith("status/leader")) response.end('"127.51.9.9:8300"');
-      else if (url.endsWith("status/peers")) response.end('["127.51.9.9:8300"]');
+      if (url.endsWith("status/leader")) response.end(`"${unusedPrefix}.9:8300"`);
+      else if (url.endsWith("status/peers")) response.end(`["${unusedPrefix}.9:8300"]`);
       else if (url.endsWith("agent/self")) response.writeHead(500).end("rpc error\u001b[2J");
       else if (url.endsWith("agent/members")) response.end('{"not": "a list"}');
     });

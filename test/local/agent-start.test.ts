@@ -1,24 +1,10 @@
 import { equal, match, ok } from "assert/strict";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { useCluster } from "../support/local/cluster";
 
 describe("an agent that starts while most servers are unreachable", function () {
   this.timeout(300_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-agent-start-"));
-  let cluster: Cluster;
-
-  before(async function () {
-    this.timeout(1_800_000); // the first run builds Consul
-    cluster = await startCluster({ dir: directory, config: loopbackConfig("127.177.0", 3, 1) });
-  });
-
-  after(async () => {
-    await cluster.stop();
-    rmSync(directory, { recursive: true, force: true });
-  });
+  const cluster = useCluster();
 
   /** Starts the agent. Returns a function that reads what it has logged since. */
   function startAgent(node = cluster.node("agent-1")): () => string {

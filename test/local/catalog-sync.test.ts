@@ -13,13 +13,15 @@ import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applicati
 import { ports } from "../../lib/consul/config/node-config";
 import { readApiScript } from "../../lib/consul/scripts";
 import { apps } from "../../settings/apps";
+import { useCleanups } from "../support/cleanup";
+import { reservePrefix } from "../support/local/addresses";
 import { queryDns } from "../support/local/dns-client";
 
 // Replays the API calls of HashiCorp's catalog sync, taken from the consul-k8s 1.9.11 source, against a real cluster
 // with the token from examples/catalog-sync. The sync itself does not run: the Go module proxy does not serve its
 // module.
 
-const prefix = "127.82.0";
+const prefix = reservePrefix();
 const token = "0de50000-0000-4000-8000-0000000000e1";
 const addresses = [11, 12, 13].map((last) => `${prefix}.${last}`);
 const read = (file: string) => readFileSync(join(programDir, "examples/catalog-sync", file), "utf8");
@@ -94,6 +96,7 @@ describe("the API calls of HashiCorp's catalog sync", function () {
   let ca = "";
   /** A server's API with the sync's token. The real sync uses HTTPS; the test uses the server's loopback address. */
   let sync: Api;
+  const defer = useCleanups();
 
   before(async () => {
     const config = loopbackConfig(prefix, 3, 1);
@@ -101,6 +104,7 @@ describe("the API calls of HashiCorp's catalog sync", function () {
     const servers = JSON.parse(config["consul:servers"] ?? "") as object;
     config["consul:servers"] = JSON.stringify({ ...servers, grpc: true });
     cluster = await startCluster({ dir: join(dir, "cluster"), config });
+    defer(() => cluster.stop());
     ca = cluster.node("server-1").files.find(({ path }) => path.endsWith("/ca.pem"))?.content ?? "";
 
     const grant = { name: "catalog-sync", rules: buildAppRules(readAppEntry()), secrets: [token] };
@@ -108,8 +112,8 @@ describe("the API calls of HashiCorp's catalog sync", function () {
     sync = cluster.api("server-1", token);
     await cluster.waitFor("the token has not propagated", () => sync.get("acl/token/self"));
   });
-  after(async () => {
-    await (cluster as Cluster | undefined)?.stop();
+
+  after(() => {
     rmSync(dir, { recursive: true, force: true });
   });
 

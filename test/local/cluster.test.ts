@@ -21,8 +21,11 @@ import { logToStderr } from "../../cli/tools/progress";
 import { ports } from "../../lib/consul/config/node-config";
 import { readApiScript } from "../../lib/consul/scripts";
 import { eventually } from "../support/harness/health";
+import { reservePrefix } from "../support/local/addresses";
 
-const prefix = "127.24.0";
+const otherPrefix = reservePrefix();
+
+const prefix = reservePrefix();
 const config = loopbackConfig(prefix);
 const isForbidden = (error: unknown) => error instanceof ApiError && error.status === 403;
 
@@ -446,10 +449,10 @@ describe("consecutive starts in one directory", function () {
     };
 
     const clusterDirectory = join(dir, "here");
-    const addresses = loopbackConfig("127.24.1", 3, 1);
+    const addresses = loopbackConfig(otherPrefix, 3, 1);
     const cluster = await start(clusterDirectory, addresses);
     await rejects(
-      start(clusterDirectory, loopbackConfig("127.24.2", 3, 1)),
+      start(clusterDirectory, loopbackConfig(reservePrefix(), 3, 1)),
       isOneLineError(
         /^a cluster is already running in .*here \(PID \d+\): stop it, or choose another directory with --dir$/,
       ),
@@ -457,7 +460,7 @@ describe("consecutive starts in one directory", function () {
     await rejects(
       start(join(dir, "there"), addresses),
       isOneLineError(
-        /^(server|agent)-\d cannot bind to 127\.24\.1\.\d+:\d+: address already in use\. .*change the node's address$/,
+        /^(server|agent)-\d cannot bind to 127\.\d+\.\d+\.\d+:\d+: address already in use\. .*change the node's address$/,
       ),
     );
     ok(existsSync(join(clusterDirectory, "run.json")), "the running cluster is unaffected");
@@ -469,7 +472,7 @@ describe("consecutive starts in one directory", function () {
       start(clusterDirectory, addresses),
       isOneLineError(/server-1\/data was written with different keys than those in .*state\.json: .*--reset$/),
     );
-    const [error] = (await once(connect(ports.http, "127.24.1.11"), "error")) as [NodeJS.ErrnoException];
+    const [error] = (await once(connect(ports.http, `${otherPrefix}.11`), "error")) as [NodeJS.ErrnoException];
     equal(error.code, "ECONNREFUSED");
   });
 });

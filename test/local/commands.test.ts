@@ -1,16 +1,14 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
-import { copyFileSync, mkdtempSync, rmSync } from "fs";
+import { copyFileSync } from "fs";
 import { writeFile } from "fs/promises";
-import { tmpdir } from "os";
 import { join } from "path";
 import { formatOrphanedInstances } from "../../cli/health/orphaned-instances";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
-import { logToStderr } from "../../cli/tools/progress";
 import { eventually, waitUntilHealthy } from "../support/harness/health";
 import { supportsLeadershipTransfer } from "../../lib/consul/versions/releases";
 import { testedVersion } from "../support/consul-binary";
 import { documents } from "../support/documents";
+import { useCluster } from "../support/local/cluster";
 import { runInServerShell } from "../support/local/server-shell";
 import { findCommand, readRunbook, toScript } from "../support/runbook";
 
@@ -27,17 +25,11 @@ const manualRestorePage = "docs/runbooks/restore-snapshot.md";
 
 describe("documented commands on a local cluster", function () {
   this.timeout(600_000);
-  const directory = mkdtempSync(join(tmpdir(), "commands-"));
-  let cluster: Cluster;
+  const cluster = useCluster({ agents: 3 });
+  const { tempDir: directory } = cluster;
 
   before(async function () {
-    this.timeout(1_800_000); // may build Consul
-    cluster = await startCluster({ dir: join(directory, "run"), config: loopbackConfig("127.49.0") }, logToStderr);
     copyFileSync(join(programDir, "examples/catalog-sync/external.json"), join(directory, "external.json"));
-  });
-  after(async () => {
-    await cluster.stop();
-    rmSync(directory, { recursive: true, force: true });
   });
 
   const api = () => cluster.api("server-1");
@@ -59,7 +51,7 @@ describe("documented commands on a local cluster", function () {
     [findCommand("examples/catalog-sync/README.md", "Register an external service", "curl").command]: {
       expected: /^true$/,
     },
-    "consul members": { expected: /^agent-3 +127\.49\.0\.23:8301 +alive +client +1\./m },
+    "consul members": { expected: /^agent-3 +127\.\d+\.\d+\.23:8301 +alive +client +1\./m },
     "consul catalog services": { expected: /^consul-members$/m },
     "consul kv get -recurse -keys | wc -l": {
       before: () => api().put("kv/a/b", "c"),

@@ -13,13 +13,14 @@ import { logToStderr } from "../../cli/tools/progress";
 import { EnvVar } from "../../components/kubernetes/app-access";
 import { buildTool } from "../../hack/tools/build";
 import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applications";
+import { reservePrefix } from "../support/local/addresses";
 import { buildAppEnv, httpGet, Pod, resolvePodEnv } from "../support/local/app-pod";
 
 // Runs the container commands of examples/consul-template as local processes, against a real cluster and with a token
 // like those from consul:apps. Uses the nginx installed on this machine.
 
 const folder = join(programDir, "examples/consul-template");
-const prefix = "127.81.0";
+const prefix = reservePrefix();
 const address = `${prefix}.100`;
 const tokens = {
   edge: "0de50000-0000-4000-8000-0000000000d1",

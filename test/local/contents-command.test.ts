@@ -6,22 +6,23 @@ import { existsSync, readdirSync, readFileSync } from "fs";
 import { join, relative } from "path";
 import { createContentsCommand } from "../../cli/commands/contents/command";
 import { createContentsSteps } from "../../cli/local-cluster/contents";
-import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { loadPlaintextConfig } from "../../cli/project/stack-file";
+import type { ConsulClient } from "../../lib/consul/api/client";
 import { useContentsCluster } from "../support/contents-cluster";
 import { Files, writeFiles } from "../support/files";
 import { runCommand } from "../support/run-command";
 
-const nodes = loopbackConfig("127.84.0", 3, 1);
-
 describe("contents, through npm start and npm run contents", () => {
-  const test = useContentsCluster(nodes);
+  const test = useContentsCluster({ servers: 1 });
   // Each run of the command adds listeners for Ctrl-C.
   before(() => setMaxListeners(0, process, process.stdout, process.stderr));
 
   let settings: Record<string, string>;
+  /** Undefined for the transport of the commands themselves. */
+  let client: ConsulClient | undefined;
   beforeEach(() => {
-    settings = { ...nodes, "consul:contents": relative(".", test.directory) };
+    client = test.cluster.createDirectClient();
+    settings = { ...test.cluster.config, "consul:contents": relative(".", test.directory) };
     writeFiles(test.cluster.dir, { "contents.json": null });
   });
 
@@ -34,7 +35,7 @@ describe("contents, through npm start and npm run contents", () => {
     edit(files);
     pulumi.runtime.setAllConfig({ ...loadPlaintextConfig("local"), ...settings });
     const lines: string[] = [];
-    for (const step of createContentsSteps(test.cluster, settings, isCheck)) {
+    for (const step of createContentsSteps(test.cluster, settings, isCheck, client)) {
       lines.push(await step.run((line) => lines.push(line)));
     }
     return lines.join("\n");
@@ -46,7 +47,7 @@ describe("contents, through npm start and npm run contents", () => {
     const config = Object.entries(settings).flatMap(([key, value]) => ["--config", `${key}=${value}`]);
     equal(
       await runCommand(
-        createContentsCommand(),
+        createContentsCommand({ consul: client }),
         [action, "local", ...args, "--dir", test.cluster.dir, ...config],
         write,
         write,
@@ -511,7 +512,9 @@ describe("contents, through npm start and npm run contents", () => {
     });
   });
 
-  describe("round trips", () => {
+  describe("round trips, through the shell transport", () => {
+    beforeEach(() => (client = undefined));
+
     it("reports flags and preserves all 64 bits of them", async () => {
       await test.consul.put("kv/a?flags=18446744073709551615", "1");
       match(await run(0, "pull"), /kv\/a: flags 18446744073709551615/);

@@ -13,10 +13,11 @@ import { buildTool } from "../../hack/tools/build";
 import { buildExample, ToolchainMissingError } from "../../hack/tools/examples";
 import { readFolder } from "../../lib/contents/folder/read";
 import { resolveTestedConsul } from "../support/consul-binary";
+import { reservePrefix } from "../support/local/addresses";
 import { httpGet, Pod, resolvePodEnv } from "../support/local/app-pod";
 import { runCommand } from "../support/run-command";
 
-const prefix = "127.83.0";
+const prefix = reservePrefix();
 const config = loopbackConfig(prefix, 3, 1);
 
 /** Entries in words that HCL has and the API has not. */

@@ -1,7 +1,5 @@
 import { deepEqual, equal, ok } from "assert/strict";
 import fc from "fast-check";
-import { createLocalClient, getLocalServers } from "../../cli/local-cluster/contents";
-import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import type { ConsulClient } from "../../lib/consul/api/client";
 import { PlanRejectedError } from "../../lib/contents/guards";
 import { isWrite } from "../../lib/contents/step";
@@ -81,7 +79,7 @@ function dyingClient(client: ConsulClient, writes: number): ConsulClient {
 
 describe("the contents sync in random histories", function () {
   this.timeout(1_800_000);
-  const test = useContentsCluster(loopbackConfig("127.85.0", 3, 1));
+  const test = useContentsCluster({ servers: 1 });
   const outcomes = { succeeded: 0, conflict: 0, failed: 0, killed: 0 };
   const isManual = (value: string): boolean => value.startsWith("manual");
 
@@ -103,7 +101,7 @@ describe("the contents sync in random histories", function () {
 
   async function runSync({ revision }: Model, { type, stack, writes }: SyncEvent): Promise<keyof typeof outcomes> {
     checkOut(revision, type === "failed up");
-    const client = createLocalClient(getLocalServers(test.cluster));
+    const client = test.cluster.createDirectClient();
     const desired = loadStack(test.directory, stack, stacks[stack]);
     try {
       await sync(type === "killed up" ? dyingClient(client, writes) : client, desired, { force: type === "push" });

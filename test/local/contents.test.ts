@@ -4,7 +4,6 @@ import { diff } from "../../cli/commands/contents/diff";
 import { push } from "../../cli/commands/contents/push";
 import { select } from "../../cli/commands/contents/selection";
 import { createLocalClient, createLocalTransport, getLocalServers } from "../../cli/local-cluster/contents";
-import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applications";
 import type { ConsulClient } from "../../lib/consul/api/client";
 import { renderInstanceCommand } from "../../lib/consul/commands";
@@ -26,7 +25,7 @@ const generate = (count: number, entry: (i: number) => [string, string]): Record
 
 describe("the contents sync on three servers", function () {
   this.timeout(900_000);
-  const test = useContentsCluster(loopbackConfig("127.65.0", 3, 1));
+  const test = useContentsCluster({ servers: 3 });
   const servers = { contents: "main" };
   const agents = { serversStack: "org/consul/servers", apps: [app("orders")] };
 

@@ -2,32 +2,18 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { execFileSync, spawn } from "child_process";
 import { randomUUID } from "crypto";
 import { once } from "events";
-import { appendFileSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "fs";
+import { appendFileSync, existsSync, readdirSync, readFileSync, statSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { createDebugCommand } from "../../cli/commands/debug/command";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
-import { logToStderr } from "../../cli/tools/progress";
+import { useCluster } from "../support/local/cluster";
 import { runCommand } from "../support/run-command";
-
-const config = loopbackConfig("127.57.0");
 
 describe("npm run debug against a local cluster", function () {
   this.timeout(600_000);
-  const directory = mkdtempSync(join(tmpdir(), "debug-"));
-  const dir = join(directory, "run");
-  const options = ["--dir", dir, ...Object.entries(config).flatMap(([key, value]) => ["--config", `${key}=${value}`])];
-  let cluster: Cluster;
-
-  before(async function () {
-    this.timeout(1_800_000); // may build Consul
-    cluster = await startCluster({ dir, config }, logToStderr);
-  });
-  after(async () => {
-    await cluster.stop();
-    rmSync(directory, { recursive: true, force: true });
-  });
+  const cluster = useCluster({ agents: 3 });
+  const { dir, cliOptions: options, tempDir: directory } = cluster;
 
   async function run(...args: string[]) {
     let [stdout, stderr] = ["", ""];

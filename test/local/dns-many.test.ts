@@ -1,30 +1,22 @@
 import { deepEqual, equal, ok } from "assert/strict";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { ports } from "../../lib/consul/config/node-config";
+import { useCluster } from "../support/local/cluster";
 import { coreDnsPort, startCoreDns } from "../support/local/coredns";
 import { queryDns, Reply, resolve } from "../support/local/dns-client";
 
 /** The instances do not fit in one UDP message, so a client must get either all of them or the truncation flag. */
 describe("DNS for a service with 200 instances", function () {
   this.timeout(600_000);
-  const prefix = "127.54.0";
+  const cluster = useCluster();
+  const { prefix } = cluster;
   const name = "many.service.consul";
   const all = Array.from({ length: 200 }, (_, i) => `10.0.1.${i + 1}`).sort();
   const agent = { address: `${prefix}.21`, port: ports.dns };
   const coreDns = { address: `${prefix}.53`, port: coreDnsPort };
-  let cluster: Cluster;
-  let directory = "";
   const cleanups: (() => unknown)[] = [];
 
   before(async function () {
     this.timeout(1_800_000); // may build CoreDNS and Consul
-    directory = mkdtempSync(join(tmpdir(), "consul-dns-many-"));
-    cleanups.push(() => rmSync(directory, { recursive: true, force: true }));
-    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig(prefix, 3, 1) });
-    cleanups.push(() => cluster.stop());
 
     const register = (Address: string) =>
       cluster
@@ -107,7 +99,7 @@ describe("DNS for a service with 200 instances", function () {
 
     it(`returns all instances to a resolver ${variant} through CoreDNS, uncached and cached`, async () => {
       // Start a new CoreDNS so that its cache is empty.
-      const stopCoreDns = await startCoreDns(directory, coreDns.address, agent.address, "127.0.0.1:9");
+      const stopCoreDns = await startCoreDns(cluster.tempDir, coreDns.address, agent.address, "127.0.0.1:9");
       try {
         await cluster.waitFor("CoreDNS is not responding", () => queryDns(coreDns, "none.service.consul", "A", "tcp"));
         for (let i = 0; i < 3; i++) {

@@ -2,30 +2,23 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { createSocket } from "dgram";
 import { decode, encode } from "dns-packet";
 import { once } from "events";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { renderStubDomain } from "../../components/kubernetes/stub-domain";
 import { ports } from "../../lib/consul/config/node-config";
+import { useCluster } from "../support/local/cluster";
 import { coreDnsPort, startCoreDns } from "../support/local/coredns";
 import { queryDns, Reply } from "../support/local/dns-client";
 
 /** Runs a real CoreDNS with the stub domain in front of a real agent. */
 describe("DNS for pods", function () {
   this.timeout(600_000);
-  const prefix = "127.31.0";
+  const cluster = useCluster();
+  const { prefix } = cluster;
   const resolver = { address: `${prefix}.53`, port: coreDnsPort };
-  let cluster: Cluster;
   const upstreamQueries: string[] = [];
 
   before(async function () {
     this.timeout(1_800_000); // may build CoreDNS and Consul
-    const directory = mkdtempSync(join(tmpdir(), "consul-dns-"));
-    cleanups.push(() => rmSync(directory, { recursive: true, force: true }));
-    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig(prefix, 3, 1) });
-    cleanups.push(() => cluster.stop());
 
     // A fake upstream resolver, which CoreDNS uses for all other names.
     const upstream = createSocket("udp4");
@@ -40,7 +33,7 @@ describe("DNS for pods", function () {
     upstream.bind(15_354, `${prefix}.54`);
     await once(upstream, "listening");
 
-    cleanups.push(await startCoreDns(directory, resolver.address, `${prefix}.21`, `${prefix}.54:15354`));
+    cleanups.push(await startCoreDns(cluster.tempDir, resolver.address, `${prefix}.21`, `${prefix}.54:15354`));
     await cluster.waitFor("CoreDNS is not responding", async () => void (await queryDns(resolver, "www.example.com")));
   });
 

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { programDir } from "../../cli/project/paths";
 import { ports } from "../../lib/consul/config/node-config";
 import { resolveTestedConsul } from "../support/consul-binary";
+import { reservePrefix } from "../support/local/addresses";
 import { Pod } from "../support/local/app-pod";
 import { Instance, Placement } from "../support/local/conformance/example";
 import { describeConformance } from "../support/local/conformance/suite";
@@ -67,7 +68,7 @@ function launchHost(consul: string, { node, agent, pod, token, directory }: Plac
 describeConformance(
   {
     title: "docker",
-    prefix: "127.68.0",
+    prefix: reservePrefix(),
     capabilities: [],
     async prepare() {
       const consul = await resolveTestedConsul();

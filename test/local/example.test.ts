@@ -5,6 +5,7 @@ import { promisify } from "util";
 import { programDir } from "../../cli/project/paths";
 import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applications";
 import { ports } from "../../lib/consul/config/node-config";
+import { reservePrefix } from "../support/local/addresses";
 import { httpGet, resolvePodEnv } from "../support/local/app-pod";
 import { launchPod } from "../support/local/conformance/example";
 import { tokens } from "../support/local/conformance/fixture";
@@ -16,7 +17,7 @@ const configToken = "0de50000-0000-4000-8000-000000000002";
 describeConformance(
   {
     title: "stack-typescript",
-    prefix: "127.35.0",
+    prefix: reservePrefix(),
     capabilities: ["heartbeat", "server", "lookup"],
     probes: { liveness: "/health/live", readiness: "/health" },
     prepare: () =>

@@ -2,38 +2,28 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { spawn } from "child_process";
 import { randomBytes } from "crypto";
 import { once } from "events";
-import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from "fs";
-import { tmpdir } from "os";
+import { appendFileSync, existsSync, readFileSync } from "fs";
 import { join } from "path";
 import { text as readText } from "stream/consumers";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
-import { logToStderr } from "../../cli/tools/progress";
 import { eventually, waitUntilHealthy } from "../support/harness/health";
 import { LoadGenerator } from "../support/harness/load";
+import { useCluster } from "../support/local/cluster";
 import { itRunsConsulCommands, runConsul, runExec, runLogs, startLogs } from "../support/server-commands";
-
-const config = loopbackConfig("127.141.0");
 
 describe("exec and logs, on a local cluster under write load", function () {
   this.timeout(600_000);
-  const directory = mkdtempSync(join(tmpdir(), "exec-"));
-  const dir = join(directory, "run");
-  const overrides = Object.entries(config).flatMap(([key, value]) => ["--config", `${key}=${value}`]);
-  const target = { options: ["--stack", "local", "--dir", dir, ...overrides] };
-  let cluster: Cluster;
+  const cluster = useCluster({ agents: 3 });
+  const { tempDir: directory } = cluster;
+  const target = { options: ["--stack", "local", ...cluster.cliOptions] };
   let load: LoadGenerator | undefined;
 
   before(async function () {
-    this.timeout(1_800_000); // may build Consul
-    cluster = await startCluster({ dir, config }, logToStderr);
     await waitUntilHealthy(cluster);
     load = new LoadGenerator(100, (n) => cluster.api("agent-1").put(`kv/load/${n % 100}`, String(n)));
   });
   after(async () => {
     await load?.stop();
-    await cluster.stop();
-    rmSync(directory, { recursive: true, force: true });
   });
 
   itRunsConsulCommands(() => target);

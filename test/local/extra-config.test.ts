@@ -13,6 +13,8 @@ import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/s
 import { buildValidationJob } from "../../lib/agent-rollout/validation-job";
 import { ports } from "../../lib/consul/config/node-config";
 import { oldestReleaseKeys } from "../../lib/consul/config/keys";
+import { useCleanups } from "../support/cleanup";
+import { reservePrefix } from "../support/local/addresses";
 import { queryDns } from "../support/local/dns-client";
 import { runCommand } from "../support/run-command";
 
@@ -23,7 +25,8 @@ describe("extraConfig on a real cluster", function () {
   this.timeout(600_000);
   let directory: string;
   let cluster: Cluster;
-  const nodes = loopbackConfig("127.44.0", 3, 1);
+  const defer = useCleanups();
+  const nodes = loopbackConfig(reservePrefix(), 3, 1);
   const config = (key: "consul:servers" | "consul:agents", extraConfig: Tree) => ({
     [key]: JSON.stringify({ ...(JSON.parse(nodes[key] ?? "") as Tree), extraConfig }),
   });
@@ -46,13 +49,13 @@ describe("extraConfig on a real cluster", function () {
         ...config("consul:agents", { ...ttl(30), http_config: { response_headers: { "X-Rack": "a" } } }),
       },
     });
+    defer(() => cluster.stop());
     for (const name of ["orders", "billing"]) {
       await cluster.api("agent-1").put("agent/service/register", { name, port: 8080 });
     }
   });
 
-  after(async () => {
-    await (cluster as Cluster | undefined)?.stop();
+  after(() => {
     rmSync(directory, { recursive: true, force: true });
   });
 

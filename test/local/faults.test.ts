@@ -1,8 +1,6 @@
 import { deepEqual, ok } from "assert/strict";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { Cluster } from "../../cli/local-cluster/supervisor";
+import { useCluster } from "../support/local/cluster";
 import { restartAgents } from "../support/scenarios/local/agents";
 import { blackout } from "../support/scenarios/local/blackout";
 import { servicesOnAgents, servicesOnServers } from "../support/scenarios/local/busiest-server";
@@ -13,24 +11,10 @@ import { Measurements, runScenario, Scenario, TrafficSet } from "../support/scen
 
 describe("the scenarios of `npm run drill`", function () {
   this.timeout(600_000);
-  const dir = mkdtempSync(join(tmpdir(), "faults-"));
   const crashes: string[] = [];
-  let cluster: Cluster;
-
-  before(async () => {
-    cluster = await startCluster({
-      dir,
-      config: loopbackConfig("127.34.0"),
-      onCrash: (reason) => crashes.push(reason),
-    });
-  });
+  const cluster = useCluster({ agents: 3, onCrash: (reason) => crashes.push(reason) });
 
   afterEach(() => deepEqual(crashes, []));
-
-  after(async () => {
-    await (cluster as Cluster | undefined)?.stop();
-    rmSync(dir, { recursive: true, force: true });
-  });
 
   async function verify<T extends TrafficSet<T>, O>(scenario: Scenario<Cluster, T, O>): Promise<Measurements<T, O>> {
     const { measurements, violations, exceededLimits } = await runScenario(scenario, cluster);

@@ -1,8 +1,9 @@
+import { reservePrefix } from "../support/local/addresses";
 import { describeClientApp } from "../support/local/client-suite";
 
 describeClientApp({
   example: "go-app",
-  prefix: "127.73.0",
+  prefix: reservePrefix(),
   manifest: "kubernetes.yaml",
   key: "config/orders/data",
   command: (binary) => [binary],

@@ -8,6 +8,7 @@ import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/s
 import { SimulatedRollout } from "../support/harness/simulated-rollout";
 import type { ConsulNode } from "../../lib/consul/node";
 import { resolveTestedConsul } from "../support/consul-binary";
+import { reservePrefix } from "../support/local/addresses";
 
 /**
  * The servers' stack rotates the gossip key in three steps while a separate stack of agents lags behind.
@@ -15,7 +16,7 @@ import { resolveTestedConsul } from "../support/consul-binary";
  */
 describe("gossip key rotation with an outdated agent stack", function () {
   this.timeout(300_000);
-  const prefix = "127.48.0";
+  const prefix = reservePrefix();
   let dir: string;
   let cluster: Cluster;
   let rollout: SimulatedRollout;

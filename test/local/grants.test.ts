@@ -1,15 +1,12 @@
 import { deepEqual, rejects } from "assert/strict";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
 import { createLocalClient, getLocalServers } from "../../cli/local-cluster/contents";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { syncGrants } from "../../lib/update/changes/acl";
 import { deriveAccessorId } from "../../lib/consul/acl/objects";
 import { buildAppRules, buildGrantObjects, getGrantOwner, Grant, StackName } from "../../lib/consul/acl/applications";
 import type { Send } from "../../lib/consul/api/client";
 import { cloudAssistantLimits } from "../../lib/transport/encrypted-exchange";
 import { NonRetryableError } from "../../lib/transport/transport";
+import { useCluster } from "../support/local/cluster";
 
 const uuid = (n: number) => `f1c70e5a-0000-4000-8000-${String(n).padStart(12, "0")}`;
 const buildGrant = (name: string, ...numbers: number[]): Grant => ({
@@ -22,19 +19,11 @@ const other: StackName = { project: "consul", stack: "other" };
 
 describe("syncGrants through a server's host", function () {
   this.timeout(300_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-grants-"));
-  let cluster: Cluster;
+  const cluster = useCluster({ servers: 1 });
   let send: Send;
 
   before(async function () {
-    this.timeout(1_800_000); // the first run builds Consul
-    cluster = await startCluster({ dir: directory, config: loopbackConfig("127.97.0", 3, 1) });
     send = createLocalClient(getLocalServers(cluster), { limits: cloudAssistantLimits }).send;
-  });
-
-  after(async () => {
-    await (cluster as Cluster | undefined)?.stop();
-    rmSync(directory, { recursive: true, force: true });
   });
 
   const sync = (grants: readonly Grant[], stack = prod) =>

@@ -7,6 +7,9 @@ import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
+import { reservePrefix } from "../support/local/addresses";
+
+const prefix = reservePrefix();
 
 /** How long a command may take to exit on a busy host. A node that does not exit is killed after 10 s. */
 const exitTimeoutSeconds = 60;
@@ -65,7 +68,7 @@ describe("Ctrl-C", function () {
     }
   }
 
-  const config = Object.entries(loopbackConfig("127.95.0")).flatMap(([key, value]) => ["--config", `${key}=${value}`]);
+  const config = Object.entries(loopbackConfig(prefix)).flatMap(([key, value]) => ["--config", `${key}=${value}`]);
 
   it("stops `npm start` while the cluster is starting", async () => {
     const { child, waitForOutput, getOutput } = startScript("start", ["--dir", join(directory, "run"), ...config]);
@@ -98,7 +101,7 @@ describe("Ctrl-C", function () {
       XDG_CACHE_HOME: join(directory, "cache"),
       GOCACHE: join(directory, "go"),
     };
-    const unreachableMirror = ["--config", "downloadMirror=https://127.95.0.1:49151"];
+    const unreachableMirror = ["--config", `downloadMirror=https://${prefix}.1:49151`];
     const { child, waitForOutput, getOutput } = startScript(
       "start",
       ["--dir", join(directory, "run"), ...config, ...unreachableMirror],
@@ -107,7 +110,7 @@ describe("Ctrl-C", function () {
     await waitForOutput(/building github.com\/hashicorp\/consul|not found on PATH/);
     await waitForOutput(/\d+ of \d+ packages compiled for consul/);
 
-    match(getOutput(), /cannot download Consul from https:\/\/127\.95\.0\.1:49151\S* \(.*ECONNREFUSED/);
+    match(getOutput(), /cannot download Consul from https:\/\/127\.\d+\.\d+\.1:49151\S* \(.*ECONNREFUSED/);
     match(getOutput(), /To skip the build, .* npm start -- --config downloadMirror=URL, .* CONSUL_BIN=FILE/);
     match(getOutput(), /\(first run only\): about \d+ (s|min) on \d+ cores/);
 

@@ -4,6 +4,7 @@ import { join } from "path";
 import { parseAllDocuments } from "yaml";
 import { programDir } from "../../cli/project/paths";
 import { ports } from "../../lib/consul/config/node-config";
+import { reservePrefix } from "../support/local/addresses";
 import { launchPod } from "../support/local/conformance/example";
 import { describeConformance } from "../support/local/conformance/suite";
 
@@ -14,7 +15,7 @@ const { command = [], args = [] } = (deployment?.toJS() as V1Deployment).spec?.t
 
 describeConformance({
   title: "login",
-  prefix: "127.76.0",
+  prefix: reservePrefix(),
   capabilities: ["heartbeat"],
   prepare: () =>
     Promise.resolve(({ node, pod, token, directory }) => {

@@ -1,26 +1,12 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { useCluster } from "../support/local/cluster";
 
 const servers = ["server-1", "server-2", "server-3"];
 
 describe("losing every server's disk without a snapshot", function () {
   this.timeout(600_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-lost-disks-"));
-  let cluster: Cluster;
-
-  before(async function () {
-    this.timeout(1_800_000); // the first run builds Consul
-    cluster = await startCluster({ dir: directory, config: loopbackConfig("127.43.0", 3, 2) });
-  });
-
-  after(async () => {
-    await cluster.stop();
-    rmSync(directory, { recursive: true, force: true });
-  });
+  const cluster = useCluster({ agents: 2 });
 
   it("does not restart agents while the servers are merely stopped", async () => {
     await Promise.all(servers.map((name) => cluster.stopNode(name)));

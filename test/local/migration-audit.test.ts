@@ -8,13 +8,15 @@ import { Api } from "../../cli/local-cluster/api";
 import { Command, renderPlainCommand } from "../../lib/consul/commands";
 import { listNodes, parseNodeInventory } from "../../lib/consul/migration/legacy-nodes";
 import { auditTokens, parseTokenAudit } from "../../lib/consul/acl/token-audit";
+import { useCleanups } from "../support/cleanup";
 import { resolveTestedConsul } from "../support/consul-binary";
 import { eventually } from "../support/harness/health";
+import { reservePrefix } from "../support/local/addresses";
 import { LegacyCluster } from "../support/local/legacy-cluster";
 import { legacyTokens } from "../support/local/tls-migration";
 import { itInFullRun } from "../support/scope";
 
-const prefix = "127.138.0";
+const prefix = reservePrefix();
 const { management } = legacyTokens;
 
 /** The scripts that inspect a cluster during a migration, against one server with `default_policy = allow`. */
@@ -23,6 +25,7 @@ describe("auditing a cluster that allows by default", function () {
   const directory = mkdtempSync(join(tmpdir(), "consul-migration-audit-"));
   let legacy: LegacyCluster;
   let api: Api;
+  const defer = useCleanups();
 
   async function run(command: Command, token = management): Promise<string> {
     const tokenFile = join(directory, "token");
@@ -62,6 +65,7 @@ describe("auditing a cluster that allows by default", function () {
       },
       client: { acl },
     });
+    defer(() => legacy.stop());
     legacy.start("server");
     api = legacy.api("server", management);
 
@@ -69,8 +73,7 @@ describe("auditing a cluster that allows by default", function () {
     for (const service of ["orders", "shop-cart", "shop-search", 'say "hi"', "back\\slash"]) await register(service);
   });
 
-  after(async () => {
-    await (legacy as LegacyCluster | undefined)?.stop();
+  after(() => {
     rmSync(directory, { recursive: true, force: true });
   });
 

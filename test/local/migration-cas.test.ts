@@ -3,6 +3,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { resolveTestedConsul } from "../support/consul-binary";
 import { createCertificate, KeyPair, readCertificate, readKey, toWindowsText } from "../support/legacy-pki";
+import { reservePrefix } from "../support/local/addresses";
 import { Migration } from "../support/local/migration";
 import { buildTlsConfig, runConsul } from "../support/local/tls-migration";
 
@@ -99,7 +100,7 @@ const variants: Record<string, (pki: string, consul: string) => Variant> = {
 /** These clusters have neither ACLs nor gossip encryption. migration-tls.test.ts covers both, and the last steps. */
 describe("migrating a cluster with TLS", function () {
   this.timeout(900_000);
-  const prefix = "127.139.0";
+  const prefix = reservePrefix();
   let pki: string;
   let migration: Migration | undefined;
 

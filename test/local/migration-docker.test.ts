@@ -1,3 +1,4 @@
+import { reservePrefix } from "../support/local/addresses";
 import { describeInsecureMigration } from "../support/local/insecure-migration";
 
 /** The configuration that all nodes of the Docker walk-through share (docs/contributing/test-coverage.md). */
@@ -14,7 +15,7 @@ const legacyConfig = {
 };
 
 describeInsecureMigration("migrating the cluster from the Docker walk-through", {
-  prefix: "127.66.0",
+  prefix: reservePrefix(),
   servers: [1, 2, 3].map((n) => `consul_server${n}`),
   clients: [1, 2].map((n) => `consul_client${n}`),
   server: { ...legacyConfig, server: true, bootstrap_expect: 3, ui: true },

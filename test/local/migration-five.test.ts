@@ -1,5 +1,6 @@
 import { findPreviousConsul } from "../support/harness/previous-consul";
 import { testedVersion } from "../support/consul-binary";
+import { reservePrefix } from "../support/local/addresses";
 import { describeInsecureMigration } from "../support/local/insecure-migration";
 
 /** The ConfigMap from the guide that runs servers on physical hosts and agents in a DaemonSet (docs/contributing/test-coverage.md). */
@@ -19,7 +20,7 @@ const legacyConfig = {
 };
 
 describeInsecureMigration("migrating five servers that run an earlier Consul version", {
-  prefix: "127.69.0",
+  prefix: reservePrefix(),
   servers: [1, 2, 3, 4, 5].map((n) => `em-${n}`),
   clients: [1, 2].map((n) => `node-${n}`),
   server: { ...legacyConfig, server: true, bootstrap_expect: 5 },

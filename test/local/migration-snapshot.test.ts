@@ -1,13 +1,11 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
 import { join } from "path";
 import { createAdoptCommand } from "../../cli/commands/adopt/command";
-import { loopbackConfig } from "../../cli/local-cluster/supervisor";
+import { useCleanups } from "../support/cleanup";
 import { eventually } from "../support/harness/health";
 import { LegacyCluster } from "../support/local/legacy-cluster";
 import { managementToken } from "../support/local/manual-consul";
-import { SnapshotCluster } from "../support/local/snapshot-cluster";
+import { useSnapshotCluster } from "../support/local/snapshot-cluster";
 import { readProjectFile } from "../support/project-files";
 import { runCommand } from "../support/run-command";
 import { runSnapshotProcess } from "../support/snapshot-actions";
@@ -16,14 +14,13 @@ import { findToolOrSkip } from "../support/tools";
 const page = "docs/operations/migration.md";
 const appToken = "5eed0000-0000-4000-8000-000000000005";
 const legacyToken = "5eed0000-0000-4000-8000-000000000006";
-const config = { ...loopbackConfig("127.51.41", 3, 1), "consul:datacenter": "dc1" };
 
 describe("a migration from Consul 1.7.3 by snapshot", function () {
   this.timeout(900_000);
-  const cleanups: (() => unknown)[] = [];
-  let directory: string;
+  const defer = useCleanups();
+  const target = useSnapshotCluster({ config: { "consul:datacenter": "dc1" } });
+  const { config, prefix, tempDir: directory } = target.cluster;
   let old: LegacyCluster;
-  let target: SnapshotCluster;
   let report = "";
 
   const putOld = (path: string, body: object) => old.api("old-1", managementToken).put(path, body);
@@ -65,26 +62,19 @@ describe("a migration from Consul 1.7.3 by snapshot", function () {
 
   before(async function () {
     const consul = await findToolOrSkip(this, "consul-1.7");
-    directory = mkdtempSync(join(tmpdir(), "consul-migration-"));
-    cleanups.push(() => rmSync(directory, { recursive: true, force: true }));
 
     const acl = { enabled: true, default_policy: "deny", tokens: { master: managementToken, agent: managementToken } };
     const server = { server: true, bootstrap_expect: 1, primary_datacenter: "dc1", acl, connect: { enabled: true } };
-    const servers = [{ name: "old-1", address: "127.51.40.1" }];
+    const servers = [{ name: "old-1", address: `${prefix}.41` }];
     old = new LegacyCluster({ consul, directory, servers, server, clients: [], client: {} });
     old.start("old-1");
-    cleanups.push(() => old.stop());
+    defer(() => old.stop());
 
-    target = await SnapshotCluster.start(join(directory, "new"), config);
-    cleanups.push(() => target.cluster.stop());
     await fillOldCluster();
 
     const adopt = createAdoptCommand(directory, { CONSUL_HTTP_TOKEN: managementToken });
     const write = (text: string): void => void (report += text);
     equal(await runCommand(adopt, [old.api("old-1").address, "--stack", "prod"], write, write), 0, report);
-  });
-  after(async () => {
-    for (const cleanup of cleanups.reverse()) await cleanup();
   });
 
   it("is offered by adopt, which first names rejected keys and the services on servers", () => {

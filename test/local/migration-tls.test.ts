@@ -4,8 +4,10 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { Api } from "../../cli/local-cluster/api";
+import { useCleanups } from "../support/cleanup";
 import { fetchServerCertificate } from "../support/harness/trust";
 import { resolveTestedConsul } from "../support/consul-binary";
+import { reservePrefix } from "../support/local/addresses";
 import { Migration } from "../support/local/migration";
 import {
   buildSecureOptions,
@@ -15,7 +17,7 @@ import {
   runConsul,
 } from "../support/local/tls-migration";
 
-const prefix = "127.137.0";
+const prefix = reservePrefix();
 const servers = ["old-1", "old-2", "old-3"];
 /** The first keeps its node name, the second gets a new one, and the third is never replaced. */
 const clients = ["agent-1", "host-2", "vm-3"];
@@ -27,6 +29,7 @@ describe("migrating a cluster with TLS, gossip encryption and ACLs", function ()
   const pki = mkdtempSync(join(tmpdir(), "consul-legacy-pki-"));
   let migration: Migration;
   let legacyTls: { caBundle: string; caKey: string };
+  const defer = useCleanups();
 
   const waitFor = <T>(message: string, attempt: () => Promise<T>) => migration.cluster.waitFor(message, attempt);
   const agentApi = (n: number, token?: string) => new Api(`http://${prefix}.2${n}:8500`, token);
@@ -89,6 +92,7 @@ describe("migrating a cluster with TLS, gossip encryption and ACLs", function ()
   before(async function () {
     this.timeout(1_800_000);
     migration = createMigration(await resolveTestedConsul());
+    defer(() => migration.stop());
     await migration.startLegacyServers();
     await createLegacyTokens(migration, ["orders", "web", "cron", "report"]);
     migration.startLegacyClients();
@@ -104,8 +108,7 @@ describe("migrating a cluster with TLS, gossip encryption and ACLs", function ()
     await migration.assertWritable();
   });
 
-  after(async () => {
-    await (migration as Migration | undefined)?.stop();
+  after(() => {
     rmSync(pki, { recursive: true, force: true });
   });
 

@@ -12,12 +12,13 @@ import { SimulatedRollout } from "../support/harness/simulated-rollout";
 import { ports } from "../../lib/consul/config/node-config";
 import { supportsLeadershipTransfer } from "../../lib/consul/versions/releases";
 import { testedVersion } from "../support/consul-binary";
+import { reservePrefix } from "../support/local/addresses";
 import { Application } from "../support/local/application";
 import { resolveService } from "../support/local/dns-client";
 import { eventually } from "../support/harness/health";
 import { LegacyCluster } from "../support/local/legacy-cluster";
 
-const prefix = "127.37.0";
+const prefix = reservePrefix();
 const legacyServers = [1, 2, 3].map((n) => ({ name: `aly-consul-0${n}`, address: `${prefix}.${n}` }));
 /** The Kubernetes nodes. A legacy agent is named after its host, a new one after the Kubernetes node. */
 const hosts = [1, 2].map((n) => ({ host: `izbp1-host-${n}`, node: `agent-${n}`, address: `${prefix}.2${n}` }));

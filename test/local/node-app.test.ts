@@ -1,8 +1,9 @@
+import { reservePrefix } from "../support/local/addresses";
 import { describeClientApp } from "../support/local/client-suite";
 
 describeClientApp({
   example: "node-app",
-  prefix: "127.74.0",
+  prefix: reservePrefix(),
   manifest: "kubernetes.yaml",
   key: "config/orders/data",
   command: (folder) => ["node", `${folder}/app.js`],

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { ApiError } from "../../cli/local-cluster/api";
 import { connectToSupervisor, Supervisor } from "../../cli/local-cluster/control";
 import { createLocalRunner } from "../../cli/local-cluster/local-runner";
+import { useCleanups } from "../support/cleanup";
 import { eventually } from "../support/harness/health";
 import type { Send } from "../../lib/consul/api/client";
 import {
@@ -29,6 +30,7 @@ describe("the operation lock", function () {
   let directory: string;
   let supervisor: Supervisor;
   let send: Send;
+  const defer = useCleanups();
   const opened: OperationLock[] = [];
 
   const api = () => local.api("agent-1");
@@ -81,7 +83,8 @@ describe("the operation lock", function () {
 
   before(async function () {
     this.timeout(1_800_000); // Consul may have to be built first
-    local = await startLocalProject("127.216.0");
+    local = await startLocalProject();
+    defer(() => local.stop());
 
     directory = join(local.project.workDir, ".local/cluster-local");
     supervisor = connectToSupervisor(directory, () => undefined);
@@ -97,7 +100,6 @@ describe("the operation lock", function () {
     for (const lock of opened.splice(0)) await lock.release();
     await eventually("no leader", () => api().delete(lockPath));
   });
-  after(() => (local as LocalProject | undefined)?.stop());
 
   describe("as a lease", () => {
     it("has one holder, whom it names, until that releases it", async () => {

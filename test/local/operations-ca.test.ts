@@ -8,7 +8,7 @@ describe("operations: CA rotation", function () {
 
   before(async function () {
     this.timeout(1_800_000); // Consul may have to be built first
-    fixture = await OperationsFixture.start("127.53.0");
+    fixture = await OperationsFixture.start();
   });
   after(() => fixture.stop());
 

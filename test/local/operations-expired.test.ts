@@ -32,7 +32,7 @@ describe("operations: every server certificate has expired", function () {
   before(async function () {
     this.timeout(1_800_000); // Consul may have to be built first
     clockLagMs = getLagToExpireSoon(2);
-    fixture = await OperationsFixture.start("127.88.0", {
+    fixture = await OperationsFixture.start({
       config: certificateConfig(2),
       now: () => new Date(Date.now() - clockLagMs),
     });

@@ -10,7 +10,7 @@ describe("operations: gossip key rotation", function () {
 
   before(async function () {
     this.timeout(1_800_000); // Consul may have to be built first
-    fixture = await OperationsFixture.start("127.50.0");
+    fixture = await OperationsFixture.start();
   });
   after(() => fixture.stop());
 

@@ -58,7 +58,7 @@ describe("day-two commands in a random sequence", function () {
   const stopped = new AbortController();
   let cluster: ModelCluster;
 
-  before(async () => (cluster = await startModelCluster("127.214.0")));
+  before(async () => (cluster = await startModelCluster()));
   after(() => {
     stopped.abort();
     return (cluster as ModelCluster | undefined)?.stop();

@@ -4,8 +4,6 @@ import { OperationsFixture } from "../support/local/operations";
 import { runInServerShell } from "../support/local/server-shell";
 import { readRunbook, toScript } from "../support/runbook";
 
-const prefix = "127.89.0";
-
 /** Follows the runbook in docs/operations/servers.md, with local processes in place of instances. */
 describe("operations: moving a server", function () {
   this.timeout(900_000);
@@ -16,14 +14,14 @@ describe("operations: moving a server", function () {
 
   before(async function () {
     this.timeout(1_800_000); // Consul may have to be built first
-    fixture = await OperationsFixture.start(prefix);
+    fixture = await OperationsFixture.start();
   });
   after(() => fixture.stop());
 
   const serversConfig = (...numbers: number[]) => ({
     "consul:servers": JSON.stringify({
       platform: "local",
-      nodes: numbers.map((n) => ({ name: `server-${n}`, address: `${prefix}.${10 + n}` })),
+      nodes: numbers.map((n) => ({ name: `server-${n}`, address: `${fixture.cluster.prefix}.${10 + n}` })),
     }),
   });
 

@@ -8,7 +8,7 @@ describe("operations: agent token rotation, certificate renewal, and agents in a
 
   before(async function () {
     this.timeout(1_800_000); // Consul may have to be built first
-    fixture = await OperationsFixture.start("127.52.0");
+    fixture = await OperationsFixture.start();
   });
   after(() => fixture.stop());
 

@@ -19,7 +19,7 @@ describe("operations: upgrades, configuration changes, and an unhealthy cluster"
     targetVersion = testedVersion;
     const previous = await findPreviousConsul(targetVersion, logToStderr);
     previousBinary = previous.binary;
-    fixture = await OperationsFixture.start("127.47.0", {
+    fixture = await OperationsFixture.start({
       config: { "consul:version": previous.version },
       binary: previousBinary,
     });

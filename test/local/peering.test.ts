@@ -10,15 +10,19 @@ import { buildAppRules } from "../../lib/consul/acl/applications";
 import type { ExportsEntry } from "../../lib/consul/peering/exports";
 import type { Peering } from "../../lib/consul/peering/model";
 import { requirePulumi } from "../support/engine/project";
+import { reservePrefix } from "../support/local/addresses";
 import { httpGet, Pod, resolvePodEnv } from "../support/local/app-pod";
 import { startCli } from "../support/local/local-project";
 import { Region, Regions, serverNames, startRegions } from "../support/local/peers";
 import { itInFullRun } from "../support/scope";
 
+const localPrefix = reservePrefix();
+const remotePrefix = reservePrefix();
+
 describe("cluster peering between two local clusters", function () {
   this.timeout(900_000);
-  const [localAddress, remoteAddress, appAddress] = ["127.202.0.101", "127.203.0.101", "127.202.0.102"];
-  const entry = { name: "prod-dr", cidrs: ["127.203.0.0/24"], exportedServices: ["web"] };
+  const [localAddress, remoteAddress, appAddress] = [`${localPrefix}.101`, `${remotePrefix}.101`, `${localPrefix}.102`];
+  const entry = { name: "prod-dr", cidrs: [`${remotePrefix}.0/24`], exportedServices: ["web"] };
   const checkSeconds = 1;
   const instances = new Map<string, Server>();
   let regions: Regions;
@@ -102,7 +106,7 @@ describe("cluster peering between two local clusters", function () {
 
   before(async function () {
     await requirePulumi(this);
-    regions = await startRegions("127.202.0", "127.203.0");
+    regions = await startRegions(localPrefix, remotePrefix);
     ({ primary, secondary } = regions);
 
     await Promise.all([startInstance(localAddress), startInstance(remoteAddress)]);

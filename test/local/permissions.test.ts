@@ -18,6 +18,9 @@ import {
 import { buildLoginObjects, getAuthMethodName } from "../../lib/consul/acl/logins";
 import { supportsPolicyBinding } from "../../lib/consul/versions/releases";
 import { extractSection } from "../support/documents";
+import { reservePrefix } from "../support/local/addresses";
+
+const prefix = reservePrefix();
 
 // Verifies every cell of the permissions table in docs/reference/security.md on a real cluster, with the tokens that the
 // program creates. The login is real, but Consul sends its TokenReview to a fake Kubernetes API server.
@@ -66,8 +69,8 @@ const attempts: Readonly<Record<string, Attempt>> = {
   "register another application's service": register("billing"),
   "register `consul-members`": register("consul-members"),
   "register as `consul`": register("consul"),
-  "write an agent's entry in the catalog": updateNode("agent-2", "127.59.0.22"),
-  "write a server's entry in the catalog": updateNode("server-3", "127.59.0.13"),
+  "write an agent's entry in the catalog": updateNode("agent-2", `${prefix}.22`),
+  "write a server's entry in the catalog": updateNode("server-3", `${prefix}.13`),
   "write the entry of an unknown node": ({ server, name }) =>
     server.put("catalog/register", { Node: `made-up-${name}`, Address: "10.0.0.1" }),
   "read its configuration, `config/orders/`": get("kv/config/orders/db"),
@@ -109,7 +112,7 @@ describe("ACL permissions", function () {
 
   before(async function () {
     this.timeout(1_800_000); // Consul may have to be built first
-    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig("127.59.0", 3, 2) });
+    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig(prefix, 3, 2) });
     const api = cluster.api("server-1");
     const { server, reviewer } = await startFakeApiServer();
     apiServer = server;
@@ -169,7 +172,7 @@ describe("ACL permissions", function () {
   async function startFakeApiServer() {
     const key = generatePrivateKey({ algorithm: "ECDSA", ecdsaCurve: "P256" }).outputs.privateKeyPem as string;
     const subject = { commonName: "kube-apiserver" };
-    const certificate = { privateKeyPem: key, subject, ipAddresses: ["127.59.0.1"], validityPeriodHours: 1 };
+    const certificate = { privateKeyPem: key, subject, ipAddresses: [`${prefix}.1`], validityPeriodHours: 1 };
     const allowedUses = ["digital_signature", "cert_signing", "server_auth"];
     const issued = await issueSelfSignedCert({ ...certificate, allowedUses, isCaCertificate: true }, new Date());
     const cert = issued.outputs.certPem as string;
@@ -182,9 +185,9 @@ describe("ACL permissions", function () {
         : { apiVersion: "v1", kind: "ServiceAccount", metadata: { name: "orders", namespace: "shop" } };
       response.writeHead(isTokenReview ? 201 : 200, { "content-type": "application/json" }).end(JSON.stringify(body));
     });
-    await new Promise<void>((resolve) => server.listen(0, "127.59.0.1", resolve));
+    await new Promise<void>((resolve) => server.listen(0, `${prefix}.1`, resolve));
     const { port } = server.address() as AddressInfo;
-    return { server, reviewer: { apiServer: `https://127.59.0.1:${port}`, caCertificate: cert, token: jwt } };
+    return { server, reviewer: { apiServer: `https://${prefix}.1:${port}`, caCertificate: cert, token: jwt } };
   }
   const encode = (part: object) => Buffer.from(JSON.stringify(part)).toString("base64url");
   /** Consul only checks the format, and leaves validation to the API server. */

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from "timers/promises";
 import type { Status } from "../../cli/health/evaluate";
 import { Api } from "../../cli/local-cluster/api";
 import { connectToSupervisor, Supervisor } from "../../cli/local-cluster/control";
+import { useCleanups } from "../support/cleanup";
 import { eventually } from "../support/harness/health";
 import { summarizeSnapshot } from "../../lib/consul/snapshots/summary";
 import { LocalProject, startCli, startLocalProject } from "../support/local/local-project";
@@ -20,6 +21,7 @@ describe("recover and status, with a stale survivor and servers that return", fu
   let supervisor: Supervisor;
   let revoked: { management: string; agent: string };
   let snapshotId: string;
+  const defer = useCleanups();
 
   const getPath = (...parts: string[]): string => join(local.project.workDir, ".local/cluster-local", ...parts);
   const run = (...args: string[]) => startCli(local.project, ...args, "--stack", "local").result;
@@ -39,10 +41,10 @@ describe("recover and status, with a stale survivor and servers that return", fu
   }
 
   before(async () => {
-    local = await startLocalProject("127.212.0");
+    local = await startLocalProject();
+    defer(() => local.stop());
     supervisor = connectToSupervisor(getPath(), () => undefined);
   });
-  after(() => (local as LocalProject | undefined)?.stop());
 
   it("finds no divergence while keys are written, overwritten and deleted, and leaves external services alone", async () => {
     const external = { Node: "database", Address: "192.0.2.1", Service: { Service: "database" } };

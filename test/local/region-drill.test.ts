@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { reservePrefix } from "../support/local/addresses";
 import { lostRegion } from "../support/scenarios/local/region";
 import { runScenario } from "../support/scenarios/runner";
 
@@ -17,7 +18,7 @@ describe("the region drill", function () {
   });
 
   it("moves every key into the standby, and none of the source's tokens or instances", async () => {
-    standby = await startCluster({ dir, config: loopbackConfig("127.197.0", 3, 1) });
+    standby = await startCluster({ dir, config: loopbackConfig(reservePrefix(), 3, 1) });
 
     const { measurements, violations } = await runScenario(lostRegion, standby);
     console.log(`      restored and verified in ${measurements.seconds.toFixed(1)} s`);

@@ -9,11 +9,15 @@ import { toWrites, writeKeys } from "../../lib/consul/restore/write-keys";
 import { writeObjects } from "../../lib/consul/restore/write-objects";
 import { summarizeSnapshot } from "../../lib/consul/snapshots/summary";
 import { Send } from "../../lib/consul/api/client";
+import { useCleanups } from "../support/cleanup";
+import { reservePrefix } from "../support/local/addresses";
 import { ManualConsul } from "../support/local/manual-consul";
 import { acceptsOwnEntries, changeState, Choose, createChooser } from "../support/local/restore-model/changes";
 import { ModelServer } from "../support/local/restore-model/server";
 import { readView, View } from "../support/local/restore-model/view";
 import { resolveTestedConsul } from "../support/consul-binary";
+
+const prefix = reservePrefix();
 
 // Generates a state, saves it, changes it, restores it and undoes that. Consul's own restore on a second server is the
 // oracle. MODEL_SEED is the first seed, and MODEL_LENGTH the number of pairs of states.
@@ -48,20 +52,21 @@ describe("the writes of a restore", function () {
   let manual: ManualConsul;
   let server: ModelServer;
   let oracle: ModelServer;
+  const defer = useCleanups();
   const toFile = (name: string) => join(manual.directory, `${name}.snap`);
 
   before(async function () {
     this.timeout(1_800_000); // Consul may have to be built first
     manual = new ManualConsul(await resolveTestedConsul());
+    defer(() => manual.stop());
     [server, oracle] = await Promise.all([
-      ModelServer.start(manual, "server", "127.246.3.1"),
-      ModelServer.start(manual, "oracle", "127.246.3.2"),
+      ModelServer.start(manual, "server", `${prefix}.1`),
+      ModelServer.start(manual, "oracle", `${prefix}.2`),
     ]);
     await server.save(toFile("empty"));
   });
 
   beforeEach(() => server.load(toFile("empty")));
-  after(() => (manual as ManualConsul | undefined)?.stop());
 
   /** @param current the snapshot of the server's state */
   async function generateState(current: string, choose: Choose, rounds: number): Promise<void> {

@@ -2,18 +2,17 @@ import { deepEqual, equal, match, notEqual, ok, rejects } from "assert/strict";
 import { execFile } from "child_process";
 import { createHash, randomBytes } from "crypto";
 import { once } from "events";
-import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "fs";
+import { chmodSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "fs";
 import { AddressInfo, createServer } from "net";
-import { tmpdir } from "os";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { promisify } from "util";
 import { Resolver } from "../../cli/local-cluster/dns";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { LoadGenerator } from "../support/harness/load";
 import { buildAppRules, buildGrantObjects, snapshotMetricsKey, snapshotRules } from "../../lib/consul/acl/applications";
 import { ports } from "../../lib/consul/config/node-config";
 import { stableJson } from "../../lib/consul/node";
+import { useCluster } from "../support/local/cluster";
 import { queryDns } from "../support/local/dns-client";
 import { eventually } from "../support/harness/health";
 import { takeSnapshot } from "../support/local/snapshots";
@@ -24,13 +23,11 @@ const servers = ["server-1", "server-2", "server-3"];
 
 describe("snapshot and restore, on a real cluster", function () {
   this.timeout(600_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-restore-"));
+  const cluster = useCluster({ agents: 2 });
+  const { tempDir: directory } = cluster;
   const snapshots = join(directory, "snapshots");
-  let cluster: Cluster;
 
   before(async function () {
-    this.timeout(1_800_000); // Consul may have to be built first
-    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig("127.63.0", 3, 2) });
     const grants = [
       { name: "orders", rules: buildAppRules(orders), secrets: [uuid(1)] },
       { name: "consul-snapshots", rules: snapshotRules, secrets: [uuid(2)] },
@@ -48,11 +45,6 @@ describe("snapshot and restore, on a real cluster", function () {
     await cluster.waitFor("orders is not in the catalog", async () => {
       equal((await api.get<unknown[]>("catalog/service/orders")).length, 1);
     });
-  });
-
-  after(async () => {
-    await cluster.stop();
-    rmSync(directory, { recursive: true, force: true });
   });
 
   const listSnapshots = () => readdirSync(snapshots).sort();
@@ -140,7 +132,7 @@ describe("snapshot and restore, on a real cluster", function () {
     const followers = servers.filter((name) => name !== leader);
 
     for (const output of await Promise.all(followers.map((server) => takeSnapshot(cluster, server, snapshots)))) {
-      match(output, /skipped, the leader is "127\.63\.0\.1\d:8300"/);
+      match(output, /skipped, the leader is "127\.\d+\.\d+\.1\d:8300"/);
     }
     ok(!readdirSync(directory).includes("snapshots"));
 

@@ -3,31 +3,24 @@ import { deepEqual, rejects } from "assert/strict";
 import { spawn } from "child_process";
 import { randomUUID } from "crypto";
 import { once } from "events";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
+import { readFileSync, writeFileSync } from "fs";
 import { createServer } from "http";
 import type { AddressInfo } from "net";
-import { tmpdir } from "os";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { parseAllDocuments } from "yaml";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
 import { buildAppRules } from "../../lib/consul/acl/applications";
+import { useCluster } from "../support/local/cluster";
 
 describe("service instances whose token was revoked", function () {
   this.timeout(300_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-revoked-"));
-  let cluster: Cluster;
+  const cluster = useCluster({ agents: 2 });
+  const { tempDir: directory } = cluster;
 
   before(async function () {
-    this.timeout(1_800_000); // Consul may have to be built first
-    cluster = await startCluster({ dir: directory, config: loopbackConfig("127.64.0", 3, 2) });
     const Rules = buildAppRules({ services: ["orders*"], kv: { read: [], write: [] } }).join("\n");
     await cluster.api("server-1").put("acl/policy", { Name: "orders", Rules });
-  });
-  after(async () => {
-    await cluster.stop();
-    rmSync(directory, { recursive: true, force: true });
   });
 
   /** Creates a token that can register `orders`. @returns an agent client that uses it, and a function to revoke it */
@@ -126,9 +119,9 @@ describe("service instances whose token was revoked", function () {
 
   it("stay in discovery while they are healthy, even across an agent restart", async () => {
     const { register, revoke } = await createToken();
-    const instance = createServer((_, response) => response.end()).listen(0, "127.64.0.21");
+    const instance = createServer((_, response) => response.end()).listen(0, cluster.node("agent-1").address);
     await once(instance, "listening");
-    const HTTP = `http://127.64.0.21:${(instance.address() as AddressInfo).port}`;
+    const HTTP = `http://${cluster.node("agent-1").address}:${(instance.address() as AddressInfo).port}`;
     const service = { ID: "orders-5", Name: "orders", Check: { HTTP, Interval: "12s", Status: "passing" } };
     await register(service);
     await waitForInstances("orders-5");
@@ -156,7 +149,7 @@ describe("service instances whose token was revoked", function () {
     const env = { PATH: process.env.PATH, CONSUL_HTTP_ADDR: api.address, CONSUL_HTTP_TOKEN_FILE: tokenFile };
     const startInstance = (name: string) =>
       spawn("sh", ["-c", containers?.[0]?.args?.[0]?.replace("30s", "6s") ?? ""], {
-        env: { ...env, POD_NAME: name, POD_IP: "127.64.0.21" },
+        env: { ...env, POD_NAME: name, POD_IP: cluster.node("agent-1").address },
         detached: true,
       });
 
@@ -182,8 +175,8 @@ describe("service instances whose token was revoked", function () {
     const statusCodes = { passing: 200, warning: 429, critical: 503 };
     let status: keyof typeof statusCodes = "passing";
     const instance = createServer((_, response) => response.writeHead(statusCodes[status]).end());
-    await once(instance.listen(0, "127.64.0.21").unref(), "listening");
-    const HTTP = `http://127.64.0.21:${(instance.address() as AddressInfo).port}`;
+    await once(instance.listen(0, cluster.node("agent-1").address).unref(), "listening");
+    const HTTP = `http://${cluster.node("agent-1").address}:${(instance.address() as AddressInfo).port}`;
 
     const { register, revoke } = await createToken();
     const id = 'orders "10" \\ é';

@@ -6,9 +6,10 @@ import { createLocalRunner } from "../../cli/local-cluster/local-runner";
 import { eventually } from "../support/harness/health";
 import { runOnHost } from "../../lib/transport/transport";
 import { Project } from "../support/engine/project";
+import { reservePrefix } from "../support/local/addresses";
 import { CliResult, LocalProject, readStackFileAt, startCli, superviseProject } from "../support/local/local-project";
 
-const prefix = "127.213.0";
+const prefix = reservePrefix();
 
 describe("rotate, followed by a reverted stack file or a restart", function () {
   this.timeout(900_000);

@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { Api } from "../../cli/local-cluster/api";
 import { connectToSupervisor } from "../../cli/local-cluster/control";
+import { useCleanups } from "../support/cleanup";
 import { eventually } from "../support/harness/health";
 import { LocalProject, startCli, startLocalProject, underWriteLoad } from "../support/local/local-project";
 import { itInFullRun } from "../support/scope";
@@ -17,9 +18,12 @@ const agents = ["agent-1", "agent-2", "agent-3"];
 describe("rotate, on a local cluster", function () {
   this.timeout(900_000);
   let local: LocalProject;
+  const defer = useCleanups();
 
-  before(async () => (local = await startLocalProject("127.187.0")));
-  after(() => (local as LocalProject | undefined)?.stop());
+  before(async () => {
+    local = await startLocalProject();
+    defer(() => local.stop());
+  });
 
   const readStackFile = (): string => readFileSync(local.project.stackFile, "utf8");
   const start = (...args: string[]) => startCli(local.project, "rotate", ...args, "--stack", "local");

@@ -2,10 +2,14 @@ import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { readdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { readRunState } from "../../cli/local-cluster/cluster-directory";
+import { useCleanups } from "../support/cleanup";
 import { eventually } from "../support/harness/health";
 import { Prod, startProd } from "../support/docs/prod";
+import { reservePrefix } from "../support/local/addresses";
 import { CliResult, killCliAt, startCli, underWriteLoad } from "../support/local/local-project";
 import { describeInFullRun, itInFullRun } from "../support/scope";
+
+const prefix = reservePrefix();
 
 interface Peer {
   readonly ID: string;
@@ -49,11 +53,12 @@ describe("server, on a local cluster under write load", function () {
   }
 
   describe("of three servers", () => {
+    const defer = useCleanups();
     before(async function () {
       this.timeout(1_800_000); // Consul may have to be built first
-      prod = await startProd("127.191.0");
+      prod = await startProd(reservePrefix());
+      defer(() => prod.stop());
     });
-    after(() => (prod as Prod | undefined)?.stop());
 
     itInFullRun("rejects requests that cannot work", async () => {
       const cases: [RegExp, ...string[]][] = [
@@ -159,10 +164,11 @@ describe("server, on a local cluster under write load", function () {
   });
 
   describeInFullRun("of five servers", () => {
+    const defer = useCleanups();
     before(async () => {
-      prod = await startProd("127.192.0", { servers: 5 });
+      prod = await startProd(prefix, { servers: 5 });
+      defer(() => prod.stop());
     });
-    after(() => (prod as Prod | undefined)?.stop());
 
     it("removes a healthy and a dead server, although it is killed at each step", async () => {
       await killServer("consul-5");
@@ -185,7 +191,7 @@ describe("server, on a local cluster under write load", function () {
     });
 
     it("moves a server, although it is killed at each step", async () => {
-      const args = ["replace", "consul-3", "--address", "127.192.0.33"];
+      const args = ["replace", "consul-3", "--address", `${prefix}.33`];
       const stackFile = readFileSync(prod.project.stackFile, "utf8");
 
       await underLoad(async () => {
@@ -193,8 +199,8 @@ describe("server, on a local cluster under write load", function () {
         await expectSuccess(...args);
       });
 
-      equal((await listVoters())[1]?.Address, "127.192.0.33:8300");
-      equal(readFileSync(prod.project.stackFile, "utf8"), stackFile.replace("127.192.0.13", '"127.192.0.33"'));
+      equal((await listVoters())[1]?.Address, `${prefix}.33:8300`);
+      equal(readFileSync(prod.project.stackFile, "utf8"), stackFile.replace(`${prefix}.13`, `"${prefix}.33"`));
     });
   });
 });

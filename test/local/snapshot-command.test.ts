@@ -1,8 +1,7 @@
 import { deepEqual, doesNotMatch, equal, match, ok, rejects } from "assert/strict";
 import { execFileSync } from "child_process";
 import { randomBytes } from "crypto";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { readdirSync, readFileSync, statSync, writeFileSync } from "fs";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { gunzipSync } from "zlib";
@@ -13,18 +12,16 @@ import { restoreKeys } from "../../cli/commands/snapshot/restore-keys";
 import { save } from "../../cli/commands/snapshot/save";
 import { SnapshotContext } from "../../cli/snapshots/context";
 import { createDeployment } from "../../cli/deployment/deployment";
-import { Cluster, loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { eventually } from "../support/harness/health";
 import { LoadGenerator } from "../support/harness/load";
 import { mapConcurrently } from "../../lib/collections";
 import { Transport } from "../../lib/transport/transport";
-import { SnapshotCluster, Token } from "../support/local/snapshot-cluster";
+import { Token, useSnapshotCluster } from "../support/local/snapshot-cluster";
 import { takeSnapshot } from "../support/local/snapshots";
 import { itInFullRun } from "../support/scope";
 import { runSnapshotProcess } from "../support/snapshot-actions";
 
 const servers = ["server-1", "server-2", "server-3"];
-const config = loopbackConfig("127.163.0", 3, 1);
 
 /** Returns the peak memory of the throwaway Consul whose files are in a directory, or 0 if there is none. */
 function readSandboxPeakKib(directory: string): number {
@@ -41,21 +38,9 @@ function readSandboxPeakKib(directory: string): number {
 
 describe("the snapshot command on a local cluster", function () {
   this.timeout(900_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-snapshot-command-"));
-  const dir = join(directory, "cluster");
-  let cluster: Cluster;
-  let consul: SnapshotCluster;
-
-  before(async function () {
-    this.timeout(1_800_000); // Consul may have to be built first
-    consul = await SnapshotCluster.start(dir, config);
-    cluster = consul.cluster;
-  });
-
-  after(async () => {
-    await cluster.stop();
-    rmSync(directory, { recursive: true, force: true });
-  });
+  const consul = useSnapshotCluster();
+  const { cluster } = consul;
+  const { config, dir, tempDir: directory } = cluster;
 
   const putKey = (key: string, value: string | Buffer) => consul.put(`kv/${key}`, value);
   const isValid = ({ SecretID }: Token) => consul.isValid(SecretID);

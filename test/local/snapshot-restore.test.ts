@@ -1,41 +1,27 @@
 import { deepEqual, doesNotMatch, equal, match, notEqual, ok, rejects } from "assert/strict";
 import { generateKeyPairSync, randomUUID } from "crypto";
-import { existsSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { existsSync, symlinkSync, writeFileSync } from "fs";
 import { delimiter, join } from "path";
 import { restore } from "../../cli/commands/snapshot/restore";
 import { restoreKeys } from "../../cli/commands/snapshot/restore-keys";
 import { createDeployment } from "../../cli/deployment/deployment";
 import { SnapshotContext } from "../../cli/snapshots/context";
-import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { eventually } from "../support/harness/health";
 import { KeyChange } from "../../lib/consul/restore/key-changes";
 import { toWrite, writeKeys } from "../../lib/consul/restore/write-keys";
 import { summarizeSnapshot } from "../../lib/consul/snapshots/summary";
 import { Transport } from "../../lib/transport/transport";
 import { ManualConsul, serverHcl } from "../support/local/manual-consul";
-import { KvEntry, SnapshotCluster, Token } from "../support/local/snapshot-cluster";
+import { KvEntry, Token, useSnapshotCluster } from "../support/local/snapshot-cluster";
 import { ActionResult, runSnapshotProcess } from "../support/snapshot-actions";
 import { findToolOrSkip } from "../support/tools";
 
 // What a restore of the cluster's own snapshot brings back, and what it leaves alone.
 
-const config = loopbackConfig("127.215.0", 3, 1);
-
 describe("a restore into a running cluster", function () {
   this.timeout(900_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-snapshot-restore-"));
-  let consul: SnapshotCluster;
-
-  before(async function () {
-    this.timeout(1_800_000); // Consul may have to be built first
-    consul = await SnapshotCluster.start(join(directory, "cluster"), config);
-  });
-
-  after(async () => {
-    await (consul as SnapshotCluster | undefined)?.cluster.stop();
-    rmSync(directory, { recursive: true, force: true });
-  });
+  const consul = useSnapshotCluster({ transport: "direct" });
+  const { config, prefix, tempDir: directory } = consul.cluster;
 
   const readActiveRoot = async () => (await consul.get<{ ActiveRootID: string }>("connect/ca/roots")).ActiveRootID;
   const readAddresses = async (service: string) =>
@@ -60,7 +46,7 @@ describe("a restore into a running cluster", function () {
     await eventually("the old node is in the catalog", async () => deepEqual(await readAddresses("web"), []));
 
     cluster.wipe("agent-1");
-    await cluster.update({ "consul:agents": config["consul:agents"]?.replace("127.215.0.21", address) });
+    await cluster.update({ "consul:agents": config["consul:agents"]?.replace(`${prefix}.21`, address) });
     cluster.writeNodeFiles("agent-1");
     cluster.start("agent-1");
     await registerWeb(address);
@@ -85,7 +71,7 @@ describe("a restore into a running cluster", function () {
 
     before(async () => {
       await consul.put("kv/config/limit", "good");
-      await registerWeb("127.215.0.21");
+      await registerWeb(`${prefix}.21`);
       const first = await consul.lock("jobs/leader", "A");
       const ephemeral = await consul.lock("jobs/worker", "A", "delete");
       await consul.put("kv/jobs/schedule", "saved");
@@ -94,7 +80,7 @@ describe("a restore into a running cluster", function () {
       for (const session of [first, ephemeral]) await consul.put(`session/destroy/${session}`);
       holder = await consul.lock("jobs/leader", "B");
       activeRoot = await rotateAgentsCa();
-      await rebuildAgent("127.215.0.31");
+      await rebuildAgent(`${prefix}.31`);
       createIndex = await readCreateIndex();
 
       await consul.put("kv/config/limit", "bad");
@@ -120,7 +106,7 @@ describe("a restore into a running cluster", function () {
 
     it("keeps the registration of a rebuilt machine", async () => {
       // The agent would correct the address at its next sync, but only by registering again.
-      deepEqual([await readAddresses("web"), await readCreateIndex()], [["127.215.0.31"], createIndex]);
+      deepEqual([await readAddresses("web"), await readCreateIndex()], [[`${prefix}.31`], createIndex]);
     });
 
     it("leaves a lock alone with --kv-prefix too", async () => {
@@ -147,14 +133,14 @@ describe("a restore into a running cluster", function () {
       await consul.put(`session/destroy/${ended}`);
       await consul.put("kv/config/limit", "bad");
       await rotateAgentsCa();
-      await rebuildAgent("127.215.0.41");
+      await rebuildAgent(`${prefix}.41`);
 
       const { text, exitCode } = await consul.restore(savedId, { fullState: true });
 
       equal(exitCode, 0, text);
       match(text, /CA that was rotated since is active again[^]*To undo this: .*\.safety --full-state --stack local/);
       deepEqual([await consul.readKey("config/limit"), await readActiveRoot()], ["good", activeRoot]);
-      deepEqual([await consul.readHolder("jobs/other"), await readAddresses("web")], [undefined, ["127.215.0.41"]]);
+      deepEqual([await consul.readHolder("jobs/other"), await readAddresses("web")], [undefined, [`${prefix}.41`]]);
       equal(await consul.isValid(revoked.SecretID), false);
       equal((await consul.request("GET", "kv/config/limit", undefined, created.SecretID)).status, 200);
       equal((await consul.request("PUT", "kv/config/limit", "x", created.SecretID)).status, 403);
@@ -499,7 +485,7 @@ describe("a restore into a running cluster", function () {
     const call = (method: string, path: string, body?: object) =>
       eventually(`${path} fails`, async () => {
         const options = { method, headers: { "X-Consul-Token": master }, body: body ? JSON.stringify(body) : null };
-        const response = await fetch(`http://127.215.0.52:8500/v1/${path}`, options);
+        const response = await fetch(`http://${prefix}.52:8500/v1/${path}`, options);
         const content = Buffer.from(await response.arrayBuffer());
         ok(response.ok, content.toString());
         return content;
@@ -508,7 +494,7 @@ describe("a restore into a running cluster", function () {
     try {
       const acl = `acl { enabled = true, default_policy = "deny", tokens { master = "${master}" } }`;
       const { datacenter } = consul.cluster;
-      old.start("old", "127.215.0.52", [
+      old.start("old", `${prefix}.52`, [
         serverHcl,
         acl,
         `datacenter = "${datacenter}"\nprimary_datacenter = "${datacenter}"`,
@@ -552,13 +538,13 @@ describe("a restore into a running cluster", function () {
     const plain = new ManualConsul(consul.cluster.consul);
     const file = join(directory, "plain.snap");
     try {
-      plain.start("plain", "127.215.0.51", [
+      plain.start("plain", `${prefix}.51`, [
         serverHcl,
         `datacenter = "${consul.cluster.datacenter}"\nconnect { enabled = false }`,
       ]);
       await eventually("cannot save a snapshot", async () => {
-        ok((await fetch("http://127.215.0.51:8500/v1/kv/from-plain", { method: "PUT", body: "plain" })).ok);
-        const response = await fetch("http://127.215.0.51:8500/v1/snapshot");
+        ok((await fetch(`http://${prefix}.51:8500/v1/kv/from-plain`, { method: "PUT", body: "plain" })).ok);
+        const response = await fetch(`http://${prefix}.51:8500/v1/snapshot`);
         ok(response.ok);
         writeFileSync(file, Buffer.from(await response.arrayBuffer()));
       });

@@ -1,39 +1,30 @@
 import { deepEqual, doesNotMatch, equal, match, ok, rejects } from "assert/strict";
 import { ChildProcess, spawn } from "child_process";
 import { randomBytes } from "crypto";
-import { mkdtempSync, readFileSync, rmSync } from "fs";
-import { tmpdir } from "os";
+import { readFileSync } from "fs";
 import { join } from "path";
 import { restore, RestoreOptions } from "../../cli/commands/snapshot/restore";
 import { createLocalClient, getLocalServers } from "../../cli/local-cluster/contents";
-import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { syncContents } from "../support/scenarios/local/region";
 import { eventually } from "../support/harness/health";
 import { syncPeers } from "../../lib/consul/peering/sync";
 import { FakeBucket } from "../support/fake-bucket";
-import { KvEntry, SnapshotCluster } from "../support/local/snapshot-cluster";
+import { KvEntry, SnapshotCluster, useSnapshotCluster } from "../support/local/snapshot-cluster";
 import { runSnapshotAction, runSnapshotProcess } from "../support/snapshot-actions";
 
 // Restores between two clusters. region-drill.test.ts has a failover with many keys.
 
-function buildConfig(prefix: string, datacenter: string): Record<string, string> {
-  const config = loopbackConfig(prefix, 3, 1);
-  const servers = { ...(JSON.parse(config["consul:servers"] ?? "") as object), grpc: true };
-  return { ...config, "consul:servers": JSON.stringify(servers), "consul:datacenter": datacenter };
-}
-
 describe("a restore into a standby", function () {
   this.timeout(900_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-standby-"));
+  const options = { serverSettings: { grpc: true }, config: { "consul:datacenter": "dc1" } };
+  const source = useSnapshotCluster(options);
+  const standby = useSnapshotCluster({ ...options, transport: "direct" });
+  const { config, tempDir: directory } = standby.cluster;
   const file = join(directory, "source.snap");
-  const config = buildConfig("127.198.0", "dc1");
   const bucket = new FakeBucket();
-  const clusters: SnapshotCluster[] = [];
   const semaphoreHolders: ChildProcess[] = [];
   const binaryValue = randomBytes(64).toString("base64");
   const tokens = { management: "", admin: "", roleAdmin: "", user: "", standby: "" };
-  let source: SnapshotCluster;
-  let standby: SnapshotCluster;
   let beforePeering = "";
   let standbyLock = "";
 
@@ -95,11 +86,7 @@ describe("a restore into a standby", function () {
     return Object.keys(Holders).length;
   }
 
-  before(async function () {
-    this.timeout(1_800_000); // Consul may have to be built first
-    clusters.push((source = await SnapshotCluster.start(join(directory, "source"), buildConfig("127.198.1", "dc1"))));
-    clusters.push((standby = await SnapshotCluster.start(join(directory, "standby"), config)));
-
+  before(async () => {
     tokens.standby = (await standby.createToken("own")).SecretID;
     beforePeering = await standby.save();
     await fillSource();
@@ -110,8 +97,6 @@ describe("a restore into a standby", function () {
   after(async () => {
     bucket.stop();
     for (const holder of semaphoreHolders) holder.kill();
-    await Promise.all(clusters.map(({ cluster }) => cluster.stop()));
-    rmSync(directory, { recursive: true, force: true });
   });
 
   it("keeps a peering that is newer than the stack's own snapshot", async () => {

@@ -9,6 +9,9 @@ import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
 import { eventually } from "../support/harness/health";
 import { writeFiles } from "../support/files";
+import { reservePrefix } from "../support/local/addresses";
+
+const prefix = reservePrefix();
 
 interface Overview {
   members: { name: string; role: string; address: string; status: string; pid: number }[];
@@ -32,7 +35,7 @@ describe("npm start", function () {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  const config = Object.entries(loopbackConfig("127.25.0")).flatMap(([key, value]) => ["--config", `${key}=${value}`]);
+  const config = Object.entries(loopbackConfig(prefix)).flatMap(([key, value]) => ["--config", `${key}=${value}`]);
 
   /** Runs `npm start` as a user would, with its own directory and loopback addresses. */
   function npmStart(...options: string[]) {
@@ -97,7 +100,7 @@ describe("npm start", function () {
     match(token, /^[0-9a-f-]{36}$/);
     ok(!(output.stdout + output.stderr).includes(token), "the token was printed");
     const pids = [
-      ...output.stdout.matchAll(/^(?:server|agent)-\d +(?:leader|server|agent) +127\.25\.0\.\d+ +alive +(\d+)$/gm),
+      ...output.stdout.matchAll(/^(?:server|agent)-\d +(?:leader|server|agent) +127\.\d+\.\d+\.\d+ +alive +(\d+)$/gm),
     ];
     equal(pids.length, 6, output.stdout);
     equal(output.stdout.match(/ leader /g)?.length, 1);

@@ -1,39 +1,25 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { spawnSync } from "child_process";
 import { once } from "events";
-import { mkdtempSync, rmSync } from "fs";
 import { createServer } from "http";
 import { AddressInfo } from "net";
-import { tmpdir } from "os";
-import { join } from "path";
 import { createStatusCommand } from "../../cli/commands/status/command";
 import { Deployment, openDeployment } from "../../cli/deployment/deployment";
 import type { Status } from "../../cli/health/evaluate";
 import { queryRemovedNodes } from "../../cli/health/removed-nodes";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
-import { logToStderr } from "../../cli/tools/progress";
 import { waitUntilHealthy } from "../support/harness/health";
 import { testedVersion } from "../support/consul-binary";
+import { useCluster } from "../support/local/cluster";
 import { runCommand } from "../support/run-command";
-
-const config = loopbackConfig("127.56.0");
 
 describe("npm run status, on a local cluster", function () {
   this.timeout(600_000);
-  const directory = mkdtempSync(join(tmpdir(), "status-"));
-  const dir = join(directory, "run");
-  const options = ["--dir", dir, ...Object.entries(config).flatMap(([key, value]) => ["--config", `${key}=${value}`])];
-  let cluster: Cluster;
+  const cluster = useCluster({ agents: 3 });
+  const { dir, cliOptions: options, config } = cluster;
 
   before(async function () {
-    this.timeout(1_800_000); // Consul may have to be built first
-    cluster = await startCluster({ dir, config }, logToStderr);
     await waitUntilHealthy(cluster);
-  });
-  after(async () => {
-    await cluster.stop();
-    rmSync(directory, { recursive: true, force: true });
   });
 
   async function run(...args: string[]) {
@@ -142,7 +128,11 @@ describe("npm run status, on a local cluster", function () {
     const query = () => queryRemovedNodes(servers, agents, ["pod", "agent-2"]);
 
     const api = cluster.api("server-1");
-    await api.put("catalog/register", { Node: "pod", Address: "127.56.0.99", NodeMeta: { "agent-revision": "1" } });
+    await api.put("catalog/register", {
+      Node: "pod",
+      Address: `${cluster.prefix}.99`,
+      NodeMeta: { "agent-revision": "1" },
+    });
     try {
       deepEqual((await query()).names, ["pod"]);
 

@@ -5,6 +5,9 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
+import { reservePrefix } from "../support/local/addresses";
+
+const prefix = reservePrefix();
 
 describe("npm run tour", function () {
   this.timeout(600_000);
@@ -33,14 +36,14 @@ describe("npm run tour", function () {
             .map((entry) => entry.split(/=(.*)/s).slice(0, 2) as [string, string]),
         ) as Record<string, string>;
         const commandLine = readFileSync(`/proc/${pid}/cmdline`, "utf8");
-        return commandLine.includes("-bind=127.41.0.") || CONSUL_HTTP_ADDR.includes("127.41.0.") || cwd === directory;
+        return commandLine.includes(`-bind=${prefix}.`) || CONSUL_HTTP_ADDR.includes(`${prefix}.`) || cwd === directory;
       } catch {
         return false; // the process has exited, or belongs to another user
       }
     });
 
   it("runs every step, shows each command with its output, and leaves no process behind", async () => {
-    const { child, getOutput } = startTour("--yes", "--prefix", "127.41.0", "--dir", directory);
+    const { child, getOutput } = startTour("--yes", "--prefix", prefix, "--dir", directory);
     // Not "exit": at that point, some output may not have been read yet.
     const [code] = (await once(child, "close")) as [number];
     equal(code, 0, getOutput());
@@ -49,12 +52,12 @@ describe("npm run tour", function () {
 
     // The same steps as in the Docker walk-through, in the same order.
     const expectedOutput = [
-      /^\$ consul members\n(.|\n)*server-1 +127\.41\.0\.11:8301 +alive +server/m,
-      /^\$ curl -s http:\/\/127\.41\.0\.21:8500\/v1\/status\/leader\n {2}"127\.41\.0\.1\d:8300"/m,
+      /^\$ consul members\n(.|\n)*server-1 +127\.\d+\.\d+\.11:8301 +alive +server/m,
+      /^\$ curl -s http:\/\/127\.\d+\.\d+\.21:8500\/v1\/status\/leader\n {2}"127\.\d+\.\d+\.1\d:8300"/m,
       /^\$ kill -9 \d+ {3}# (server-\d)\n {2}\1 is down; server-\d is the new leader, and a write succeeded after [\d.]+ s/m,
       /^\$ curl -s -X PUT -H @\S+header -d '\{"ID":"userServiceId"/m,
       /^\$ curl -s \S+catalog\/service\/userService \| jq (.|\n)*"ServicePort": 8000/m,
-      /^\$ dig @127\.41\.0\.21 -p 8600 userService\.service\.consul A \+short\n {2}127\.0\.0\.1$/m,
+      /^\$ dig @127\.\d+\.\d+\.21 -p 8600 userService\.service\.consul A \+short\n {2}127\.0\.0\.1$/m,
       /^\$ consul kv put user\/config\/connections 5\n {2}Success!/m,
       /^\$ consul kv get -detailed user\/config\/connections\n(.|\n)* {2}Value +5$/m,
       /^ {2}greeter-127-41-0-101-8080 is registered and passes its check$/m,
@@ -73,7 +76,7 @@ describe("npm run tour", function () {
   });
 
   it("stops all processes on Ctrl-C, and exits with 130", async () => {
-    const { child, getOutput } = startTour("--yes", "--prefix", "127.41.0", "--dir", directory);
+    const { child, getOutput } = startTour("--yes", "--prefix", prefix, "--dir", directory);
     while (!getOutput().includes("3. The leader fails")) await once(child.stdout as NodeJS.ReadableStream, "data");
     child.kill("SIGINT");
     const [code] = (await once(child, "exit")) as [number];

@@ -6,11 +6,12 @@ import { findOnPath } from "../../cli/tools/consul-binary";
 import { openPage, PageShell } from "../support/docs/page";
 import { enableCli, RunningCommand, startCommand, startInTerminal } from "../support/docs/shell";
 import { Project } from "../support/engine/project";
+import { reservePrefix } from "../support/local/addresses";
 import { skipFor } from "../support/tools";
 
 /** The printed addresses may belong to a cluster that the developer is running, so the test uses its own. */
 const printedPrefix = /\b127\.\d+\.\d+/.exec(readFileSync(join(programDir, "Pulumi.local.yaml"), "utf8"))?.[0] ?? "";
-const testPrefix = "127.210.0";
+const testPrefix = reservePrefix();
 
 describe("docs/tutorials/local-cluster.md", function () {
   this.timeout("30m");

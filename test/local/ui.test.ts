@@ -1,9 +1,8 @@
 import { equal, match, ok, rejects } from "assert/strict";
 import { spawn } from "child_process";
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "fs";
+import { chmodSync, writeFileSync } from "fs";
 import { request } from "http";
 import { AddressInfo, connect } from "net";
-import { tmpdir } from "os";
 import { delimiter, join } from "path";
 import { createUiCommand } from "../../cli/commands/ui/command";
 import { startProxy } from "../../cli/commands/ui/proxy";
@@ -11,13 +10,9 @@ import { createDeployment, DeploymentOptions, openDeployment } from "../../cli/d
 import type { Stack } from "../../cli/deployment/stack";
 import { findTunnels } from "../../cli/deployment/tunnels/find";
 import type { TunnelOptions } from "../../cli/deployment/tunnels/tunnel";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
-import { logToStderr } from "../../cli/tools/progress";
+import { useCluster } from "../support/local/cluster";
 import { runCommand } from "../support/run-command";
-
-const config = loopbackConfig("127.67.0");
-const server = "127.67.0.11";
 
 /** The part of the `ws` API that the fake Cloud Assistant uses. */
 interface SocketServer {
@@ -69,7 +64,7 @@ async function startFakeCloudAssistant(address: string, port: number) {
 }
 
 /** Implements only `kubectl port-forward`, to the HTTP port of one server. */
-const fakeKubectl = `#!${process.execPath}
+const formatFakeKubectl = (server: string): string => `#!${process.execPath}
 const { connect, createServer } = require("net");
 const args = process.argv.slice(2);
 if (args.at(-1) !== ":8500" || !args.includes("--context=fake")) {
@@ -100,24 +95,19 @@ function httpGet(url: string, headers: Record<string, string> = {}): Promise<{ s
 
 describe("npm run ui", function () {
   this.timeout(600_000);
-  const directory = mkdtempSync(join(tmpdir(), "ui-"));
-  const dir = join(directory, "run");
-  const options = ["--dir", dir, ...Object.entries(config).flatMap(([key, value]) => ["--config", `${key}=${value}`])];
   const originalPath = process.env.PATH;
-  let cluster: Cluster;
+  const cluster = useCluster({ servers: 1 });
+  const { dir, cliOptions: options, tempDir: directory, config } = cluster;
+  const [server, unreachable] = [`${cluster.prefix}.11`, `${cluster.prefix}.98`];
   let stack: Stack;
 
   before(async function () {
-    this.timeout(1_800_000); // Consul may have to be built first
-    cluster = await startCluster({ dir, config }, logToStderr);
     stack = await openDeployment("local", { dir, config });
-    writeFileSync(join(directory, "kubectl"), fakeKubectl);
+    writeFileSync(join(directory, "kubectl"), formatFakeKubectl(server));
     chmodSync(join(directory, "kubectl"), 0o755);
   });
   after(async () => {
     process.env.PATH = originalPath;
-    await (cluster as Cluster | undefined)?.stop();
-    rmSync(directory, { recursive: true, force: true });
   });
 
   /**
@@ -171,7 +161,7 @@ describe("npm run ui", function () {
 
   it("connects through Cloud Assistant if no instance is reachable, with end-to-end TLS", async () => {
     const cloudAssistant = await startFakeCloudAssistant(server, 8501);
-    const nodes = ["consul-1", "consul-2"].map((name, i) => ({ name, address: i === 0 ? "127.67.0.98" : server }));
+    const nodes = ["consul-1", "consul-2"].map((name, i) => ({ name, address: i === 0 ? unreachable : server }));
     const instances = nodes.map(({ name }, i) => ({ id: `i-${i}`, name, status: i === 0 ? "Stopped" : "Running" }));
     const sessionRequests: unknown[] = [];
 
@@ -196,7 +186,7 @@ describe("npm run ui", function () {
   });
 
   it("connects directly to existing servers, and verifies the server name in their certificates", async () => {
-    const servers = { platform: "existing", addresses: ["127.67.0.98", server], api: {}, domain: "consul" };
+    const servers = { platform: "existing", addresses: [unreachable, server], api: {}, domain: "consul" };
     const { caCertificate } = stack.outputs;
     equal(await verifyProxy({ servers: { ...servers, caCertificate } }), `${server}:8501`);
     equal(await verifyProxy({ servers }), `${server}:8500`);

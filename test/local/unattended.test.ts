@@ -12,7 +12,7 @@ describe("a stack from `init` on which nobody has run anything for two years", f
   let fixture: OperationsFixture;
 
   before(async () => {
-    fixture = await OperationsFixture.start("127.63.2", {
+    fixture = await OperationsFixture.start({
       binary: await resolveTestedConsul(),
       config: { "consul:certificates": JSON.stringify(certificateDefaults) },
       now: () => new Date(Date.now() - twoYearsMs),

@@ -9,9 +9,12 @@ import { eventually } from "../support/harness/health";
 import { listLocations } from "../../cli/commands/snapshot/verify-backups";
 import { resolveTestedConsul } from "../support/consul-binary";
 import { FakeBucket } from "../support/fake-bucket";
+import { reservePrefix } from "../support/local/addresses";
 import { withDevAgent } from "../support/local/dev-agent";
 
-const address = "127.201.0.1";
+const prefix = reservePrefix();
+
+const address = `${prefix}.1`;
 const secretValue = "a value that must not reach the log";
 
 /** Returns the snapshot of a Consul that has one key. */

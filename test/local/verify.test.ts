@@ -30,11 +30,14 @@ import { KubernetesApi } from "../../lib/kubernetes/api";
 import { createShellClient } from "../../lib/transport/consul-client";
 import { execute } from "../../lib/transport/execute";
 import { resolveTestedConsul } from "../support/consul-binary";
+import { reservePrefix } from "../support/local/addresses";
 import { LegacyCluster } from "../support/local/legacy-cluster";
 
-const server = { name: "server", address: "127.171.0.1" };
-const otherAgent = { name: "other", address: "127.171.0.3" };
-const serviceAddress = "127.171.0.2";
+const prefix = reservePrefix();
+
+const server = { name: "server", address: `${prefix}.1` };
+const otherAgent = { name: "other", address: `${prefix}.3` };
+const serviceAddress = `${prefix}.2`;
 const gossipPort = 9301;
 
 const variants = [

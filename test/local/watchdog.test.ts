@@ -1,26 +1,31 @@
 import { deepEqual, equal, notEqual, ok, rejects } from "assert/strict";
 import { ChildProcess, spawn, spawnSync } from "child_process";
 import { once } from "events";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "fs";
+import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from "fs";
 import { access, readFile, writeFile } from "fs/promises";
-import { tmpdir } from "os";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { Member } from "../../cli/local-cluster/api";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { eventually } from "../support/harness/health";
 import { ports } from "../../lib/consul/config/node-config";
 import { readScript } from "../../lib/consul/scripts";
+import { useCluster } from "../support/local/cluster";
 
 const unshareArgs = ["--map-root-user", "--mount"];
 
 // The tests share one cluster and depend on their order. test/system/machines.test.ts covers the systemd units.
 describe("the watchdog of a server whose disk is full", function () {
   this.timeout(600_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-watchdog-"));
+  before(function () {
+    if (spawnSync("unshare", [...unshareArgs, "true"]).status !== 0) {
+      console.error("skipped: a small file system requires unshare and permission to create a mount namespace");
+      this.skip();
+    }
+  });
+  const cluster = useCluster();
+  const { tempDir: directory } = cluster;
   const [survivor, peer, victim] = ["server-1", "server-2", "server-3"];
   const children: ChildProcess[] = [];
-  let cluster: Cluster;
 
   const getMarker = (name: string) => join(directory, `${name}.stopped`);
   const getDataDir = (name: string) => join(cluster.dir, name, "data");
@@ -51,14 +56,6 @@ describe("the watchdog of a server whose disk is full", function () {
   }
 
   before(async function () {
-    this.timeout(3_600_000); // the first run builds Consul
-    if (spawnSync("unshare", [...unshareArgs, "true"]).status !== 0) {
-      console.error("skipped: a small file system requires unshare and permission to create a mount namespace");
-      this.skip();
-    }
-
-    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig("127.135.7", 3, 1) });
-
     const disk = await createSmallDisk();
     await cluster.stopNode(victim);
     equal(spawnSync("cp", ["-a", `${getDataDir(victim)}/.`, disk]).status, 0);
@@ -73,8 +70,6 @@ describe("the watchdog of a server whose disk is full", function () {
     for (const { pid, exitCode } of children) {
       if (pid !== undefined && exitCode === null) process.kill(-pid, "SIGKILL");
     }
-    await (cluster as Cluster | undefined)?.stop();
-    rmSync(directory, { recursive: true, force: true });
   });
 
   it("is needed, because Consul keeps serving its frozen data", async () => {

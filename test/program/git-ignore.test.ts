@@ -7,6 +7,7 @@ import { composeCommand } from "../../cli/commands/compose/command";
 import { generateComposeProject } from "../../cli/commands/compose/generate";
 import { Cluster, loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
+import { reservePrefix } from "../support/local/addresses";
 import { runCommand } from "../support/run-command";
 
 describe("generated secrets in a user's git repository", () => {
@@ -31,7 +32,7 @@ describe("generated secrets in a user's git repository", () => {
 
   /** Runs the first step of `start`, which writes keys, tokens and node configuration. */
   async function writeCluster(path: string, agents = 1): Promise<void> {
-    const cluster = new Cluster({ dir: join(project, path), config: loopbackConfig("127.86.0", 3, agents) });
+    const cluster = new Cluster({ dir: join(project, path), config: loopbackConfig(reservePrefix(), 3, agents) });
     await cluster.steps()[0]?.run(() => undefined);
     await cluster.stop();
   }

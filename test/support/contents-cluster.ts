@@ -1,14 +1,13 @@
 import { mkdirSync, mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
 import { join } from "path";
-import { Cluster, startCluster } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
-import { waitUntilHealthy } from "./harness/health";
-import { resolveTestedConsul } from "./consul-binary";
+import { useCleanups } from "./cleanup";
 import { ConsulHttp } from "./consul-http";
+import { waitUntilHealthy } from "./harness/health";
+import { TestCluster, useCluster } from "./local/cluster";
 
 export interface ContentsCluster {
-  cluster: Cluster;
+  cluster: TestCluster;
   consul: ConsulHttp;
   /** An empty directory inside the project, as consul:contents requires. */
   directory: string;
@@ -17,19 +16,20 @@ export interface ContentsCluster {
 }
 
 /**
- * Runs a real cluster for the enclosing suite, and resets it before each test. The fields are set by a `before` hook.
+ * Runs a real cluster for the enclosing suite, and resets it before each test. A `before` hook sets the other fields.
  */
-export function useContentsCluster(config: Readonly<Record<string, string>>): ContentsCluster {
-  const context = {} as ContentsCluster;
+export function useContentsCluster({ servers }: { readonly servers: 1 | 3 }): ContentsCluster {
+  const cluster = useCluster({ servers });
+  const defer = useCleanups();
+  const context = { cluster } as ContentsCluster;
 
   before(async () => {
-    const dir = mkdtempSync(join(tmpdir(), "contents-"));
-    context.cluster = await startCluster({ dir, config, binary: await resolveTestedConsul() });
-    await waitUntilHealthy(context.cluster);
-    context.consul = new ConsulHttp(context.cluster.api("server-1").address, context.cluster.managementToken);
+    if (servers > 1) await waitUntilHealthy(cluster);
+    context.consul = new ConsulHttp(cluster.api("server-1").address, cluster.managementToken);
 
     mkdirSync(join(programDir, ".local"), { recursive: true });
     context.directory = mkdtempSync(join(programDir, ".local/contents-"));
+    defer(() => rmSync(context.directory, { recursive: true, force: true }));
 
     const restore = await context.consul.snapshot();
     context.reset = async () => {
@@ -39,9 +39,5 @@ export function useContentsCluster(config: Readonly<Record<string, string>>): Co
     };
   });
   beforeEach(() => context.reset());
-  after(async () => {
-    await context.cluster.stop();
-    for (const path of [context.cluster.dir, context.directory]) rmSync(path, { recursive: true, force: true });
-  });
   return context;
 }

@@ -1,5 +1,6 @@
 import { deepEqual, equal, ok, rejects } from "assert/strict";
 import { chunk } from "../../lib/collections";
+import { useCleanups } from "../support/cleanup";
 import { pairNeighbors, SimulatedAgents } from "../support/system/agent-rollout";
 import { findKubeSkipReason, Kube, startKube } from "../support/system/kube";
 import { buildExtraNodes, missingImage, realNodes } from "../support/system/kube-objects";
@@ -15,25 +16,23 @@ describe("agent rollout on 1,000 nodes", function () {
   this.timeout("60m");
   let kube: Kube;
   let agents: SimulatedAgents;
+  const defer = useCleanups();
 
   before(async function () {
     const skipReason = await findKubeSkipReason();
     if (skipReason !== undefined) skipFor(this, skipReason);
 
     kube = await startKube(delays);
+    defer(() => kube.stop());
     const extraNodes = buildExtraNodes(nodeCount - realNodes.length);
     for (const nodes of chunk(extraNodes, 20)) await Promise.all(nodes.map((node) => kube.objects.create(node)));
 
     agents = new SimulatedAgents(kube);
+    defer(() => agents.stopRecording());
     agents.services = pairNeighbors([...realNodes, ...extraNodes]);
     await agents.deploy(minReadySeconds);
     await agents.rollOut();
     await agents.startRecording();
-  });
-
-  after(async () => {
-    await (agents as SimulatedAgents | undefined)?.stopRecording();
-    await (kube as Kube | undefined)?.stop();
   });
 
   it("restarts up to 5% of the agents at once by default, and empties no service", async () => {

@@ -1,5 +1,6 @@
 import * as k8s from "@kubernetes/client-node";
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
+import { useCleanups } from "../support/cleanup";
 import { pairNeighbors, readCacheHealth, rollOutCache, SimulatedAgents } from "../support/system/agent-rollout";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { missingImage, realNodes } from "../support/system/kube-objects";
@@ -15,16 +16,14 @@ describe("agent rollout on a real API server", function () {
   this.timeout("5m");
   let kube: Kube;
   let agents: SimulatedAgents;
+  const defer = useCleanups();
 
   before(async function () {
     kube = await startKubeOrSkip(this);
+    defer(() => kube.stop());
     agents = new SimulatedAgents(kube);
+    defer(() => agents.stopRecording());
     agents.services = pairNeighbors(realNodes);
-  });
-
-  after(async () => {
-    await (agents as SimulatedAgents | undefined)?.stopRecording();
-    await (kube as Kube | undefined)?.stop();
   });
 
   /** Returns a kubeconfig whose user has only these permissions in the namespace, and none outside it. */

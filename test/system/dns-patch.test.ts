@@ -1,6 +1,7 @@
 import * as k8s from "@kubernetes/client-node";
 import { deepEqual, equal } from "assert/strict";
 import { renderStubDomain } from "../../components/kubernetes/stub-domain";
+import { useCleanups } from "../support/cleanup";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 
 const stub = renderStubDomain({ address: "10.96.0.53", port: 53 });
@@ -13,9 +14,11 @@ const corefile = ".:53 {\n    errors\n    kubernetes cluster.local\n    forward 
 describe("the CoreDNS ConfigMap patch", function () {
   this.timeout(300_000);
   let kube: Kube;
+  const defer = useCleanups();
 
   before(async function () {
     kube = await startKubeOrSkip(this);
+    defer(() => kube.stop());
     await kube.apply([
       {
         apiVersion: "v1",
@@ -30,11 +33,6 @@ describe("the CoreDNS ConfigMap patch", function () {
         data: { "corp.server": "corp:53 {\n}\n" },
       },
     ]);
-  });
-
-  after(async () => {
-    // Undefined if the suite was skipped.
-    await (kube as Kube | undefined)?.stop();
   });
 
   const getCoreApi = () => kube.kubeconfig.makeApiClient(k8s.CoreV1Api);

@@ -5,6 +5,7 @@ import { checkKubernetes, kubernetesCheckIds } from "../../cli/commands/doctor/k
 import { runFixture } from "../../cli/offline/fixtures";
 import { connectToApi } from "../../lib/kubernetes/api";
 import { loadSettings } from "../../settings";
+import { useCleanups } from "../support/cleanup";
 import { editConfigBlock } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { Manifest } from "../support/system/kube-objects";
@@ -54,12 +55,13 @@ describe("doctor's Kubernetes checks, on a real API server", function () {
   this.timeout(300_000);
   let kube: Kube;
   let target: CheckedStack;
+  const defer = useCleanups();
 
   before(async function () {
     kube = await startKubeOrSkip(this);
+    defer(() => kube.stop());
     target = await runStack("prod-agents", { dns: { clusterIp: "172.21.10.53" } });
   });
-  after(() => (kube as Kube | undefined)?.stop());
 
   const check = (stack = target, kubeconfig = kube.kubeconfigFile) => checkKubernetes(stack, { kubeconfig });
 

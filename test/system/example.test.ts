@@ -4,6 +4,7 @@ import { readFileSync, rmSync } from "fs";
 import { join } from "path";
 import { parseAllDocuments } from "yaml";
 import { programDir } from "../../cli/project/paths";
+import { useCleanups } from "../support/cleanup";
 import { createExampleRepository, runExample } from "../support/program/example";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { Manifest } from "../support/system/kube-objects";
@@ -13,15 +14,15 @@ describe("the examples on Kubernetes", function () {
   this.timeout(300_000);
   let kube: Kube;
   let directory = "";
+  const defer = useCleanups();
 
   before(async function () {
     kube = await startKubeOrSkip(this);
+    defer(() => kube.stop());
     directory = createExampleRepository();
   });
 
-  after(async () => {
-    // Undefined if the suite was skipped.
-    await (kube as Kube | undefined)?.stop();
+  after(() => {
     if (directory !== "") rmSync(directory, { recursive: true, force: true });
   });
 

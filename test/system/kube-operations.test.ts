@@ -7,6 +7,7 @@ import { join } from "path";
 import { promisify } from "util";
 import { parse } from "yaml";
 import { runFixture } from "../../cli/offline/fixtures";
+import { useCleanups } from "../support/cleanup";
 import { disableFeatures } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { buildZonalVolumes, isKubernetesObject, Manifest } from "../support/system/kube-objects";
@@ -44,9 +45,11 @@ async function renderObjects(stack: "prod" | "dev", settings: Record<string, unk
 describe("apps, backups and monitoring on a real API server", function () {
   this.timeout("3m");
   let kube: Kube;
+  const defer = useCleanups();
 
   before(async function () {
     kube = await startKubeOrSkip(this);
+    defer(() => kube.stop());
     await kube.apply([...(await loadOperatorCrds()), ...["shop", "ops"].map(buildNamespace)]);
     await kube.waitFor("the operator's CRDs are served", async () => {
       const api = kube.kubeconfig.makeApiClient(k8s.CustomObjectsApi);
@@ -54,10 +57,6 @@ describe("apps, backups and monitoring on a real API server", function () {
         await api.listClusterCustomObject({ group: "monitoring.coreos.com", version: "v1", plural });
       }
     });
-  });
-
-  after(async () => {
-    await (kube as Kube | undefined)?.stop();
   });
 
   it("applies alongside agents of servers on ECS, and completes the token Job", async () => {

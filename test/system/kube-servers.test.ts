@@ -1,6 +1,7 @@
 import * as k8s from "@kubernetes/client-node";
 import assert from "assert/strict";
 import { runFixture } from "../../cli/offline/fixtures";
+import { useCleanups } from "../support/cleanup";
 import { editConfigBlock } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { buildZonalVolumes, isKubernetesObject, Manifest } from "../support/system/kube-objects";
@@ -55,6 +56,7 @@ describe("Consul servers on a real API server", function () {
   let core: k8s.CoreV1Api;
   let apps: k8s.AppsV1Api;
   let current: RenderedStack;
+  const defer = useCleanups();
 
   const listPods = async () => (await core.listNamespacedPod({ namespace, labelSelector: selector })).items;
   const listClaims = async () => (await core.listNamespacedPersistentVolumeClaim({ namespace })).items;
@@ -79,14 +81,11 @@ describe("Consul servers on a real API server", function () {
 
   before(async function () {
     kube = await startKubeOrSkip(this);
+    defer(() => kube.stop());
     core = kube.kubeconfig.makeApiClient(k8s.CoreV1Api);
     apps = kube.kubeconfig.makeApiClient(k8s.AppsV1Api);
     await kube.apply(buildZonalVolumes(storageClass, "20Gi", 2));
     current = await renderDev();
-  });
-
-  after(async () => {
-    await (kube as Kube | undefined)?.stop();
   });
 
   it("applies without warnings under the restricted Pod Security Standard", async () => {

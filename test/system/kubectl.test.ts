@@ -1,6 +1,7 @@
 import { deepEqual, equal, ok } from "assert/strict";
 import { parseArgs } from "util";
 import { runFixture } from "../../cli/offline/fixtures";
+import { useCleanups } from "../support/cleanup";
 import { kubectlDeletes } from "../support/docs/tested-commands";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { buildZonalVolumes, isKubernetesObject, Manifest, realNodes } from "../support/system/kube-objects";
@@ -44,9 +45,11 @@ const propagationPolicies: Readonly<Record<string, string>> = {
 describe("documented kubectl delete commands on a real API server", function () {
   this.timeout("3m");
   let kube: Kube;
+  const defer = useCleanups();
 
   before(async function () {
     kube = await startKubeOrSkip(this);
+    defer(() => kube.stop());
     const { resources } = await runFixture("dev", (config) => {
       config["consul:backups"] = "{}";
       config["consul:apps"] = JSON.stringify([{ name: "orders", namespace: "shop" }]);
@@ -78,10 +81,6 @@ describe("documented kubectl delete commands on a real API server", function () 
       const listPodNames = await listMatching({ kind: "pod", namespace: "consul", labels: "component=client" });
       equal(listPodNames.length, realNodes.length);
     });
-  });
-
-  after(async () => {
-    await (kube as Kube | undefined)?.stop();
   });
 
   const resolveType = (kind: string) => {

@@ -15,7 +15,9 @@ import { programDir } from "../../cli/project/paths";
 import { getAuthMethodName } from "../../lib/consul/acl/logins";
 import { supportsPolicyBinding } from "../../lib/consul/versions/releases";
 import { readApiScript } from "../../lib/consul/scripts";
+import { useCleanups } from "../support/cleanup";
 import { testedVersion } from "../support/consul-binary";
+import { reservePrefix } from "../support/local/addresses";
 import { disableFeatures } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { isKubernetesObject, Manifest } from "../support/system/kube-objects";
@@ -51,6 +53,7 @@ describe("login with a service account token", function () {
   let cluster: Cluster;
   /** The data that Kubernetes stored in the token reviewer's Secret. */
   let data: Readonly<Record<string, string>> = {};
+  const defer = useCleanups();
 
   before(async function () {
     if (!supportsPolicyBinding(testedVersion)) {
@@ -59,14 +62,14 @@ describe("login with a service account token", function () {
     }
 
     kube = await startKubeOrSkip(this);
+    defer(() => kube.stop());
     core = kube.kubeconfig.makeApiClient(k8s.CoreV1Api);
-    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig("127.58.7", 3, 1) });
+    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig(reservePrefix(), 3, 1) });
+    defer(() => cluster.stop());
     for (const key of ["config/shop/db", "config/pay/db"]) await cluster.api("server-1").put(`kv/${key}`, key);
   });
 
-  after(async () => {
-    await (cluster as Cluster | undefined)?.stop();
-    await (kube as Kube | undefined)?.stop();
+  after(() => {
     rmSync(directory, { recursive: true, force: true });
   });
 

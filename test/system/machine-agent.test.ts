@@ -2,6 +2,7 @@ import assert from "assert/strict";
 import { randomBytes } from "crypto";
 import { readFileSync } from "fs";
 import { decompressUserData } from "../../lib/consul/instance/boothook";
+import { useCleanups } from "../support/cleanup";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { createNetwork, findOrphanedResources, Machine, Network } from "../support/system/machine";
 import { mirrorAddress } from "../support/system/machine-services";
@@ -32,6 +33,7 @@ describe("client agent on a machine", function () {
   let existing: Machine;
   let userData: string;
   let downloadSha256: string;
+  const defer = useCleanups();
 
   /** Runs the program and updates `userData`. */
   async function render(overrides: Readonly<Record<string, unknown>> = {}): Promise<RenderedStack> {
@@ -70,6 +72,7 @@ describe("client agent on a machine", function () {
     await requireMachines(this);
     const consul = readFileSync(await resolveTestedConsul());
     network = await createNetwork({ vswitches: [...getProdVswitches(), "10.16.8.0/24"] });
+    defer(() => network.destroy());
     downloadSha256 = network.mirror.publish(version, consul);
 
     const stack = await render();
@@ -87,9 +90,6 @@ describe("client agent on a machine", function () {
     // Without its user data, cloud-init still finishes. Every test would then time out without naming the cause.
     const checkUserData = "id consul || { grep -iE 'warn|error|fail' /var/log/cloud-init.log; exit 1; }";
     await Promise.all([...servers, app].map((machine) => machine.run(checkUserData)));
-  });
-  after(async () => {
-    await (network as Network | undefined)?.destroy();
   });
 
   it("joins automatically with the machine's host name and address", async () => {

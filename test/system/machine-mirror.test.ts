@@ -9,6 +9,7 @@ import { join } from "path";
 import { mirror } from "../../cli/commands/mirror/mirror";
 import { SigningKey } from "../../cli/commands/mirror/signature";
 import { releaseFiles, sha256 } from "../../cli/tools/release";
+import { useCleanups } from "../support/cleanup";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { createNetwork, Machine, Network } from "../support/system/machine";
 import { mirrorAddress } from "../support/system/machine-services";
@@ -29,6 +30,7 @@ describe("installing from a private mirror", function () {
   let key: SigningKey;
   let files: Record<string, Uint8Array>;
   let checksum: string;
+  const defer = useCleanups();
 
   const runMirror = () => {
     const from = `http://127.0.0.1:${(upstream.address() as AddressInfo).port}`;
@@ -62,12 +64,14 @@ describe("installing from a private mirror", function () {
       [releaseFiles.signature(version)]: signature,
     };
     upstream = createServer(({ url = "" }, response) => response.end(files[url.replace(/^.*\//, "")]));
+    defer(() => upstream.close().closeAllConnections());
     await new Promise<void>((done) => upstream.listen(0, "127.0.0.1", done));
 
     await runMirror();
     checksum = sha256(zip);
 
     network = await createNetwork({ vswitches: getProdVswitches() });
+    defer(() => network.destroy());
     network.mirror.publishDirectory(directory, version);
     const settings = { "consul:downloadMirror": `http://${mirrorAddress}/consul`, "consul:downloadSha256": checksum };
     const { servers } = await renderProd({ ...getProdConfig(), ...settings }, createMockProviders());
@@ -76,9 +80,7 @@ describe("installing from a private mirror", function () {
     machine = await network.createMachine({ ...first, disk: await network.createDisk({ ...first, size: 512 }) });
   });
 
-  after(async () => {
-    await (network as Network | undefined)?.destroy();
-    (upstream as Server | undefined)?.close().closeAllConnections();
+  after(() => {
     if (directory) rmSync(directory, { recursive: true, force: true });
   });
 

@@ -1,6 +1,7 @@
 import * as k8s from "@kubernetes/client-node";
 import assert from "assert/strict";
 import { runFixture } from "../../cli/offline/fixtures";
+import { useCleanups } from "../support/cleanup";
 import { disableFeatures, editConfigBlock } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { isKubernetesObject, Manifest, realNodes } from "../support/system/kube-objects";
@@ -62,6 +63,7 @@ describe("client agent manifests on a real API server", function () {
   let core: k8s.CoreV1Api;
   let apps: k8s.AppsV1Api;
   let prod: RenderedStack;
+  const defer = useCleanups();
 
   const listPods = async () => (await core.listNamespacedPod({ namespace, labelSelector: selector })).items;
 
@@ -204,13 +206,10 @@ describe("client agent manifests on a real API server", function () {
 
   before(async function () {
     kube = await startKubeOrSkip(this);
+    defer(() => kube.stop());
     core = kube.kubeconfig.makeApiClient(k8s.CoreV1Api);
     apps = kube.kubeconfig.makeApiClient(k8s.AppsV1Api);
     prod = await renderStack("prod");
-  });
-
-  after(async () => {
-    await (kube as Kube | undefined)?.stop();
   });
 
   it("applies without warnings under the program's namespace labels", async () => {

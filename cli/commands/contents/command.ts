@@ -37,15 +37,15 @@ const createPush = () =>
     )
     .option("--prune", "also delete managed items under PATH that no longer have a file");
 
-/** @param cloud replaces the ECS API in tests */
-export function createContentsCommand(cloud?: DeploymentOptions["cloud"]): Subcommand {
+/** @param overrides replace clients in tests */
+export function createContentsCommand(overrides: Pick<DeploymentOptions, "cloud" | "consul"> = {}): Subcommand {
   const define = <Options extends OptionValues & ActionOptions>(
     action: Action,
     create: () => Command<[string[]], Options>,
   ) =>
     defineCommand(create, async ({ args: [operands], options, write }) => {
       const { runAction } = await import("./run");
-      return runAction(action, operands, { ...options, cloud }, write);
+      return runAction(action, operands, { ...options, ...overrides }, write);
     });
 
   return defineGroup(

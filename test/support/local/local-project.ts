@@ -10,6 +10,7 @@ import { ports } from "../../../lib/consul/config/node-config";
 import { Project } from "../engine/project";
 import { startVerifiedWrites } from "../harness/write-load";
 import { runScenario } from "../scenarios/runner";
+import { reservePrefix } from "./addresses";
 
 export interface CliResult {
   /** Null if a signal ended the command. */
@@ -80,10 +81,9 @@ export function readStackFileAt({ stackFile }: Project, prefix: string): string 
   return readFileSync(stackFile, "utf8").replaceAll("127.22.0", prefix);
 }
 
-/** @param prefix the first three octets of the nodes' addresses */
-export function startLocalProject(prefix: string): Promise<LocalProject> {
+export function startLocalProject(): Promise<LocalProject> {
   const project = new Project("local");
-  writeFileSync(project.stackFile, readStackFileAt(project, prefix));
+  writeFileSync(project.stackFile, readStackFileAt(project, reservePrefix()));
 
   return superviseProject(project, "local");
 }

@@ -1,15 +1,12 @@
 import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal } from "assert/strict";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
 import { Resolver } from "../../../cli/local-cluster/dns";
-import { Cluster, ClusterOptions, loopbackConfig, startCluster } from "../../../cli/local-cluster/supervisor";
-import { logToStderr } from "../../../cli/tools/progress";
+import { Cluster } from "../../../cli/local-cluster/supervisor";
 import { LoadGenerator, lookUpWithRetry, RequestStats } from "../harness/load";
 import { SimulatedRollout } from "../harness/simulated-rollout";
 import { startVerifiedWrites } from "../harness/write-load";
 import { runScenario, Traffic } from "../scenarios/runner";
+import { TestCluster, TestClusterOptions } from "./cluster";
 
 /** Looks up `web` over HTTP and DNS in turn, with retries. */
 function startLookups(cluster: Cluster, pickAgent: (sequence: number) => string): Traffic<RequestStats> {
@@ -30,7 +27,7 @@ export class OperationsFixture {
   readonly rollout: SimulatedRollout;
 
   private constructor(
-    readonly cluster: Cluster,
+    readonly cluster: TestCluster,
     /** One message for each node that exited without being stopped. */
     readonly crashes: string[],
     /** The progress messages and warnings that `pulumi up` would show. */
@@ -40,21 +37,11 @@ export class OperationsFixture {
     this.rollout = new SimulatedRollout(cluster);
   }
 
-  /**
-   * Starts a cluster and registers the service `web` with two of its agents.
-   * @param prefix the first three octets of its loopback addresses
-   */
-  static async start(
-    prefix: string,
-    { config = {}, ...options }: Pick<ClusterOptions, "config" | "binary" | "now"> = {},
-  ): Promise<OperationsFixture> {
-    const dir = mkdtempSync(join(tmpdir(), "operations-"));
+  /** Starts a cluster and registers the service `web` with two of its agents. */
+  static async start(options: TestClusterOptions = {}): Promise<OperationsFixture> {
     const crashes: string[] = [];
-    const onCrash = (reason: string) => void crashes.push(reason);
-    const cluster = await startCluster(
-      { dir: join(dir, "run"), config: { ...loopbackConfig(prefix), ...config }, onCrash, ...options },
-      logToStderr,
-    );
+    const cluster = new TestCluster({ agents: 3, onCrash: (reason) => void crashes.push(reason), ...options });
+    await cluster.boot();
 
     for (const [i, name] of ["agent-1", "agent-2"].entries()) {
       await cluster.api(name).put("agent/service/register", { ID: `web-${i}`, Name: "web", Port: 80 });
@@ -70,8 +57,7 @@ export class OperationsFixture {
 
     return new OperationsFixture(cluster, crashes, messages, [
       () => Object.assign(pulumi.log, { info, warn }),
-      () => cluster.stop(),
-      () => rmSync(dir, { recursive: true }),
+      () => cluster.remove(),
     ]);
   }
 

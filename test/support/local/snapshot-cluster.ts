@@ -11,9 +11,9 @@ import { save } from "../../../cli/commands/snapshot/save";
 import { Source } from "../../../cli/commands/snapshot/source";
 import { createDeployment, openDeployment } from "../../../cli/deployment/deployment";
 import { Stack } from "../../../cli/deployment/stack";
-import { Cluster, loopbackConfig, startCluster } from "../../../cli/local-cluster/supervisor";
 import { chunk } from "../../../lib/collections";
 import { ActionResult, runSnapshotAction, SnapshotAction } from "../snapshot-actions";
+import { TestCluster, TestClusterOptions, useCluster } from "./cluster";
 
 export interface Token {
   readonly AccessorID: string;
@@ -27,18 +27,28 @@ export interface KvEntry {
 }
 
 export class SnapshotCluster {
-  private constructor(
-    readonly cluster: Cluster,
-    readonly stack: Stack,
+  private openedStack: Stack | undefined;
+
+  /** @param transport how the commands send their API requests; see `TestCluster.createDirectClient` */
+  constructor(
+    readonly cluster: TestCluster,
+    private readonly transport: "shell" | "direct" = "shell",
   ) {}
 
-  static async start(dir: string, config: Record<string, string>): Promise<SnapshotCluster> {
-    const cluster = await startCluster({ dir, config });
-    return new SnapshotCluster(cluster, await openDeployment("local", { dir, config }));
+  get stack(): Stack {
+    ok(this.openedStack, "the stack has not been opened");
+    return this.openedStack;
+  }
+
+  /** Call this once the cluster is up. */
+  async openStack(): Promise<void> {
+    const { dir, config } = this.cluster;
+    this.openedStack = await openDeployment("local", { dir, config });
   }
 
   run(action: SnapshotAction, options?: RestoreOptions): Promise<ActionResult> {
-    return runSnapshotAction(this.stack, {}, action, options);
+    const consul = this.transport === "direct" ? this.cluster.createDirectClient() : undefined;
+    return runSnapshotAction(this.stack, { consul }, action, options);
   }
 
   restore(target: string | Source, flags: RestoreOptions = {}): Promise<ActionResult> {
@@ -125,15 +135,26 @@ export class SnapshotCluster {
   }
 }
 
+/** Like `useCluster`. */
+export function useSnapshotCluster({
+  transport,
+  ...options
+}: TestClusterOptions & { readonly transport?: "direct" } = {}): SnapshotCluster {
+  const snapshots = new SnapshotCluster(useCluster(options), transport);
+  before("open the stack", () => snapshots.openStack());
+  return snapshots;
+}
+
 /**
  * Takes a snapshot of a cluster with 10,000 keys under `other/` and a config entry for `orders`.
- * @param prefix the first three octets of its addresses
  * @returns the file
  */
-export async function saveOtherCluster(directory: string, datacenter: string, prefix: string): Promise<string> {
-  const config = { ...loopbackConfig(prefix, 3, 1), "consul:datacenter": datacenter };
-  const other = await SnapshotCluster.start(join(directory, "other"), config);
+export async function saveOtherCluster(directory: string, datacenter: string): Promise<string> {
+  const other = new SnapshotCluster(new TestCluster({ config: { "consul:datacenter": datacenter } }));
   try {
+    await other.cluster.boot();
+    await other.openStack();
+
     const operations = Array.from({ length: 10_000 }, (_, i) => ({
       KV: { Verb: "set", Key: `other/${i}`, Value: randomBytes(50).toString("base64") },
     }));
@@ -141,6 +162,6 @@ export async function saveOtherCluster(directory: string, datacenter: string, pr
     await other.put("config", { Kind: "service-defaults", Name: "orders" });
     return await other.save(join(directory, "other.snap"));
   } finally {
-    await other.cluster.stop();
+    await other.cluster.remove();
   }
 }

@@ -187,7 +187,7 @@ export function defineCommandTests(servers: BootedServers): void {
   });
 
   it("fails over 10,000 keys with a server's Consul binary, and sends them as a file", async () => {
-    const file = await saveOtherCluster(directory, stack.settings.datacenter, "127.215.2");
+    const file = await saveOtherCluster(directory, stack.settings.datacenter);
     const { CONSUL_BIN } = process.env;
     const [startedAt, calls] = [Date.now(), cloud.calls.length];
 

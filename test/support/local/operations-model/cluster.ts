@@ -9,6 +9,7 @@ import { loopbackConfig } from "../../../../cli/local-cluster/supervisor";
 import { getLocalLayout } from "../../../../lib/consul/config/local-layout";
 import { eventually } from "../../harness/health";
 import { Project } from "../../engine/project";
+import { reservePrefix } from "../addresses";
 import { LocalProject, superviseProject } from "../local-project";
 
 export const servers = ["server-1", "server-2", "server-3"] as const;
@@ -31,10 +32,10 @@ export interface KvEntry {
   readonly Session?: string;
 }
 
-export async function startModelCluster(prefix: string): Promise<ModelCluster> {
+export async function startModelCluster(): Promise<ModelCluster> {
   const project = new Project("local");
   project.editConfig((config) => {
-    const nodes = loopbackConfig(prefix, servers.length, agents.length);
+    const nodes = loopbackConfig(reservePrefix(), servers.length, agents.length);
     for (const [key, value] of Object.entries(nodes)) config[key] = JSON.parse(value);
   });
   const local = await superviseProject(project, "local");

@@ -7,29 +7,32 @@ import { getProcessIdentity } from "../../../../lib/process-identity";
 import { assertPortsAvailable } from "../../../../cli/local-cluster/processes";
 import { ports } from "../../../../lib/consul/config/node-config";
 import type { ConsulNode } from "../../../../lib/consul/node";
+import { reservePrefix } from "../../../support/local/addresses";
+
+const prefix = reservePrefix();
 
 const node = (name: string, address: string): ConsulNode => ({ name, role: "server", address, files: [], command: [] });
 
 describe("assertPortsAvailable", () => {
   it("reports which TCP or UDP port is in use", async () => {
-    const nodes = [node("server-1", "127.26.0.11"), node("server-2", "127.26.0.12")];
+    const nodes = [node("server-1", `${prefix}.11`), node("server-2", `${prefix}.12`)];
     await assertPortsAvailable(nodes);
     await assertPortsAvailable(nodes); // the first check released every port
 
-    const tcp = createServer().listen(ports.rpc, "127.26.0.12");
+    const tcp = createServer().listen(ports.rpc, `${prefix}.12`);
     await once(tcp, "listening");
     await rejects(
       assertPortsAvailable(nodes),
-      /^Error: server-2 cannot bind to 127\.26\.0\.12:8300: address already in use\. If another cluster is running/,
+      /^Error: server-2 cannot bind to 127\.\d+\.\d+\.12:8300: address already in use\. If another cluster is running/,
     );
     tcp.close();
     await once(tcp, "close");
 
-    const udp = createSocket("udp4").bind(ports.dns, "127.26.0.11");
+    const udp = createSocket("udp4").bind(ports.dns, `${prefix}.11`);
     await once(udp, "listening");
     await rejects(
       assertPortsAvailable(nodes),
-      /^Error: server-1 cannot bind to 127\.26\.0\.11:8600: address already in use/,
+      /^Error: server-1 cannot bind to 127\.\d+\.\d+\.11:8600: address already in use/,
     );
     udp.close();
     await once(udp, "close");

@@ -4,9 +4,12 @@ import { createServer } from "http";
 import { createLocalRunner } from "../../../../../cli/local-cluster/local-runner";
 import { ports } from "../../../../../lib/consul/config/node-config";
 import { mayHaveSyncedPeers } from "../../../../../lib/consul/peering/sync";
+import { reservePrefix } from "../../../../support/local/addresses";
+
+const prefix = reservePrefix();
 
 describe("mayHaveSyncedPeers", () => {
-  const address = "127.205.0.11";
+  const address = `${prefix}.11`;
   const host = { id: "i-1", name: "consul-1", status: "Running" };
   const transport = { run: createLocalRunner([{ name: host.name, address }], "/dev/null") };
 
