@@ -182,7 +182,7 @@ async function checkCloudAssistantLimits(
 
   throw new Error(
     `${formatBytes(bytes)} must be copied through the backup bucket, but ${bucketProblem}. ${reason}. ` +
-      `Without the bucket, see "Restore a snapshot manually" in ${formatDocsPath("operations/snapshots.md")}`,
+      `Without the bucket, see ${formatDocsPath("runbooks/restore-snapshot.md#restore-a-snapshot-manually")}`,
   );
 }
 

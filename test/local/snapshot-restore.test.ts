@@ -445,7 +445,7 @@ describe("a restore into a running cluster", function () {
     const record = { run: `restore-${randomUUID()}`, id: file, digest, safetyId: "x.safety", started, keys: 3 };
     await consul.put("kv/consul-snapshot/restore", { ...record, hasPeerings: false });
     await consul.put("kv/after-the-restore", "kept");
-    match((await consul.findProblems()).join(), /a restore has not been verified.*snapshots.md#restore-a-snapshot/);
+    match((await consul.findProblems()).join(), /a restore has not been verified.*restore-snapshot\.md/);
 
     const { json } = await consul.restore(file);
 

@@ -136,7 +136,7 @@ function proposeToFinish(context: SnapshotContext, pending: PendingRestore): Pro
       if (pending.stage === "reconciling") {
         throw new Error(
           `Consul has restored ${id}, but the server that was putting the current tokens back is down. Start it, and ` +
-            `run this command again. If it is lost, see "Restore a snapshot manually" in ${formatDocsPath("operations/snapshots.md")}`,
+            `run this command again. If it is lost, see ${formatDocsPath("runbooks/restore-snapshot.md#restore-a-snapshot-manually")}`,
         );
       }
       const report = await finishRestore(context, pending, [], signal);

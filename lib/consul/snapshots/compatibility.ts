@@ -4,7 +4,7 @@ import { SnapshotSummary } from "./summary";
 
 type Versions = Pick<SnapshotSummary, "serverVersions">;
 
-export const manualRestoreHint = `follow "Restore a snapshot manually" in ${formatDocsPath("operations/snapshots.md")}`;
+export const manualRestoreHint = `follow ${formatDocsPath("runbooks/restore-snapshot.md#restore-a-snapshot-manually")}`;
 
 /** @param stackVersion stands in for the servers' versions until the leader has added them to the catalog */
 export function listServerVersions({ serverVersions }: Versions, stackVersion: string): string[] {
