@@ -41,7 +41,7 @@ const clusterB: StackName = { project: "consul", stack: "prod-cluster-b" };
 
 describe("ACL tokens on a real cluster", function () {
   this.timeout(600_000);
-  const cluster = useCluster({ agents: 2, timing: { aclCacheSeconds } });
+  const cluster = useCluster({ agents: 2, aclCacheSeconds });
   const { tempDir: directory } = cluster;
   let curlArguments: string;
 

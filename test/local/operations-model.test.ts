@@ -1,11 +1,13 @@
 import { fail, ok } from "assert/strict";
+import { useCleanups } from "../support/cleanup";
 import { eventually } from "../support/harness/health";
 import { ModelCluster, startModelCluster } from "../support/local/operations-model/cluster";
 import { DataRule, keepsEveryWrite } from "../support/local/operations-model/data-rules";
 import { checkData, listViolations, Model, settingKeys, startModel } from "../support/local/operations-model/model";
 import { runOperation } from "../support/local/operations-model/operations";
 import { readHealth } from "../support/local/operations-model/operator";
-import { disturbances, generateSequence, kinds, Operation } from "../support/local/operations-model/sequence";
+import { disturbances, generateSequence, Kind, kinds, Operation } from "../support/local/operations-model/sequence";
+import { isFullRun } from "../support/scope";
 
 // A random sequence of day-two commands against real Consul, while applications write, watch and hold a lock. The
 // default has each kind of operation once. MODEL_SEED and MODEL_LENGTH explore further, and MODEL_VERBOSE prints each
@@ -15,6 +17,8 @@ const { MODEL_SEED, MODEL_LENGTH, MODEL_VERBOSE } = process.env;
 /** The default saves, revokes credentials, kills a restore while it writes, recovers, and only then undoes it. */
 const seed = MODEL_SEED ?? "15185";
 const length = Number(MODEL_LENGTH ?? kinds.length);
+/** CI leaves these slow ones to rotate.test.ts, rotate-revert.test.ts and server.test.ts. */
+const skippedKinds: readonly Kind[] = isFullRun ? [] : ["rotate gossip", "revert stack file", "replace"];
 
 /** Changes settings and may pass the lock on, so that every snapshot differs from the present. */
 async function useCluster(model: Model, { choose }: Operation): Promise<void> {
@@ -57,11 +61,12 @@ describe("day-two commands in a random sequence", function () {
   this.timeout(900_000 + length * 60_000);
   const stopped = new AbortController();
   let cluster: ModelCluster;
+  const defer = useCleanups();
 
-  before(async () => (cluster = await startModelCluster()));
-  after(() => {
-    stopped.abort();
-    return (cluster as ModelCluster | undefined)?.stop();
+  before(async () => {
+    cluster = await startModelCluster();
+    defer(() => cluster.stop());
+    defer(() => stopped.abort());
   });
 
   it("lose no write unannounced, revive no credential, and keep locks and watchers correct", async () => {
@@ -79,6 +84,7 @@ describe("day-two commands in a random sequence", function () {
 
     for (const [index, operation] of generateSequence(seed, length).entries()) {
       const { kind, disturbance } = operation;
+      if (skippedKinds.includes(kind)) continue;
       record(`${index + 1}. ${kind}${disturbance === "none" ? "" : `, with ${disturbance}`}`);
 
       await runStep(model, operation, index === length - 1).catch((error: unknown) => {
@@ -91,7 +97,11 @@ describe("day-two commands in a random sequence", function () {
 
     // A command can end before the line of its signal, but not those of the default sequence.
     if (MODEL_SEED === undefined && length >= kinds.length) {
-      for (const outcome of [...kinds, ...disturbances, "up during a rotation"]) {
+      for (const outcome of [
+        ...kinds.filter((kind) => !skippedKinds.includes(kind)),
+        ...disturbances,
+        "up during a rotation",
+      ]) {
         ok(outcome in counts, `the sequence had no ${outcome}`);
       }
     }

@@ -11,7 +11,7 @@ import { useCluster } from "../support/local/cluster";
 describe("a request without a token", function () {
   this.timeout(300_000);
   const aclCacheSeconds = 3;
-  const cluster = useCluster({ config: { "consul:migration": "{}" }, timing: { aclCacheSeconds } });
+  const cluster = useCluster({ config: { "consul:migration": "{}" }, aclCacheSeconds });
 
   const anonymousApi = () => cluster.api("agent-1", null);
   const register = () => anonymousApi().put("agent/service/register", { Name: "billing", Port: 8081 });

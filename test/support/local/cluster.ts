@@ -6,7 +6,6 @@ import { mkdirSync, mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { promisify } from "util";
-import { Api } from "../../../cli/local-cluster/api";
 import { getLocalServers } from "../../../cli/local-cluster/contents";
 import { Cluster, ClusterOptions, loopbackConfig } from "../../../cli/local-cluster/supervisor";
 import type { ConsulClient, Request, Response, Send } from "../../../lib/consul/api/client";
@@ -15,16 +14,7 @@ import type { ConsulNode } from "../../../lib/consul/node";
 import { failOver, selectLastError, toError } from "../../../lib/failover";
 import { createShellClient } from "../../../lib/transport/consul-client";
 import { resolveTestedConsul } from "../consul-binary";
-import { eventually } from "../harness/health";
 import { reservePrefix } from "./addresses";
-
-/** Replaces production's intervals, for a test that would only wait for them. */
-export interface Timing {
-  /** How long a node caches tokens and policies. */
-  readonly aclCacheSeconds?: number;
-  /** How long a new server must be healthy before it becomes a voter. */
-  readonly stabilizationSeconds?: number;
-}
 
 export interface TestClusterOptions extends Pick<ClusterOptions, "binary" | "config" | "now" | "onCrash"> {
   /** Defaults to 3. With 1, the stack still declares three, so commands that check the quorum fail. */
@@ -33,7 +23,8 @@ export interface TestClusterOptions extends Pick<ClusterOptions, "binary" | "con
   readonly agents?: number;
   /** Added to the nodes in consul:servers. */
   readonly serverSettings?: object;
-  readonly timing?: Timing;
+  /** How long a node caches tokens and policies, for a test that would otherwise wait for Consul's 30 s. */
+  readonly aclCacheSeconds?: number;
 }
 
 export class TestCluster extends Cluster {
@@ -45,9 +36,9 @@ export class TestCluster extends Cluster {
   readonly tempDir: string;
 
   private readonly hasOneServer: boolean;
-  private readonly timing: Timing;
+  private readonly aclCacheSeconds: number | undefined;
 
-  constructor({ servers = 3, agents = 1, serverSettings, timing = {}, ...options }: TestClusterOptions = {}) {
+  constructor({ servers = 3, agents = 1, serverSettings, aclCacheSeconds, ...options }: TestClusterOptions = {}) {
     const prefix = reservePrefix();
     const tempDir = join(tmpdir(), `cluster-${randomUUID().slice(0, 8)}`);
     const config = { ...loopbackConfig(prefix, Math.max(servers, 3), agents), ...options.config };
@@ -58,7 +49,7 @@ export class TestCluster extends Cluster {
     this.config = config;
     this.tempDir = tempDir;
     this.hasOneServer = servers === 1;
-    this.timing = timing;
+    this.aclCacheSeconds = aclCacheSeconds;
   }
 
   /** The options with which a command finds this cluster. */
@@ -81,14 +72,11 @@ export class TestCluster extends Cluster {
 
     for (const step of this.steps()) await step.run(() => undefined);
     await this.waitForGossip();
-
-    const { stabilizationSeconds } = this.timing;
-    if (stabilizationSeconds !== undefined) await setStabilizationTime(this.api("server-1"), stabilizationSeconds);
   }
 
   /** Passes what the stack's settings do not allow as flags, which outrank the configuration files. */
   override start(name: string, node: ConsulNode = this.node(name)): void {
-    const { aclCacheSeconds } = this.timing;
+    const { aclCacheSeconds } = this;
     const flags: string[] = [];
 
     if (this.hasOneServer && node.role === "server") flags.push("-bootstrap-expect=1");
@@ -130,15 +118,6 @@ export class TestCluster extends Cluster {
     await this.stop();
     rmSync(this.tempDir, { recursive: true, force: true });
   }
-}
-
-/** Consul stores this in Raft, so it outlasts restarts and replacements of servers. */
-export function setStabilizationTime(api: Api, seconds: number): Promise<void> {
-  const path = "operator/autopilot/configuration";
-
-  return eventually("cannot configure autopilot", async () => {
-    await api.put(path, { ...(await api.get<object>(path)), ServerStabilizationTime: `${seconds}s` });
-  });
 }
 
 /** Runs a cluster for the enclosing suite. It is up in the `before` hooks that are defined after this call. */

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { Machine } from "../../system/machine";
 import { findLeader, runConsul, Testbed, waitUntilCorrect } from "../../e2e/testbed";
 import { appNamespace } from "../../e2e/workload";
+import { isFullRun } from "../../scope";
 import { cutPower, findAgentPid, listAgentPods, pinAgentsTo, restorePower } from "./faults";
 import { ClusterEvent, expectDiscoverable, expectNoImpact, timeUntil } from "./scenario";
 
@@ -67,6 +68,11 @@ async function countAgentRestarts(testbed: Testbed): Promise<number> {
   return containers.reduce((total, { restartCount }) => total + restartCount, 0);
 }
 
+/** CI's shorter outage still outlasts the ACL cache, and the 40 s after which the liveness probe would kill an agent. */
+const outage = isFullRun
+  ? { beforeRestartMs: 20_000, afterRestartMs: 70_000 }
+  : { beforeRestartMs: 5_000, afterRestartMs: 45_000 };
+
 export const totalOutage: ClusterEvent = {
   name: "All servers lose power for 90 s, and an agent restarts",
   core: true,
@@ -84,9 +90,9 @@ export const totalOutage: ClusterEvent = {
 
     const restartsBefore = await countAgentRestarts(testbed);
     await Promise.all(servers.map(cutPower));
-    await sleep(20_000);
+    await sleep(outage.beforeRestartMs);
     await node.run(`kill -KILL ${await findAgentPid(node)}`);
-    await sleep(70_000);
+    await sleep(outage.afterRestartMs);
 
     // On a slow host, gossip can mark healthy nodes as failed while three servers boot.
     const targetsUntil = Date.now();
