@@ -11,10 +11,11 @@
 # preview/<stack> starts its previews. A preview runs the branch's own program and its own copy of this file, so anyone
 # who can start one can have the passphrase printed, along with everything it decrypts. Review changes to the program
 # and to this file first. Never give these variables the scope *, because every branch could then read them.
+# Protected environments need GitLab Premium. Without them, delete the `preview` job and the variables of preview/*.
 #
 # SITE_BASE is not a secret. It is the base path of the documentation site on GitLab Pages, such as /consul/. If it is
 # unset, the site is not published.
-image: pulumi/pulumi-nodejs:3.248.0
+image: pulumi/pulumi-nodejs:3.277.0
 
 stages: [check, preview, deploy, maintain, release]
 
@@ -34,9 +35,25 @@ default:
   before_script:
     - npm ci --cache .npm --prefer-offline
 
+# For the jobs that open a stack.
+.stack:
+  before_script:
+    - npm ci --cache .npm --prefer-offline
+    - . .ci/oss-backend.sh
+    - |
+      # The image has no kubectl. Servers on ECS do not need it, so a failed download does not fail the job.
+      if ! command -v kubectl >/dev/null; then
+        tools=$(mktemp -d)
+        curl --fail --silent --show-error --location --connect-timeout 10 --max-time 300 --output "$tools/kubectl" \
+          "$KUBECTL_MIRROR/$KUBECTL_VERSION/bin/linux/$(dpkg --print-architecture)/kubectl" &&
+          chmod +x "$tools/kubectl" && export PATH="$tools:$PATH" || echo "warning: cannot download kubectl"
+      fi
+
 variables:
   # The cache can only contain paths inside the project directory.
   PULUMI_HOME: $CI_PROJECT_DIR/.pulumi
+  KUBECTL_MIRROR: https://dl.k8s.io/release
+  KUBECTL_VERSION: v1.34.3
 
 offline:
   # Needs no cloud account or variables, so it also runs for forks.
@@ -67,7 +84,7 @@ test:
   stage: check
   timeout: 90m
   image:
-    name: pulumi/pulumi:3.248.0
+    name: pulumi/pulumi:3.277.0
     entrypoint: [""]
   rules:
     - if: $CI_PIPELINE_SOURCE == "merge_request_event"
@@ -88,7 +105,7 @@ weekly:
   interruptible: false
   image:
     # Also includes Go and every language host.
-    name: pulumi/pulumi:3.248.0
+    name: pulumi/pulumi:3.277.0
     entrypoint: [""]
   rules:
     - if: $CI_PIPELINE_SOURCE == "schedule" && $WEEKLY == "yes"
@@ -113,6 +130,7 @@ weekly:
     - MACHINES=required fnm exec --using=22 .ci/$COMMAND
 
 preview:
+  extends: .stack
   stage: preview
   needs: [offline]
   timeout: 30m
@@ -125,8 +143,9 @@ preview:
     matrix:
       - STACK: [dev, staging, prod, staging-servers, staging-agents, prod-servers, prod-agents]
   environment:
-    # GitLab treats this job as a deployment, so the environment's protection rules control who can start it.
     name: preview/$STACK
+    # Not a deployment, so a newer merge request does not block it. The environment's protection still applies.
+    action: prepare
   script:
     - |
       failed=0
@@ -152,6 +171,7 @@ pages:
 # During the consul:maintenance window, it performs any renewals that are due, and otherwise checks for drift.
 # Requires the variables of <stack> in the maintain/<stack> scope as well.
 .maintain:
+  extends: .stack
   stage: maintain
   timeout: 3h
   interruptible: false
@@ -177,6 +197,7 @@ verify-snapshots:
   # Equivalent to .github/workflows/verify-snapshots.yml. Runs on its own pipeline schedule (47 19 * * *) with the
   # variable VERIFY_SNAPSHOTS=yes. In the verify/<stack> scope, set ALIBABA_CLOUD_ACCESS_KEY_ID and _SECRET of a user with
   # only docs/ram-policy-verify.json. Snapshots contain every token, so protect those environments too.
+  extends: .stack
   stage: maintain
   timeout: 45m
   needs: []
@@ -193,6 +214,7 @@ verify-snapshots:
     - node --require ./lib/typescript-loader.js hack/verify-snapshots.ts "$STACK"
 
 .up:
+  extends: .stack
   stage: deploy
   # A rolling update waits for each server to become a healthy voter again, and must not be interrupted.
   timeout: 3h

@@ -1,3 +1,5 @@
+import { sendHttps, usesHttpsProxy } from "../lib/alicloud/https";
+
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** The API of the GitHub repository or the GitLab project in which a job runs. */
@@ -31,15 +33,36 @@ export function detectForge(env: Environment): Forge {
   };
 }
 
-export async function fetchJson(url: string, init: RequestInit): Promise<unknown> {
+interface ForgeRequest {
+  readonly method?: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body?: string;
+}
+
+export async function fetchJson(url: string, init: ForgeRequest): Promise<unknown> {
   const request = `${init.method ?? "GET"} ${url}`;
 
-  const response = await fetch(url, { ...init, signal: AbortSignal.timeout(30_000) }).catch((cause: unknown) => {
+  const { status, text } = await send(url, init).catch((cause: unknown) => {
     // fetch's own message is only "fetch failed".
     const reason = ((cause as Error).cause ?? cause) as Error;
     throw new Error(`${request}: ${reason.message}`, { cause });
   });
-  if (!response.ok) throw new Error(`${request}: ${response.status} ${(await response.text()).slice(0, 200)}`);
+  if (status >= 300) throw new Error(`${request}: ${status} ${text.slice(0, 200)}`);
 
-  return response.json();
+  return JSON.parse(text) as unknown;
+}
+
+async function send(url: string, init: ForgeRequest): Promise<{ status: number; text: string }> {
+  const signal = AbortSignal.timeout(30_000);
+
+  // fetch ignores HTTPS_PROXY.
+  if (usesHttpsProxy(url)) {
+    // GitHub rejects a request without a user agent.
+    const headers = { "user-agent": "consul-alicloud", ...init.headers };
+    const { statusCode, body } = await sendHttps({ url, method: "GET", ...init, headers, signal });
+    return { status: statusCode, text: body.toString() };
+  }
+
+  const response = await fetch(url, { ...init, signal });
+  return { status: response.status, text: await response.text() };
 }

@@ -1,8 +1,9 @@
-import { readdirSync, readFileSync } from "fs";
+import { existsSync, readdirSync, readFileSync } from "fs";
 import { join, resolve } from "path";
 import { parseDocument } from "yaml";
 import { z } from "zod";
 import { decodeText } from "../lib/contents/folder/text";
+import { findProjectFile } from "./project-file";
 
 /** The settings that identify the Consul cluster of a stack. */
 interface ClusterSettings {
@@ -30,11 +31,14 @@ const otherSettings = z.object({
 export function findRelatedContentsFolders(projectDir: string, stack: string, settings: ClusterSettings): string[] {
   const cluster = clusterIdentifiers(stack, settings);
 
-  return readdirSync(projectDir).flatMap((file) => {
+  const directory = findStackConfigDir(projectDir);
+  if (!existsSync(directory)) return [];
+
+  return readdirSync(directory).flatMap((file) => {
     const name = /^Pulumi\.(.+)\.(ya?ml|json)$/.exec(file)?.[1];
     if (name === undefined || name === stack) return [];
 
-    const other = readOtherSettings(join(projectDir, file));
+    const other = readOtherSettings(join(directory, file));
     if (!clusterIdentifiers(name, other).some((id) => cluster.includes(id))) return [];
     return [other, ...(other.apps ?? [])].flatMap(({ contents }) =>
       contents === undefined ? [] : resolve(projectDir, contents),
@@ -47,12 +51,23 @@ function clusterIdentifiers(stack: string, { serversStack, servers }: ClusterSet
   return servers?.addresses ?? [serversStack?.split("/").at(-1) ?? stack];
 }
 
+function findStackConfigDir(projectDir: string): string {
+  const projectFile = findProjectFile(projectDir);
+  if (projectFile === undefined) return projectDir;
+
+  const { stackConfigDir, config } = readPulumiFile(join(projectDir, projectFile));
+  return join(projectDir, [stackConfigDir, config].find((value) => typeof value === "string") ?? ".");
+}
+
+function readPulumiFile(file: string): { stackConfigDir?: unknown; config?: unknown } {
+  // Pulumi reads a lone CR as a line break, and the YAML library does not.
+  const text = decodeText(readFileSync(file))?.replace(/\r\n?/g, "\n");
+  return (parseDocument(text ?? "", { merge: true }).toJS() as object | null) ?? {};
+}
+
 function readOtherSettings(file: string): z.output<typeof otherSettings> {
   try {
-    // Pulumi reads a lone CR as a line break, and the YAML library does not.
-    const text = decodeText(readFileSync(file))?.replace(/\r\n?/g, "\n");
-    const document = parseDocument(text ?? "", { merge: true });
-    const config = (document.toJS() as { config?: Record<string, unknown> } | null)?.config ?? {};
+    const config = (readPulumiFile(file).config ?? {}) as Record<string, unknown>;
     const entries = Object.entries(config).map(([key, value]) => [key.replace(/^consul:/, ""), value]);
     return otherSettings.parse(Object.fromEntries(entries));
   } catch (cause) {

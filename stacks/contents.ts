@@ -1,4 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
+import { existsSync } from "fs";
 import { ContentsFolder } from "../components/contents/folder";
 import { ContentsSync } from "../components/contents/sync";
 import type { AccessTokens } from "../components/kubernetes/access-tokens";
@@ -19,13 +20,14 @@ import { Stack } from "./stack";
 
 /** Reads and validates the contents folders before any resource is created. Undefined if the stack has none. */
 export function loadContents(settings: Settings, scope: Scope): DesiredState | undefined {
-  const sources = configuredFolders(settings, ".");
+  const projectDir = findContentsRoot(settings, ".", pulumi.getRootDirectory() || ".");
+  const sources = configuredFolders(settings, projectDir);
   if (sources.length === 0) return undefined;
 
   const stack = pulumi.getStack();
   const owner = ownerOf(pulumi.getProject(), stack, scope.name);
   try {
-    const otherDirectories = findRelatedContentsFolders(".", stack, settings);
+    const otherDirectories = findRelatedContentsFolders(projectDir, stack, settings);
     const desired = loadDesiredState({ stack, owner, settings, sources, otherDirectories });
     // For a local cluster, `npm start` prints them.
     if (desired.warnings.length > 0 && settings.servers?.platform !== "local") {
@@ -35,6 +37,16 @@ export function loadContents(settings: Settings, scope: Scope): DesiredState | u
   } catch (error) {
     throw new pulumi.RunError((error as Error).message);
   }
+}
+
+/** Pulumi runs a program in the directory of its `main`. Folders that exist there stay valid, as in earlier releases. */
+export function findContentsRoot(
+  settings: Pick<Settings, "contents" | "apps">,
+  programDir: string,
+  projectDir: string,
+): string {
+  const areBesideProgram = configuredFolders(settings, programDir).every(({ directory }) => existsSync(directory));
+  return areBesideProgram ? programDir : projectDir;
 }
 
 export interface ContentsDependencies {

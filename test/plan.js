@@ -55,7 +55,7 @@ const table = {
   "system/machine-restore": { tier: "full", needs: ["machines"] },
   "system/machine-rollback": { tier: "full", needs: ["machines"] },
   "system/machine-snapshots": { tier: "full", needs: ["machines"] },
-  "system/package": { tier: "ci" },
+  "system/package": { tier: "ci", needs: ["node-24", "pulumi"] },
   "system/machine-agent": { tier: "ci", needs: ["machines"] },
   "program/user-data-size": { tier: "ci" },
   "system/node-cache": { tier: "ci", needs: ["nodes"] },

@@ -54,6 +54,7 @@ jobs:
           GITHUB_TOKEN: ${{ github.token }}
         run: |
           set -o pipefail
+          . .ci/oss-backend.sh
           node cli/bin.js preview "$STACK" --live | tee "$GITHUB_STEP_SUMMARY"
 
   up:
@@ -93,4 +94,6 @@ jobs:
           PULUMI_BACKEND_URL: ${{ vars.PULUMI_BACKEND_URL }}
           PULUMI_ACCESS_TOKEN: ${{ secrets.PULUMI_ACCESS_TOKEN }}
           PULUMI_CONFIG_PASSPHRASE: ${{ secrets.PULUMI_CONFIG_PASSPHRASE }}
-        run: pulumi up --stack "$STACK" --yes --non-interactive --suppress-outputs --policy-pack policy
+        run: |
+          . .ci/oss-backend.sh
+          pulumi up --stack "$STACK" --yes --non-interactive --suppress-outputs --policy-pack policy

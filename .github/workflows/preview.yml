@@ -11,6 +11,8 @@
 # Only the reviewers protect the secrets. A pull request runs its branch's own program and its own copy of this file, so
 # whoever can push a branch can have the passphrase printed, along with everything it decrypts. Before you approve a
 # run, review the changes to the program and to .github. The `offline` job needs no secrets and no approval.
+# In a private repository, required reviewers need GitHub Enterprise. Without them, delete the `preview` job and its
+# environments. For the roles' trust policies, see docs/operations/pipelines.md#set-up-github.
 # Store secrets only in environments, because every branch can read repository and organization secrets.
 name: preview
 on:
@@ -100,7 +102,9 @@ jobs:
           PULUMI_CONFIG_PASSPHRASE: ${{ secrets.PULUMI_CONFIG_PASSPHRASE }}
           GITHUB_TOKEN: ${{ github.token }}
           PULL_REQUEST: ${{ github.event.pull_request.number }}
-        run: node cli/bin.js preview "$STACK" --live --comment
+        run: |
+          . .ci/oss-backend.sh
+          node cli/bin.js preview "$STACK" --live --comment
       - name: Check the account and the cluster
         # Also runs after a failed preview, which it may explain. The skipped checks need write access.
         if: ${{ !cancelled() }}
@@ -108,4 +112,6 @@ jobs:
           PULUMI_BACKEND_URL: ${{ vars.PULUMI_BACKEND_URL }}
           PULUMI_ACCESS_TOKEN: ${{ secrets.PULUMI_ACCESS_TOKEN }}
           PULUMI_CONFIG_PASSPHRASE: ${{ secrets.PULUMI_CONFIG_PASSPHRASE }}
-        run: npm run --silent doctor -- "$STACK" --allow-unknown --skip dry-run --skip kubernetes-permissions
+        run: |
+          . .ci/oss-backend.sh
+          npm run --silent doctor -- "$STACK" --allow-unknown --skip dry-run --skip kubernetes-permissions

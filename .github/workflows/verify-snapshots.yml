@@ -57,6 +57,8 @@ jobs:
         with:
           role-to-assume: ${{ vars.ALIBABA_ROLE_ARN }}
           oidc-provider-arn: ${{ vars.ALIBABA_OIDC_PROVIDER_ARN }}
+          # Matches the job timeout.
+          role-session-expiration: 2700
       - name: Write the kubeconfig if the stack names a context
         env:
           CONTENT: ${{ secrets.KUBECONFIG }}
@@ -73,4 +75,6 @@ jobs:
           PULUMI_BACKEND_URL: ${{ vars.PULUMI_BACKEND_URL }}
           PULUMI_ACCESS_TOKEN: ${{ secrets.PULUMI_ACCESS_TOKEN }}
           PULUMI_CONFIG_PASSPHRASE: ${{ secrets.PULUMI_CONFIG_PASSPHRASE }}
-        run: node --require ./lib/typescript-loader.js hack/verify-snapshots.ts "$STACK"
+        run: |
+          . .ci/oss-backend.sh
+          node --require ./lib/typescript-loader.js hack/verify-snapshots.ts "$STACK"

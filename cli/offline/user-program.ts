@@ -9,8 +9,9 @@ import { recommendedVersion } from "../../lib/consul/versions/releases";
 import { FixtureProviders, FixtureRun, prodServersOutputs, UnsupportedFixtureError } from "./fixtures";
 import { createHealthyCloud, MockProviders, MockResourceResult, runProgram } from "./run-program";
 import { runsBundledProgram } from "../project/bundled-program";
+import { applyNodeArgs, getProgramDirectory } from "../project/node-args";
 import { programDir } from "../project/paths";
-import { readProject } from "../project/stack-file";
+import { getStackFileName, hasProjectFile, readProject } from "../project/stack-file";
 
 // Runs the program of a project that has installed this package and uses `ConsulCluster`.
 
@@ -22,10 +23,10 @@ const usePulumiPreview = "Run `pulumi preview` instead";
  * @throws if the project has a program that cannot run under the mocks
  */
 export function findUserProgram(directory: string, stack: string): string | undefined {
-  const hasFile = (name: string) => existsSync(join(directory, name));
-  if (!packaged || !hasFile("Pulumi.yaml") || !hasFile(`Pulumi.${stack}.yaml`)) return undefined;
+  if (!packaged || !hasProjectFile(directory)) return undefined;
+  if (!existsSync(join(directory, getStackFileName(stack, directory)))) return undefined;
 
-  const { runtime, main } = readProject(directory);
+  const { runtime, main, nodeArgs = "" } = readProject(directory);
   if (runsBundledProgram(directory, main)) return undefined;
   if (runtime !== "nodejs") {
     throw new Error(`only Node.js programs can be previewed offline; this one uses ${runtime}. ${usePulumiPreview}`);
@@ -42,6 +43,8 @@ export function findUserProgram(directory: string, stack: string): string | unde
       "this project does not use this installation of consul-alicloud. Run `npx consul-alicloud preview` in the project",
     );
   }
+
+  applyNodeArgs(nodeArgs, getProgramDirectory(directory, main));
   return entry;
 }
 

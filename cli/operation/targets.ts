@@ -5,6 +5,7 @@ import { readAgentStacks } from "../deployment/servers-stack";
 import type { Stack } from "../deployment/stack";
 import { showProgress } from "../framework/output";
 import { Edit, formatEdit } from "../project/edit-stack-file";
+import { getStackFileName } from "../project/stack-file";
 import { createDeployer } from "./create-deployer";
 import type { Deployer } from "./deployer";
 
@@ -76,5 +77,5 @@ export function formatFileEdits(deployment: Stack, edits: readonly Edit[]): stri
 }
 
 export function getFileName({ name }: Stack): string {
-  return `Pulumi.${name}.yaml`;
+  return getStackFileName(name);
 }

@@ -1,15 +1,11 @@
-import { existsSync } from "fs";
-import { join } from "path";
-import { packaged } from "../../lib/hints";
+import { join, relative } from "path";
 import { Change, parseChanges } from "../../policy/check-preview";
 import { extractContentsDiff } from "../../policy/contents";
 import { rules } from "../../policy/rules";
 import { showProgress } from "../framework/output";
+import { findPolicyPack } from "../project/packages";
 import { programDir } from "../project/paths";
 import { Job, runTool } from "./job";
-
-/** Relative to a project. */
-export const policyPackPath = packaged ? "node_modules/consul-alicloud/dist/policy" : "policy";
 
 export interface LivePreview {
   /** If false, the changes are incomplete. */
@@ -22,8 +18,8 @@ export interface LivePreview {
 /** The options of every `pulumi preview` and `pulumi up` of a pipeline. */
 export function listPulumiOptions({ directory }: Job, stack: string): string[] {
   // The deployed commit may use a release of the package that has no policy pack.
-  const hasOwnPack = existsSync(join(directory, policyPackPath, "PulumiPolicy.yaml"));
-  const pack = hasOwnPack ? policyPackPath : join(programDir, "policy");
+  const ownPack = findPolicyPack(directory);
+  const pack = ownPack === undefined ? join(programDir, "policy") : relative(directory, ownPack);
 
   return ["--stack", stack, "--non-interactive", "--suppress-outputs", "--policy-pack", pack];
 }

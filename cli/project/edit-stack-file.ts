@@ -1,10 +1,10 @@
-import { existsSync, readFileSync, realpathSync, renameSync, statSync, writeFileSync } from "fs";
-import { join } from "path";
+import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, statSync, writeFileSync } from "fs";
+import { dirname, join } from "path";
 import { isDeepStrictEqual } from "util";
 import { parse } from "yaml";
 import { detectEncoding } from "./go-yaml";
-import { programDir, projectDir } from "./paths";
-import { readProject } from "./stack-file";
+import { projectDir } from "./paths";
+import { getStackFileName, readProject, resolvePulumiFile } from "./stack-file";
 import { editYaml, formatInline, Path } from "./yaml-edit";
 
 /** A change to one `consul:` setting. */
@@ -28,10 +28,10 @@ export function formatEdit({ path, value }: Edit): string {
  * @throws with the edits to make manually, if an edit would have another effect as well, for example through a YAML anchor
  */
 export function editStackFile(stack: string, edits: readonly Edit[], directory = projectDir): void {
-  const fileName = `Pulumi.${stack}.yaml`;
+  const fileName = getStackFileName(stack, directory);
   const file = join(directory, fileName);
   // The npm package runs the local cluster from a bundled stack file until the project has its own.
-  const source = existsSync(file) ? realpathSync(file) : join(programDir, fileName);
+  const source = realpathSync(resolvePulumiFile(directory, fileName));
   const original = readFileSync(source);
 
   const originalText = new TextDecoder(detectEncoding(original), { fatal: true }).decode(original);
@@ -41,6 +41,7 @@ export function editStackFile(stack: string, edits: readonly Edit[], directory =
   let text = originalText.replace(/\r(?!\n)/g, "\n");
   for (const edit of edits) {
     try {
+      if (fileName.endsWith(".json")) throw new Error("only stack files in YAML can be edited");
       text = applyEdit(text, edit, directory);
     } catch (cause) {
       const manualEdits = edits.map(formatEdit).join(", ");
@@ -53,6 +54,7 @@ export function editStackFile(stack: string, edits: readonly Edit[], directory =
 
   const destination = existsSync(file) ? source : file;
   const temporary = `${destination}.${process.pid}.tmp`;
+  mkdirSync(dirname(destination), { recursive: true });
   writeFileSync(temporary, encodeLike(original, text), { mode: statSync(source).mode });
   renameSync(temporary, destination);
 }

@@ -1,8 +1,9 @@
 import { existsSync, readdirSync, readFileSync } from "fs";
-import { join } from "path";
+import { basename, extname, join } from "path";
 import { packaged } from "../../lib/hints";
 import { jsonSchema } from "../../settings";
 import type { JsonSchema } from "../../settings/json-schema";
+import { findProjectFile } from "../../settings/project-file";
 import { parseGoYaml, YamlMap, YamlValue } from "./go-yaml";
 import { programDir, projectDir } from "./paths";
 import { createPlaceholder } from "./placeholder";
@@ -25,6 +26,15 @@ export interface ProjectFile {
   readonly runtime: string | undefined;
   /** Path of the program, if it is not the project directory. */
   readonly main: string | undefined;
+  /** `runtime.options.nodeargs` */
+  readonly nodeArgs: string | undefined;
+  /** `runtime.options.packagemanager` */
+  readonly packageManager: string | undefined;
+  /** `backend.url`, which PULUMI_BACKEND_URL overrides. */
+  readonly backendUrl: string | undefined;
+  readonly requiredPulumiVersion: string | undefined;
+  /** The directory of the stack files, relative to the project. */
+  readonly stackConfigDir: string;
   /** Project-level configuration, which a stack file can override. */
   readonly config: Record<string, string>;
 }
@@ -39,17 +49,34 @@ export const contentsSettings: readonly string[] = [
 
 /** Unlike `readProject`, this does not fall back to the package's own file. */
 export function hasProjectFile(directory = projectDir): boolean {
-  return ["Pulumi.yaml", "Pulumi.yml", "Pulumi.json"].some((name) => existsSync(join(directory, name)));
+  return findProjectFile(directory) !== undefined;
+}
+
+/** Returns where Pulumi looks for a stack's file, relative to the project. The file may not exist. */
+export function getStackFileName(stack: string, directory = projectDir): string {
+  const { folder, extension } = readStackFileLayout(directory);
+  return join(folder, `Pulumi.${stack}${extension}`);
+}
+
+function readStackFileLayout(directory: string): { folder: string; extension: string } {
+  const projectFile = findProjectFile(directory);
+  if (projectFile === undefined) return { folder: ".", extension: ".yaml" };
+
+  return { folder: readProject(directory).stackConfigDir, extension: extname(projectFile) };
 }
 
 export function hasStackFile(stack: string): boolean {
-  return existsSync(resolvePulumiFile(projectDir, `Pulumi.${stack}.yaml`));
+  return existsSync(resolvePulumiFile(projectDir, getStackFileName(stack)));
 }
 
 /** Returns the sorted names of the stacks that have a stack file. */
 export function listStackNames(directory = projectDir): string[] {
-  return readdirSync(directory)
-    .flatMap((entry) => /^Pulumi\.(.+)\.yaml$/.exec(entry)?.[1] ?? [])
+  const { folder, extension } = readStackFileLayout(directory);
+  if (!existsSync(join(directory, folder))) return [];
+
+  return readdirSync(join(directory, folder))
+    .filter((entry) => extname(entry) === extension)
+    .flatMap((entry) => /^Pulumi\.(.+)\.\w+$/.exec(entry)?.[1] ?? [])
     .sort();
 }
 
@@ -59,7 +86,7 @@ export function listStackNames(directory = projectDir): string[] {
  * @throws if the file is missing or invalid
  */
 export function readStackFile(stack: string, directory = projectDir): StackFile {
-  const fileName = `Pulumi.${stack}.yaml`;
+  const fileName = getStackFileName(stack, directory);
   if (!existsSync(resolvePulumiFile(directory, fileName))) {
     const available = listStackNames(directory).join(", ") || "none";
     throw new Error(`stack file ${fileName} not found; available stacks: ${available}`);
@@ -83,7 +110,7 @@ export function readStackFile(stack: string, directory = projectDir): StackFile 
 
 /** Reads Pulumi.yaml. */
 export function readProject(directory = projectDir): ProjectFile {
-  return parsePulumiFile(directory, "Pulumi.yaml", (file) => {
+  return parsePulumiFile(directory, findProjectFile(directory) ?? "Pulumi.yaml", (file) => {
     const name = file.get("name");
     if (typeof name !== "string") throw new Error("name: the project name is missing");
 
@@ -93,15 +120,24 @@ export function readProject(directory = projectDir): ProjectFile {
       if (value !== null) config[key] = encodeConfigValue(value, key, []);
     }
 
-    const runtime = file.get("runtime") ?? null;
-    const asString = (value: YamlValue | undefined) => (typeof value === "string" ? value : undefined);
     return {
       name,
-      runtime: asString(isMap(runtime) ? runtime.get("name") : runtime),
-      main: asString(file.get("main")),
+      runtime: getString(file, "runtime", "name") ?? getString(file, "runtime"),
+      main: getString(file, "main"),
+      nodeArgs: getString(file, "runtime", "options", "nodeargs"),
+      packageManager: getString(file, "runtime", "options", "packagemanager"),
+      backendUrl: getString(file, "backend", "url"),
+      requiredPulumiVersion: getString(file, "requiredPulumiVersion"),
+      // A string in `config` is the earlier spelling.
+      stackConfigDir: getString(file, "stackConfigDir") ?? getString(file, "config") ?? ".",
       config,
     };
   });
+}
+
+function getString(value: YamlValue | undefined, ...[key, ...rest]: string[]): string | undefined {
+  if (key === undefined) return typeof value === "string" ? value : undefined;
+  return isMap(value) ? getString(value.get(key), ...rest) : undefined;
 }
 
 /**
@@ -122,7 +158,7 @@ export function loadPlaintextConfig(stack: string): Record<string, string> {
   const { config, unresolved } = readStackFile(stack);
   if (unresolved.length > 0) {
     throw new Error(
-      `Pulumi.${stack}.yaml: ${unresolved.join(", ")}: only the Pulumi CLI can read encrypted values and ESC ` +
+      `${getStackFileName(stack)}: ${unresolved.join(", ")}: only the Pulumi CLI can read encrypted values and ESC ` +
         "environments. Use plaintext values for a local cluster",
     );
   }
@@ -168,9 +204,9 @@ function getScalarDefaults(): Record<string, string> {
 /**
  * Returns the path of a project or stack file. The npm package falls back to its bundled files for the local cluster.
  */
-function resolvePulumiFile(directory: string, fileName: string): string {
+export function resolvePulumiFile(directory: string, fileName: string): string {
   const path = join(directory, fileName);
-  return packaged && !existsSync(path) ? join(programDir, fileName) : path;
+  return packaged && !existsSync(path) ? join(programDir, `${basename(fileName, extname(fileName))}.yaml`) : path;
 }
 
 /** Parses a project or stack file and passes it to `interpret`. Prefixes any error with the file name. */

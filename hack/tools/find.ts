@@ -56,6 +56,11 @@ const sourcesByTool = {
     condaProgram: "consul",
     hint: "download https://releases.hashicorp.com/consul/1.7.3/ and rename the binary to consul-1.7",
   },
+  "node-24": {
+    conda: { name: "nodejs", version: "24.16.0" },
+    condaProgram: "node",
+    hint: "download it from https://nodejs.org/, and link its bin/node as node-24",
+  },
   crane: { conda: { name: "crane", version: "0.21.6" }, goModule: "crane", hint: "install Go" },
   kwok: { goModule: "kwok", hint: "install Go" },
   coredns: { goModule: "coredns", hint: "install Go" },

@@ -11,7 +11,7 @@ template:
   quickstart: |
     Install the package from the repository of this template, and set the region:
 
-      npm install git+https://HOST/consul-alicloud.git#TAG
+      npm install --allow-git=root git+https://HOST/consul-alicloud.git#TAG
       pulumi config set alicloud:region eu-central-1
 
     To try the Consul release of index.ts on this machine first:

@@ -64,6 +64,9 @@ describe("`pulumi new` with the project template", function () {
     const { peerDependencies = {}, devDependencies: repoDevDependencies = {} } = read("package.json");
     deepEqual({ ...peerDependencies, ...dependencies }, peerDependencies);
     deepEqual({ ...repoDevDependencies, ...devDependencies }, repoDevDependencies);
-    match(readFileSync(join(programDir, "templates/typescript/Pulumi.yaml"), "utf8"), /npm install git\+https:/);
+    match(
+      readFileSync(join(programDir, "templates/typescript/Pulumi.yaml"), "utf8"),
+      /npm install --allow-git=root git\+https:/,
+    );
   });
 });

@@ -1,13 +1,29 @@
 import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
-import { chmodSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "fs";
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { parse } from "yaml";
 import { renderGithubFiles } from "../../cli/commands/init/pipelines/github";
 import { renderGitlabPipeline } from "../../cli/commands/init/pipelines/gitlab";
+import { listConnectCommands } from "../../cli/commands/init/pipelines/scripts";
 import { programDir } from "../../cli/project/paths";
+import { findOnPath } from "../../cli/tools/consul-binary";
 import { startCommand } from "../support/docs/shell";
 import { FakeForge, startFakeForge } from "../support/fake-forge";
+import { writeFiles } from "../support/files";
+import { plainProject, toGithubScript, toGitlabScript } from "../support/pipelines";
+import { readProjectFile } from "../support/project-files";
 
 interface Step {
   readonly name?: string;
@@ -51,6 +67,7 @@ describe("CI pipeline scripts", function () {
     const record = 'echo "$*" >>"$CALLS"; case " $* " in *" ${FAILING:-none} "*) exit 1 ;; esac';
     writeFakeCommand("npm", record);
     writeFakeCommand("sleep", "");
+    writeFakeCommand("kubectl", "");
     writeFakeCommand("node", `[ "$2" != preview ] || exec '${process.execPath}' "$@"; ${record}`);
   });
   beforeEach(() => Object.assign(forge, { labels: ["not-allow-replacement"], merged: false, comments: [] }));
@@ -123,7 +140,7 @@ describe("CI pipeline scripts", function () {
     }
   });
 
-  const args = { stacks: ["prod"], directory: "." };
+  const args = plainProject;
   const newWorkflow = parse(Object.values(renderGithubFiles(args))[1] ?? "") as Workflow;
   const newGitlab = parse(renderGitlabPipeline(args)) as typeof gitlab;
   const getNewGithubScript = (task: string) => `TASK=${task}\n${newWorkflow.jobs.run?.steps?.at(-1)?.run ?? ""}`;
@@ -169,6 +186,66 @@ describe("CI pipeline scripts", function () {
       });
     });
   }
+
+  it("name a stack with its organization, and its environments without", async () => {
+    const qualified = { ...plainProject, stacks: ["me/dev", "acme/prod"] };
+    const [workflow = "", jobWorkflow = ""] = Object.values(renderGithubFiles(qualified));
+    const pipeline = renderGitlabPipeline(qualified);
+
+    for (const script of [toGithubScript(jobWorkflow, "run"), toGitlabScript(pipeline, "consul-maintain")]) {
+      match((await run(script, "update", { TASK: "maintain" })).calls, /due acme\/prod --apply --no-patches/);
+    }
+    doesNotMatch(workflow, /acme/);
+    doesNotMatch(pipeline, /(STACK|needs):.*acme/);
+  });
+
+  it("pass the Alibaba Cloud credentials to an S3 backend only if it has an endpoint and no credentials", async () => {
+    const oss = "s3://state?endpoint=https://s3.oss-cn-hangzhou.aliyuncs.com&region=cn-hangzhou";
+    const print = 'echo "$AWS_ACCESS_KEY_ID,$AWS_SECRET_ACCESS_KEY,$AWS_SESSION_TOKEN"';
+    const env = {
+      ...{ ALIBABA_CLOUD_ACCESS_KEY_ID: "id", ALIBABA_CLOUD_ACCESS_KEY_SECRET: "secret" },
+      ...{ ALIBABA_CLOUD_SECURITY_TOKEN: "token", AWS_SECRET_ACCESS_KEY: "", AWS_SESSION_TOKEN: "" },
+    };
+    writeFiles(directory, { "Pulumi.yaml": `backend:\n  url: ${oss}\n` });
+
+    for (const script of [listConnectCommands(plainProject).join("\n"), readProjectFile(".ci/oss-backend.sh")]) {
+      const getCredentials = async (PULUMI_BACKEND_URL: string, AWS_ACCESS_KEY_ID = "") => {
+        const variables = { ...env, PULUMI_BACKEND_URL, AWS_ACCESS_KEY_ID };
+        return (await run(`cd '${directory}'\n${script}\n${print}`, "update", variables)).out.trim();
+      };
+
+      deepEqual(
+        {
+          inVariable: await getCredentials(oss),
+          inProjectFile: await getCredentials(""),
+          aws: await getCredentials("s3://state?region=eu-west-1"),
+          ownKey: await getCredentials(oss, "own"),
+        },
+        { inVariable: "id,secret,token", inProjectFile: "id,secret,token", aws: ",,", ownKey: "own,," },
+      );
+    }
+  });
+
+  it("download kubectl on GitLab, and continue without it if that fails", async () => {
+    const image = join(directory, "image");
+    writeFiles(image, { "mirror/v1.34.3/bin/linux/arm64/kubectl": "#!/bin/sh\necho kubectl runs\n" });
+    mkdirSync(join(image, "bin"));
+    for (const name of ["cat", "chmod", "curl", "mktemp"])
+      symlinkSync(findOnPath(name) ?? name, join(image, "bin", name));
+    for (const name of ["dpkg", "npm"])
+      writeFileSync(join(image, "bin", name), "#!/bin/sh\necho arm64\n", { mode: 0o755 });
+
+    for (const [pipeline, job] of [
+      [renderGitlabPipeline(plainProject), ".consul"],
+      [readProjectFile(".gitlab-ci.yml"), ".stack"],
+    ] as const) {
+      const script = `PATH='${image}/bin'\n${toGitlabScript(pipeline, job)}\nkubectl || echo continued`;
+      const env = { TMPDIR: image, KUBECTL_VERSION: "v1.34.3" };
+
+      match((await run(script, "update", { ...env, KUBECTL_MIRROR: `file://${image}/mirror` })).out, /kubectl runs\n$/);
+      match((await run(script, "update", { ...env, KUBECTL_MIRROR: `file://${image}` })).out, /^continued$/m);
+    }
+  });
 
   it("never call a failed preview safe, even if Pulumi printed nothing", async () => {
     for (const output of [{}, { PREVIEW: "/dev/null" }] as Record<string, string>[]) {

@@ -5,6 +5,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { renderGithubFiles } from "../../cli/commands/init/pipelines/github";
 import { programDir } from "../../cli/project/paths";
+import { plainProject } from "../support/pipelines";
 import { findToolOrSkip } from "../support/tools";
 
 /** actionlint checks the workflow syntax, expression contexts, and the inputs of each action. */
@@ -32,22 +33,29 @@ describe("actionlint on the GitHub Actions workflows", function () {
     });
   }
 
-  it("finds no problem in the workflows that init writes", () => {
-    const repository = mkdtempSync(join(tmpdir(), "workflows-"));
-    const files = renderGithubFiles({ stacks: ["1e3", "no", "acme/prod.sh"], directory: "infra/con sul" });
-    try {
-      for (const folder of [".git", ".github/workflows"]) mkdirSync(join(repository, folder), { recursive: true });
-      for (const [path, text] of Object.entries(files)) writeFileSync(join(repository, path), text);
-
-      const { status, stdout } = spawnSync(actionlint, ["-shellcheck=", "-pyflakes="], {
-        cwd: repository,
-        encoding: "utf8",
+  for (const offlinePreview of [false, true]) {
+    it(`finds no problem in the workflows that init writes, with ${offlinePreview ? "an offline" : "a live"} preview`, () => {
+      const repository = mkdtempSync(join(tmpdir(), "workflows-"));
+      const files = renderGithubFiles({
+        ...plainProject,
+        stacks: ["1e3", "no", "acme/prod.sh"],
+        directory: "infra/con sul",
+        offlinePreview,
       });
-      equal(status, 0, stdout);
-    } finally {
-      rmSync(repository, { recursive: true });
-    }
-  });
+      try {
+        for (const folder of [".git", ".github/workflows"]) mkdirSync(join(repository, folder), { recursive: true });
+        for (const [path, text] of Object.entries(files)) writeFileSync(join(repository, path), text);
+
+        const { status, stdout } = spawnSync(actionlint, ["-shellcheck=", "-pyflakes="], {
+          cwd: repository,
+          encoding: "utf8",
+        });
+        equal(status, 0, stdout);
+      } finally {
+        rmSync(repository, { recursive: true });
+      }
+    });
+  }
 
   const mutations: [defect: string, file: string, from: string, to: string, expectedError: RegExp][] = [
     ["a dependency on an unknown job", "deploy.yml", "needs: dev", "needs: devel", /job "staging" needs job "devel"/],

@@ -1,7 +1,8 @@
-import { writeFileSync } from "fs";
-import { join } from "path";
-import { throwAsUsageError } from "../../framework/command";
+import { mkdirSync, writeFileSync } from "fs";
+import { dirname, join } from "path";
+import { throwAsUsageError, UsageError } from "../../framework/command";
 import { showProgress } from "../../framework/output";
+import { getStackFileName } from "../../project/stack-file";
 import type { Report } from "../../report/define-report";
 import { ConnectionOptions, Environment, resolveEndpoint } from "./connection";
 import { describeEndpoint, withConnectionPool } from "./http-client";
@@ -33,7 +34,7 @@ export async function adoptCluster(
 
   const stack = options.stack ?? /^[a-z0-9_-]+$/.exec(cluster.datacenter ?? "")?.[0] ?? "adopted";
   const strategies = planAdoption(cluster, stack).map((strategy): PlanWithStackFile => {
-    const file = `Pulumi.${stack}${stackSuffixes[strategy.way]}.yaml`;
+    const file = getStackFileName(stack + stackSuffixes[strategy.way], directory);
     const content = renderStackFile(cluster, strategy, endpoint.ca);
     const written = writeIfAbsent(join(directory, file), content);
     return { ...strategy, file, content, written };
@@ -50,6 +51,10 @@ export async function adoptCluster(
 
 /** @returns whether the file was written */
 function writeIfAbsent(path: string, content: string): boolean {
+  if (path.endsWith(".json"))
+    throw new UsageError("`adopt` writes stack files in YAML. Convert Pulumi.json to Pulumi.yaml");
+  mkdirSync(dirname(path), { recursive: true });
+
   try {
     writeFileSync(path, content, { flag: "wx" });
     return true;

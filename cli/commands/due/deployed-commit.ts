@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { Job, runTool, ToolResult } from "../../pipeline/job";
+import { planInstallation } from "../../project/packages";
 
 /**
  * Runs `work` in a temporary checkout of a commit, with its packages installed.
@@ -31,9 +32,11 @@ export async function withDeployedCommit<T>(
     if (!isCheckedOut) throw new Error(`cannot check out ${commit}: ${stderr.trim()}`);
 
     const deployed = { ...job, directory: join(checkout, projectPath) };
-    const install = await runTool(deployed, ["npm", "ci", "--no-audit", "--no-fund"]);
+    const { directory, command } = planInstallation(deployed.directory);
+    const quiet = command[0] === "npm" ? ["--no-audit", "--no-fund"] : [];
+    const install = await runTool({ ...job, directory }, [...command, ...quiet]);
     if (install.status !== 0) {
-      throw new Error(`\`npm ci\` failed in the deployed commit ${commit}. See the errors above`);
+      throw new Error(`\`${command.join(" ")}\` failed in the deployed commit ${commit}. See the errors above`);
     }
 
     return await work(deployed);

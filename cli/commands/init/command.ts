@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { formatDocsPath } from "../../../lib/hints";
-import { defineCommand, formatExamples, Subcommand } from "../../framework/command";
+import { defineCommand, formatExamples, Subcommand, UsageError } from "../../framework/command";
 
 const description = `Create a stack for three Consul servers on ECS and an agent on every node of an ACK cluster. \
 Finds the VPC, vSwitches in three zones, free addresses, an image and an instance type that is in stock, writes \
@@ -52,12 +52,19 @@ export function createInitCommand(): Subcommand {
             "write pipelines that preview, deploy and maintain the project's stacks; without [stack], write only those",
           ).choices(["github", "gitlab"] as const),
         )
+        .option(
+          "--offline-preview",
+          "with --pipelines: give pull requests no credentials. Otherwise, whoever can push a branch can read the " +
+            "management token, unless your plan has required reviewers or protected environments",
+        )
         .option("--files-only", "write the files, but do not run pulumi or npm")
         .option("--dry-run", "print the stack files and pipelines, and write nothing")
         .option("--json", "print the result as JSON, and never prompt")
         .addHelpText("after", examples),
 
     async ({ args: [stack], options, write }) => {
+      if (options.offlinePreview && !options.pipelines) throw new UsageError("--offline-preview needs --pipelines");
+
       if (stack === undefined) {
         const { runInitPipelines } = await import("./init-pipelines");
         return runInitPipelines(options, write);

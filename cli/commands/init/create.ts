@@ -94,7 +94,7 @@ async function createProject({ project, pulumi }: CreateArgs, undoSteps: Undo[])
     const exists = lstatSync(path, { throwIfNoEntry: false }) !== undefined;
     if (!exists) undoSteps.push(() => rmSync(path, { recursive: true, force: true }));
   }
-  showProgress("installing consul-alicloud in this directory");
+  showProgress(`installing ${project.install.name} in this directory`);
   await installPackage(project.install);
 }
 

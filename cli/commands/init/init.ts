@@ -13,6 +13,7 @@ import { assertFilesAbsent, createStacks, renderStackFiles } from "./create";
 import { discover } from "./discover";
 import { InitOptions, Plan, Warn } from "./model";
 import { chooseDatacenter, listNewStacks } from "./names";
+import { inspectBackend } from "./pipelines/backend";
 import { assertPipelinesAbsent, planPipelines, warnAboutInstallation, warnAboutUnlistedStack } from "./pipelines/plan";
 import { planProjectSetup } from "./project";
 import { ask, hasTerminal, InterruptedError } from "./prompt";
@@ -64,7 +65,9 @@ async function init(stack: string, options: InitOptions): Promise<InitReport> {
   warnAboutPrivateEndpoint(plan, warn);
 
   const newStacks = stacks.map((newStack) => ({ ...newStack, environment: plan.environment }));
-  const pipelines = options.pipelines && planPipelines(options.pipelines, projectDir, newStacks, warn);
+  const { pipelines: forge, offlinePreview } = options;
+  const backend = forge ? inspectBackend(projectDir, { runsPulumi: !filesOnly }) : {};
+  const pipelines = forge && planPipelines({ forge, backend, offlinePreview }, projectDir, newStacks, warn);
   if (pipelines && !dryRun) assertPipelinesAbsent(pipelines, projectDir);
 
   const args = { plan, stacks, project, pipelines, pulumi, secretsProvider };

@@ -14,6 +14,7 @@ export interface InitOptions {
   readonly allowUnencryptedSystemDisk?: boolean;
   readonly context?: string;
   readonly secretsProvider?: string;
+  readonly offlinePreview?: boolean | undefined;
   readonly pipelines?: Forge;
   readonly filesOnly?: boolean;
   readonly dryRun?: boolean;

@@ -1,5 +1,6 @@
 import { schema } from "../../../settings";
 import { UsageError } from "../../framework/command";
+import { getStackFileName } from "../../project/stack-file";
 import { Environment } from "./model";
 
 /** A stack to create. With two stacks, the server stack comes first. */
@@ -25,7 +26,7 @@ export function listNewStacks(ref: string, twoStacks: boolean): [NewStack, ...Ne
           "hyphens, underscores and periods, starting with a letter or a digit",
       );
     }
-    return { ref: ref + suffix, name, file: `Pulumi.${name}.yaml`, role };
+    return { ref: ref + suffix, name, file: getStackFileName(name), role };
   };
 
   return twoStacks ? [describe("-servers", "servers"), describe("-agents", "agents")] : [describe("", "all")];

@@ -6,6 +6,7 @@ import { promisify } from "util";
 import { formatDocsPath, packaged } from "../../../lib/hints";
 import { UsageError } from "../../framework/command";
 import { bundledProgramEntry, runsBundledProgram } from "../../project/bundled-program";
+import { findMissingSdk, listNpmOptions } from "../../project/packages";
 import { programDir, projectDir } from "../../project/paths";
 import { hasProjectFile, readProject } from "../../project/stack-file";
 
@@ -27,8 +28,15 @@ export interface ProjectSetup {
   readonly name: string;
   /** Contents by file name. */
   readonly files: Readonly<Record<string, string>>;
-  /** The argument of `npm install`, if the package is not installed in the project. */
-  readonly install: string | undefined;
+  readonly install: InstallCommand | undefined;
+}
+
+/** Adds a package that the project lacks. */
+export interface InstallCommand {
+  readonly name: string;
+  readonly manager: "npm" | "pnpm";
+  readonly options: readonly string[];
+  readonly source: string;
 }
 
 /** @throws UsageError if the directory has a program that does not read stack files */
@@ -36,11 +44,13 @@ export function planProjectSetup(): ProjectSetup {
   if (!packaged) return { name: readProject().name, files: {}, install: undefined };
 
   const hasFile = (name: string) => existsSync(join(projectDir, name));
-  const install = isInstalled() ? undefined : findPackageSource();
+  const install = planInstall();
 
   if (hasProjectFile()) {
     const { name, main } = readProject();
-    if (hasFile("Pulumi.yaml") && runsBundledProgram(projectDir, main)) return { name, files: {}, install };
+    if (hasFile("Pulumi.json"))
+      throw new UsageError("`init` writes stack files in YAML. Convert Pulumi.json to Pulumi.yaml");
+    if (runsBundledProgram(projectDir, main)) return { name, files: {}, install };
 
     throw new UsageError(
       "this Pulumi project has a program of its own, which would not read the stack file. Run `init` in an empty " +
@@ -52,6 +62,16 @@ export function planProjectSetup(): ProjectSetup {
   if (!hasFile("package.json")) files["package.json"] = '{\n  "name": "consul",\n  "private": true\n}\n';
   if (!hasFile(".gitignore")) files[".gitignore"] = "node_modules/\n";
   return { name: "consul", files, install };
+}
+
+function planInstall(): InstallCommand | undefined {
+  if (!isInstalled()) {
+    const source = findPackageSource();
+    return { name: packageName, manager: "npm", options: listNpmOptions(source), source: `${packageName}@${source}` };
+  }
+
+  const source = findMissingSdk(projectDir);
+  return source === undefined ? undefined : { name: "the Pulumi SDK", manager: "pnpm", options: [], source };
 }
 
 function isInstalled(): boolean {
@@ -80,14 +100,19 @@ function findPackageSource(): string {
   }
 
   const path = /^file:(.*)/.exec(source)?.[1];
-  return `${packageName}@${path === undefined || isAbsolute(path) ? source : `file:${resolve(installRoot, path)}`}`;
+  return path === undefined || isAbsolute(path) ? source : `file:${resolve(installRoot, path)}`;
 }
 
-export async function installPackage(source: string): Promise<void> {
+export function formatInstallCommand({ manager, options, source }: InstallCommand): string {
+  return [manager, manager === "npm" ? "install" : "add", ...options, `'${source}'`].join(" ");
+}
+
+export async function installPackage({ manager, options, source }: InstallCommand): Promise<void> {
+  const args = manager === "npm" ? ["install", "--prefix", projectDir, "--no-audit", "--no-fund"] : ["add"];
   try {
-    await promisify(execFile)("npm", ["install", "--prefix", projectDir, "--no-audit", "--no-fund", source]);
+    await promisify(execFile)(manager, [...args, ...options, source], { cwd: projectDir });
   } catch (cause) {
-    const { stderr = "", message } = cause as Error & { stderr?: string };
-    throw new Error(`npm install failed: ${stderr.trim() || message}`, { cause });
+    const { stdout = "", stderr = "", message } = cause as Error & { stdout?: string; stderr?: string };
+    throw new Error(`${manager} install failed: ${stderr.trim() || stdout.trim() || message}`, { cause });
   }
 }

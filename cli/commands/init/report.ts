@@ -7,6 +7,7 @@ import { StackFile } from "./create";
 import { InitOptions, Plan } from "./model";
 import { NewStack } from "./names";
 import { Pipelines } from "./pipelines/plan";
+import { formatInstallCommand, InstallCommand } from "./project";
 import { listNeededMirrors } from "./render";
 
 /** The result of `init`, as `--json` prints it. */
@@ -59,12 +60,12 @@ export function buildReport(
   return { ok: true, stacks, ...settings, needsMirror: download || image, warnings, next, tryLocally };
 }
 
-/** @param install the argument of the `npm install` that the project needs, if any */
+/** @param install the command that installs what the project lacks, if anything */
 export function listNextCommands(
   plan: Plan,
   stacks: readonly NewStack[],
   { filesOnly }: InitOptions,
-  install: string | undefined,
+  install: InstallCommand | undefined,
 ): string[] {
   const { download, image } = listNeededMirrors(plan);
   const mirrorOptions = [
@@ -74,7 +75,7 @@ export function listNextCommands(
   ];
 
   return [
-    ...(filesOnly && install !== undefined ? [`npm install '${install}'`] : []),
+    ...(filesOnly && install !== undefined ? [formatInstallCommand(install)] : []),
     ...(filesOnly ? stacks.map(({ ref }) => `pulumi stack init ${ref}`) : []),
     ...(mirrorOptions.length > 0
       ? [formatCommand("mirror", `${mirrorOptions.join(" ")} --version ${recommendedVersion}`)]
@@ -124,10 +125,14 @@ function describeAlerts({ stacks: [serversStack] }: InitReport): string[] {
   ];
 }
 
-export function describePipelines({ files, stacks }: Pipelines): string {
+export function describePipelines({ files, stacks, offlinePreview }: Pipelines): string {
   return [
     `Wrote ${files.map(({ file }) => file).join(" and ")}.`,
     `Every merge deploys ${stacks.join(", then ")}.`,
+    offlinePreview
+      ? "Pull requests get an offline preview. On GitHub Free, any branch of a private repository can still read secrets."
+      : "A pull request's preview can read the management token, so a person must approve it. In a private repository,\n" +
+        "that needs GitHub Enterprise or GitLab Premium. On another plan, write the pipelines with --offline-preview.",
     `Give the jobs their credentials before you push: ${formatDocsPath("operations/pipelines.md")}`,
   ].join("\n");
 }

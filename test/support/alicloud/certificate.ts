@@ -1,12 +1,13 @@
 import { generatePrivateKey, issueSelfSignedCert } from "../../../cli/local-cluster/certificates";
 
-/** A self-signed certificate for 127.0.0.1. */
-export async function createCertificate(): Promise<{ key: string; cert: string }> {
+/** A self-signed certificate for 127.0.0.1, and optionally for host names. */
+export async function createCertificate(dnsNames: string[] = []): Promise<{ key: string; cert: string }> {
   const { privateKeyPem } = generatePrivateKey({ algorithm: "ECDSA", ecdsaCurve: "P256" }).outputs;
   const inputs = {
     privateKeyPem,
     isCaCertificate: true,
     subject: { commonName: "fake-alicloud" },
+    dnsNames,
     ipAddresses: ["127.0.0.1"],
     allowedUses: ["cert_signing", "digital_signature", "server_auth"],
     validityPeriodHours: 24,

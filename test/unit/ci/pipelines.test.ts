@@ -4,6 +4,7 @@ import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSyn
 import { tmpdir } from "os";
 import { join } from "path";
 import { parse } from "yaml";
+import { pulumiVersion } from "../../../cli/commands/init/pipelines/model";
 import { environments } from "../../../cli/offline/fixtures";
 import { programDir } from "../../../cli/project/paths";
 import { recommendedVersion } from "../../../lib/consul/versions/releases";
@@ -13,6 +14,7 @@ interface GithubStep {
   name?: string;
   uses?: string;
   run?: string;
+  env?: Record<string, string>;
   with?: Record<string, unknown>;
 }
 
@@ -64,7 +66,6 @@ const gitlabText = readProjectFile(".gitlab-ci.yml");
 const gitlabJobs = parse(gitlabText) as Record<string, GitlabJob>;
 
 const packageJson = JSON.parse(readProjectFile("package.json")) as { version: string; engines: { node: string } };
-const { version: pulumiVersion } = require("@pulumi/pulumi/package.json") as { version: string };
 
 /** The stacks that the pipelines deploy, in order. */
 const deployedStacks = environments.filter((name) => name !== "local");
@@ -184,34 +185,27 @@ describe("the GitHub and GitLab pipelines", () => {
     }
   });
 
-  it("use the Pulumi CLI version that matches the SDK", () => {
-    match(setupAction, new RegExp(`pulumi-version: ${pulumiVersion}\\n`));
-    match(gitlabText, new RegExp(`^image: pulumi/pulumi-nodejs:${pulumiVersion}$`, "m"));
+  it("use the Pulumi CLI that the tests use, as the pipelines from `init` do", () => {
+    const versions = [...(setupAction + gitlabText).matchAll(/(?:pulumi-version: |pulumi\/pulumi[\w-]*:)(\S+)/g)];
+    const tested = /pulumi\/pkg\/v3 v(\S+)/.exec(readProjectFile("hack/tools/pulumi/go.mod"))?.[1];
+
+    deepEqual([...new Set([...versions.map(([, version]) => version), pulumiVersion])], [tested]);
   });
 });
 
 describe("the GitHub workflows", () => {
-  it("cover previews, deployments, maintenance, releases, the site, snapshots and the weekly tests", () => {
-    deepEqual(workflows.map(({ file }) => file).sort(), [
-      "deploy-stack.yml",
-      "deploy.yml",
-      "maintain.yml",
-      "preview.yml",
-      "release.yml",
-      "site.yml",
-      "test.yml",
-      "verify-snapshots.yml",
-      "weekly.yml",
-    ]);
-  });
-
-  it("document how to raise a RAM role's maximum session duration if they need more than the default", () => {
-    const longSessions = workflows.flatMap(({ file, text }) =>
-      [...text.matchAll(/role-session-expiration: (\d+)/g)].map(([, seconds]) => ({ file, text, seconds })),
+  it("hold their RAM session for as long as a job may run", () => {
+    const logins = githubJobs.flatMap(({ id, job }) =>
+      (job.steps ?? []).filter(({ uses }) => uses?.startsWith("aliyun/")).map((step) => ({ id, job, step })),
     );
+    // The default of the action's `role-session-expiration`.
+    const defaultSeconds = 1800;
 
-    equal(longSessions.length, 2);
-    for (const { file, text, seconds } of longSessions) ok(text.includes(`--NewMaxSessionDuration ${seconds}\n`), file);
+    ok(logins.length > 0);
+    for (const { id, job, step } of logins) {
+      const seconds = Number(step.with?.["role-session-expiration"] ?? defaultSeconds);
+      ok(seconds >= Number(job["timeout-minutes"]) * 60, `${id}: the session ends after ${seconds} s`);
+    }
   });
 
   it("pin each external action to a single commit, with its version in a comment", () => {
@@ -296,23 +290,21 @@ describe("the GitHub workflows", () => {
     ok(plan?.steps?.some(({ run }) => run?.includes('preview "$STACK" --live')));
   });
 
-  it("use separate environments for previews and deployments, and document how to protect them", () => {
-    const preview = getWorkflow("preview.yml");
-    const deployStack = getWorkflow("deploy-stack.yml");
-    equal(preview.jobs.preview?.environment, "preview-${{ matrix.stack }}");
-    equal(deployStack.jobs.plan?.environment, "plan-${{ inputs.stack }}");
+  it("use separate environments for previews and deployments", () => {
+    equal(getWorkflow("preview.yml").jobs.preview?.environment, "preview-${{ matrix.stack }}");
+    equal(getWorkflow("deploy-stack.yml").jobs.plan?.environment, "plan-${{ inputs.stack }}");
+  });
 
-    const getHeaderComment = ({ text }: Workflow) => text.split("\nname:")[0] ?? "";
-    match(
-      getHeaderComment(preview),
-      /"Required reviewers"[^]*whoever can push a branch can have the passphrase printed/,
-    );
-    match(getHeaderComment(deployStack), /main as their only deployment\n# branch/);
+  it("pass the credentials for state in OSS to every step that opens the backend", () => {
+    const steps = githubJobs.flatMap(({ job }) => job.steps ?? []).filter(({ env }) => env?.PULUMI_BACKEND_URL);
+
+    ok(steps.length > 0);
+    for (const { run } of steps) match(run ?? "", /^\. \.ci\/oss-backend\.sh$/m);
   });
 });
 
 describe("the GitLab pipeline", () => {
-  it("exposes no variables to forks, and documents who can read them through a preview", () => {
+  it("exposes no variables to forks", () => {
     deepEqual(gitlabJobs.preview?.rules, [
       {
         if: '$CI_PIPELINE_SOURCE == "merge_request_event" && $CI_MERGE_REQUEST_SOURCE_PROJECT_ID == $CI_PROJECT_ID',
@@ -321,7 +313,17 @@ describe("the GitLab pipeline", () => {
       },
     ]);
     ok(!JSON.stringify(gitlabJobs.offline).includes("TOKEN"));
-    match(gitlabText, /preview\/<stack> starts its previews[^]*can have the passphrase printed/);
+  });
+
+  it("does not count a preview as a deployment", () => {
+    deepEqual(gitlabJobs.preview?.environment, { name: "preview/$STACK", action: "prepare" });
+  });
+
+  it("prepares every job that has an environment to open a stack", () => {
+    const jobs = Object.entries(gitlabJobs).filter(([, job]) => job.environment !== undefined);
+
+    ok(jobs.length > 0);
+    for (const [name, job] of jobs) equal(job.extends, ".stack", name);
   });
 
   it("deploys manually from the default branch, one uninterruptible job per stack at a time", () => {
@@ -349,8 +351,8 @@ describe("the Renovate configuration", () => {
       return new RegExp(pattern).exec(readProjectFile(file))?.groups?.currentValue;
     });
 
-    deepEqual(versions.slice(0, 2), [recommendedVersion, pulumiVersion]);
-    for (const tag of versions.slice(2, 4)) match(tag ?? "", /^\d+\.\d+\.\d+-alpine$/);
+    deepEqual(versions.slice(0, 3), [recommendedVersion, pulumiVersion, pulumiVersion]);
+    for (const tag of versions.slice(3, 5)) match(tag ?? "", /^\d+\.\d+\.\d+-alpine$/);
   });
 });
 

@@ -28,4 +28,15 @@ describe("findRelatedContentsFolders", () => {
     deepEqual(find("staging", {}), []);
     deepEqual(find("other", { servers: { addresses: ["s2"] } }), ["legacy"]);
   });
+
+  it("reads the stack files in stackConfigDir, whose folders are relative to the project", () => {
+    for (const key of ["stackConfigDir", "config"]) {
+      writeFiles(project, {
+        "Pulumi.yaml": `name: consul\n${key}: stacks\n`,
+        "stacks/Pulumi.c.yaml": "config: { consul:serversStack: prod, consul:contents: moved }",
+      });
+
+      deepEqual(findRelatedContentsFolders(project, "prod", {}), [join(project, "moved")]);
+    }
+  });
 });

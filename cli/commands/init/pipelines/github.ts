@@ -1,18 +1,28 @@
 import { formatPortableDocsPath } from "../../../../lib/hints";
 import { quote, quoteList } from "../quote";
-import { PipelineArgs, pulumiVersion, scripts } from "./model";
+import { getStackName, PipelineArgs, pulumiVersion } from "./model";
+import {
+  indentLines,
+  listConnectCommands,
+  listInstallCommands,
+  listOfflineCommands,
+  listTasks,
+  Script,
+} from "./scripts";
 
 export const githubWorkflow = ".github/workflows/consul.yml";
 const jobWorkflow = ".github/workflows/consul-job.yml";
 
 /** @returns contents by path in the repository */
-export function renderGithubFiles({ stacks, directory }: PipelineArgs): Record<string, string> {
-  return { [githubWorkflow]: renderWorkflow(stacks), [jobWorkflow]: renderJobWorkflow(directory) };
+export function renderGithubFiles(args: PipelineArgs): Record<string, string> {
+  return { [githubWorkflow]: renderWorkflow(args), [jobWorkflow]: renderJobWorkflow(args) };
 }
 
-function renderWorkflow(stacks: readonly string[]): string {
+function renderWorkflow(args: PipelineArgs): string {
+  const stacks = args.stacks.map(getStackName);
+
   return `# Previews pull requests, deploys the default branch, and checks every stack hourly.
-# Needs three environments per stack: see ${formatPortableDocsPath("operations/pipelines.md")}.
+# Needs environments for each stack: see ${formatPortableDocsPath("operations/pipelines.md")}.
 name: consul
 on:
   pull_request:
@@ -27,10 +37,7 @@ concurrency:
   cancel-in-progress: \${{ github.event_name == 'pull_request' }}
 
 jobs:
-  preview:
-    # Never expose secrets to code from a fork.
-    if: github.event.pull_request.head.repo.full_name == github.repository
-${renderCallPerStack("preview", stacks, ", pull-requests: write")}
+${args.offlinePreview ? renderOfflinePreview(args) : renderLivePreview(stacks)}
 
 ${stacks.map(renderDeployment).join("\n\n")}
 
@@ -38,6 +45,28 @@ ${stacks.map(renderDeployment).join("\n\n")}
     if: github.event_name == 'schedule'
 ${renderCallPerStack("maintain", stacks, "")}
 `;
+}
+
+function renderLivePreview(stacks: readonly string[]): string {
+  return `  preview:
+    # The branch's own code gets the stack's secrets, so its environment needs required reviewers. Never run for a fork.
+    if: github.event.pull_request.head.repo.full_name == github.repository
+${renderCallPerStack("preview", stacks, ", pull-requests: write")}`;
+}
+
+function renderOfflinePreview(args: PipelineArgs): string {
+  return `  preview:
+    # Needs no credentials, so it also runs for forks.
+    if: github.event_name == 'pull_request'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions: { contents: read }
+    steps:
+${renderSetupSteps(args, 1)}
+      - name: preview
+        working-directory: ${quote(args.directory)}
+        run: |
+${indentLines(listOfflineCommands(args), 10)}`;
 }
 
 function renderCallPerStack(task: string, stacks: readonly string[], extraPermissions: string): string {
@@ -63,7 +92,10 @@ function renderDeployment(stack: string, index: number): string {
     secrets: inherit`;
 }
 
-function renderJobWorkflow(directory: string): string {
+function renderJobWorkflow(args: PipelineArgs): string {
+  const tasks = Object.entries(listTasks(args)).filter(([task]) => task !== "preview" || !args.offlinePreview);
+  const script = [...listConnectCommands(args), 'case "$TASK" in', indentLines(tasks.map(renderCase), 2), "esac"];
+
   return `# One job of consul.yml.
 name: consul job
 on:
@@ -83,16 +115,12 @@ jobs:
     concurrency: consul-stack-\${{ inputs.stack }}-\${{ github.ref }}
     defaults:
       run:
-        working-directory: ${quote(directory)}
+        working-directory: ${quote(args.directory)}
     steps:
-      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        # Maintenance needs the last deployed commit.
-        with: { persist-credentials: false, fetch-depth: 0 }
-      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
-        with: { node-version: 22 }
+      # Maintenance needs the full history, for the last deployed commit.
+${renderSetupSteps(args, 0)}
       - uses: pulumi/actions@8e5e406f4007fca908480587cb9893c07090f58d # v7.0.0
         with: { pulumi-version: ${pulumiVersion} }
-      - run: npm ci
       - uses: aliyun/configure-aliyun-credentials-action@b347e60e64028a4d567a8f31ca42e1b0706c3c99 # v1.0.7
         if: vars.ALIBABA_ROLE_ARN != ''
         with:
@@ -117,13 +145,22 @@ jobs:
           PULUMI_ACCESS_TOKEN: \${{ secrets.PULUMI_ACCESS_TOKEN }}
           PULUMI_CONFIG_PASSPHRASE: \${{ secrets.PULUMI_CONFIG_PASSPHRASE }}
         run: |
-          case "$TASK" in
-${Object.entries(scripts).map(renderCase).join("\n")}
-          esac
+${indentLines(script, 10)}
 `;
 }
 
-function renderCase([task, script]: [string, readonly string[]]): string {
-  const lines = [`${task})`, ...script.map((line) => `  ${line}`), "  ;;"];
-  return lines.map((line) => " ".repeat(12) + line).join("\n");
+/** Checks out the repository and installs its packages. */
+function renderSetupSteps(args: PipelineArgs, fetchDepth: number): string {
+  return `      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: { persist-credentials: false, fetch-depth: ${fetchDepth} }
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
+        with: { node-version: 22 }
+      - name: Install the packages
+        working-directory: ${quote(args.installation.directory)}
+        run: |
+${indentLines(listInstallCommands(args), 10)}`;
+}
+
+function renderCase([task, script]: [string, Script]): string {
+  return [`${task})`, indentLines([...script, ";;"], 2)].join("\n");
 }

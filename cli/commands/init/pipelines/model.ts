@@ -1,35 +1,24 @@
-import { packaged } from "../../../../lib/hints";
-import { policyPackPath } from "../../../pipeline/pulumi";
+import { Installation } from "../../../project/packages";
 
-/** Everything that the pipeline files say. */
+/** Everything that the pipeline files say. Directories are relative to the root of the repository. */
 export interface PipelineArgs {
-  /** In the order of deployment, as Pulumi takes them. */
+  /** In the order of deployment, as Pulumi takes them: STACK or ORGANIZATION/STACK. */
   readonly stacks: readonly string[];
-  /** The Pulumi project, relative to the root of the repository. */
+  /** The Pulumi project. */
   readonly directory: string;
+  /** Such as Pulumi.yaml. */
+  readonly projectFile: string;
+  readonly installation: Installation;
+  /** Set if the project uses pnpm, which a runner may not have. */
+  readonly pnpmVersion?: string | undefined;
+  /** Whether pull requests get the offline preview, and no credentials. */
+  readonly offlinePreview?: boolean | undefined;
 }
 
-export const pulumiVersion = "3.248.0";
+/** The CLI that the tests use. State in OSS needs at least 3.258. */
+export const pulumiVersion = "3.277.0";
 
-/** With --no, npx never downloads another package of this name. */
-const cli = packaged ? "npx --no consul-alicloud" : "node cli/bin.js";
-
-/** The lines of each job's script, which stops at the first one that fails. They are the same on every forge. */
-export const scripts = {
-  preview: [
-    `${cli} preview "$STACK" --live --comment || failed=1`,
-    // The skipped checks need write access.
-    `${cli} doctor "$STACK" --allow-unknown --skip dry-run --skip kubernetes-permissions`,
-    'exit "${failed:-0}"',
-  ],
-  deploy: [
-    `${cli} preview "$STACK" --live`,
-    `pulumi up --stack "$STACK" --yes --non-interactive --suppress-outputs --policy-pack ${policyPackPath}`,
-  ],
-  maintain: [
-    `${cli} due "$STACK" --apply || failed=1`,
-    // A node that is starting, or a server that someone restarts, is no reason to notify anyone.
-    `${cli} status "$STACK" || { sleep 180; ${cli} status "$STACK"; }`,
-    'exit "${failed:-0}"',
-  ],
-} as const;
+/** Jobs and environments are named after a stack without its organization. */
+export function getStackName(ref: string): string {
+  return ref.slice(ref.lastIndexOf("/") + 1);
+}

@@ -1,13 +1,24 @@
 import { spawnSync } from "child_process";
 import { existsSync, lstatSync, readFileSync } from "fs";
-import { isAbsolute, join, relative, resolve } from "path";
+import { join, relative, resolve } from "path";
 import { formatDocsPath } from "../../../../lib/hints";
+import { findProjectFile } from "../../../../settings/project-file";
 import { UsageError } from "../../../framework/command";
-import { hasProjectFile, listStackNames, parseConfigValue, readStackFile } from "../../../project/stack-file";
+import {
+  getStackFileName,
+  hasProjectFile,
+  listStackNames,
+  parseConfigValue,
+  readProject,
+  readStackFile,
+} from "../../../project/stack-file";
 import { Forge, Warn } from "../model";
 import { inferEnvironment, NewStack } from "../names";
+import { Backend, qualifyStack, warnAboutBackend } from "./backend";
 import { githubWorkflow, renderGithubFiles } from "./github";
 import { gitlabEntry, gitlabPipeline, renderGitlabPipeline } from "./gitlab";
+import { planRunnerInstallation, warnAboutLockfile } from "./installation";
+import { pulumiVersion } from "./model";
 
 export interface PipelineStack extends Pick<NewStack, "ref" | "name" | "role"> {
   readonly environment: string;
@@ -18,28 +29,44 @@ export interface Pipelines {
   readonly stacks: readonly string[];
   /** The paths are relative to the project. */
   readonly files: readonly { readonly file: string; readonly content: string }[];
+  readonly offlinePreview: boolean;
+}
+
+export interface PipelineOptions {
+  readonly forge: Forge;
+  readonly backend: Backend;
+  readonly offlinePreview?: boolean | undefined;
 }
 
 const environmentOrder = ["dev", "staging", "prod"];
 
 /**
  * Renders the pipelines for the stack files of a project, and for the stacks that are about to be created.
- * @throws UsageError if there is no stack to deploy
+ * @throws UsageError if there is no stack to deploy, or the pipelines could not install the packages
  */
 export function planPipelines(
-  forge: Forge,
+  { forge, backend, offlinePreview }: PipelineOptions,
   project: string,
   newStacks: readonly PipelineStack[],
   warn: Warn,
 ): Pipelines {
-  const otherStacks = listCloudStacks(project, warn).filter(({ name }) =>
-    newStacks.every((stack) => stack.name !== name),
-  );
+  const otherStacks = listCloudStacks(project, warn)
+    .filter(({ name }) => newStacks.every((stack) => stack.name !== name))
+    .map((stack) => ({ ...stack, ref: qualifyStack(stack.name, backend, warn) }));
   const stacks = [...otherStacks, ...newStacks].sort(compareStacks).map(({ ref }) => ref);
   if (stacks.length === 0) throw new UsageError("this directory has no stack to deploy. Pass the name of a new one");
 
+  warnAboutBackend(backend, warn);
+  warnAboutPulumiVersion(project, warn);
+
   const root = findRepositoryRoot(project);
-  const args = { stacks, directory: relative(root, project) || "." };
+  const args = {
+    stacks,
+    directory: relative(root, project) || ".",
+    projectFile: findProjectFile(project) ?? "Pulumi.yaml",
+    offlinePreview,
+    ...planRunnerInstallation(project, root),
+  };
   const contents =
     forge === "github"
       ? renderGithubFiles(args)
@@ -49,13 +76,20 @@ export function planPipelines(
     file: relative(project, join(root, path)),
     content,
   }));
-  return { stacks, files };
+  return { stacks, files, offlinePreview: offlinePreview ?? false };
+}
+
+function warnAboutPulumiVersion(project: string, warn: Warn): void {
+  const range = readProject(project).requiredPulumiVersion;
+  if (range === undefined) return;
+
+  warn(`the pipelines install Pulumi ${pulumiVersion}. Change that unless it meets requiredPulumiVersion, ${range}`);
 }
 
 function listCloudStacks(project: string, warn: Warn): PipelineStack[] {
   return listStackNames(project).flatMap((name) => {
     if (!/^[\w.-]+$/.test(name)) {
-      warn(`the pipelines leave out Pulumi.${name}.yaml, because that is not a valid stack name`);
+      warn(`the pipelines leave out ${getStackFileName(name, project)}, because that is not a valid stack name`);
       return [];
     }
 
@@ -122,18 +156,6 @@ export function warnAboutUnlistedStack(project: string, warn: Warn): void {
   }
 }
 
-/** The jobs start with `npm ci`, on a runner that has only the repository. */
 export function warnAboutInstallation(project: string, warn: Warn): void {
-  const lockfile = join(project, "package-lock.json");
-  if (!existsSync(lockfile)) {
-    warn("the pipelines need a package-lock.json in this directory. Run `npm install`, and commit that file");
-    return;
-  }
-
-  const tarball = /"consul-alicloud": "file:([^"]+)"/.exec(readFileSync(lockfile, "utf8"))?.[1];
-  if (tarball === undefined) return;
-
-  if (isAbsolute(tarball) || relative(findRepositoryRoot(project), resolve(project, tarball)).startsWith("..")) {
-    warn(`a pipeline cannot install ${tarball}. Copy it into the repository, and run \`npm install\` with the copy`);
-  }
+  warnAboutLockfile(project, findRepositoryRoot(project), warn);
 }

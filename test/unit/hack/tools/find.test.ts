@@ -2,7 +2,6 @@ import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { readToolVersion } from "../../../../hack/tools/build";
 import { findTool, ToolMissingError } from "../../../../hack/tools/find";
 import { readProjectFile } from "../../../support/project-files";
 
@@ -71,14 +70,9 @@ describe("findTool", () => {
 
   it("installs the same versions as the weekly pipelines", async () => {
     install("micromamba", workingMicromamba);
-    for (const name of ["kubectl", "docker-compose", "actionlint"] as const) await findTool(name);
+    for (const name of ["kubectl", "docker-compose", "actionlint", "node-24"] as const) await findTool(name);
 
     const versions = readCalls().map((call) => call.split("==")[1]);
-    deepEqual(readProjectFile(".ci/install-tools").match(/(?<=[/@]v)\d+\.\d+\.\d+/g), versions);
-  });
-
-  it("builds the Pulumi CLI at the version of the SDK", () => {
-    const { version } = require("@pulumi/pulumi/package.json") as { version: string };
-    equal(readToolVersion("pulumi"), version);
+    deepEqual(readProjectFile(".ci/install-tools").match(/(?<=[/@=]v)\d+\.\d+\.\d+/g), versions);
   });
 });

@@ -1,20 +1,23 @@
-import { deepEqual, equal, match, ok, throws } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, match, ok, throws } from "assert/strict";
 import { execFileSync } from "child_process";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
+import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { dirname, join } from "path";
 import { parse } from "yaml";
 import { Forge } from "../../../../../cli/commands/init/model";
+import { inspectBackend } from "../../../../../cli/commands/init/pipelines/backend";
 import { pulumiVersion } from "../../../../../cli/commands/init/pipelines/model";
 import {
   assertPipelinesAbsent,
   assertProjectExists,
+  PipelineOptions,
   Pipelines,
   PipelineStack,
   planPipelines,
   warnAboutInstallation,
   warnAboutUnlistedStack,
 } from "../../../../../cli/commands/init/pipelines/plan";
+import { toGithubScript } from "../../../../support/pipelines";
 import { readProjectFile } from "../../../../support/project-files";
 
 // test/local/pipeline-scripts.test.ts runs the jobs' scripts, and test/local/workflows.test.ts runs actionlint.
@@ -26,12 +29,21 @@ describe("the pipelines that init writes", () => {
   let warnings: string[];
 
   const warn = (message: string): void => void warnings.push(message);
-  const plan = (forge: Forge, stacks = [prod]): Pipelines => planPipelines(forge, project, stacks, warn);
+  const plan = (forge: Forge, stacks = [prod], options: Partial<PipelineOptions> = {}): Pipelines =>
+    planPipelines({ forge, backend: { url: "s3://state" }, ...options }, project, stacks, warn);
+  const getJobScript = (): string => toGithubScript(plan("github").files[1]?.content ?? "", "run");
   const listFiles = ({ files }: Pipelines): string[] => files.map(({ file }) => file);
 
   function write(file: string, content: string): void {
     mkdirSync(dirname(join(project, file)), { recursive: true });
     writeFileSync(join(project, file), content);
+  }
+
+  function writeNpmLockfile(file: string, resolved: string): void {
+    write(
+      file,
+      JSON.stringify({ packages: { "node_modules/consul-alicloud": { version: "1.0.0", resolved } } }, null, 2),
+    );
   }
 
   beforeEach(() => {
@@ -55,6 +67,93 @@ describe("the pipelines that init writes", () => {
 
     deepEqual(plan("github").stacks, ["dev", "b", "prod", "a"]);
     match(warnings.join(), /leave out Pulumi\.b copy\.yaml/);
+  });
+
+  it("find the stack files in stackConfigDir, and name requiredPulumiVersion", () => {
+    write("Pulumi.yaml", 'name: consul\nstackConfigDir: stacks\nrequiredPulumiVersion: ">=3.300.0"\n');
+    write("stacks/Pulumi.dev.yaml", "");
+
+    deepEqual(plan("github", []).stacks, ["dev"]);
+    match(warnings.join(), /install Pulumi 3\S+ Change that unless it meets requiredPulumiVersion, >=3\.300\.0/);
+  });
+
+  it("take each stack's organization from Pulumi Cloud, and warn if it is ambiguous or unknown", () => {
+    for (const name of ["a", "b", "c", "d"]) write(`Pulumi.${name}.yaml`, "");
+    const names = ["acme/consul/a", "me/consul/b", "acme/consul/b", "me/consul/c", "you/consul/c"];
+    const list = JSON.stringify(names.map((name, index) => ({ name, current: index === 0 })));
+    write(
+      "../bin/pulumi",
+      `#!/bin/sh\n[ "$1" = whoami ] && echo '{"url": "https://app.pulumi.com/me"}' || echo '${list}'`,
+    );
+    chmodSync(join(root, "bin/pulumi"), 0o755);
+
+    const { PATH, PULUMI_BACKEND_URL = "" } = process.env;
+    Object.assign(process.env, { PATH: join(root, "bin"), PULUMI_BACKEND_URL: "" });
+    const backend = inspectBackend(project, { runsPulumi: true });
+    Object.assign(process.env, { PATH, PULUMI_BACKEND_URL });
+
+    deepEqual(plan("github", [], { backend }).stacks, ["acme/a", "acme/b", "c", "d"]);
+    match(warnings.join("\n"), /^the stack c could be me\/c or you\/c.*\ncannot find the stack d in Pulumi.*$/);
+  });
+
+  it("get a warning if the state is on this machine", () => {
+    plan("gitlab", [prod], { backend: { url: "file://~" } });
+
+    match(warnings.join(), /the state is in file:\/\/~, which a runner cannot reach/);
+  });
+
+  it("give a pull request no environment, token or secret with --offline-preview", () => {
+    const getJobs = (forge: Forge) =>
+      parse(plan(forge, [prod], { offlinePreview: true }).files[0]?.content ?? "") as object;
+    const { jobs: github } = getJobs("github") as { jobs: Record<string, object> };
+    const gitlab = getJobs("gitlab") as Record<string, object>;
+
+    for (const job of [github.preview, { ...gitlab[".consul"], ...gitlab["consul-preview"] }]) {
+      match(JSON.stringify(job), /preview --stack=prod/);
+      doesNotMatch(JSON.stringify(job), /environment|token|secret|--live/i);
+    }
+  });
+
+  it("do not count a preview as a deployment on GitLab", () => {
+    const jobs = parse(plan("gitlab").files[0]?.content ?? "") as Record<string, { environment: unknown }>;
+
+    deepEqual(jobs["consul-preview"]?.environment, { name: "preview/$STACK", action: "prepare" });
+  });
+
+  it("install at the root of a workspace, but ignore the lockfile of another application", () => {
+    write("../yarn.lock", "react@^19.0.0:\n");
+    match(getJobScript(), /cd 'infra: 平台'\nnpm ci\n/);
+
+    writeNpmLockfile("../package-lock.json", "file:a.tgz");
+    warnAboutInstallation(project, warn);
+
+    match(getJobScript(), /cd '\.'\nnpm ci\n/);
+    deepEqual(warnings, []);
+  });
+
+  it("allow npm 12 to install the package from git or from a URL", () => {
+    writeNpmLockfile("package-lock.json", "git+ssh://git@example.com/a.git#0123");
+    match(getJobScript(), /^npm ci --allow-git=root$/m);
+
+    writeNpmLockfile("package-lock.json", "https://example.com/a.tgz");
+    match(getJobScript(), /^npm ci --allow-remote=root$/m);
+  });
+
+  it("install with the project's version of pnpm, and get a warning if Pulumi would not find its SDK", () => {
+    write("package-lock.json", "{}");
+    write("pnpm-lock.yaml", "packages:\n\n  consul-alicloud@file:../../out.tgz:\n");
+    write("package.json", '{ "packageManager": "pnpm@10.33.0+sha512.00" }');
+    write("Pulumi.yaml", "name: consul\nruntime: { name: nodejs, options: { packagemanager: pnpm } }\n");
+    warnAboutInstallation(project, warn);
+
+    match(getJobScript(), /^npm install --global pnpm@10\.33\.0\npnpm install --frozen-lockfile$/m);
+    match(warnings.join("\n"), /Run `pnpm add @pulumi\/pulumi@3\.[^]*cannot install \S+out\.tgz.*`pnpm install`/);
+  });
+
+  it("are refused for another package manager", () => {
+    write("yarn.lock", "");
+
+    throws(() => plan("github"), /this project uses yarn \(yarn\.lock\), but the pipelines install with npm or pnpm/);
   });
 
   it("need a Pulumi project", () => {
@@ -94,8 +193,7 @@ describe("the pipelines that init writes", () => {
   it("get a warning if a runner could not install the package", () => {
     warnAboutInstallation(project, warn);
     for (const source of ["file:../in.tgz", "git+https://example.com/a.git", "file:../../out.tgz"]) {
-      const packages = { "": { dependencies: { "consul-alicloud": source } } };
-      write("package-lock.json", JSON.stringify({ packages }, null, 2));
+      writeNpmLockfile("package-lock.json", source);
       warnAboutInstallation(project, warn);
     }
 
