@@ -351,7 +351,10 @@ describe("servers booted from the program's user data", function () {
 
     // Raft's files have unused space, so the server falls behind only after some writes.
     const put = `head -c 400000 /dev/zero | ${withManagementToken} consul kv put large - >/dev/null`;
-    await writer.waitUntil(`${put}; ! curl -s -o /dev/null -k https://${follower.address}:8501`, 120);
+    await writer.waitUntil(
+      `for _ in $(seq 8); do ${put}; done; ! curl -s -o /dev/null -k https://${follower.address}:8501`,
+      120,
+    );
     await follower.waitUntil("grep -x disk-full /run/consul-watchdog/stopped");
 
     // Wait longer than the unit's RestartSec.

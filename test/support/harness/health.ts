@@ -11,6 +11,7 @@ import {
 } from "../../../lib/consul/quorum";
 import { Pending, poll, retry } from "../../../lib/poll";
 import { formatErrorWithCause } from "./load";
+import { getPauseAfterSlowCheck } from "./pacing";
 
 const healthTimeoutMs = 120_000;
 
@@ -41,12 +42,7 @@ export function eventually<T>(label: string, attempt: () => T | Promise<T>, seco
     return attempt();
   };
 
-  function getPauseMs(): number {
-    if (performance.now() - attemptStart < 50) return 50;
-
-    const isLongWait = attemptStart - start > 120_000;
-    return isLongWait ? 10_000 : 300;
-  }
+  const getPauseMs = (): number => (performance.now() - attemptStart < 50 ? 50 : getPauseAfterSlowCheck(start));
 
   return retry(timedAttempt, {
     timeoutMs: seconds * 1000,

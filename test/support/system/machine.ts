@@ -32,8 +32,9 @@ import { mkdir, writeFile } from "fs/promises";
 import { tmpdir } from "os";
 import { basename, join } from "path";
 import { logToStderr } from "../../../cli/tools/progress";
-import { Pending, poll } from "../../../lib/poll";
+import { Pending, poll, PollOptions } from "../../../lib/poll";
 import { cidrContains, getAddressRange } from "../../../lib/ip";
+import { getPauseAfterSlowCheck } from "../harness/pacing";
 import {
   Metadata,
   metadataAddress,
@@ -255,9 +256,13 @@ function isGuestInit(pid: number | undefined): boolean {
   }
 }
 
-function waitForValue<T>(seconds: number, probe: () => T | undefined | Promise<T | undefined>): Promise<T | undefined> {
+function waitForValue<T>(
+  seconds: number,
+  probe: () => T | undefined | Promise<T | undefined>,
+  intervalMs: PollOptions<T>["intervalMs"] = 100,
+): Promise<T | undefined> {
   const check = async () => (await probe()) ?? new Pending("no value yet");
-  return poll<T | undefined>(check, { timeoutMs: seconds * 1000, intervalMs: 100, onTimeout: () => undefined });
+  return poll<T | undefined>(check, { timeoutMs: seconds * 1000, intervalMs, onTimeout: () => undefined });
 }
 
 const hasExited = (child: ChildProcess): boolean => child.exitCode !== null || child.signalCode !== null;
@@ -632,10 +637,13 @@ async function createMachine(
     },
     async waitUntil(command, timeout = 60) {
       let last: ExecResult | undefined;
-      const done = await waitForValue(timeout, async () => {
+      const probe = async (): Promise<string | undefined> => {
         last = await machine.exec(command, { timeout });
         return last.code === 0 ? last.stdout : undefined;
-      });
+      };
+
+      const startedAt = performance.now();
+      const done = await waitForValue(timeout, probe, () => getPauseAfterSlowCheck(startedAt));
       if (done !== undefined) return done;
       throw new Error(
         `"${command}" on ${name} failed for ${timeout} s: ${last?.stderr.trim() ?? ""} ${last?.stdout.trim() ?? ""}`,

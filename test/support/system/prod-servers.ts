@@ -48,7 +48,8 @@ export interface RenderedStack {
 export const withManagementToken = "CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token";
 
 /** A command for a server that succeeds if autopilot reports a healthy cluster with three voters. */
-export const checkThreeHealthyVoters = `${withManagementToken} consul operator autopilot state -format=json |
+export const checkThreeHealthyVoters = `sed 's/^/X-Consul-Token: /' /etc/consul.management-token |
+  curl -sSf -H @- http://127.0.0.1:8500/v1/operator/autopilot/state |
   python3 -c 'import json,sys; s=json.load(sys.stdin); sys.exit(not (s["Healthy"] and len(s["Voters"]) == 3))'`;
 
 /** Returns the prod config for the Consul version under test, without the features that need a running cluster. */
