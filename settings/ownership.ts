@@ -1,6 +1,7 @@
 // Some settings leave an object to the user, in place of one that the stack would create. If the stack has already
 // created that object, the update would delete it and then depend on it.
 import { getPullSecretName } from "../lib/consul/pod/image";
+import { ClusterState, listStored, readInput } from "../lib/update/guards/state";
 import { getRamNames } from "./backups";
 import type { Settings } from "./schema";
 
@@ -32,6 +33,13 @@ const nodeGossipRules: ExternalObject = {
     "Then add node-gossip-rules to consul:gate.allowDeletion",
 };
 
+const snapshotVolume: ExternalObject = {
+  object: "snapshot-volume",
+  conflict:
+    "consul:backups is no longer set, so this update would delete the volume that holds the snapshots. " +
+    "Download those that you need, then add snapshot-volume to consul:gate.allowDeletion",
+};
+
 /** The security group of the Kubernetes nodes, which can be set in either consul:servers or consul:agents. */
 export function getNodeSecurityGroupId<Id>({ servers, agents }: NodeGroupSettings<Id>): Id | undefined {
   return servers?.nodeSecurityGroupId ?? agents?.nodeSecurityGroupId;
@@ -48,12 +56,30 @@ export function listOwnedObjects(settings: Settings): string[] {
   const objects = registryCredentials ? [describeSecret(getPullSecretName(settings))] : [];
   if (agents?.platform === "kubernetes" && dns.coredns === "patch") objects.push(corednsPatch.object);
   if (getNodeSecurityGroupId(settings) !== undefined) objects.push(nodeGossipRules.object);
+  if (servers?.platform === "kubernetes" && backups) objects.push(snapshotVolume.object);
   if (servers?.platform !== "ecs") return objects;
 
   if (backups?.bucket !== undefined && servers.roleName === undefined) {
     objects.push(describeRole(getRamNames(datacenter, backups.ramPrefix).serversRole));
   }
   return [...objects, ...servers.nodes.map(({ address }) => describeServer(address)).sort()];
+}
+
+/** Like `listOwnedObjects`, for the resources in the state. */
+export function listStoredObjects(state: ClusterState): string[] {
+  const describeAll = (kind: string, suffix: string, path: string, describe: (value: string) => string): string[] =>
+    listStored(state, kind, suffix).map((resource) => describe(readInput(resource, path) ?? ""));
+  const listIfStored = (kind: string, suffix: string, { object }: ExternalObject): string[] =>
+    listStored(state, kind, suffix).length > 0 ? [object] : [];
+
+  return [
+    ...describeAll("Secret", "registry", "metadata.name", describeSecret),
+    ...describeAll("Role", "backups-role", "roleName", describeRole),
+    ...describeAll("Instance", "", "privateIp", describeServer),
+    ...listIfStored("ConfigMapPatch", "dns", corednsPatch),
+    ...listIfStored("SecurityGroupRule", "nodes-gossip", nodeGossipRules),
+    ...listIfStored("PersistentVolumeClaim", "snapshots-volume", snapshotVolume),
+  ];
 }
 
 /** The objects that the stack needs but does not create. */
@@ -65,6 +91,7 @@ export function listExternalObjects(settings: Settings): ExternalObject[] {
   if (hasAgentPods) objects.push(corednsPatch);
   // The agents of ECS servers may be in another stack.
   if (hasAgentPods || servers?.platform === "ecs") objects.push(nodeGossipRules);
+  if (servers?.platform === "kubernetes") objects.push(snapshotVolume);
 
   const owned = listOwnedObjects(settings);
   return objects.filter(({ object }) => !owned.includes(object));

@@ -27,7 +27,10 @@ export const gate = z.strictObject({
     .describe(
       "Lets an update remove `migration` although some services have no ACL token, or may have none. Remove it afterwards.",
     ),
-  allowDeletion: list(oneOf("coredns-patch", "node-gossip-rules", "namespace", "server-volumes"), "a list of names")
+  allowDeletion: list(
+    oneOf("coredns-patch", "node-gossip-rules", "namespace", "server-volumes", "snapshot-volume"),
+    "a list of names",
+  )
     .optional()
     .describe(
       "Lets an update delete something that is in use. The error of the rejected update names the entry to add. Remove it afterwards.",

@@ -1,9 +1,11 @@
 import * as pulumi from "@pulumi/pulumi";
 import { allowGossipFromServers } from "../components/ecs/security-group";
+import { createCachePreflight } from "../components/kubernetes/cache-guard";
 import { connectToCluster, getJobImage } from "../components/kubernetes/cluster";
+import { createClusterPreflight } from "../components/kubernetes/cluster-guard";
 import { releaseLockAfter } from "../components/lifecycle";
-import { createOwnershipGuard } from "../components/ownership-guard";
 import { Scope } from "../components/scope";
+import { createUpdateGuard, Preflight } from "../components/update-guard";
 import { Cloud } from "../lib/alicloud/cloud";
 import { defaultClusterName } from "../lib/resource-names";
 import { createPodTransport } from "../lib/transport/pod-transport";
@@ -17,29 +19,32 @@ import { protectData } from "./data-protection";
 import { countDaysLeft, warnBeforeExpiry } from "./expiry";
 import { ConsulOutputs, outputsVersion } from "./outputs";
 import { createPeers } from "./peers";
+import { Servers } from "./server-types";
 import { createServers } from "./servers";
 import { Stack } from "./stack";
 
 /**
  * Creates the deployment that the settings describe: servers, agents or both.
- * @param scope the name prefix and parent, for a program that has other resources too
+ * @param parentScope the name prefix and parent, for a program that has other resources too
  */
 export function createConsulStack(
   settings: Settings,
   cloud: Cloud,
   podTransportFactory = createPodTransport,
-  scope: Scope = { name: defaultClusterName, opts: {} },
+  parentScope: Scope = { name: defaultClusterName, opts: {} },
 ): ConsulOutputs {
   // The quorum gate runs in resource hooks. Older CLIs may treat a failed hook as only a warning.
   const cliVersionChecked = pulumi.requirePulumiVersion(">=3.238.0");
 
-  createOwnershipGuard(settings, scope);
+  const { scope, addPreflights } = createUpdateGuard(settings, parentScope);
 
   const contents = loadContents(settings, scope);
   const cluster = settings.cluster && connectToCluster(settings, settings.cluster, scope);
   const stack: Stack = { settings, scope, cluster, cloud, podTransportFactory };
 
   const servers = createServers(stack);
+  addPreflights(listPreflights(stack, servers));
+
   const nodeSecurityGroupId = getNodeSecurityGroupId(settings);
   if (nodeSecurityGroupId !== undefined) allowGossipFromServers(scope, nodeSecurityGroupId, servers.addresses);
 
@@ -78,4 +83,14 @@ export function createConsulStack(
     dnsSnippet: agents.dnsSnippet,
     daysLeft: outputs.expiry.apply(countDaysLeft),
   };
+}
+
+function listPreflights({ settings, cluster }: Stack, servers: Servers): Preflight[] {
+  const hasServerPods = settings.servers?.platform === "kubernetes";
+
+  return [
+    hasServerPods && cluster ? createClusterPreflight(settings, cluster.fingerprint) : undefined,
+    settings.agents?.platform === "kubernetes" ? createCachePreflight(settings) : undefined,
+    servers.preflight,
+  ].filter((preflight) => preflight !== undefined);
 }

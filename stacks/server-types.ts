@@ -1,4 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
+import type { Preflight } from "../components/update-guard";
 import type { UpdateLock } from "../lib/update/lock";
 import { Transport } from "../lib/transport/transport";
 import { ConsulOutputs } from "./outputs";
@@ -26,6 +27,8 @@ export interface Servers {
   readonly transport?: Pick<Transport, "list" | "run"> | undefined;
   /** Undefined for local servers, whose supervisor takes the lock, and for existing ones, which have none. */
   readonly lock?: UpdateLock | undefined;
+  /** Undefined unless this stack rolls the servers out. */
+  readonly preflight?: Preflight | undefined;
   /** The resources that must exist before anything sends a request to the servers. */
   readonly created: pulumi.Output<pulumi.Resource[]>;
   /** Like `created`, but resolves only when every server is healthy and runs the desired configuration. */

@@ -152,8 +152,8 @@ function deployServers(stack: Stack, servers: ManagedServersSettings, config: Se
     const apiForNodes = cluster !== undefined && [apps, logins, monitoring].some((feature) => feature !== undefined);
 
     const args = { settings, config, trust, servers, cloud, roleName, apiForNodes };
-    const ecs = createEcsServers(scope.name, args, scope.opts);
-    return { transport: ecs.transport, lock: ecs.lock, created: ecs.exist, ready: ecs.ready, retire: ecs.retire };
+    const { exist, ...ecs } = createEcsServers(scope.name, args, scope.opts);
+    return { ...ecs, created: exist };
   }
 
   if (servers.platform === "kubernetes") {
@@ -161,8 +161,8 @@ function deployServers(stack: Stack, servers: ManagedServersSettings, config: Se
 
     const transport = stack.podTransportFactory(servers.count, cluster.getKubectlOptions);
     const lock = createUpdateLock(createServerSend(transport));
-    const { ready, retire } = createKubernetesServers({ cluster, servers, config, trust, transport, lock });
-    return { transport, lock, created: ready, ready, retire };
+    const pods = createKubernetesServers({ cluster, servers, config, trust, transport, lock });
+    return { ...pods, transport, lock, created: pods.ready };
   }
 
   for (const { name, address } of servers.nodes) {

@@ -12,10 +12,14 @@ const unencryptedTagKey = "consul-unencrypted";
 /** The tag holds fingerprints, because the names may not fit in a tag value. */
 const fingerprintLength = 8;
 
+type Change = Pick<pulumi.ResourceHookArgs, "oldInputs">;
+
 /** The tags and the hook to attach to the servers' security group. */
 export interface PlacementGuard {
   readonly tags: Record<string, string>;
   readonly beforeUpdate: pulumi.ResourceHook;
+  /** The part of the hook that sends no request. */
+  readonly check: (group: Change) => void;
 }
 
 /**
@@ -23,7 +27,7 @@ export interface PlacementGuard {
  *
  * A different zone, system disk category or encryption makes the provider create a new instance next to the old one,
  * and a different KMS key creates a new, empty data disk. Pulumi calls no update hook for a replacement. The security
- * group is updated before any instance, so its tags record the placement, and its update hook rejects a change.
+ * group is updated before any instance or disk, so its tags record the placement, and its update hook rejects a change.
  *
  * @param lost servers that may be replaced: their instance is already gone, so a new one puts nothing at risk
  * @param prepareToStop called for each lost server to replace; must throw if quorum depends on it after all
@@ -41,7 +45,7 @@ export function createPlacementGuard(
     dataDiskKey: settings.dataDisk.kmsKeyId,
   }));
 
-  const findReplaced = ({ oldInputs }: pulumi.ResourceHookArgs): Record<"moved" | "newlyEncrypted", string[]> => {
+  const findReplaced = ({ oldInputs }: Change): Record<"moved" | "newlyEncrypted", string[]> => {
     const { tags = {} } = (oldInputs ?? {}) as { tags?: Record<string, string> };
     return {
       moved: findMovedServers(tags[placementTagKey] ?? "", placements),
@@ -49,19 +53,22 @@ export function createPlacementGuard(
     };
   };
 
+  const check = (change: Change): void => {
+    const { moved, newlyEncrypted } = findReplaced(change);
+    rejectReplacement("change the zone, system disk category or data disk KMS key", moved, lost);
+    rejectReplacement("encrypt the system disk", newlyEncrypted, lost);
+  };
+
   const beforeUpdate = createHook(`${name}-moves`, {
-    check: (change) => {
-      const { moved, newlyEncrypted } = findReplaced(change);
-      rejectReplacement("change the zone, system disk category or data disk KMS key", moved, lost);
-      rejectReplacement("encrypt the system disk", newlyEncrypted, lost);
-    },
+    check,
     apply: async (change) => {
       const { moved, newlyEncrypted } = findReplaced(change);
       for (const server of new Set([...moved, ...newlyEncrypted])) await prepareToStop(server);
     },
   });
 
-  return { tags: { [placementTagKey]: formatPlacementTag(placements), ...getUnencryptedTag(settings) }, beforeUpdate };
+  const tags = { [placementTagKey]: formatPlacementTag(placements), ...getUnencryptedTag(settings) };
+  return { tags, beforeUpdate, check };
 }
 
 function rejectReplacement(change: string, servers: readonly string[], lost: readonly string[]): void {

@@ -1,7 +1,8 @@
 import * as pulumi from "@pulumi/pulumi";
 import { Cloud } from "../../lib/alicloud/cloud";
-import { checkLiveChange, checkPlannedChange } from "../../lib/alicloud/instance-change";
+import { checkLiveChange, checkPlannedChange, InstanceChange } from "../../lib/alicloud/instance-change";
 import { revokeTokens } from "../../lib/consul/commands";
+import type { Tags } from "../../lib/consul/instance/tags";
 import { UserData } from "../../lib/consul/instance/user-data";
 import { getRolloutTarget, RolloutTarget } from "../../lib/consul/versions/upgrade";
 import {
@@ -56,20 +57,23 @@ export class EcsRollout {
 
     return createHook(`${this.args.name}-${server}-quorum-gate`, {
       lock: update.lock,
-      check: async ({ oldInputs = {}, oldOutputs = {}, newInputs = {} }) => {
-        checkTargetChange(update, server, readTags(oldInputs));
-
-        const change = { server, state: oldOutputs, inputs: newInputs };
-        const { warn } = update.log;
-        const problem =
-          (await unlessPreview(() => checkLiveChange(change, () => update.transport.list(), this.args.cloud, warn))) ??
-          checkPlannedChange(change, warn);
-        if (problem !== undefined) throw new Error(`cannot update ${server}: ${problem}`);
-      },
+      check: ({ oldInputs = {}, oldOutputs = {}, newInputs = {} }) =>
+        this.checkChange({ server, state: oldOutputs, inputs: newInputs }, readTags(oldInputs), update.log.warn),
       preview: async (change) => logPlannedEffect(server, await readInstanceDiff(change), userData),
       apply: async (change) =>
         updateServer(update, server, await readInstanceDiff(change), await resolveOutput(userData)),
     });
+  }
+
+  /** @throws if the instance cannot be updated in one step */
+  async checkChange(change: InstanceChange, oldTags: Tags, warn: (message: string) => void): Promise<void> {
+    const { update } = this;
+    checkTargetChange(update, change.server, oldTags);
+
+    const problem =
+      (await unlessPreview(() => checkLiveChange(change, () => update.transport.list(), this.args.cloud, warn))) ??
+      checkPlannedChange(change, warn);
+    if (problem !== undefined) throw new Error(`cannot update ${change.server}: ${problem}`);
   }
 
   /** Creates the afterUpdate hook for a server's data disk. */

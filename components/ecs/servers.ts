@@ -20,8 +20,10 @@ import { listPeerCidrs } from "../../settings/peers";
 import { createUpdateLock } from "../lifecycle";
 import { resolveOutput, waitUntilRegistered } from "../resolve-output";
 import { Trust } from "../trust";
+import type { Preflight } from "../update-guard";
 import { createPurchaseHooks, describeBilling } from "./billing";
 import { createPlacementGuard, getSystemDiskCategory } from "./placement-guard";
+import { createEcsPreflight } from "./preflight";
 import { EcsRollout } from "./rollout";
 import { createSecurityGroup } from "./security-group";
 import { buildUserData } from "./user-data";
@@ -41,6 +43,7 @@ export interface EcsServersArgs {
 export interface EcsServers {
   readonly transport: Transport;
   readonly lock: UpdateLock;
+  readonly preflight: Preflight;
   /** Depend on this to wait until the instances exist. */
   readonly exist: pulumi.Output<pulumi.Resource[]>;
   /** Depend on this to wait until every server is a healthy voter that runs its desired configuration. */
@@ -118,6 +121,7 @@ export function createEcsServers(
   return {
     transport,
     lock,
+    preflight: createEcsPreflight(servers, guard, rollout),
     exist: pulumi.output<pulumi.Resource[]>([parent]),
     ready: ready.apply((): pulumi.Resource[] => [parent]),
     retire: (after) => rollout.retireCredentials(pulumi.all([ready, after])),
@@ -244,7 +248,8 @@ function createServer(
   return { instance, attachment, userData, upToDate };
 }
 
-function createDataDisk(node: NodeSettings, { name, parent, rollout, servers, settings, tags }: Context): EcsDisk {
+function createDataDisk(node: NodeSettings, context: Context): EcsDisk {
+  const { name, parent, rollout, servers, settings, tags } = context;
   const { dataDisk } = servers;
   return new EcsDisk(
     getEcsResourceNames(name).dataDisk(node.name),
@@ -260,6 +265,12 @@ function createDataDisk(node: NodeSettings, { name, parent, rollout, servers, se
       type: "online",
       tags,
     },
-    { parent, protect: settings.protect, hooks: { afterUpdate: [rollout.createResizeHook(node.name)] } },
+    {
+      parent,
+      protect: settings.protect,
+      // The group's hook may reject the replacement of this disk. The disk must not depend on the group in the state.
+      dependsOn: waitUntilRegistered(context.securityGroup).then<pulumi.Resource[], never>(() => []),
+      hooks: { afterUpdate: [rollout.createResizeHook(node.name)] },
+    },
   );
 }

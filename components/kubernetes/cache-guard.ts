@@ -4,9 +4,11 @@
 import * as pulumi from "@pulumi/pulumi";
 import { formatDocsPath } from "../../lib/hints";
 import { cachePort } from "../../lib/node-cache/config";
+import { listStored } from "../../lib/update/guards/state";
 import { KubernetesAgentsSettings, Settings } from "../../settings";
 import { isCacheEnabled } from "../../settings/node-cache";
 import { resolveOutput } from "../resolve-output";
+import type { Preflight } from "../update-guard";
 
 type Annotations = Readonly<Record<string, string>>;
 
@@ -16,8 +18,18 @@ export function buildCacheAnnotations({ cache }: KubernetesAgentsSettings): Anno
   return cache.enabled && cache.advertise ? { [advertisedAnnotation]: "true" } : {};
 }
 
+export function createCachePreflight(settings: Settings): Preflight {
+  return {
+    triggers: isCacheEnabled(settings),
+    check: (state) => checkCacheRemoval(settings, { oldInputs: listStored(state, "DaemonSet", "agent")[0]?.inputs }),
+  };
+}
+
 /** For a `beforeUpdate` hook of the agents' DaemonSet. @throws if the update removes a cache that is advertised */
-export async function checkCacheRemoval(settings: Settings, { oldInputs }: pulumi.ResourceHookArgs): Promise<void> {
+export async function checkCacheRemoval(
+  settings: Settings,
+  { oldInputs }: Pick<pulumi.ResourceHookArgs, "oldInputs">,
+): Promise<void> {
   if (isCacheEnabled(settings)) return;
 
   const deployed = oldInputs?.metadata as pulumi.Input<{ annotations?: Annotations } | undefined>;

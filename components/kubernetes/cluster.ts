@@ -2,6 +2,7 @@ import { Secret } from "@pulumi/kubernetes/core/v1/secret";
 import { Provider, ProviderArgs } from "@pulumi/kubernetes/provider";
 import * as pulumi from "@pulumi/pulumi";
 import { getPullSecretName, resolveConsulImage } from "../../lib/consul/pod/image";
+import type { ClusterFingerprint } from "../../lib/kubernetes/cluster-identity";
 import { getRegistryHost, renderDockerConfig } from "../../lib/kubernetes/pull-secret";
 import { KubectlOptions } from "../../lib/transport/kubectl";
 import { ClusterSettings, Settings } from "../../settings";
@@ -26,6 +27,7 @@ export interface ClusterAccess {
   readonly namespace: pulumi.Input<string>;
   /** Labels and annotations for every pod. */
   readonly podMetadata: PodMetadataSettings;
+  readonly fingerprint: pulumi.Output<ClusterFingerprint>;
   readonly provider: Provider;
   readonly opts: pulumi.ComponentResourceOptions;
   readonly getKubectlOptions: () => Promise<KubectlOptions>;
@@ -57,6 +59,7 @@ export function connectToCluster(settings: Settings, cluster: ClusterSettings, s
     scope,
     namespace,
     podMetadata: cluster,
+    fingerprint: config.fingerprint,
     provider,
     adoptingProvider,
     getSecretUpdater: () => (secretUpdater ??= createProvider("-secrets", { enableSecretMutable: true })),

@@ -21,6 +21,7 @@ import { useCredentialPlugin } from "./ack-kubeconfig";
 interface ProviderConfig {
   readonly args: ProviderArgs;
   readonly opts: pulumi.ResourceOptions;
+  readonly fingerprint: pulumi.Output<ClusterFingerprint>;
 }
 
 /** @param kubeconfig from the settings or from ACK. Resolves to undefined for the user's own kubeconfig. */
@@ -54,6 +55,7 @@ export function createProviderConfig(
       clusterIdentifier: pulumi.unsecret(identifier),
     },
     opts: { ...scope.opts, hooks: { beforeUpdate: [createMoveGuard(fingerprint, scope)] } },
+    fingerprint,
   };
 }
 

@@ -2,7 +2,9 @@ import * as pulumi from "@pulumi/pulumi";
 import { aclOwners } from "../../lib/consul/acl/objects";
 import { applyAclObjects } from "../../lib/consul/commands";
 import { stableJson } from "../../lib/consul/node";
+import { podLayout } from "../../lib/consul/pod/pod";
 import { getRolloutTarget, RolloutTarget } from "../../lib/consul/versions/upgrade";
+import { listStored, readNamespace } from "../../lib/update/guards/state";
 import {
   checkTargetChange,
   createPodUpdate,
@@ -10,12 +12,13 @@ import {
   prepareStatefulSetUpdate,
 } from "../../lib/update/platforms/pods";
 import { runStep } from "../../lib/update/run";
-import { repairManagementToken } from "../../lib/update/servers";
+import { checkLiveCluster, listCheckedValues, repairManagementToken } from "../../lib/update/servers";
 import { steps } from "../../lib/update/steps";
 import type { RemoteUpdate } from "../../lib/update/update";
 import { createHook, createLog, runAfter } from "../lifecycle";
 import { createTrustReaders, retireCredentialsAfter, RolloutArgs } from "../servers/rollout";
 import { Trust } from "../trust";
+import type { Preflight } from "../update-guard";
 import { resolveLiveMetadata } from "./objects";
 
 export interface PodRolloutArgs extends RolloutArgs {
@@ -31,6 +34,23 @@ export class PodRollout {
   constructor(private readonly args: PodRolloutArgs) {
     this.target = getRolloutTarget(args.settings);
     this.update = createPodUpdate({ ...args, ...createTrustReaders(args.trust), log: createLog() });
+  }
+
+  createPreflight(namespace: string | undefined): Preflight {
+    const { update } = this;
+
+    return {
+      triggers: listCheckedValues(update),
+      check: async (state) => {
+        // In another namespace, the update creates new servers.
+        const [statefulSet] = listStored(state, "StatefulSet", "server");
+        if (statefulSet === undefined || readNamespace(statefulSet) !== namespace) return;
+
+        const deployed = readTarget(statefulSet.inputs);
+        checkTargetChange(update, deployed);
+        await checkLiveCluster(update, [deployed], podLayout.dataDir);
+      },
+    };
   }
 
   /** Creates the StatefulSet's `beforeUpdate` hook. */

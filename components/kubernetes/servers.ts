@@ -12,6 +12,7 @@ import type { UpdateLock } from "../../lib/update/lock";
 import { defaultPollIntervalMs } from "../../lib/update/update";
 import { KubernetesServersSettings } from "../../settings";
 import { Trust } from "../trust";
+import type { Preflight } from "../update-guard";
 import { buildFieldRefEnvVar } from "./app-environment";
 import { ClusterAccess } from "./cluster";
 import { Component, createComponent, createServiceAccount, skipAwait } from "./objects";
@@ -39,6 +40,7 @@ export interface KubernetesServersArgs {
 }
 
 export interface KubernetesServers {
+  readonly preflight: Preflight;
   /** Resolves when the servers have been rolled out or reloaded, and their ACL policies and tokens are applied. */
   readonly ready: pulumi.Output<pulumi.Resource[]>;
   /** Removes unused gossip keys and agent tokens, once the servers are ready and `after` has resolved. */
@@ -106,7 +108,8 @@ export function createKubernetesServers(args: KubernetesServersArgs): Kubernetes
   createDisruptionBudget(component);
 
   const ready = rollout.converge([statefulSet.id, api.id], files.reload).apply((): pulumi.Resource[] => [parent]);
-  return { ready, retire: (after) => rollout.retireCredentials([ready, after]) };
+  const preflight = rollout.createPreflight(settings.cluster?.namespace);
+  return { preflight, ready, retire: (after) => rollout.retireCredentials([ready, after]) };
 }
 
 function createDisruptionBudget({ name, namespace, labels, parent }: Component): void {

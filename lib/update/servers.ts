@@ -1,13 +1,36 @@
 // How an update of the servers begins and ends on every platform. platforms/ has what happens in between.
 
 import type { Command } from "../consul/commands";
-import type { RolloutTarget } from "../consul/versions/upgrade";
+import { ignoresWal } from "../consul/config/log-store";
+import { getRolloutTarget, RolloutTarget } from "../consul/versions/upgrade";
 import { NonRetryableError } from "../transport/transport";
+import { checkLogStore } from "./guards/log-store";
 import { checkMigrationStep, MigrationGuardArgs, warnAboutRemainingSteps } from "./guards/migration";
 import { runOnActiveServer, skipsAllServers } from "./hosts";
 import { runOnce, runStep } from "./run";
 import { steps } from "./steps";
 import type { ServersUpdate } from "./update";
+
+/** The values on which `checkLiveCluster` and the validation of the target depend. */
+export function listCheckedValues({ settings }: ServersUpdate): unknown[] {
+  return [getRolloutTarget(settings), ignoresWal(settings.version, settings.servers?.extraConfig ?? {})];
+}
+
+/**
+ * Runs the guards that query the servers, before any resource changes. They run again when a server's turn has come.
+ * @param deployed the target of each server that exists
+ */
+export async function checkLiveCluster(
+  update: ServersUpdate,
+  deployed: readonly Partial<RolloutTarget>[],
+  dataDir: string,
+): Promise<void> {
+  if (deployed.length === 0) return;
+
+  const distinct = new Map(deployed.map((target) => [getMigrationKey(target), target]));
+  for (const target of distinct.values()) await checkMigrationStep(getMigrationGuardArgs(update), target);
+  await checkLogStore(update, dataDir);
+}
 
 /**
  * Runs before any server changes.
@@ -17,8 +40,12 @@ import type { ServersUpdate } from "./update";
 export async function beginUpdate(update: ServersUpdate, deployed: Partial<RolloutTarget>): Promise<void> {
   await repairManagementToken(update);
 
-  const key = `migration ${deployed["consul-migration"] ?? ""} ${deployed["consul-gossip"] ?? ""}`;
-  await runOnce(update, key, () => checkMigrationStep(getMigrationGuardArgs(update), deployed));
+  await runOnce(update, getMigrationKey(deployed), () => checkMigrationStep(getMigrationGuardArgs(update), deployed));
+}
+
+/** Servers with the same key take the same step of a migration. */
+function getMigrationKey(deployed: Partial<RolloutTarget>): string {
+  return `migration ${deployed["consul-migration"] ?? ""} ${deployed["consul-gossip"] ?? ""}`;
 }
 
 /**

@@ -1,9 +1,56 @@
 import { doesNotMatch, match } from "assert/strict";
 import { readFileSync, writeFileSync } from "fs";
 import { Project, requirePulumi } from "../support/engine/project";
-import { readRegion, setInstanceStatus } from "../support/engine/region";
+import { readRegion, setInstanceStatus, updateRegion } from "../support/engine/region";
+import { expectRejection, repairState } from "../support/engine/rejection";
 import { itInFullRun } from "../support/scope";
-import { applyChange } from "../support/setting-changes";
+import { applyChange, Change } from "../support/setting-changes";
+
+/** A change, and its error. CI runs one of each kind of guard. */
+const rejections: Readonly<Record<string, readonly [change: Change, error: RegExp, scope?: "full"]>> = {
+  "another namespace": [{ "cluster.namespace": "other" }, /add namespace to/],
+  "the pull secret": [
+    { registryCredentials: undefined, imagePullSecrets: ["consul-registry"] },
+    /names the Secret consul-registry, which this stack created/,
+    "full",
+  ],
+  "its own servers as existing ones": [
+    { servers: { platform: "existing", addresses: ["10.18.190.28"] }, backups: undefined },
+    /servers.addresses names the server 10.18.190.28/,
+    "full",
+  ],
+  "other existing servers": [
+    { servers: { platform: "existing", addresses: ["10.99.0.1"] }, backups: undefined },
+    /last update: ECS disks; now: no managed servers\).*add server-volumes to/,
+  ],
+  "the servers of another stack": [
+    { servers: undefined, backups: undefined, serversStack: "organization/consul/other" },
+    /add server-volumes to/,
+    "full",
+  ],
+  "server pods": [{ servers: { platform: "kubernetes" }, backups: undefined }, /add server-volumes to/, "full"],
+  "local servers": [
+    {
+      environment: "local",
+      servers: { platform: "local", nodes: [1, 2, 3].map((i) => ({ name: `s${i}`, address: `127.0.0.${i}` })) },
+      ...Object.fromEntries(
+        ["agents", "alerts", "backups", "cluster", "dns", "machines", "maintenance", "registryCredentials"].map(
+          (key) => [key, undefined],
+        ),
+      ),
+    },
+    /add server-volumes to/,
+    "full",
+  ],
+  "another KMS key": [{ "servers.dataDisk.kmsKeyId": "other" }, /cannot change the zone, system disk category or/],
+  "a skipped step of a rotation": [{ certificates: { caGeneration: 2 } }, /no node trusts CA generation 2 yet/],
+  "a subscription with another type": [
+    { "servers.subscription": { months: 1 }, "servers.instanceType": "ecs.g7.xlarge", "certificates.serverDays": 300 },
+    /new type without the subscription/,
+    "full",
+  ],
+  "the removal of an advertised cache": [{ agents: { leaveOnStop: true } }, /would remove the node-local cache/],
+};
 
 describe("a change that would delete an object in use", function () {
   this.timeout(900_000);
@@ -21,7 +68,7 @@ describe("a change that would delete an object in use", function () {
     configure({
       "consul:environment": "staging",
       "consul:cluster": { context: "test" },
-      "consul:agents": {},
+      "consul:agents": { cache: { enabled: true } },
       "consul:dns": { coredns: "patch" },
       "consul:backups": { bucket: "example-snapshots", ramPrefix: "ours" },
       "consul:registryCredentials": { username: "ci" },
@@ -35,33 +82,37 @@ describe("a change that would delete an object in use", function () {
   afterEach(() => writeFileSync(project.stackFile, deployed));
   after(() => (project as Project | undefined)?.remove());
 
-  it("fails the update for the pull secret, and keeps it", async () => {
-    configure({ "consul:registryCredentials": undefined, "consul:imagePullSecrets": ["consul-registry"] });
+  for (const [name, [change, error, scope]] of Object.entries(rejections)) {
+    (scope === "full" ? itInFullRun : it)(`is rejected before anything changes: ${name}`, async () => {
+      project.editConfig((config) => applyChange(config, change));
+      await expectRejection(project, error);
+    });
+  }
 
-    match(await project.expectFailure(project.up), /names the Secret consul-registry, which this stack created/);
-    match(await project.expectSuccess("pulumi stack export"), /Secret::consul-registry"/);
-  });
-
-  it("fails the preview for the servers' role", async () => {
-    setRole("ours-servers");
-    match(await project.expectFailure("pulumi preview"), /servers.roleName names the RAM role ours-servers/);
-  });
-
-  it("fails the preview for the servers", async () => {
-    const servers = { platform: "existing", addresses: ["10.18.190.28"] };
-    configure({ "consul:servers": servers, "consul:backups": undefined });
-
-    match(await project.expectFailure("pulumi preview"), /servers.addresses names the server 10.18.190.28/);
-  });
-
-  it("fails the preview for another namespace, and for servers on other volumes", async () => {
-    const change = { "cluster.namespace": "other", servers: { platform: "kubernetes" }, backups: undefined };
+  itInFullRun("is rejected before anything changes: another log store, which only the servers can tell", async () => {
+    updateRegion(project.regionFile, (region) => void (region.scriptOutputs = { "diagnostics/log-store.sh": "wal" }));
+    const change = {
+      "servers.extraConfig.raft_logstore.backend": "boltdb",
+      "agents.leaveOnStop": true,
+      "certificates.serverDays": 300,
+    };
     project.editConfig((config) => applyChange(config, change));
 
-    match(await project.expectFailure("pulumi preview"), /add namespace to[^]*add server-volumes to/);
+    await expectRejection(project, /switching from the WAL to BoltDB/);
   });
 
-  itInFullRun("rolls back a move that has failed halfway only once that is confirmed too", async () => {
+  for (const flags of ["--continue-on-error", "--parallel 1", "--target '**Namespace::consul-namespace'"]) {
+    itInFullRun(`is rejected with ${flags}`, async () => {
+      project.editConfig((config) => applyChange(config, { "cluster.namespace": "other" }));
+      await expectRejection(project, /add namespace to/, flags);
+    });
+  }
+
+  it("leaves nothing to do once it is undone", async () => {
+    await project.expectSuccess(`${project.up} --expect-no-changes`);
+  });
+
+  itInFullRun("rolls back a move that has failed halfway only after a repair of the state", async () => {
     const confirm = (): void => configure({ "consul:gate": { allowDeletion: ["namespace"] } });
     const setServerStatus = (status: "Running" | "Stopped"): void => {
       const [id = ""] = Object.keys(readRegion(project.regionFile).instances);
@@ -75,9 +126,10 @@ describe("a change that would delete an object in use", function () {
     setServerStatus("Running");
 
     writeFileSync(project.stackFile, deployed);
-    match(await project.expectFailure("pulumi preview"), /last update: other; now: consul\).*corrects a failed update/);
-
     confirm();
+    await expectRejection(project, /had replaced .*consul-namespace.* Repair the state first/);
+
+    await repairState(project);
     match(await project.expectSuccess(project.up), /allowDeletion namespace turns off a check/);
     writeFileSync(project.stackFile, deployed);
     await project.expectSuccess("pulumi preview --expect-no-changes");
@@ -87,7 +139,7 @@ describe("a change that would delete an object in use", function () {
     const objects = /ConfigMapPatch|nodes-gossip/;
     project.editConfig((config) => applyChange(config, { dns: undefined, "servers.nodeSecurityGroupId": undefined }));
 
-    match(await project.expectFailure("pulumi preview"), /add coredns-patch to[^]*add node-gossip-rules to/);
+    await expectRejection(project, /add coredns-patch to[^]*add node-gossip-rules to/);
     match(await project.expectSuccess("pulumi stack export"), objects);
 
     configure({ "consul:gate": { allowDeletion: ["coredns-patch", "node-gossip-rules"] } });
@@ -101,5 +153,18 @@ describe("a change that would delete an object in use", function () {
 
     await project.expectSuccess(project.up);
     doesNotMatch(await project.expectSuccess("pulumi stack export"), /Secret::consul-registry"|ram\/role:Role::/);
+  });
+
+  itInFullRun("is rejected before anything changes: the end of a migration that would cut off a node", async () => {
+    const legacyAgent = "member\tvm-1\t10.18.0.1\t1\tnode\tother";
+    configure({ "consul:migration": { tls: "use" } });
+    await project.expectSuccess(project.up);
+
+    updateRegion(
+      project.regionFile,
+      (region) => void (region.scriptOutputs = { "scripts/legacy-nodes.sh": legacyAgent }),
+    );
+    configure({ "consul:migration": undefined, "consul:certificates": { serverDays: 300 } });
+    await expectRejection(project, /would cut off these legacy nodes: vm-1/);
   });
 });

@@ -191,6 +191,7 @@ describe("runbooks, as printed, on a fake ECS region", function () {
     await page.run("pulumi refresh");
     const { stdout } = await page.run("pulumi preview");
     ok(!stdout.includes("pending operations"), stdout);
+    page.skip("repaired.json", "test/engine/half-replaced.test.ts runs it");
     page.assertComplete();
   });
 

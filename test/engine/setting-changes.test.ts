@@ -4,7 +4,9 @@
 import { deepEqual, match, ok } from "assert/strict";
 import { cpSync, existsSync } from "fs";
 import { Project, requirePulumi } from "../support/engine/project";
+import { expectRejection } from "../support/engine/rejection";
 import { applyChange, Change, listHarmfulDeletions, Resource, turnOffs } from "../support/setting-changes";
+import { guardedChanges } from "../support/setting-classes";
 
 type Stack = "prod" | "dev";
 
@@ -13,7 +15,7 @@ interface StoredResource extends Resource {
   readonly retainOnDelete?: boolean;
 }
 
-/** A change, and the error with which its preview fails, if it does. */
+/** A change, and the error with which it is rejected, if it is. */
 type Step = readonly [change: Change, error?: RegExp];
 
 /** What `doctor`, `verify`, `status`, the policy pack and the hints of failed resources advise. */
@@ -34,12 +36,8 @@ const advice: Readonly<Record<Stack, readonly Step[]>> = {
         "cluster.podLabels": { team: "platform" },
       },
     ],
-    [{ "cluster.namespace": "other" }, /add namespace to/],
   ],
-  dev: [
-    [{ "servers.storage.class": "other" }, /add server-volumes to/],
-    [{ "cluster.namespace": "other" }, /add namespace to/],
-  ],
+  dev: [],
 };
 
 /** After a rejected change, the next step does what the error says. */
@@ -82,7 +80,7 @@ for (const stack of ["prod", "dev"] as const) {
     async function runStep([change, error]: Step): Promise<void> {
       project.editConfig((config) => applyChange(config, change));
       if (error) {
-        match(await project.expectFailure("pulumi preview"), error);
+        await expectRejection(project, error);
         return;
       }
 
@@ -126,6 +124,10 @@ for (const stack of ["prod", "dev"] as const) {
 
     for (const step of advice[stack]) {
       it(`is safe to follow the advice about ${Object.keys(step[0]).join(", ")}`, () => runStep(step));
+    }
+
+    for (const step of guardedChanges[stack]) {
+      it(`is rejected before anything changes: ${Object.keys(step[0]).join(", ")}`, () => runStep(step));
     }
 
     it("moves to another namespace once that is confirmed", async () => {

@@ -3,19 +3,7 @@
 import { deepEqual, notDeepEqual } from "assert/strict";
 import { runFixture } from "../../cli/offline/fixtures";
 import { runCommittedStack } from "../support/committed-run";
-import { applyChange, Change, listHarmfulDeletions, turnOffs } from "../support/setting-changes";
-
-/** The program gets each block as JSON. */
-function applyToJson(config: Record<string, string>, change: Change): void {
-  const keys = Object.keys(change).map((path) => `consul:${path.split(".")[0]}`);
-  const blocks = Object.fromEntries(keys.map((key) => [key, JSON.parse(config[key] ?? "{}") as unknown]));
-  applyChange(blocks, change);
-
-  for (const key of keys) {
-    if (key in blocks) config[key] = JSON.stringify(blocks[key]);
-    else Reflect.deleteProperty(config, key);
-  }
-}
+import { applyToJson, listHarmfulDeletions, turnOffs } from "../support/setting-changes";
 
 describe("turning a feature off", () => {
   for (const stack of ["prod", "dev"] as const) {

@@ -53,6 +53,21 @@ export function applyChange(config: Record<string, unknown>, change: Change): vo
   }
 }
 
+/** Like `applyChange`, for the configuration of a program, which gets each block as JSON. */
+export function applyToJson(config: Record<string, string>, change: Change): void {
+  for (const [path, value] of Object.entries(change)) {
+    const key = `consul:${path.replace(/\..*/, "")}`;
+    const blocks: Record<string, unknown> = path.includes(".")
+      ? { [key]: JSON.parse(config[key] ?? "{}") as unknown }
+      : {};
+    applyChange(blocks, { [path]: value });
+
+    const block = blocks[key];
+    if (block === undefined) Reflect.deleteProperty(config, key);
+    else config[key] = typeof block === "string" ? block : JSON.stringify(block);
+  }
+}
+
 /** Returns the URNs of the deleted resources that held data, or that a remaining one refers to. */
 export function listHarmfulDeletions(deleted: readonly Resource[], remaining: readonly Resource[]): string[] {
   const isNeeded = (resource: Resource): boolean =>

@@ -189,9 +189,10 @@ export function testClusterChanges(getCluster: () => TestCluster): void {
     const before = await readField(mounted, "inputs");
     selectCluster({ ackClusterId });
 
-    // No pod runs here. Removing the cache fails the update at the same point as Consul's validation would.
+    // No pod runs here. Without the first guard, removing the cache fails the update where Consul's validation would.
     configure("consul:agents", { extraConfig: { gossip_lan: { probe_interval: "soon" } } });
-    match(await project.expectFailure(project.up), /would remove the node-local cache/);
+    const unguardedUp = `${project.up} --exclude '**::consul-owned-objects'`;
+    match(await project.expectFailure(unguardedUp), /would remove the node-local cache/);
     match(await exportState(), /probe_interval/);
 
     configure("consul:agents", agents);

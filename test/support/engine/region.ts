@@ -44,6 +44,8 @@ export interface Region {
   minQuorum?: number;
   /** What the servers report as their cluster ID. A test changes it to simulate the loss of all disks. */
   clusterId?: string;
+  /** What a script that only reads prints on every instance. */
+  scriptOutputs?: Record<string, string>;
   /** Images and instance types that the region no longer offers. */
   unavailable?: string[];
   /** While this is set, the provider attaches disks, but does not report that to the engine. */
@@ -169,6 +171,8 @@ function simulateCommand(region: Region, id: string, command: Command): CommandR
   if (script === "instance/certificate.sh" && first === "dates") return { output: fakeCertificateDates() };
   if (script === "instance/upload.sh") return { output: fakeUploadKey() };
   if (script === "scripts/request.sh") return { output: fakeRequestOutput };
+  const output = region.scriptOutputs?.[script];
+  if (output !== undefined) return { output };
   if (script === "snapshots/cluster.sh") {
     return { output: region.clusterId === undefined ? "" : `id ${region.clusterId}\n` };
   }

@@ -1,0 +1,38 @@
+import { deepEqual, match } from "assert/strict";
+import { readFileSync } from "fs";
+import { join } from "path";
+import { programDir } from "../../../cli/project/paths";
+import type { StoredResource } from "../../../lib/update/guards/state";
+import { isFullRun } from "../scope";
+import { Project } from "./project";
+import { readRegion } from "./region";
+
+/** Sorted, because the engine stores the resources in the order in which it last saw them. */
+export async function exportResources(project: Project): Promise<StoredResource[]> {
+  const json = await project.expectSuccess("pulumi stack export --show-secrets 2>/dev/null");
+  const { resources } = (JSON.parse(json) as { deployment: { resources: StoredResource[] } }).deployment;
+
+  // The engine rewrites these for every resource that it sees, if the program has moved or was upgraded.
+  const withoutSource = resources.map((resource) => ({ ...resource, sourcePosition: "", stackTrace: [] }));
+  return withoutSource.sort((a, b) => a.urn.localeCompare(b.urn));
+}
+
+/** Asserts that an update without a preview fails, and changes neither the state nor an instance. */
+export async function expectRejection(project: Project, error: RegExp, flags = ""): Promise<void> {
+  const inspect = async () => ({
+    resources: await exportResources(project),
+    instances: readRegion(project.regionFile).instances,
+  });
+  const before = await inspect();
+
+  if (isFullRun) match(await project.expectFailure(`pulumi preview --non-interactive ${flags}`), error);
+  match(await project.expectFailure(`${project.up} ${flags}`), error);
+  deepEqual(await inspect(), before);
+}
+
+/** Runs the manual's commands for a half-replaced stack. */
+export async function repairState(project: Project): Promise<void> {
+  const page = readFileSync(join(programDir, "docs/runbooks/up-interrupted.md"), "utf8");
+  const [, commands = "false"] = /## Repair a half-replaced stack.*?```sh\n(.*?)```/s.exec(page) ?? [];
+  await project.expectSuccess(`set -e\n${commands.replaceAll(" -s prod", "")}`);
+}
