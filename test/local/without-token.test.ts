@@ -31,8 +31,10 @@ describe("a request without a token", function () {
     match(toDo.join(), /^services without an ACL token: billing\. Add each to consul:apps/);
     deepEqual([ok, "abandoned" in agents && agents.abandoned], [true, []]);
 
-    // Agents cache a token's permissions.
+    // An agent caches a token's permissions, and uses them once more while it refreshes them.
     await sleep((aclCacheSeconds + 1) * 1000);
+    await anonymousApi().get("agent/services");
+    await sleep(aclCacheSeconds * 1000);
     await anonymousApi().put("agent/service/deregister/billing");
     await cluster.waitFor("billing is still in the catalog", async () => deepEqual(await countInstances(), 0));
   });
