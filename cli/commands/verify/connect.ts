@@ -12,6 +12,7 @@ import { explain, Cluster } from "./context";
 import { listPods } from "./kubernetes";
 
 interface Outputs extends StackOutputs {
+  readonly datacenter: string;
   readonly serverNames: readonly string[];
   readonly retryJoin: readonly string[];
 }
@@ -39,7 +40,7 @@ export async function connectToCluster(named: Deployment): Promise<Cluster> {
   const cluster = { namespace: access.namespace, api: await connectToApi(access) };
   const shell = await connectToPods(access);
 
-  const { serverNames, retryJoin, gossipKeys } = stack.outputs as Outputs;
+  const { datacenter, serverNames, retryJoin, gossipKeys } = stack.outputs as Outputs;
   const { acl } = getAgentExtraConfig(settings) as AgentOverrides;
   const aclsEnabled = acl?.enabled !== false;
   const token = aclsEnabled ? getManagementToken(serversStack) : "";
@@ -50,6 +51,7 @@ export async function connectToCluster(named: Deployment): Promise<Cluster> {
     stack: stack.name,
     component: stack.component,
     settings,
+    datacenter,
     connectFromPod: (pod, podToken) =>
       createShellClient(
         (script) => shell({ namespace: cluster.namespace, pod, container: "consul" }, script),

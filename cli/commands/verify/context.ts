@@ -12,6 +12,8 @@ export interface Cluster {
   readonly stack: string;
   readonly component: string | undefined;
   readonly settings: PlainSettings;
+  /** The stack's output. The settings of an agent stack do not have it. */
+  readonly datacenter: string;
   readonly namespace: string;
   readonly api: KubernetesApi;
   /** A client that runs in a pod and sends its requests to that pod's CONSUL_HTTP_ADDR. @param token "" for none */

@@ -45,7 +45,7 @@ export async function verify(cluster: Cluster, options: VerifyOptions): Promise<
     const context = { ...cluster, timeoutSeconds, signal, runName: createRunName(await readClusterTime(cluster)) };
     const checks = await runChecks(context, options);
 
-    const subject = { stack: cluster.stack, component: cluster.component, datacenter: cluster.settings.datacenter };
+    const subject = { stack: cluster.stack, component: cluster.component, datacenter: cluster.datacenter };
     if (!signal.aborted) return toReport(subject, completeChecks(checks, "depends on a hop that did not pass"));
 
     // A hop that was still being retried has not failed.
