@@ -21,7 +21,7 @@ module.exports = {
     "test/support/engine/{consul-region,contract-program,kwok-pods,language-host,provider-host,region,slow-region}.ts",
     "test/support/e2e/kubernetes-provider.ts",
     "test/support/e2e/pods/*.js",
-    "test/support/program/{dynamic-resource,failing-update}.ts",
+    "test/support/program/{dynamic-resource,failing-update,misspelled-app}.ts",
   ],
   project: [
     "{cli,components,hack,lib,plugin,policy,settings,stacks,test}/**/*.{ts,js}",

@@ -83,6 +83,27 @@ const isSecret: Readonly<Record<OutputName, boolean>> = {
 const outputNames = Object.keys(isSecret) as (keyof ConsulOutputs)[];
 export const secretOutputs: (keyof ConsulOutputs)[] = outputNames.filter((name) => isSecret[name]);
 
+/** An error that Pulumi prints as one line (docs/contributing/assumptions/pulumi.md, "Loading the program"). */
+function createError(message: string): Error {
+  const error = new pulumi.RunError(message);
+  // Pulumi formats even a stack trace that it does not print, which can take a minute and gigabytes of memory.
+  error.stack = message;
+  // Pulumi adds a prefix for each resource that uses the failed output.
+  return Object.defineProperty(error, "message", { get: () => message, set: () => undefined });
+}
+
+/** The errors of each stack, by cause. */
+const errorsByStack = new WeakMap<object, Map<string, Error>>();
+
+/** Pulumi reports each error object once, so all outputs that fail for one cause share an error. */
+function getSharedError(stack: object, message: string, cause = message): Error {
+  const errors = errorsByStack.get(stack) ?? new Map<string, Error>();
+  const error = errors.get(cause) ?? createError(message);
+
+  errorsByStack.set(stack, errors.set(cause, error));
+  return error;
+}
+
 /** Properties that Pulumi, `await` and `JSON.stringify` probe on any object. */
 const probedProperty = /^_|^then$|^toJSON$/;
 
@@ -98,7 +119,7 @@ export function consulOutputs(stack: pulumi.StackReference): ConsulOutputs {
       // Catches what the compiler cannot: JavaScript callers, `any` values, and code written for another release.
       const isUnknownOutput = typeof field === "string" && !(field in target) && !probedProperty.test(field);
       if (isUnknownOutput) {
-        throw new Error(`a Consul stack has no output "${field}". Available outputs: ${outputNames.join(", ")}`);
+        throw createError(`a Consul stack has no output "${field}". Available outputs: ${outputNames.join(", ")}`);
       }
       return undefined;
     },
@@ -110,23 +131,25 @@ function readOutput(stack: pulumi.StackReference, field: OutputName): pulumi.Out
   const output = pulumi
     .all([stack.name, stack.getOutput("outputsVersion"), stack.getOutput(field)])
     .apply(([stackName, version, value]: [string, unknown, unknown]) => {
-      checkVersion(stackName, version);
-      checkValue(stackName, field, value);
+      checkVersion(stack, stackName, version);
+      checkValue(stack, stackName, field, value);
       return value;
     });
   return isSecret[field] ? pulumi.secret(output) : output;
 }
 
-function checkVersion(stackName: string, version: unknown): void {
+function checkVersion(stack: pulumi.StackReference, stackName: string, version: unknown): void {
   if (version === undefined) {
-    throw new Error(
+    throw getSharedError(
+      stack,
       `stack ${stackName} has no output "outputsVersion". Check that it is a Consul stack and that it has been ` +
-        "deployed with `pulumi up`",
+        `deployed with \`pulumi up\`. To deploy it, run \`pulumi up -s ${stackName}\` in its project`,
     );
   }
 
   if (version !== outputsVersion) {
-    throw new Error(
+    throw getSharedError(
+      stack,
       `stack ${stackName} exports outputs version ${JSON.stringify(version)}, but this program reads version ` +
         `${outputsVersion}. Use the outputs package of the release that deployed that stack, or run \`pulumi up\` on ` +
         "that stack with this release",
@@ -134,15 +157,16 @@ function checkVersion(stackName: string, version: unknown): void {
   }
 }
 
-function checkValue(stackName: string, field: OutputName, value: unknown): void {
+function checkValue(stack: pulumi.StackReference, stackName: string, field: OutputName, value: unknown): void {
   if (value === undefined) {
-    throw new Error(`stack ${stackName} has no output "${field}". Run \`pulumi up\` on that stack with this release`);
+    const message = `stack ${stackName} has no output "${field}". Run \`pulumi up\` on that stack with this release`;
+    throw getSharedError(stack, message, "missing output");
   }
 
   // Pulumi replaces a secret that it cannot decrypt with an empty object. Only appTokens is normally an object.
   const isObject = typeof value === "object" && !Array.isArray(value);
   if (isSecret[field] && field !== "appTokens" && isObject) {
-    throw new Error(formatDecryptionError(field, `stack ${stackName}`));
+    throw getSharedError(stack, formatDecryptionError(field, `stack ${stackName}`), "decryption");
   }
 }
 
@@ -159,13 +183,15 @@ function formatDecryptionError(field: OutputName, stack: string): string {
  */
 export function appAccess(consul: ConsulOutputs, name: string): pulumi.Output<AppAccess> {
   return consul.apps.apply((apps): pulumi.Output<AppAccess> => {
-    const access = findApp(apps, name);
+    const access = findApp(consul, apps, name);
 
     // Stacks deployed with an older release lack this field.
     if (!(access as Partial<AppAccess>).environment) {
-      throw new Error(
+      throw getSharedError(
+        consul,
         `the Consul stack exports no environment for application "${name}". ` +
           "Run `pulumi up` on that stack with this release",
+        "missing environment",
       );
     }
 
@@ -176,15 +202,16 @@ export function appAccess(consul: ConsulOutputs, name: string): pulumi.Output<Ap
 
 /** The Secret that holds an application's ACL token. `appAccess` also has the container's environment. */
 export function appToken(consul: ConsulOutputs, name: string): pulumi.Output<TokenReference> {
-  return consul.apps.apply((apps): TokenReference => findApp(apps, name));
+  return consul.apps.apply((apps): TokenReference => findApp(consul, apps, name));
 }
 
-function findApp(apps: Readonly<Record<string, AppAccess>>, name: string): AppAccess {
+function findApp(consul: ConsulOutputs, apps: Readonly<Record<string, AppAccess>>, name: string): AppAccess {
   const access = apps[name];
   if (access) return access;
 
   const available = Object.keys(apps).sort().join(", ") || "none";
-  throw new Error(
+  throw getSharedError(
+    consul,
     `the Consul stack has no token for application "${name}" (available: ${available}). ` +
       "Add it to consul:apps in that stack",
   );
@@ -193,7 +220,7 @@ function findApp(apps: Readonly<Record<string, AppAccess>>, name: string): AppAc
 function addTokenToEnvironment(consul: ConsulOutputs, appName: string, access: AppAccess): pulumi.Output<AppAccess> {
   return consul.appTokens.apply((tokens) => {
     const token = tokens[appName];
-    if (token === undefined) throw new Error(formatDecryptionError("appTokens", "the Consul stack"));
+    if (token === undefined) throw getSharedError(consul, formatDecryptionError("appTokens", "the Consul stack"));
 
     const tokenEnvVars = tokenVariables.map((name) => ({ name, value: token }));
     return { ...access, environment: [...access.environment, ...tokenEnvVars] };

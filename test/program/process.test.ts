@@ -115,6 +115,27 @@ describe("the program in its own process, as the Pulumi CLI starts it", function
     match(run.log, /simulated permission error/);
   });
 
+  it("names the next command, in one line, if the servers' stack is not deployed", async () => {
+    const run = await runProcess("prod-agents", new FixtureProviders({}));
+
+    ok(run.exitCode !== 0);
+    const errors = run.log.split("\n").filter((line) => !line.startsWith("consul:"));
+    equal(errors.length, 1, run.log);
+    match(errors.join(), /^stack \S+ has no output .* run `pulumi up -s organization\/consul\/prod-servers`/);
+  });
+
+  it("reports a misspelled application in one line, in a program without our workarounds", async () => {
+    const providers = new FixtureProviders({ outputsVersion: 1, apps: { orders: {} } });
+    const run = await runProcess("prod", providers, { main: "test/support/program/misspelled-app.ts" });
+
+    ok(run.exitCode !== 0);
+    equal(
+      run.log + run.output,
+      'the Consul stack has no token for application "order" (available: orders). Add it to consul:apps in that stack',
+    );
+    ok(run.memory < 1000, `${run.memory} MB`);
+  });
+
   it("uses no default provider if the stack disables them", async () => {
     const config = { ...stackConfig("prod"), "pulumi:disable-default-providers": '["*"]' };
     const run = await runProcess("prod", new FixtureProviders(prodOutputs), { config });
