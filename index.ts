@@ -13,6 +13,7 @@ import { ecsApi } from "./lib/alicloud/ecs-api";
 import { loadCloudConfig, loadSettings } from "./settings";
 import { createConsulStack } from "./stacks/consul";
 import { withReadme } from "./stacks/readme";
+import { withWarnings } from "./stacks/warnings";
 
 disableUnneededSourceMaps();
 skipPromiseStackTraces();
@@ -23,6 +24,7 @@ repairUncaughtStackTraces();
 pulumi.runtime.registerStackTransformation(explainCreateFailures);
 replaceDefaultProviders();
 
-const outputs = createConsulStack(loadSettings(), ecsApi(loadCloudConfig()));
+const settings = loadSettings();
+const outputs = createConsulStack(settings, ecsApi(loadCloudConfig()));
 
-export = withRejectionHandlers(withReadme(outputs));
+export = withRejectionHandlers(withWarnings(withReadme(outputs), settings));

@@ -24,11 +24,14 @@ export function loadSettings(): PlainSettings {
  */
 export function readSettings(config: Readonly<Record<string, string>>, project = "consul"): PlainSettings {
   const input = decodeSettings(config, project);
+  return parseSettings(input, isSecretSetting, config["alicloud:region"]);
+}
 
+/** Whether a top-level setting of the running program is secret, or has a secret in it. */
+export function isSecretSetting(key: string): boolean {
   // This variable is the only way for a program to list all secret config keys.
-  const secretKeys = new Set(JSON.parse(process.env.PULUMI_CONFIG_SECRET_KEYS ?? "[]") as string[]);
-  const region = config["alicloud:region"];
-  return parseSettings(input, (key) => secretKeys.has(`${namespace}${key}`), region);
+  const secretKeys = JSON.parse(process.env.PULUMI_CONFIG_SECRET_KEYS ?? "[]") as string[];
+  return secretKeys.includes(`${namespace}${key}`);
 }
 
 /**

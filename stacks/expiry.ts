@@ -21,12 +21,19 @@ const warnings: Readonly<Record<keyof Expiry, { readonly event: string; readonly
   },
 };
 
-/** Warns about each credential that has fewer than `warnDays` days left, in previews too. */
+/** Returns one line for each credential that has fewer than `warnDays` days left. */
+export function listExpiryWarnings(dates: Expiry, warnDays: number): string[] {
+  const daysLeft = Object.entries(countDaysLeft(dates)) as [keyof Expiry, number][];
+
+  return daysLeft.flatMap(([name, days]) => {
+    const { event, fix } = warnings[name];
+    return days < warnDays ? `${days} days left until ${event} (${dates[name]}). ${fix}` : [];
+  });
+}
+
+/** Logs those warnings, in previews too. */
 export function warnBeforeExpiry(expiry: pulumi.Output<Expiry>, warnDays: number): void {
   expiry.apply(async (dates) => {
-    for (const [name, days] of Object.entries(countDaysLeft(dates)) as [keyof Expiry, number][]) {
-      const { event, fix } = warnings[name];
-      if (days < warnDays) await pulumi.log.warn(`${days} days left until ${event} (${dates[name]}). ${fix}`);
-    }
+    for (const warning of listExpiryWarnings(dates, warnDays)) await pulumi.log.warn(warning);
   });
 }

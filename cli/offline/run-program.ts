@@ -7,6 +7,7 @@ import { Transport } from "../../lib/transport/transport";
 import { loadSettings, Settings } from "../../settings";
 import { createConsulStack } from "../../stacks/consul";
 import { withReadme } from "../../stacks/readme";
+import { withWarnings } from "../../stacks/warnings";
 import { readProject } from "../project/stack-file";
 import { createFakePodTransport, FakeCloud } from "./fake-cloud";
 import { normalizeInputs, recordResources, RegisteredResource } from "./resource-recorder";
@@ -133,9 +134,8 @@ export async function runProgram(
   const defaultProgram = (): unknown => {
     const settings = loadSettings();
     cloud ??= createHealthyCloud(settings);
-    return withReadme(
-      createConsulStack(settings, cloud, (count) => providers.pods ?? createFakePodTransport(count, settings.version)),
-    );
+    const createPods = (count: number) => providers.pods ?? createFakePodTransport(count, settings.version);
+    return withWarnings(withReadme(createConsulStack(settings, cloud, createPods)), settings);
   };
 
   process.on("unhandledRejection", failures.report);

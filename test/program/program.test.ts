@@ -61,6 +61,20 @@ describe("the whole program", () => {
     );
   });
 
+  it("repeats its warnings in the output that Pulumi prints last, without a secret setting's value", async () => {
+    const listWarnings = async () => {
+      const { outputs } = await runFixture("prod-agents", (config) => (config["consul:version"] = "1.22.1"));
+      equal(Object.keys(outputs).sort().at(-1), "warnings");
+      return String(outputs.warnings?.value);
+    };
+    match(await listWarnings(), /^consul:version 1\.22\.1 lacks the fixes/);
+
+    process.env.PULUMI_CONFIG_SECRET_KEYS = '["consul:version"]';
+    const hidden = await listWarnings().finally(() => delete process.env.PULUMI_CONFIG_SECRET_KEYS);
+    match(hidden, /^consul:version has a warning, which is not repeated here/);
+    ok(!hidden.includes("1.22.1"));
+  });
+
   it("writes no secret to its log or its standard output", async () => {
     const written: string[] = [];
     const { stdout, stderr } = process;

@@ -1,0 +1,32 @@
+import * as pulumi from "@pulumi/pulumi";
+import type { Settings } from "../settings";
+import { isSecretSetting } from "../settings/load";
+import { collectWarnings } from "../settings/warnings";
+import { listExpiryWarnings } from "./expiry";
+import type { ConsulOutputs } from "./outputs";
+
+/**
+ * Adds the `warnings` output. Pulumi prints warnings before the outputs, which fill several screens, and prints the
+ * outputs in alphabetical order. This one is therefore the last thing that an update shows.
+ */
+export function withWarnings<Outputs extends ConsulOutputs>(
+  outputs: Outputs,
+  settings: Settings,
+): Outputs & { warnings: pulumi.Output<string[]> } {
+  const region = pulumi.runtime.allConfig()["alicloud:region"];
+  const settingWarnings = new Set(collectWarnings(settings, region).map(hideSecretValue));
+
+  const warnings = outputs.expiry.apply((expiry) => [
+    ...settingWarnings,
+    ...listExpiryWarnings(expiry, settings.certificates.warnDays),
+  ]);
+  return { ...outputs, warnings };
+}
+
+/** A warning starts with its setting and may quote the value. Pulumi masks secrets in a log, but not in an output. */
+function hideSecretValue(warning: string): string {
+  const key = /^consul:(\w+)/.exec(warning)?.[1];
+  if (key === undefined || !isSecretSetting(key)) return warning;
+
+  return `consul:${key} has a warning, which is not repeated here because the setting has a secret. See above`;
+}
