@@ -1,6 +1,7 @@
 import { readFileSync, writeFileSync } from "fs";
 import { parseArgs } from "util";
 import { countDeletions, extractContentsDiff } from "./contents";
+import { Effect, listEffects } from "./effects";
 
 const usage = `node --require sucrase/register/ts policy/check-preview.ts FILE --stack NAME [--allow] [--comment FILE]
 
@@ -133,11 +134,18 @@ function mergeStep(step: Step, previous: Change | undefined): Change {
  * @param allowed whether destructive changes are approved
  * @param contentsDiff the changes to the data in Consul
  */
-export function formatReport(stack: string, changes: readonly Change[], allowed: boolean, contentsDiff = ""): string {
+export function formatReport(
+  stack: string,
+  changes: readonly Change[],
+  allowed: boolean,
+  contentsDiff = "",
+  effects: readonly Effect[] = [],
+): string {
   const destructive = changes.filter(({ destroys }) => destroys !== undefined);
   const others = changes.filter(({ destroys }) => destroys === undefined);
 
   return formatComment(stack, [
+    ...(changes.length > 0 ? formatEffects(effects) : []),
     formatDeletionWarning(contentsDiff) + formatVerdict(destructive.length, allowed, contentsDiff !== ""),
     "",
     ...formatTable([...destructive, ...others]),
@@ -146,14 +154,23 @@ export function formatReport(stack: string, changes: readonly Change[], allowed:
   ]);
 }
 
-/** The comment for a preview that did not finish. Its errors may quote values, so they stay in the job's log. */
+/**
+ * The comment for a preview that did not finish. Its errors may quote values, so they stay in the job's log.
+ * @param undeployedStack a stack that this one reads, if the preview failed because it is not deployed
+ */
 export function formatFailureReport(
   stack: string,
   changes: readonly Change[],
   violatedPolicies: readonly string[],
+  undeployedStack?: string,
 ): string {
+  const reason =
+    undeployedStack === undefined
+      ? "The job's log has the reason."
+      : `This stack reads \`${undeployedStack}\`, which is not deployed. Run \`pulumi up -s ${undeployedStack}\` first.`;
+
   return formatComment(stack, [
-    "**The preview failed, so not all changes are known.** The job's log has the reason.",
+    `**The preview failed, so not all changes are known.** ${reason}`,
     "",
     ...violatedPolicies.flatMap((name) => [`Violates the policy \`${name}\`.`, ""]),
     ...(changes.length > 0 ? [...formatTable(changes), ""] : []),
@@ -170,6 +187,15 @@ function formatComment(stack: string, lines: readonly string[]): string {
 /** The first line of the comment. A later run uses it to find and update the comment. */
 export function formatMarker(stack: string): string {
   return `<!-- consul preview of ${stack} -->`;
+}
+
+function formatEffects(effects: readonly Effect[]): string[] {
+  const lines = effects.map(({ subject, effect }) => `- **${escapeMarkdown(subject)}:** ${escapeMarkdown(effect)}`);
+  return lines.length > 0 ? [...lines, ""] : [];
+}
+
+function escapeMarkdown(text: string): string {
+  return text.replace(/([|\\`*_<>[\]])/g, "\\$1");
 }
 
 function formatDeletionWarning(contentsDiff: string): string {
@@ -195,10 +221,9 @@ function formatVerdict(destructiveCount: number, allowed: boolean, hasContentsDi
 function formatTable(changes: readonly Change[]): string[] {
   if (changes.length === 0) return ["No resource changes."];
 
-  const escape = (text: string) => text.replace(/([|\\`*_<>[\]])/g, "\\$1");
   const rows = changes.map(({ op, name, type, changedProperties, destroys }) => {
     const operation = destroys ? `**${op}: destroys a ${destroys}**` : op;
-    return `| ${operation} | ${escape(name)} | ${escape(type)} | ${escape(changedProperties.join(", "))} |`;
+    return `| ${operation} | ${escapeMarkdown(name)} | ${escapeMarkdown(type)} | ${escapeMarkdown(changedProperties.join(", "))} |`;
   });
   return ["| Operation | Resource | Type | Changed properties |", "| --- | --- | --- | --- |", ...rows];
 }
@@ -236,7 +261,8 @@ export function main(args: string[], writeOutput: (text: string) => void, writeE
 
     const digest: unknown = JSON.parse(readFileSync(file, "utf8"));
     const changes = parseChanges(digest);
-    const report = formatReport(values.stack, changes, values.allow ?? false, extractContentsDiff(digest));
+    const effects = listEffects(digest, changes);
+    const report = formatReport(values.stack, changes, values.allow ?? false, extractContentsDiff(digest), effects);
     writeOutput(report);
     if (values.comment !== undefined) writeFileSync(values.comment, report);
 

@@ -151,6 +151,7 @@ const table = {
   "engine/upgrade": { tier: "ci" },
   "engine/kubernetes-provider": { tier: "full", needs: ["kubernetes", "kubectl", "kubernetes-provider"] },
   "engine/setting-changes": { tier: "full" },
+  "engine/schedule": { tier: "full" },
   "engine/lost-server": { tier: "full" },
   "engine/peers": { tier: "full" },
   "engine/quorum-lost": { tier: "full" },

@@ -3,7 +3,7 @@
 #
 # Requires a `maintain-<stack>` environment per stack, with the variables and secrets listed in preview.yml and a role
 # with write access. Make main its only deployment branch and require no reviewers, because it runs unattended at night.
-# The job runs the last approved and deployed commit, plus a newer Consul patch release if one has been merged.
+# The job repeats the last update. It installs a merged Consul patch release only if deploy.yml has no job for the stack.
 # The job requests a three-hour session, but a new role allows one hour. Raise the role's limit:
 #   aliyun ram UpdateRole --RoleName <role> --NewMaxSessionDuration 10800
 name: maintain

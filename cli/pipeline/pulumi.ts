@@ -1,6 +1,7 @@
 import { join, relative } from "path";
 import { Change, parseChanges } from "../../policy/check-preview";
 import { extractContentsDiff } from "../../policy/contents";
+import { Effect, listEffects } from "../../policy/effects";
 import { rules } from "../../policy/rules";
 import { showProgress } from "../framework/output";
 import { findPolicyPack } from "../project/packages";
@@ -11,8 +12,11 @@ export interface LivePreview {
   /** If false, the changes are incomplete. */
   readonly succeeded: boolean;
   readonly changes: readonly Change[];
+  readonly effects: readonly Effect[];
   readonly contentsDiff: string;
   readonly violatedPolicies: readonly string[];
+  /** A stack that this one reads, if the preview failed because it is not deployed. */
+  readonly undeployedStack?: string | undefined;
 }
 
 /** The options of every `pulumi preview` and `pulumi up` of a pipeline. */
@@ -32,7 +36,7 @@ export async function runLivePreview(job: Job, options: readonly string[]): Prom
 
   // Pulumi prints no digest if it cannot open the stack.
   if (status !== 0 && !stdout.startsWith("{")) {
-    return { succeeded: false, changes: [], contentsDiff: "", violatedPolicies: [] };
+    return { succeeded: false, changes: [], effects: [], contentsDiff: "", violatedPolicies: [] };
   }
 
   const digest = JSON.parse(stdout) as { diagnostics?: { severity: string; message: string }[] };
@@ -40,13 +44,27 @@ export async function runLivePreview(job: Job, options: readonly string[]): Prom
     if (severity === "warning" || severity === "error") showProgress(message.trimEnd());
   }
 
-  const succeeded = status === 0;
+  const contentsDiff = extractContentsDiff(digest);
+  if (status === 0) {
+    const changes = parseChanges(digest);
+    return { succeeded: true, changes, effects: listEffects(digest, changes), contentsDiff, violatedPolicies: [] };
+  }
+
+  const undeployedStack = findUndeployedStack((digest.diagnostics ?? []).map(({ message }) => message).join("\n"));
   return {
-    succeeded,
-    changes: parseChanges(succeeded ? digest : { steps: [], ...digest }),
-    contentsDiff: extractContentsDiff(digest),
-    violatedPolicies: succeeded ? [] : await findViolatedPolicies(job, options),
+    succeeded: false,
+    changes: parseChanges({ steps: [], ...digest }),
+    effects: [],
+    contentsDiff,
+    violatedPolicies: undeployedStack === undefined ? await findViolatedPolicies(job, options) : [],
+    undeployedStack,
   };
+}
+
+/** Recognizes the error of stacks/outputs.ts, and Pulumi's own for a stack that does not exist. */
+function findUndeployedStack(messages: string): string | undefined {
+  const match = /stack ([\w./-]+) has no output "outputsVersion"|unknown stack "([\w./-]+)"/.exec(messages);
+  return match?.[1] ?? match?.[2];
 }
 
 /** `--json` omits policy violations, so this takes a second preview. */

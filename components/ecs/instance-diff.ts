@@ -7,6 +7,7 @@ import { resolveOutput } from "../resolve-output";
 
 export type Inputs = Readonly<Record<string, unknown>>;
 
+/** policy/effects.ts recognizes these, and copies them to the pull request comment. */
 const effectDescriptions: Readonly<Record<UpdateEffect, string>> = {
   none: "no change to Consul",
   reload: "Consul will reload",

@@ -85,7 +85,7 @@ async function checkSettings(job: Job, { json: { stack }, project }: DueReport):
  */
 async function checkResources(job: Job, stack: string, options: readonly string[]): Promise<void> {
   const { changes } = await preview(job, [...options, "--exclude", serverCertificates]);
-  const names = changes.filter((change) => !isCredentialChange(change)).map(({ name }) => name);
+  const names = changes.filter((change) => !isBookkeeping(change)).map(({ name }) => name);
   if (names.length === 0) return;
 
   const listed = names.length > maxListedResources ? [...names.slice(0, maxListedResources), "…"] : names;
@@ -95,9 +95,12 @@ async function checkResources(job: Job, stack: string, options: readonly string[
   );
 }
 
-/** A provider's credentials differ between users. A provider for another cluster is a replacement. */
-function isCredentialChange({ op, type }: Change): boolean {
-  return op === "update" && type.startsWith("pulumi:providers:");
+/**
+ * A Stash exists only in the Pulumi state, and a provider's credentials differ between users. A provider for another
+ * cluster is a replacement.
+ */
+function isBookkeeping({ op, type }: Change): boolean {
+  return op === "update" && (type === "pulumi:index:Stash" || type.startsWith("pulumi:providers:"));
 }
 
 function describeResume(stack: string): string {
@@ -112,9 +115,9 @@ async function preview(job: Job, options: readonly string[]): Promise<LivePrevie
 
 async function update(job: Job, { json: { stack, config }, lastUpdate }: DueReport): Promise<void> {
   const options = listOptions(job, stack, config);
-  const { changes, contentsDiff } = await preview(job, options);
+  const { changes, effects, contentsDiff } = await preview(job, options);
 
-  showProgress(formatReport(stack, changes, false, contentsDiff));
+  showProgress(formatReport(stack, changes, false, contentsDiff, effects));
   if (changes.some(({ destroys }) => destroys !== undefined)) {
     throw new Error("an unattended update never destroys a server, disk, key or backup. Deploy this branch instead");
   }

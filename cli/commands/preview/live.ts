@@ -23,15 +23,15 @@ async function check(job: Job, stack: string, options: LiveOptions, write: Strea
   const commentApi = options.comment ? detectCommentApi(process.env) : undefined;
 
   const preview = await runLivePreview(job, listPulumiOptions(job, stack));
-  const { succeeded, changes, contentsDiff, violatedPolicies } = preview;
+  const { succeeded, changes, effects, contentsDiff, violatedPolicies, undeployedStack } = preview;
 
   const isDestructive = changes.some(({ destroys }) => destroys !== undefined);
   const approved = isDestructive && (options.allowReplacement ?? (await isReplacementApproved(process.env)));
   const ok = succeeded && (!isDestructive || approved);
 
   const report = succeeded
-    ? formatReport(stack, changes, approved, contentsDiff)
-    : formatFailureReport(stack, changes, violatedPolicies);
+    ? formatReport(stack, changes, approved, contentsDiff, effects)
+    : formatFailureReport(stack, changes, violatedPolicies, undeployedStack);
   if (!options.json) write(report);
   if (commentApi) showProgress(`comment ${await upsertComment(report, commentApi)}`);
 

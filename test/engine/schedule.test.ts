@@ -1,0 +1,86 @@
+// What the pipelines read from the real Pulumi CLI: its history, and its previews.
+
+import { doesNotMatch, equal, match } from "assert/strict";
+import { writeFileSync } from "fs";
+import { join } from "path";
+import { programDir } from "../../cli/project/paths";
+import { useCleanups } from "../support/cleanup";
+import { Project, requirePulumi } from "../support/engine/project";
+
+describe("the pipelines' commands, with the Pulumi CLI", function () {
+  this.timeout("20m");
+  const addCleanup = useCleanups();
+  let project: Project;
+  let firstUpdate: string;
+
+  const git = "git -c user.name=t -c user.email=t@example.com";
+  /** Inside the maintenance window, and long after the certificates are due. */
+  const applyDue = "node cli/bin.js due prod --apply --at 2099-01-05T18:30:00Z";
+
+  before(async function () {
+    await requirePulumi(this);
+    project = new Project("prod");
+    addCleanup(() => project.remove());
+    project.useFakeServers();
+
+    const fakeNpm = `#!/bin/sh\nln -s '${join(programDir, "node_modules")}' node_modules\n`;
+    writeFileSync(join(project.pathDir, "npm"), fakeNpm, { mode: 0o755 });
+    writeFileSync(join(project.workDir, "package-lock.json"), "{}");
+    writeFileSync(join(project.workDir, ".gitignore"), "node_modules\n");
+
+    await project.expectSuccess("pulumi stack init prod");
+    await project.expectSuccess("pulumi config set --secret --path consul:alerts.webhookUrl https://example.com/first");
+    await project.expectSuccess(`git init --quiet && git add . && ${git} commit --quiet --message first`);
+    firstUpdate = await project.expectSuccess(project.up);
+  });
+
+  afterEach(() => project.expectSuccess("git checkout --quiet ."));
+
+  it("end the first update with its warnings", () => {
+    match(firstUpdate, /warnings *: \[\n.*consul:version .* lacks the fixes[^]{0,600}\nResources:/);
+  });
+
+  it("lead the comment with the effect on servers and agents", async () => {
+    project.editConfig((config) => {
+      Object.assign(config["consul:servers"] as object, { instanceType: "ecs.g7.xlarge" });
+      Object.assign(config["consul:agents"] as object, { priorityClassName: "high" });
+    });
+    const comment = await project.expectSuccess("node cli/bin.js preview prod --live");
+
+    match(comment, /prod\n\n- \*\*consul-1, consul-2, consul-3:\*\* the instance will stop and start \(instanceType/);
+    match(comment, /^- \*\*Agents:\*\* will restart on every node$/m);
+  });
+
+  it("name the next command if the servers' stack does not exist, or is empty", async () => {
+    for (const stack of ["prod-agents", "prod-servers"]) {
+      await project.expectSuccess(`pulumi stack init ${stack}`);
+      const output = await project.expectFailure("node cli/bin.js preview prod-agents --live");
+
+      match(output, /which is not deployed\. Run `pulumi up -s organization\/consul\/prod-servers` first/);
+      doesNotMatch(output, /^ +at /m);
+    }
+  });
+
+  it("renew a certificate from the deployed commit", async () => {
+    // The fake provider ignores the time. Like a certificate that is due, a tainted one is replaced.
+    const urns = await project.expectSuccess("pulumi stack --show-urns -s prod");
+    const certificate = /urn:\S+:LocallySignedCert::\S+/.exec(urns)?.[0];
+    await project.expectSuccess(`pulumi state taint '${certificate}' -s prod --yes`);
+
+    // The CA is due too, which takes a person.
+    const { status, text } = await project.run(applyDue);
+    equal(status, 1, text);
+    match(text, /\*\*consul-\d:\*\* Consul will reload[^]*1 replaced/);
+    match(await project.expectSuccess("pulumi stack history -s prod"), /Message: Scheduled maintenance/);
+  });
+
+  it("do not revert code or settings that were deployed without a commit", async () => {
+    const addResource = `echo 'new pulumi.ComponentResource("a:b:C", "urgent");' >>index.ts`;
+    await project.expectSuccess(`${addResource} && ${project.up} && git checkout --quiet .`);
+    match(await project.expectFailure(applyDue), /the deployed resources differ from their commit: urgent\./);
+
+    const setSecret = "pulumi config set -s prod --secret --path consul:alerts.webhookUrl https://example.com/second";
+    await project.expectSuccess(`${setSecret} && ${project.up} && git checkout --quiet .`);
+    match(await project.expectFailure(applyDue), /the deployed settings differ from their commit: consul:alerts\./);
+  });
+});
