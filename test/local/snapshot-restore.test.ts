@@ -7,10 +7,12 @@ import { restoreKeys } from "../../cli/commands/snapshot/restore-keys";
 import { createDeployment } from "../../cli/deployment/deployment";
 import { SnapshotContext } from "../../cli/snapshots/context";
 import { eventually } from "../support/harness/health";
+import { findKeyNameProblem } from "../../lib/consul/api/key-names";
 import { KeyChange } from "../../lib/consul/restore/key-changes";
 import { toWrite, writeKeys } from "../../lib/consul/restore/write-keys";
 import { summarizeSnapshot } from "../../lib/consul/snapshots/summary";
 import { Transport } from "../../lib/transport/transport";
+import { testedVersion } from "../support/consul-binary";
 import { ManualConsul, serverHcl } from "../support/local/manual-consul";
 import { KvEntry, Token, useSnapshotCluster } from "../support/local/snapshot-cluster";
 import { ActionResult, runSnapshotProcess } from "../support/snapshot-actions";
@@ -337,6 +339,26 @@ describe("a restore into a running cluster", function () {
       });
 
       deepEqual(json.skipped, { count: 1, examples: ["read-back/small"] });
+    }
+  });
+
+  it("brings back large keys whose names a URL cannot hold, and mentions no other writer", async () => {
+    const names = ["/first", "odd//double", "odd/./dot", "odd/end/.", "odd/tab\t", "odd/%2F?#", "odd/../up", "."];
+    const keys = names.filter((name) => findKeyNameProblem(name, testedVersion) === undefined);
+    const Value = Buffer.alloc(300_000, "x").toString("base64");
+    const send = (KV: object) => consul.put<{ Results: { KV: KvEntry }[] }>("txn", [{ KV }]);
+
+    for (const Key of keys) await send({ Verb: "set", Key, Value });
+    const id = await consul.save();
+    for (const Key of keys) await send({ Verb: "delete", Key });
+
+    const { json, text } = await consul.restore(id);
+    deepEqual({ failed: json.failed, verified: json.verified }, { failed: { count: 0, examples: [] }, verified: true });
+    doesNotMatch(text, /others/);
+
+    for (const Key of keys) {
+      ok((await send({ Verb: "get", Key })).Results[0]?.KV.Value === Value, Key);
+      await send({ Verb: "delete", Key });
     }
   });
 

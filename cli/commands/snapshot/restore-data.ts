@@ -76,7 +76,6 @@ async function restoreData(
     exitCode: report.exitCode,
     lines: [
       ...report.lines,
-      "Writes that others made after the plan were kept.",
       ...formatAffected(skipped, "item", "changed after the plan and kept. Run the command again to overwrite"),
       ...formatAffected(failed, "item", "could not be restored"),
     ],

@@ -79,26 +79,52 @@ async function writeBatch(send: Send, writes: readonly Write[]): Promise<WriteRe
   const responses = await send(transactions.map(buildTransaction));
   throwIfUnavailable(responses);
 
-  // One conflict fails a whole transaction, so its keys are then written one by one. A transaction is still preferred,
-  // because a URL cannot name a key such as `a//b`.
+  // One conflict fails a whole transaction, so its keys are then written one by one.
   const rejected = transactions.filter((_, i) => responses[i]?.status !== 200).flat();
-  const singles = [...rejected, ...writes.filter((write) => !fitsTransaction(write))];
-  const results = await send(
-    singles.map((write) => (fitsTransaction(write) ? buildTransaction([write]) : buildRequest(write))),
-  );
-  throwIfUnavailable(results);
+  const results = await writeSeparately(send, [...rejected, ...writes.filter((write) => !fitsTransaction(write))]);
 
   const conflicts: Write[] = [];
   const failed: string[] = [];
-  for (const [i, write] of singles.entries()) {
-    const response = results[i];
-    if (response === undefined || isSuccess(response)) continue;
+  for (const [write, response] of results) {
+    if (isSuccess(response)) continue;
 
     if (isConflict(response)) conflicts.push(write);
     else failed.push(`${write.key.toString()}: ${new ConsulError(response).message}`);
   }
   // A check-and-set also fails if an earlier attempt succeeded but its response was lost.
   return { skipped: await findDifferentKeys(send, conflicts), failed };
+}
+
+/**
+ * A URL takes the largest values, but not every name: Consul rejects unprintable characters in it, and some builds
+ * redirect `a//b` even if it is escaped. A transaction takes any name, with up to three quarters of the largest value.
+ */
+async function writeSeparately(send: Send, writes: readonly Write[]): Promise<Map<Write, Response>> {
+  const results = await sendEach(send, writes, (write) =>
+    fitsTransaction(write) ? buildTransaction([write]) : buildRequest(write),
+  );
+
+  const misrouted = [...results].flatMap(([write, response]) =>
+    isUtf8(write.key) && isUrlRejected(response) ? write : [],
+  );
+  if (misrouted.length === 0) return results;
+
+  return new Map([...results, ...(await sendEach(send, misrouted, (write) => buildTransaction([write])))]);
+}
+
+async function sendEach(
+  send: Send,
+  writes: readonly Write[],
+  build: (write: Write) => Request,
+): Promise<Map<Write, Response>> {
+  const responses = await send(writes.map(build));
+  throwIfUnavailable(responses);
+
+  return new Map(writes.flatMap((write, i) => (responses[i] ? [[write, responses[i]] as const] : [])));
+}
+
+function isUrlRejected({ request, status }: Response): boolean {
+  return request.path !== "txn" && status >= 300 && status <= 400;
 }
 
 function isConflict({ status, text }: Response): boolean {
@@ -154,7 +180,8 @@ function buildRequest({ key, saved, index }: Write): Request {
   return { method: "PUT", path: `${toPath(key)}?flags=${saved.flags}&cas=${index}`, body: saved.value };
 }
 
+/** Slashes and dots are escaped too, so that a router finds no empty or relative segment to remove. */
 function toPath(key: Buffer): string {
   const escape = (character: string) => `%${character.charCodeAt(0).toString(16).padStart(2, "0")}`;
-  return `kv/${key.toString("latin1").replace(/[^\w./-]/g, escape)}`;
+  return `kv/${key.toString("latin1").replace(/[^\w-]/g, escape)}`;
 }

@@ -1,4 +1,5 @@
 import { deepEqual, equal, ok } from "assert/strict";
+import { posix } from "path";
 import { Request, Send } from "../../../../../lib/consul/api/client";
 import { KeyChange } from "../../../../../lib/consul/restore/key-changes";
 import { toWrite, writeKeys } from "../../../../../lib/consul/restore/write-keys";
@@ -37,4 +38,25 @@ describe("writeKeys", () => {
       equal(written, changes.length);
     });
   }
+
+  /** Consul with the router of Go before 1.22, which decodes a path before it cleans it. */
+  const sendToOldRouter: Send = (requests) =>
+    Promise.resolve(
+      requests.map((request) => {
+        const path = `/${decodeURIComponent(request.path.split("?")[0] ?? "")}`;
+        if (posix.normalize(path) !== path) return { request, status: 301, text: "" };
+        if (Buffer.byteLength(request.body ?? "") > maxRequestBytes) return { request, status: 413, text: "too large" };
+        return { request, status: 200, text: "true" };
+      }),
+    );
+
+  it("uses a transaction for a large key whose URL is redirected", async () => {
+    const writes = ["/a", "a//b", "a/./b", "a/../b", ".."].map((name) => toWrite(createKey(name, 380 << 10)));
+    deepEqual(await writeKeys(sendToOldRouter, writes, () => undefined), { skipped: [], failed: [] });
+  });
+
+  it("reports such a key if it is too large for a transaction", async () => {
+    const { failed } = await writeKeys(sendToOldRouter, [toWrite(createKey("/a", 400 << 10))], () => undefined);
+    deepEqual(failed, ["/a: Consul, PUT txn: 413 too large"]);
+  });
 });
