@@ -2,7 +2,7 @@ import { z } from "zod";
 import { getRegionOfZone, regionPattern } from "../lib/alicloud/regions";
 import { bytes } from "./kubernetes-values";
 import { reportDuplicates, rule } from "./validation";
-import { integer, list, text } from "./values";
+import { integer, list, oneOf, text } from "./values";
 
 /** Extracts the ACK cluster ID from an OIDC provider ARN. Undefined if ACK did not create the provider. */
 export function parseRrsaClusterId(providerArn: string): string | undefined {
@@ -65,6 +65,11 @@ export const backups = z.strictObject({
   bucket: bucketName
     .optional()
     .describe("Name of an OSS bucket to create for snapshot copies. The bucket is private, encrypted and versioned."),
+  redundancy: oneOf("LRS", "ZRS")
+    .optional()
+    .describe(
+      "Whether a new bucket stores its data in one zone (`LRS`, the default) or in several (`ZRS`). Has no effect on an existing bucket, or on the replica.",
+    ),
   prefix: text("a path that ends with a slash, such as consul/", /^([A-Za-z0-9_.-]+\/)+$/)
     .default("consul/")
     .describe("Object key prefix in the bucket, ending with a slash. Snapshot uploads are restricted to this prefix."),

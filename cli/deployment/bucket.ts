@@ -22,6 +22,16 @@ export interface BucketArgs {
   readonly endpointHint?: string;
 }
 
+export interface BucketLocation {
+  readonly name: string;
+  readonly region: string;
+}
+
+interface BucketPage {
+  readonly buckets: readonly BucketLocation[] | null;
+  readonly nextMarker: string | null;
+}
+
 /** A signed URL only has to last until its request starts, or is retried. */
 const signedUrlSeconds = 1800;
 
@@ -59,6 +69,24 @@ export class Bucket {
         token = page.isTruncated ? page.nextContinuationToken : undefined;
       } while (token);
       return objects;
+    });
+  }
+
+  /** Lists every bucket of the account, in all regions. */
+  listAccountBuckets(): Promise<BucketLocation[]> {
+    return this.call("look for", "", "oss:ListBuckets", async (client) => {
+      const buckets: BucketLocation[] = [];
+      let marker: string | null = null;
+      do {
+        const query = { "max-keys": 1000, ...(marker === null ? {} : { marker }) };
+        // The SDK's types declare an array, but it returns the whole page.
+        const page = (await client.listBuckets(query)) as unknown as BucketPage;
+        buckets.push(
+          ...(page.buckets ?? []).map(({ name, region }) => ({ name, region: region.replace(/^oss-/, "") })),
+        );
+        marker = page.nextMarker;
+      } while (marker !== null);
+      return buckets;
     });
   }
 

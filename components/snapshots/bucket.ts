@@ -59,9 +59,14 @@ export function createBackupBucket(settings: Settings, scope: Scope): BackupBuck
   const ramNames = getRamNames(settings.datacenter, backups.ramPrefix);
   const uploader = describeUploader(settings, ramNames);
 
-  const { bucket, prefix, replica } = backups;
+  const { bucket, prefix, redundancy, replica } = backups;
   const tags = uploader.bucketTags;
-  const resource = createPrivateBucket(name, backups, { bucket, tags }, { parent, protect });
+  const resource = createPrivateBucket(
+    name,
+    backups,
+    { bucket, tags, redundancyType: redundancy },
+    { parent, protect },
+  );
 
   if (replica) {
     const region = getServersRegion(settings);

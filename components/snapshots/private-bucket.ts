@@ -10,7 +10,7 @@ import { BackupsSettings } from "../../settings";
 export function createPrivateBucket(
   name: string,
   { prefix, bucketDays, noncurrentDays = bucketDays }: BackupsSettings,
-  args: Pick<BucketArgs, "bucket" | "tags" | "transferAcceleration">,
+  args: Pick<BucketArgs, "bucket" | "redundancyType" | "tags" | "transferAcceleration">,
   { protect, ...opts }: pulumi.CustomResourceOptions,
 ): Bucket {
   const bucket = new Bucket(
@@ -33,10 +33,16 @@ export function createPrivateBucket(
         },
       ],
     },
-    { ...opts, protect },
+    // The provider would replace the bucket if its redundancy differs, as after a conversion in the console.
+    { ...opts, protect, ignoreChanges: ["redundancyType"] },
   );
 
-  // Buckets are private by default. This prevents anyone from making it public later.
-  new BucketPublicAccessBlock(`${name}-private`, { bucket: bucket.bucket, blockPublicAccess: true }, opts);
+  // Buckets are private by default. This prevents anyone from making it public later. The block ends with its
+  // bucket. Deleting it first would leave the snapshots without it, because OSS does not delete a bucket with objects.
+  new BucketPublicAccessBlock(
+    `${name}-private`,
+    { bucket: bucket.bucket, blockPublicAccess: true },
+    { ...opts, retainOnDelete: true },
+  );
   return bucket;
 }

@@ -31,3 +31,13 @@ const regionsWithOssGatewayEndpoints: readonly string[] = [
 export function supportsSourceVpc(region: string): boolean {
   return regionsWithOssGatewayEndpoints.includes(region);
 }
+
+const regionsWithZoneRedundantStorage: readonly string[] = [
+  ...["cn-hangzhou", "cn-shanghai", "cn-beijing", "cn-zhangjiakou", "cn-wulanchabu", "cn-shenzhen", "cn-hongkong"],
+  ...["ap-northeast-1", "ap-southeast-1", "ap-southeast-3", "ap-southeast-5", "eu-central-1"],
+];
+
+/** Whether OSS is known to offer ZRS for the Standard storage class. Other regions may have added it since. */
+export function offersZoneRedundantStorage(region: string): boolean {
+  return regionsWithZoneRedundantStorage.includes(region);
+}

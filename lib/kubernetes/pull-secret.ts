@@ -15,6 +15,10 @@ export function getRegistryHost(image: string): string {
   return isHost ? first : "docker.io";
 }
 
+export function isOnDockerHub(image: string): boolean {
+  return dockerHubHosts.includes(getRegistryHost(image));
+}
+
 /** Renders the contents of a kubernetes.io/dockerconfigjson Secret. */
 export function renderDockerConfig({ server, username, password }: RegistryLogin): string {
   const auth = Buffer.from(`${username}:${password}`).toString("base64");

@@ -981,6 +981,10 @@ export interface ConsulClusterArgs {
      */
     bucket?: string;
     /**
+     * Whether a new bucket stores its data in one zone (`LRS`, the default) or in several (`ZRS`). Has no effect on an existing bucket, or on the replica.
+     */
+    redundancy?: "LRS" | "ZRS";
+    /**
      * Object key prefix in the bucket, ending with a slash. Snapshot uploads are restricted to this prefix. Default: "consul/".
      */
     prefix?: string;

@@ -209,6 +209,20 @@ describe("backups", () => {
     equal(getResource(run, "consul-backups-private").inputs.blockPublicAccess, true);
   });
 
+  it("keep their public access block if a destroy cannot delete the bucket", async () => {
+    const run = await runWith({ backups: { bucket } });
+    equal(getResource(run, "consul-backups-private").options.retainOnDelete, true);
+    equal(getResource(run, "consul-backups").options.retainOnDelete, false);
+  });
+
+  it("get their redundancy when the bucket is created, and never replace it for that", async () => {
+    for (const redundancy of [undefined, "ZRS"]) {
+      const { inputs, options } = getResource(await runWith({ backups: { bucket, redundancy } }), "consul-backups");
+      equal(inputs.redundancyType, redundancy);
+      deepEqual(options.ignoreChanges, ["redundancyType"]);
+    }
+  });
+
   it("are uploaded with a role that exists at first boot and can only put objects under the prefix", async () => {
     const run = await runWith({ backups: { bucket, prefix: "prod/" } });
 

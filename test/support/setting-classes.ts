@@ -173,6 +173,7 @@ const ecsStack: Change = {
     prefix: "other/",
     bucketDays: 30,
     noncurrentDays: 10,
+    redundancy: "ZRS",
     ramPrefix: "other",
     replica: { region: "cn-beijing", bucket: "other-replica", readerRoles: ["reader"] },
   }),

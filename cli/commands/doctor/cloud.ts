@@ -4,6 +4,7 @@ import { Check, hasFailure } from "../../report/finding";
 import { accountChecks, checkIdentity } from "./checks/account";
 import { backupNamesCheck } from "./checks/backup-names";
 import { billingCheck } from "./checks/billing";
+import { bucketCheck } from "./checks/bucket";
 import { clusterChecks } from "./checks/cluster";
 import { costCheck, estimateMonthlyCost } from "./checks/cost";
 import { dryRunCheck } from "./checks/dry-run";
@@ -20,6 +21,7 @@ const checks: readonly CloudCheck[] = [
   ...accountChecks,
   billingCheck,
   backupNamesCheck,
+  bucketCheck,
   ...instanceChecks,
   ...networkChecks,
   mirrorCheck,

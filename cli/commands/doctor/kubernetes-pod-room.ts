@@ -42,7 +42,7 @@ async function readPodLimits({ api }: KubernetesContext): Promise<Map<string, nu
   return limits;
 }
 
-function runsAgent({ labels = {} }: ObjectMeta): boolean {
+export function runsAgent({ labels = {} }: ObjectMeta): boolean {
   return labels.type !== "virtual-kubelet" && labels["kubernetes.io/os"] !== "windows";
 }
 

@@ -6,6 +6,7 @@ import type { RegisteredResource } from "../../offline/resource-recorder";
 import { Check, fail, Finding, ok, unknown } from "../../report/finding";
 import { KubernetesContext, orUnknown } from "./kubernetes-context";
 import { checkCorednsImport, checkDnsAddress } from "./kubernetes-dns";
+import { checkDockerHub } from "./kubernetes-docker-hub";
 import { checkConsulNamespace, checkOtherNamespaces, checkPodSecurity } from "./kubernetes-namespaces";
 import { listPlannedObjects } from "./kubernetes-objects";
 import { checkPermissions, isAllowed } from "./kubernetes-permissions";
@@ -25,6 +26,7 @@ const checks: readonly [id: string, subject: string, run: (context: KubernetesCo
   ["coredns-import", "the CoreDNS configuration", checkCorednsImport],
   ["dns-address", "the address of the DNS Service", checkDnsAddress],
   ["terway", "the network plugin", checkTerway],
+  ["docker-hub", "the pulls from Docker Hub", checkDockerHub],
 ];
 
 const connectionCheckId = "kubernetes-api";

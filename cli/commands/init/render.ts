@@ -1,4 +1,4 @@
-import { canEncryptSystemDisk, isMainlandChina } from "../../../lib/alicloud/regions";
+import { canEncryptSystemDisk, isMainlandChina, offersZoneRedundantStorage } from "../../../lib/alicloud/regions";
 import { recommendedVersion } from "../../../lib/consul/versions/releases";
 import { formatCommand, formatPortableDocsPath, formatSchemaComment } from "../../../lib/hints";
 import { suggestRamPrefix } from "../../../settings/backups";
@@ -138,6 +138,7 @@ function renderBackups(plan: Plan): string[] {
     "# Snapshots on the servers' disks, and in a bucket that the stack creates.",
     ...onDisks,
     `  bucket: ${quote(chooseBucketName(plan))}`,
+    ...(offersZoneRedundantStorage(plan.region) ? ["  redundancy: ZRS"] : []),
     "  bucketDays: 30",
     "  noncurrentDays: 7",
     `  ramPrefix: ${quote(suggestRamPrefix(plan.datacenter, plan.region))}`,

@@ -41,6 +41,14 @@ export interface Account {
   ramRoles: string[];
   /** The documents of custom RAM policies, by name. */
   ramPolicies: Record<string, string | undefined>;
+  oss: {
+    /** The region of each of the account's buckets, by name. */
+    buckets: Record<string, string>;
+    /** The buckets of other accounts. */
+    foreignBuckets: string[];
+    /** The code of an error with status 403, by operation. */
+    errors: { ListBuckets?: string; GetBucketAcl?: string };
+  };
   sessionManagerEnabled: boolean;
   clusters: FakeCluster[];
   /** Actions that fail for lack of a RAM permission. */
@@ -123,6 +131,7 @@ export function createAccount(region = "ap-southeast-1", zoneLetters = ["a", "b"
     keyPairs: ["operators"],
     ramRoles: [],
     ramPolicies: {},
+    oss: { buckets: { "other-team": region }, foreignBuckets: [], errors: {} },
     sessionManagerEnabled: true,
     clusters: [createCluster(region, vswitches)],
     denied: [],

@@ -28,6 +28,7 @@ const mirrorPermissions = ["oss:GetBucketAcl", "oss:GetBucketPolicy", "oss:GetOb
 const clientPermissions = [
   ...(Object.keys(actions) as Action[]).flatMap((action) => getPermission(action) ?? []),
   ...mirrorPermissions,
+  "oss:ListBuckets",
 ];
 
 function listFiles(directory: string, extension: string): string[] {

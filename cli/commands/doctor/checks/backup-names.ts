@@ -30,20 +30,13 @@ function checkBuckets(context: Context): Finding[] {
 
 /** A role does not reveal its stack, but each role comes with a policy, and the policy names the stack's bucket. */
 async function checkRamNames(context: Context): Promise<Finding> {
-  requireSettings(context, "datacenter", "backups.ramPrefix");
   const { api, settings } = context;
-  const { datacenter, servers, backups } = settings;
-
-  const names = getRamNames(datacenter, backups?.ramPrefix);
-  const policies = [servers?.platform === "ecs" ? names.serversPolicy : names.snapshotPod];
-  if (backups?.replica) policies.push(names.replication);
+  const { datacenter, backups } = settings;
+  const policies = listPolicyNames(context);
 
   for (const policy of policies) {
-    const document = await findPolicyDocument(api, policy);
-    if (document === undefined) continue;
-
-    const buckets = Array.from(document.matchAll(/acs:oss:[^:]*:[^:]*:([a-z0-9-]+)/g), ([, bucket]) => bucket);
-    if (buckets.includes(backups?.bucket)) continue;
+    const buckets = await findPolicyBuckets(context, policy);
+    if (buckets === undefined || buckets.includes(backups?.bucket ?? "")) continue;
 
     return fail(
       `the RAM policy ${policy} already exists, for ${buckets[0] ? `the bucket ${buckets[0]}` : "another purpose"}`,
@@ -52,4 +45,27 @@ async function checkRamNames(context: Context): Promise<Finding> {
     );
   }
   return ok(`no other stack uses ${policies.join(" or ")}`);
+}
+
+/** The buckets that the existing RAM policies with this stack's names give access to. */
+export async function listBucketsInPolicies(context: Context): Promise<string[]> {
+  const lists = await Promise.all(listPolicyNames(context).map((policy) => findPolicyBuckets(context, policy)));
+  return lists.flatMap((buckets) => buckets ?? []);
+}
+
+function listPolicyNames(context: Context): string[] {
+  requireSettings(context, "datacenter", "backups.ramPrefix");
+  const { datacenter, servers, backups } = context.settings;
+
+  const names = getRamNames(datacenter, backups?.ramPrefix);
+  const uploadPolicy = servers?.platform === "ecs" ? names.serversPolicy : names.snapshotPod;
+  return backups?.replica ? [uploadPolicy, names.replication] : [uploadPolicy];
+}
+
+/** Undefined if the policy does not exist. */
+async function findPolicyBuckets({ api }: Context, policy: string): Promise<string[] | undefined> {
+  const document = await findPolicyDocument(api, policy);
+  if (document === undefined) return undefined;
+
+  return Array.from(document.matchAll(/acs:oss:[^:]*:[^:]*:([a-z0-9-]+)/g), ([, bucket = ""]) => bucket);
 }

@@ -9,6 +9,7 @@ import { Bucket } from "../../../deployment/bucket";
 import { Finding, ok, unknown } from "../../../report/finding";
 import { CloudCheck, requireSettings } from "../context";
 import { attemptEach } from "../findings";
+import { getOssErrorCode, openBucket } from "../oss";
 import { defineServersCheck, reportCreateProblem, Server, ServersContext } from "./servers";
 
 interface Problem {
@@ -36,15 +37,7 @@ async function checkMirror(context: ServersContext): Promise<Finding[]> {
   const mirror = findMirror(settings);
   if (!mirror) return [];
 
-  const host = cloud.ossEndpoint;
-  const bucket = new Bucket({
-    ...mirror,
-    cloud,
-    endpoint: host === undefined || host.includes("://") ? host : `https://${host}`,
-    isCustomDomain: false,
-    endpointHint: "This account cannot use the public endpoint of OSS",
-  });
-
+  const bucket = openBucket(cloud, mirror);
   const files = new Set(servers.flatMap((server) => listFiles(context, server)));
   return attemptEach([...files], (file) => checkFile(context, bucket, file));
 }
@@ -114,7 +107,7 @@ async function findAcl(bucket: Bucket, file: string): Promise<string | undefined
     const acl = await bucket.readObjectAcl(file);
     return acl === "default" ? await bucket.readAcl() : acl;
   } catch (error) {
-    const { code } = (error as Error).cause as { code?: string };
+    const code = getOssErrorCode(error);
     if (code === "NoSuchKey" || code === "NoSuchBucket") return undefined;
     throw error;
   }

@@ -94,6 +94,58 @@ describe("doctor", function () {
     });
   });
 
+  describe("with a snapshot bucket", () => {
+    const check = async (backups: object = { bucket: "snapshots" }) => {
+      const report = await doctor({ ...settings, backups });
+      return list(report, "ok", "warn", "fail", "unknown")
+        .filter((line) => line.includes(" bucket: "))
+        .join("\n");
+    };
+
+    it("accepts a free name", async () => {
+      equal(await check(), "ok bucket: OSS is activated; the name snapshots is free");
+    });
+
+    for (const operation of ["ListBuckets", "GetBucketAcl"] as const) {
+      it(`fails if ${operation} reports that OSS is not activated`, async () => {
+        account.oss = { buckets: {}, foreignBuckets: [], errors: { [operation]: "UserDisable" } };
+        match(await check(), /^fail bucket: OSS is not activated .*$/);
+      });
+    }
+
+    it("does not report OSS as activated for an account without any bucket", async () => {
+      account.oss.buckets = {};
+      match(await check(), /^warn bucket: .* OSS may not be activated$/);
+    });
+
+    it("fails if another account or another region has the name of the bucket or its replica", async () => {
+      account.oss.buckets.snapshots = "us-west-1";
+      account.oss.foreignBuckets = ["replica"];
+
+      equal(
+        await check({ bucket: "snapshots", replica: { region: "eu-west-1", bucket: "replica" } }),
+        "fail bucket: this account has the bucket snapshots in us-west-1\n" +
+          "fail bucket: another account has the bucket replica",
+      );
+    });
+
+    it("warns about an existing bucket, unless the stack's RAM policy names it", async () => {
+      account.oss.buckets.snapshots = account.region;
+      match(await check(), /^warn bucket: this account already has the bucket snapshots/);
+
+      account.ramPolicies["consul-trial-snapshots"] = '{"Resource":["acs:oss:*:*:snapshots/consul/*"]}';
+      match(await check(), /^ok bucket: .* the bucket snapshots exists$/);
+    });
+
+    it("is unknown without the permission to list buckets, and after any other error", async () => {
+      account.oss.errors = { ListBuckets: "AccessDenied" };
+      equal(await check(), "unknown bucket: not checked: the credentials lack oss:ListBuckets");
+
+      account.oss.errors = { GetBucketAcl: "RequestTimeTooSkewed" };
+      match(await check(), /^unknown bucket: .*RequestTimeTooSkewed/);
+    });
+  });
+
   describe("on a healthy account", () => {
     it("reports nothing, and estimates the cost", async () => {
       const report = await doctor();
@@ -102,7 +154,7 @@ describe("doctor", function () {
       equal(getExitCode(toReport(report)), 0);
       deepEqual(
         checkIds.filter((id) => !listIds(report).includes(id)),
-        ["real-name", "backup-names", "alert-route", "mirror", ...kubernetesCheckIds],
+        ["real-name", "backup-names", "bucket", "alert-route", "mirror", ...kubernetesCheckIds],
       );
       // Three servers at 0.1 an hour, each with 140 GiB at 0.0002, for 730 hours.
       deepEqual(report.monthlyCost, { amount: 280.32, currency: "USD" });

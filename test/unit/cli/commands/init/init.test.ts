@@ -132,6 +132,17 @@ describe("init", function () {
     equal(buckets.size, 3);
   });
 
+  it("writes a zone-redundant bucket only in a region that offers one", async () => {
+    const readRedundancy = async (stack: string) => {
+      await init(stack);
+      return (readBlock(stack, "backups") as { redundancy?: string }).redundancy;
+    };
+    equal(await readRedundancy("prod-jakarta"), "ZRS");
+
+    useRegion("ap-southeast-7");
+    equal(await readRedundancy("prod-bangkok"), undefined);
+  });
+
   it("gets the same result through paging and throttling", async () => {
     const expected = await init();
     Object.assign(account, { maxPageSize: 1, throttled: { "vpc:DescribeVSwitches": 1 } });

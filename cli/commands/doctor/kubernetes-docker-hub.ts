@@ -1,0 +1,53 @@
+// Docker Hub limits anonymous pulls by address, and the nodes of a cluster usually share that of a NAT gateway. See
+// "Docker Hub" in docs/contributing/assumptions/kubernetes.md.
+
+import { formatCommand, formatDocsPath } from "../../../lib/hints";
+import { isOnDockerHub } from "../../../lib/kubernetes/pull-secret";
+import { Finding, ok, warn } from "../../report/finding";
+import { KubernetesContext, listObjects, orUnknown, unique } from "./kubernetes-context";
+import { runsAgent } from "./kubernetes-pod-room";
+
+/** In six hours. */
+const anonymousPullLimit = 100;
+
+export async function checkDockerHub(context: KubernetesContext): Promise<Finding[]> {
+  const images = listAnonymousImages(context);
+  if (images.length === 0) return [];
+
+  // A deployment does not need to list nodes, so the lack of that permission must not fail `doctor`.
+  const findings = await orUnknown("the pulls from Docker Hub", () => checkPulls(context, images));
+  return findings.map((finding): Finding => (finding.permission ? { ...finding, status: "warn" } : finding));
+}
+
+/** The images that every node pulls from Docker Hub without logging in. */
+function listAnonymousImages({ objects, settings }: KubernetesContext): string[] {
+  // The credentials in the settings are for the registry of the Consul image.
+  const { imageRegistry, imagePullSecrets, registryCredentials } = settings;
+  const hasCredentials = registryCredentials !== undefined || imagePullSecrets.length > 0;
+  if (hasCredentials && isOnDockerHub(`${imageRegistry}/consul`)) return [];
+
+  const pods = objects.flatMap(({ kind, podTemplate }) =>
+    kind === "DaemonSet" && podTemplate ? podTemplate.spec : [],
+  );
+  const containers = pods.flatMap(({ initContainers = [], containers }) => [...initContainers, ...containers]);
+  return unique(containers.map(({ image }) => image)).filter(isOnDockerHub);
+}
+
+async function checkPulls({ api }: KubernetesContext, images: readonly string[]): Promise<Finding[]> {
+  let nodes = 0;
+  for await (const { metadata } of listObjects<object>(api, "/api/v1/nodes")) {
+    if (runsAgent(metadata)) nodes++;
+  }
+
+  const pulls = nodes * images.length;
+  const message = `the nodes need ${pulls} anonymous pulls, and Docker Hub allows an address ${anonymousPullLimit} in six hours`;
+  if (pulls < anonymousPullLimit) return [ok(message)];
+
+  return [
+    warn(
+      `${message}. Behind one NAT gateway, some of the ${nodes} nodes cannot pull ${images.join(" or ")}`,
+      `Copy the images to your own registry with \`${formatCommand("mirror", "--image REGISTRY --with-cache")}\`. ` +
+        `See ${formatDocsPath("operations/mainland-china.md")}`,
+    ),
+  ];
+}
