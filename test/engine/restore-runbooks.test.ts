@@ -12,6 +12,7 @@ import { requirePulumi } from "../support/engine/project";
 import { FakeBucket } from "../support/fake-bucket";
 import { reservePrefix } from "../support/local/addresses";
 import { LocalProject, superviseProject } from "../support/local/local-project";
+import { itInFullRun } from "../support/scope";
 import { runSnapshotAction } from "../support/snapshot-actions";
 
 describe("the runbooks that restore snapshots", function () {
@@ -80,6 +81,20 @@ describe("the runbooks that restore snapshots", function () {
 
     await page.run("SAFETY_ID", { placeholders: { SAFETY_ID: /Safety snapshot: (\S+)/.exec(stdout)?.[1] ?? "" } });
     equal(await readKey("config/orders/flags"), "later");
+    page.assertComplete();
+  });
+
+  itInFullRun("restore a snapshot of the running cluster", async () => {
+    const page = prod.open("docs/runbooks/restore-snapshot.md");
+    await putKey("config/billing/db", "saved");
+    await prod.run("snapshot", "save", "--stack", "prod");
+    await putKey("config/billing/db", "mistake");
+
+    await page.run("restore latest");
+    await page.run("consul-alicloud status", { retry: true });
+    equal(await readKey("config/billing/db"), "saved");
+
+    page.skip("/etc/consul.management-token", "test/local/commands.test.ts runs the manual restore");
     page.assertComplete();
   });
 
