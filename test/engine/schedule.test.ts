@@ -22,6 +22,10 @@ describe("the pipelines' commands, with the Pulumi CLI", function () {
     project = new Project("prod");
     addCleanup(() => project.remove());
     project.useFakeServers();
+    project.editConfig((config) => {
+      config["consul:cluster"] = { context: "fake" };
+      for (const key of ["apps", "logins", "peers", "monitoring"]) Reflect.deleteProperty(config, `consul:${key}`);
+    });
 
     const fakeNpm = `#!/bin/sh\nln -s '${join(programDir, "node_modules")}' node_modules\n`;
     writeFileSync(join(project.pathDir, "npm"), fakeNpm, { mode: 0o755 });
@@ -29,7 +33,9 @@ describe("the pipelines' commands, with the Pulumi CLI", function () {
     writeFileSync(join(project.workDir, ".gitignore"), "node_modules\n");
 
     await project.expectSuccess("pulumi stack init prod");
-    await project.expectSuccess("pulumi config set --secret --path consul:alerts.webhookUrl https://example.com/first");
+    await project.expectSuccess(
+      "pulumi config set --secret --path consul:alerts.webhookUrl https://example.com/first -s prod",
+    );
     await project.expectSuccess(`git init --quiet && git add . && ${git} commit --quiet --message first`);
     firstUpdate = await project.expectSuccess(project.up);
   });
@@ -52,6 +58,8 @@ describe("the pipelines' commands, with the Pulumi CLI", function () {
   });
 
   it("name the next command if the servers' stack does not exist, or is empty", async () => {
+    await project.expectSuccess("sed -i.bak 's/ackClusterId: .*/context: fake/' Pulumi.prod-agents.yaml && rm *.bak");
+
     for (const stack of ["prod-agents", "prod-servers"]) {
       await project.expectSuccess(`pulumi stack init ${stack}`);
       const output = await project.expectFailure("node cli/bin.js preview prod-agents --live");

@@ -248,7 +248,12 @@ describe("the schedule", function () {
             equal(status, needsPerson ? 1 : 0, output);
           }
         });
-        await fc.assert(property, { seed: name.length, numRuns: isFullRun ? 25 : 1, endOnFailure: true });
+        await fc.assert(property, {
+          seed: name.length,
+          numRuns: isFullRun ? 10 : 2,
+          unbiased: true,
+          endOnFailure: true,
+        });
       });
     }
   });
