@@ -66,7 +66,7 @@ describe("the size of the servers' user data", () => {
   });
 
   it("is checked for a rotation in an offline preview, before one starts", async () => {
-    await readRejectedSize(createConfig(12_500));
+    await readRejectedSize(createConfig(13_300));
   });
 
   it("leaves room for a rotation with the longest extraConfig that earlier releases could deploy", async () => {
