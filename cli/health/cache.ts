@@ -1,8 +1,10 @@
-import { AgentDaemonSet } from "../../lib/agent-rollout/daemon-set";
+import { AgentDaemonSet, DaemonSetRef } from "../../lib/agent-rollout/daemon-set";
+import type { RolloutState } from "../../lib/agent-rollout/plan";
 import type { AgentPod } from "../../lib/agent-rollout/pod-status";
-import { connectToApi, hasStatus } from "../../lib/kubernetes/api";
+import { connectToApi, hasStatus, KubernetesApi } from "../../lib/kubernetes/api";
 import { buildLabels } from "../../lib/kubernetes/labels";
 import { cacheName } from "../../lib/node-cache/config";
+import { Pending, poll } from "../../lib/poll";
 import { isCacheEnabled } from "../../settings/node-cache";
 import { createDeployment, Deployment } from "../deployment/deployment";
 import { formatDeployHint } from "../deployment/hints";
@@ -17,6 +19,7 @@ export interface CacheHealth {
 }
 
 const maxStartSeconds = 120;
+const missingPodRetries = 5;
 
 /** Checks the cache of a stack, and those of the stacks whose agents join its servers. Never rejects. */
 export async function queryCaches(deployment: Deployment): Promise<CacheHealth> {
@@ -52,7 +55,7 @@ export async function queryCache(deployment: Deployment): Promise<CacheHealth> {
   try {
     const cluster = await deployment.kubernetes();
     const ref = { namespace: cluster.namespace, name: cacheName, labels: buildLabels("cache") };
-    return await inspectPods(new AgentDaemonSet(await connectToApi(cluster), ref));
+    return await inspectCachePods(await connectToApi(cluster), ref);
   } catch (error) {
     if (hasStatus(error, 404)) {
       const hint = formatDeployHint(deployment, "--refresh");
@@ -68,15 +71,26 @@ export function isStarting(pod: AgentPod | undefined): boolean {
   return ["starting", "unready"].includes(pod.phase) && pod.ageSeconds < maxStartSeconds;
 }
 
-/** Leaves out NotReady nodes, which run no applications. */
-async function inspectPods(daemonSet: AgentDaemonSet): Promise<CacheHealth> {
-  const { agents, missingPods, revision } = await daemonSet.readServingPods();
-  const caches = agents.filter(({ nodeReady }) => nodeReady);
+/** Just after a node has joined or its pod was deleted, the DaemonSet's status and its pods disagree for a moment. */
+async function readSettledState(api: KubernetesApi, ref: DaemonSetRef, intervalMs: number): Promise<RolloutState> {
+  // A reused AgentDaemonSet would watch, which needs another permission.
+  const read = () => new AgentDaemonSet(api, ref).readServingPods();
+  const check = async (): Promise<RolloutState | Pending> => {
+    const state = await read();
+    return state.missingPods === 0 ? state : new Pending("pods are missing");
+  };
+  return poll(check, { timeoutMs: Infinity, maxAttempts: missingPodRetries, intervalMs, onTimeout: read });
+}
+
+/** Leaves out nodes that are NotReady or being removed, which get no applications. */
+export async function inspectCachePods(api: KubernetesApi, ref: DaemonSetRef, intervalMs = 2000): Promise<CacheHealth> {
+  const { agents, missingPods, revision } = await readSettledState(api, ref, intervalMs);
+  const caches = agents.filter(({ nodeReady, leaving }) => nodeReady && leaving !== true);
   const starting = caches.filter(({ pod }) => isStarting(pod)).map(({ node }) => node);
   const unready = caches.filter(({ pod }) => pod?.phase !== "ready" && !isStarting(pod)).map(({ node }) => node);
   const outdated = caches.filter(({ pod }) => pod?.phase === "ready" && pod.revision !== revision);
 
-  const kubectl = `kubectl -n ${daemonSet.ref.namespace}`;
+  const kubectl = `kubectl -n ${ref.namespace}`;
   const listPods = `${kubectl} get pods -l app.kubernetes.io/component=cache -o wide`;
   const problems: string[] = [];
   const toDo: string[] = [];

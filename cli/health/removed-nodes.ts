@@ -3,6 +3,8 @@
 
 import { parseResponse } from "../../lib/consul/api/client";
 import { connectToApi } from "../../lib/kubernetes/api";
+import { isBeingRemoved, KubernetesNode } from "../../lib/kubernetes/node";
+import { Pending, poll } from "../../lib/poll";
 import { createDeployment, Deployment } from "../deployment/deployment";
 import { readAgentStacks } from "../deployment/servers-stack";
 import { formatAgentList } from "./agents";
@@ -13,10 +15,8 @@ export interface RemovedNodes {
   readonly toDo: readonly string[];
 }
 
-interface KubernetesNode {
-  readonly metadata: { readonly name: string; readonly deletionTimestamp?: string };
-  readonly spec: { readonly taints?: readonly { readonly key: string }[] };
-}
+/** How long gossip may take to declare an agent failed. */
+const failureDetectionMs = 30_000;
 
 const none: RemovedNodes = { names: [], toDo: [] };
 
@@ -35,11 +35,35 @@ export async function queryRemovedNodes(
     const deployments = await listKubernetesDeployments(servers, named);
     if (deployments.length === 0) return none;
 
-    const nodes = await Promise.all(deployments.map(listNodes));
-    return findRemovedNodes(failed, await listPodAgents(servers), nodes.flat());
+    // In this order, because a node exists before its agent joins.
+    const podAgents = await listPodAgents(servers);
+    const nodes = (await Promise.all(deployments.map(listNodes))).flat();
+    return await waitForFailureDetection(servers, failed, podAgents, nodes);
   } catch (error) {
     return describeUnknown((error as Error).message);
   }
+}
+
+/** Until it is declared failed, the agent of a node that has just been deleted seems to be in an unknown cluster. */
+function waitForFailureDetection(
+  servers: Deployment,
+  failed: readonly string[],
+  podAgents: readonly string[],
+  nodes: readonly KubernetesNode[],
+): Promise<RemovedNodes> {
+  const check = async (): Promise<RemovedNodes | Pending> => {
+    const alive = await listAliveMembers(servers);
+    const remaining = podAgents.filter((name) => failed.includes(name) || alive.has(name));
+
+    const result = findRemovedNodes(failed, remaining, nodes);
+    const isUnknown = result.names.length === 0 && result.toDo.length > 0;
+    return isUnknown ? new Pending("some agents have no node", result) : result;
+  };
+  return poll(check, {
+    timeoutMs: failureDetectionMs,
+    intervalMs: 2000,
+    onTimeout: ({ cause }) => cause as RemovedNodes,
+  });
 }
 
 /** @param podAgents the agents that run in pods, whether failed or alive */
@@ -67,11 +91,6 @@ function describeUnknown(reason: string): RemovedNodes {
   return { names: [], toDo: [`cannot check whether the nodes of unreachable agents still exist: ${reason}`] };
 }
 
-/** The autoscaler taints a node before it deletes the instance. The Node object goes last. */
-function isBeingRemoved({ metadata, spec: { taints = [] } }: KubernetesNode): boolean {
-  return metadata.deletionTimestamp !== undefined || taints.some(({ key }) => key === "ToBeDeletedByClusterAutoscaler");
-}
-
 async function listKubernetesDeployments(servers: Deployment, named: Deployment): Promise<Deployment[]> {
   const stacks = (await readAgentStacks(servers)).filter(({ name }) => name !== named.name);
   const deployments = new Set([servers, named, ...stacks.map((stack) => createDeployment(stack, servers.options))]);
@@ -85,8 +104,15 @@ async function listNodes(deployment: Deployment): Promise<KubernetesNode[]> {
 }
 
 /** Only a pod has this metadata (pod/agent-reload.sh). An agent on a VM never had a Kubernetes node. */
-async function listPodAgents({ consul }: Deployment): Promise<string[]> {
-  const filter = encodeURIComponent('"agent-revision" in Meta');
-  const responses = await consul.send([{ method: "GET", path: `catalog/nodes?filter=${filter}` }]);
+function listPodAgents(servers: Deployment): Promise<string[]> {
+  return listNodeNames(servers, "catalog/nodes", '"agent-revision" in Meta');
+}
+
+async function listAliveMembers(servers: Deployment): Promise<Set<string>> {
+  return new Set(await listNodeNames(servers, "health/state/passing", "CheckID == serfHealth"));
+}
+
+async function listNodeNames({ consul }: Deployment, path: string, filter: string): Promise<string[]> {
+  const responses = await consul.send([{ method: "GET", path: `${path}?filter=${encodeURIComponent(filter)}` }]);
   return responses.flatMap((response) => parseResponse(response) as { Node: string }[]).map(({ Node }) => Node);
 }

@@ -1,5 +1,6 @@
 import { groupBy } from "../collections";
 import { formatLabelSelector, hasStatus, KubernetesApi } from "../kubernetes/api";
+import { isBeingRemoved, KubernetesNode } from "../kubernetes/node";
 import { KubernetesObject, ObjectCache } from "../kubernetes/object-cache";
 import { Condition, findCondition, Pod } from "../kubernetes/pod";
 import { queryAgentPod } from "../kubernetes/pod-api";
@@ -17,6 +18,7 @@ interface DaemonSet {
   readonly status: {
     readonly observedGeneration?: number;
     readonly desiredNumberScheduled: number;
+    readonly currentNumberScheduled: number;
     readonly updatedNumberScheduled?: number;
     readonly numberAvailable?: number;
   };
@@ -27,9 +29,9 @@ interface ControllerRevision {
   readonly revision: number;
 }
 
-interface Node extends KubernetesObject {
-  readonly status: { readonly conditions?: readonly Condition[] };
-}
+type Node = KubernetesObject & KubernetesNode & { readonly status: { readonly conditions?: readonly Condition[] } };
+
+type NodeState = Pick<Agent, "nodeReady" | "leaving">;
 
 export interface DaemonSetRef {
   readonly namespace: string;
@@ -72,7 +74,7 @@ export class AgentDaemonSet {
    * @param prefer which pod stands for a node that has two, as during an update with `maxSurge`
    */
   async poll(prefer: "updated" | "ready" = "updated"): Promise<RolloutState | undefined> {
-    const [pods, readyByNode] = await Promise.all([this.pods.poll(), this.pollNodes()]);
+    const [pods, nodeStates] = await Promise.all([this.pods.poll(), this.pollNodes()]);
     const { daemonSet, time } = await this.read();
     const { metadata, spec, status } = daemonSet;
     if (status.observedGeneration !== metadata.generation) return undefined;
@@ -87,11 +89,11 @@ export class AgentDaemonSet {
     const outdatedPods = this.findOutdatedPods(pods, time, revision);
     const agents = [...podsByNode].flatMap(([node, pod]): Agent[] => {
       // A pod outlives its deleted node for a while.
-      if (readyByNode?.has(node) === false) return [];
+      if (nodeStates?.has(node) === false) return [];
 
-      const nodeReady = readyByNode?.get(node) ?? pod?.overdue !== true;
+      const nodeState = nodeStates?.get(node) ?? { nodeReady: pod?.overdue !== true };
       const previousPod = pod?.revision === revision ? outdatedPods.get(node) : undefined;
-      return [{ node, nodeReady, joined: this.initialNodes?.has(node) === false, pod, previousPod }];
+      return [{ node, ...nodeState, joined: this.initialNodes?.has(node) === false, pod, previousPod }];
     });
 
     return {
@@ -99,7 +101,7 @@ export class AgentDaemonSet {
       minReadySeconds: spec.minReadySeconds ?? 0,
       maxUnavailable: spec.updateStrategy.rollingUpdate?.maxUnavailable ?? 0,
       agents,
-      missingPods: Math.max(0, status.desiredNumberScheduled - agents.length),
+      missingPods: countMissingPods(status, agents.length, podsByNode.size - agents.length),
     };
   }
 
@@ -141,8 +143,8 @@ export class AgentDaemonSet {
     return `/apis/apps/v1/namespaces/${this.ref.namespace}`;
   }
 
-  /** Whether each node is ready. Undefined if reading nodes is denied. */
-  private async pollNodes(): Promise<Map<string, boolean> | undefined> {
+  /** Undefined if reading nodes is denied. */
+  private async pollNodes(): Promise<Map<string, NodeState> | undefined> {
     const nodes = await this.nodes?.poll().catch((error: unknown) => {
       if (!hasStatus(error, 403)) throw error;
       this.nodes = undefined;
@@ -152,7 +154,9 @@ export class AgentDaemonSet {
 
     this.initialNodes ??= new Set(nodes.map(({ metadata }) => metadata.name));
     const isReady = ({ status }: Node) => findCondition(status.conditions, "Ready")?.status === "True";
-    return new Map(nodes.map((node) => [node.metadata.name, isReady(node)]));
+    return new Map(
+      nodes.map((node) => [node.metadata.name, { nodeReady: isReady(node), leaving: isBeingRemoved(node) }]),
+    );
   }
 
   /** The newest ControllerRevision is the current one, also after a rollback. */
@@ -202,4 +206,11 @@ export class AgentDaemonSet {
     const summary = summarizePod(pod, now);
     return this.deleted.has(summary.uid) ? { ...summary, phase: "terminating", detail: "Terminating" } : summary;
   }
+}
+
+/** The DaemonSet's status may count a deleted node until its pod is garbage-collected, and then counts it as scheduled. */
+function countMissingPods(status: DaemonSet["status"], nodeCount: number, deletedNodeCount: number): number {
+  const unseen = status.desiredNumberScheduled - nodeCount;
+  const unscheduled = status.desiredNumberScheduled - status.currentNumberScheduled;
+  return Math.max(0, unseen - deletedNodeCount, Math.min(unseen, unscheduled));
 }

@@ -7,6 +7,8 @@ import { AgentPod } from "./pod-status";
 export interface Agent {
   readonly node: string;
   readonly nodeReady: boolean;
+  /** Whether the node is being removed from the cluster. */
+  readonly leaving?: boolean;
   /** Whether the node joined the cluster during this rollout. */
   readonly joined: boolean;
   /** Undefined between the removal of one pod and the creation of the next. */

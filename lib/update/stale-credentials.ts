@@ -14,6 +14,14 @@ export async function listStaleCredentials(update: ServersUpdate): Promise<strin
   return early ?? query(update);
 }
 
+/**
+ * Consul lists its keys only if every member that is considered alive responds. So this gives gossip the time to
+ * declare a node failed that has just been deleted.
+ */
+export async function waitForFailureDetection(update: ServersUpdate): Promise<void> {
+  await query(update);
+}
+
 async function query(update: ServersUpdate): Promise<string[]> {
   const { gossipKeys, agentToken } = await update.getCredentials();
   return (await runOnActiveServer(update, findStaleCredentials(gossipKeys, agentToken))).split("\n");

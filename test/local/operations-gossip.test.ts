@@ -133,30 +133,39 @@ describe("operations: gossip key rotation", function () {
     deepEqual(getServerPids(), pidsBefore, "a server was restarted");
   });
 
-  it("lets a node rejoin that was down during a whole rotation", async () => {
-    const { cluster, rollout } = fixture;
-    await cluster.stopNode("agent-3");
-    await cluster.waitFor("agent-3 is still in the catalog", async () => {
+  it("is not blocked by a removed VM or the failed agent of a pod, and lets both rejoin afterwards", async () => {
+    const { cluster, rollout, messages } = fixture;
+    const api = cluster.api("server-1");
+    const [vm, pod] = ["agent-2", "agent-3"] as const;
+
+    await cluster.stopNode(vm);
+    await cluster.waitFor(`${vm} is still in the catalog`, async () => {
       // The leader deregisters the node once it is pruned from the gossip pool.
-      await cluster
-        .api("server-1")
-        .put("agent/force-leave/agent-3?prune")
-        .catch(() => undefined);
-      const nodes = await cluster.api("server-1").get<{ Node: string }[]>("catalog/nodes");
-      ok(!nodes.some(({ Node }) => Node === "agent-3"));
+      await api.put(`agent/force-leave/${vm}?prune`).catch(() => undefined);
+      const nodes = await api.get<{ Node: string }[]>("catalog/nodes");
+      ok(!nodes.some(({ Node }) => Node === vm));
     });
 
+    // The metadata is what tells a pod from a VM. The rotation starts before gossip has noticed the failure.
+    await cluster.kill(pod);
+    const { Node } = await api.get<{ Node: { Meta: object; ID: string; Address: string } }>(`catalog/node/${pod}`);
+    const NodeMeta = { ...Node.Meta, "agent-revision": "1" };
+    await api.put("catalog/register", { Node: pod, ID: Node.ID, Address: Node.Address, NodeMeta });
+
+    messages.length = 0;
     await rollout.up(gossipConfig(2, 3));
     await rollout.up(gossipConfig(3, 2));
     await rollout.up(gossipConfig(3));
-    deepEqual(Object.values((await fetchKeyring(cluster)).Keys), [5]);
+    const { Keys } = await fetchKeyring(cluster);
+    deepEqual(Object.values(Keys), [4]);
+    ok(!messages.some((line) => line.includes(outdatedNodesWarning)));
 
-    // The node's keyring file still has the removed key.
-    const keyringFile = readFileSync(join(cluster.dir, "agent-3/data/serf/local.keyring"), "utf8");
-    const [storedKey] = JSON.parse(keyringFile) as [string];
-    ok(!(storedKey in (await fetchKeyring(cluster)).Keys));
-
-    cluster.start("agent-3");
+    for (const name of [vm, pod]) {
+      const keyringFile = readFileSync(join(cluster.dir, name, "data/serf/local.keyring"), "utf8");
+      const [storedKey] = JSON.parse(keyringFile) as [string];
+      ok(!(storedKey in Keys), `${name} still has the removed key`);
+      cluster.start(name);
+    }
     await cluster.waitUntilReady();
     deepEqual(Object.values((await fetchKeyring(cluster)).Keys), [6]);
   });

@@ -3,6 +3,7 @@ import { spawnSync } from "child_process";
 import { once } from "events";
 import { createServer } from "http";
 import { AddressInfo } from "net";
+import { setTimeout as sleep } from "timers/promises";
 import { createStatusCommand } from "../../cli/commands/status/command";
 import { Deployment, openDeployment } from "../../cli/deployment/deployment";
 import type { Status } from "../../cli/health/evaluate";
@@ -136,13 +137,24 @@ describe("npm run status, on a local cluster", function () {
     try {
       deepEqual((await query()).names, ["pod"]);
 
+      // A second node was deleted, and gossip notices that only while `status` runs.
+      const next = { Node: "next-pod", Address: `${cluster.prefix}.98`, NodeMeta: { "agent-revision": "1" } };
+      const setHealth = (Status: string) =>
+        api.put("catalog/register", { ...next, Check: { CheckID: "serfHealth", Name: "serf", Status } });
+      await setHealth("passing");
+      const pending = query();
+      await once(apiServer, "request");
+      await sleep(1000);
+      await setHealth("critical");
+      deepEqual((await pending).names, ["pod"]);
+
       statusCode = 403;
       const { names, toDo } = await query();
       deepEqual(names, []);
       match(toDo.join(), /^cannot check whether the nodes of unreachable agents still exist/);
     } finally {
       apiServer.close();
-      await api.put("catalog/deregister", { Node: "pod" });
+      for (const Node of ["pod", "next-pod"]) await api.put("catalog/deregister", { Node });
     }
   });
 

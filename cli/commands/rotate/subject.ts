@@ -2,6 +2,7 @@
 
 import { Command, findStaleCredentials } from "../../../lib/consul/commands";
 import { formatCommand, formatDocsPath } from "../../../lib/hints";
+import { Pending, poll } from "../../../lib/poll";
 import { GenerationName, getTrustName, parseGeneration, getTrustResourceNames } from "../../../lib/resource-names";
 import { runOnAnyHost } from "../../../lib/transport/transport";
 import { Deployment, openDeployment } from "../../deployment/deployment";
@@ -52,6 +53,9 @@ const oldCaNote =
 
 /** Listing gossip keys waits for every member. */
 const queryTimeoutSeconds = 180;
+
+/** A deleted node makes that listing fail until it is declared failed, and a scale-in deletes one after another. */
+const verificationAttempts = 6;
 
 /** Describes the rotation of a credential that the servers' stack generates and all nodes share. */
 export async function inspectClusterCredential(
@@ -108,21 +112,35 @@ function createFinishStep(noun: string, stale: string, targets: DeployTargets): 
       if (agents.length > 0) await deployer.up({ signal });
 
       const { name, reference = name, options, component } = deployment;
-      const updated = await openDeployment(reference, { ...options, component });
-      const found = await queryStaleCredentials(updated);
-      if (found.includes(`unknown-${stale}`)) {
-        throw new Error(
-          `cannot verify that the old ${noun} no longer works, because Consul did not list its ${stale}s. ` +
-            `Find the node that does not respond with \`${formatCommand("status", deployment.name)}\`.`,
-        );
-      }
-      if (!found.includes(stale)) return;
-
-      throw new Error(
-        `the old ${noun} still works, because some agents have not switched to the new one. ` +
-          `\`${formatCommand("status", deployment.name)}\` names them. Repair them if they are down. Otherwise update the ` +
-          "stack or the VM that they belong to.",
-      );
+      await assertRetired(await openDeployment(reference, { ...options, component }), noun, stale, signal);
     },
   };
+}
+
+/** @param stale the word that stale-credentials.sh prints for the old credential */
+export async function assertRetired(
+  deployment: Deployment,
+  noun: string,
+  stale: string,
+  signal?: AbortSignal,
+): Promise<void> {
+  const status = formatCommand("status", deployment.name);
+  const check = async (): Promise<string[] | Pending> => {
+    const words = await queryStaleCredentials(deployment);
+    if (!words.includes(`unknown-${stale}`)) return words;
+
+    return new Pending(
+      `cannot verify that the old ${noun} no longer works, because Consul did not list its ${stale}s. ` +
+        `Find the node that does not respond with \`${status}\`.`,
+    );
+  };
+
+  // The script itself waits between its requests.
+  const found = await poll(check, { timeoutMs: Infinity, maxAttempts: verificationAttempts, intervalMs: 0, signal });
+  if (!found.includes(stale)) return;
+
+  throw new Error(
+    `the old ${noun} still works, because some agents have not switched to the new one. ` +
+      `\`${status}\` names them. Repair them if they are down. Otherwise update the stack or the VM that they belong to.`,
+  );
 }

@@ -4,7 +4,7 @@ import { Pending, poll } from "../../poll";
 import { runWithOneTimeKey } from "../../transport/encrypted-exchange";
 import { findOutdatedAgents, Host, runOnAnyHost } from "../../transport/transport";
 import { runOnActiveServer } from "../hosts";
-import { listStaleCredentials } from "../stale-credentials";
+import { listStaleCredentials, waitForFailureDetection } from "../stale-credentials";
 import type { ServersUpdate } from "../update";
 
 /** How often to recheck agents that look outdated. A restarted agent takes a few seconds to update the catalog. */
@@ -48,9 +48,13 @@ export async function removeOldCredentials(update: ServersUpdate, revokeTokens: 
   const hosts = gate.filterActiveHosts(await transport.list());
   const pattern = buildTrustPattern(caCertificate, { gossipKeys, agentToken });
 
+  let failureDetection: Promise<void> | undefined;
   const check = async (): Promise<Pending | undefined> => {
     const names = await findOutdatedAgents(transport, hosts, pattern);
-    return names.length === 0 ? undefined : new Pending(names.join(", "));
+    if (names.length === 0) return undefined;
+
+    await (failureDetection ??= waitForFailureDetection(update));
+    return new Pending(names.join(", "));
   };
   const outdated = await poll<string | undefined>(check, {
     timeoutMs: Infinity,

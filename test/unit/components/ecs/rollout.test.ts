@@ -1426,7 +1426,9 @@ describe("EcsRollout", () => {
 
       await retireCredentials(createRollout(rotatedToken));
 
-      deepEqual(cloud.log.slice(1), Array(6).fill("find outdated nodes"));
+      // The second query for stale credentials ends when gossip has noticed any deleted node.
+      const retries = Array<string>(5).fill("find outdated nodes");
+      deepEqual(cloud.log.slice(1), ["find outdated nodes", "find stale credentials", ...retries]);
       match(
         messages.at(-1) ?? "",
         /^these nodes still use an old gossip key, token or CA: node-7\. The old keys and tokens were kept/,

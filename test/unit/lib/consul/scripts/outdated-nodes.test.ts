@@ -9,13 +9,28 @@ const fingerprint = "11111111.22222222.33333333";
 const node = (Node: string, Meta: object) => ({ ID: "0", Node, TaggedAddresses: { lan: "10.0.0.1" }, Meta });
 
 const respond = (rows: readonly object[]) => `${JSON.stringify(rows)} 200`;
-const serfChecks = (names: readonly string[]) => respond(names.map((Node) => ({ Node, CheckID: "serfHealth" })));
+const serfChecks = (names: readonly string[], failed: readonly string[] = []) =>
+  respond(
+    names.map((Node) => ({ Node, CheckID: "serfHealth", Status: failed.includes(Node) ? "critical" : "passing" })),
+  );
 
-const curl = '#!/bin/sh\ncase "$*" in *serfHealth*) cat "$FAKE_DIR/checks" ;; *) cat "$FAKE_DIR/nodes" ;; esac\n';
+/** Gives the next line of `nodes` to each request, and then repeats the last. */
+const curl = `#!/bin/sh
+cd "$FAKE_DIR"
+case "$*" in *serfHealth*) exec cat checks ;; *service/consul*) exec echo '[{"Node":"consul-1"}] 200' ;; esac
+head -n 1 nodes
+[ "$(wc -l <nodes)" -eq 0 ] || { tail -n +2 nodes >rest && mv rest nodes; }
+`;
+
+/** A sleep returns at once, ten seconds later. */
+const clock = {
+  sleep: '#!/bin/sh\necho >>"$FAKE_DIR/seconds"\n',
+  date: '#!/bin/sh\ncat "$FAKE_DIR/seconds" 2>/dev/null | awk "END { print NR * 10 }"\n',
+};
 
 /** Returns the script's exit code and output for these responses. */
 function runScript(nodes: string, checks: string, ...args: string[]) {
-  return withFakeCommands({ curl }, ({ environment, file }) => {
+  return withFakeCommands({ curl, ...clock }, ({ environment, file }) => {
     file("nodes", nodes);
     file("checks", checks);
     const script = file("outdated-nodes.sh", readApiScript("scripts/outdated-nodes.sh"));
@@ -35,6 +50,27 @@ describe("outdated-nodes.sh", () => {
       node("registered-by-hand", {}),
     ]);
     deepEqual(runScript(nodes, serfChecks(["consul-1", "up-to-date", "outdated"])), [0, "consul-1\nOutdated\n"]);
+  });
+
+  it("leaves out the failed agent of a pod, but neither a live one nor that of a VM", () => {
+    const pod = { trust: "old", "agent-revision": "1" };
+    const nodes = respond([node("failed-pod", pod), node("live-pod", pod), node("failed-vm", { trust: "old" })]);
+    const checks = serfChecks(["failed-pod", "live-pod", "failed-vm"], ["failed-pod", "failed-vm"]);
+
+    deepEqual(runScript(nodes, checks), [0, "live-pod\nfailed-vm\n"]);
+  });
+
+  it("waits for the first sync of a member, and lists one that is outdated then or never syncs", () => {
+    const names = ["current", "outdated", "denied"];
+    const unsynced = names.map((Node) => ({ Node, TaggedAddresses: null, Meta: null }));
+    const synced = [node("current", { trust: fingerprint }), node("outdated", { trust: "old" }), ...unsynced.slice(2)];
+
+    deepEqual(runScript(`${respond(unsynced)}\n${respond(synced)}`, serfChecks(names)), [0, "outdated\ndenied\n"]);
+  });
+
+  it("does not wait for a server, which never gets a fingerprint", () => {
+    const nodes = respond([{ Node: "consul-1", TaggedAddresses: null }]);
+    deepEqual(runScript(`${nodes}\nnot requested 500`, serfChecks(["consul-1"])), [0, "consul-1\n"]);
   });
 
   it("lists 25 of 1,000 members, or all on request", () => {
