@@ -173,6 +173,12 @@ describe("agent rollout on a real API server", function () {
       deepEqual(await readCacheHealth(kube.kubeconfigFile), { problems: [], toDo: [] });
     });
 
+    it("is healthy just after a node was deleted", async () => {
+      await kube.kubeconfig.makeApiClient(k8s.CoreV1Api).deleteNode({ name: realNodes.at(-1)?.metadata.name ?? "" });
+
+      deepEqual(await readCacheHealth(kube.kubeconfigFile), { problems: [], toDo: [] });
+    });
+
     it("is reported as unchecked by a `status` that may not read it", async () => {
       const { toDo } = await readCacheHealth(await createDeployer("no-access", []));
       match(toDo.join(), /^cannot check the node-local cache: .*forbidden/);

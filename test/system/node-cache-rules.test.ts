@@ -152,6 +152,62 @@ describe("the node-local cache, in front of scripted agents", function () {
     }
   });
 
+  it("moves a token from the query to the header, on every route", async () => {
+    const received: object[] = [];
+    const record: RequestListener = ({ url, headers }, response) => {
+      received.push({ url, token: headers["x-consul-token"] });
+      response.end();
+    };
+    const send = async (method: string, path: string) => {
+      await call(`/v1/${path}?token=secret&dc=a%20b`, { method });
+      assert.deepEqual(received.splice(0), [{ url: `/v1/${path}?dc=a%20b`, token: "secret" }], `${method} ${path}`);
+    };
+
+    local = record;
+    for (const path of ["agent/self", "catalog/services", "kv/a/..%2F%61//b", "snapshot"]) await send("GET", path);
+    for (const path of [register, "agent/check/pass/a", "kv/config/a", "snapshot"]) await send("PUT", path);
+
+    other = record;
+    for (local of [record, noLeader]) {
+      await call("/v1/catalog/nodes?index=5&token=secret");
+      assert.deepEqual(received.splice(0), [{ url: "/v1/catalog/nodes?index=5", token: "secret" }]);
+    }
+    await send("GET", "catalog/nodes");
+  });
+
+  it("never turns a parameter into another token or header, however it is escaped", async () => {
+    local = ({ url = "", headers }, response) => {
+      const parameter = new URLSearchParams(url.split("?")[1]).get("token") ?? "";
+      const token = parameter === "" ? headers["x-consul-token"] : parameter;
+      response.end(JSON.stringify({ token, injected: headers.injected }));
+    };
+    const piece = fc.oneof(
+      fc.constantFrom("a", "=", "+", "%20", "%25", "%2b", "%00", "%7F", "%0D%0AInjected:1", "$args", "&token=b"),
+      fc.string({ unit: "grapheme", maxLength: 2 }).map(encodeURIComponent),
+    );
+    const name = fc.constantFrom("token", "%74oken", "Token");
+
+    const property = fc.asyncProperty(name, fc.array(piece, { maxLength: 3 }), async (name, pieces) => {
+      const query = `${name}=${pieces.join("")}`;
+      const parameter = new URLSearchParams(query).get("token") ?? "";
+
+      for (const path of ["agent/self", "catalog/services"]) {
+        const { body } = await call(`/v1/${path}?${query}`, { headers: { "X-Consul-Token": "header" } });
+        assert.deepEqual(JSON.parse(String(body)), { token: parameter === "" ? "header" : parameter });
+      }
+    });
+    await fc.assert(property, { seed: 1, numRuns: 100 });
+  });
+
+  it("polls for a watch that another agent rejects at its connection limit", async () => {
+    close(localAgent);
+    other = (request, response) => (request.url?.includes("index") ? reply(429) : atIndex(6, "new"))(request, response);
+
+    const { status, body, headers } = await call(`${lookup}&index=5`);
+
+    assert.deepEqual([status, String(body), headers["x-consul-index"]], [200, "new", "6"]);
+  });
+
   it("stops serving an answer at its maximum age, however often it is read", async () => {
     await cache.stop();
     cache = await startCache(hostIp, { ...config, maxAgeSeconds: 2 });

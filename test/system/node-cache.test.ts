@@ -5,6 +5,7 @@ import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
+import { gunzipSync } from "zlib";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { ports } from "../../lib/consul/config/node-config";
 import { cachePort } from "../../lib/node-cache/config";
@@ -91,6 +92,111 @@ describe("the node-local cache, in front of Consul", function () {
 
     assert.deepEqual(new Set((await Promise.all(modest)).map(({ body }) => String(body))), new Set(["two"]));
     await Promise.all(greedy);
+  });
+
+  /** Asserts that the cache gives the agent's status and headers, and returns both replies. */
+  async function compare(path: string, headers: object): Promise<[agent: Reply, cache: Reply]> {
+    // These differ between two responses of the agent, or describe the transport.
+    const ignored = /^(date|server|connection|content-length|transfer-encoding|x-consul-lastcontact)$/;
+    const summarize = ({ status, headers }: Reply) => ({
+      status,
+      ...Object.fromEntries(Object.entries(headers).filter(([name]) => !ignored.test(name))),
+    });
+
+    // An index can change between the two requests.
+    return eventually(
+      `the cache changes the response to ${path} with ${JSON.stringify(headers)}`,
+      async () => {
+        const direct = await call(path, undefined, { headers, port: ports.http });
+        const cached = await call(path, undefined, { headers });
+        assert.deepEqual(summarize(cached), summarize(direct));
+        return [direct, cached];
+      },
+      10,
+    );
+  }
+
+  it("keeps the agent's status and headers for what does not exist, with and without compression", async () => {
+    const id = "00000000-0000-0000-0000-00000000dead";
+    const byName = `
+      coordinate/node catalog/node catalog/node-services catalog/service catalog/connect catalog/gateway-services
+      health/node health/checks health/service health/connect health/ingress health/state kv kv/config session/node
+      agent/service agent/health/service/id agent/health/service/name config/service-defaults acl/policy/name
+      acl/role/name acl/auth-method peering internal/ui/node`;
+    const byId = "session/info query acl/token acl/policy acl/role acl/binding-rule connect/intentions";
+    const paths = [
+      ...byName
+        .trim()
+        .split(/\s+/)
+        .map((path) => `${path}/unknown`),
+      ...byId.split(" ").map((path) => `${path}/${id}`),
+      ...["query/unknown/execute", "query/unknown/explain", "kv/config/unknown?keys", "kv/config/unknown?index=1"],
+    ];
+
+    for (const encoding of [{}, { "Accept-Encoding": "gzip" }]) {
+      for (const path of paths) await compare(path, { "X-Consul-Token": cluster.managementToken, ...encoding });
+    }
+  });
+
+  it("passes on a compressed response, but gets a lookup uncompressed", async () => {
+    const headers = { "X-Consul-Token": cluster.managementToken, "Accept-Encoding": "gzip" };
+    await cluster.api("server-1").put("kv/config/long", "x".repeat(5000));
+
+    assert.match(String(gunzipSync((await call("agent/self", undefined, { headers })).body)), /agent-1/);
+    for (const query of ["raw", "raw&index=1"]) {
+      assert.equal(String((await call(`kv/config/long?${query}`, undefined, { headers })).body), "x".repeat(5000));
+    }
+  });
+
+  it("uses the token that the agent would use, and keeps it in a redirect", async () => {
+    const [valid, invalid] = [cluster.managementToken, "00000000-0000-0000-0000-00000000dead"];
+    const queries = ["", "token", "token=", "token=A", "token=B", "token=A&token=B", "token=&token=A", "token=A%20"];
+    const headerSets = [
+      {},
+      { "X-Consul-Token": valid },
+      { "X-Consul-Token": invalid, Authorization: `Bearer ${valid}` },
+      { "X-Consul-Token": [valid, invalid] },
+      { Authorization: `Bearer ${valid}` },
+    ];
+
+    for (const query of queries.map((text) => text.replace("A", valid).replace("B", invalid))) {
+      for (const headers of headerSets) {
+        for (const path of ["acl/tokens?", `${key}?`, `${key}?index=1&`]) await compare(path + query, headers);
+      }
+    }
+    for (const path of ["kv", "kv//a", "kv/config//a", "health/service"]) {
+      const [{ headers }] = await compare(`${path}?token=${valid}`, {});
+      assert.ok(headers.location?.includes(valid), path);
+    }
+  });
+
+  it("keeps more watches going on another agent than that agent allows one client", async () => {
+    const path = "kv/config/watched";
+    await cluster.api("server-1").put(path, "old");
+    const index = String((await readCurrent(path)).headers["x-consul-index"]);
+    let earlyReturns = 0;
+    const watch = async (localAddress: string): Promise<string> => {
+      const { status, body } = await call(`${path}?raw&index=${index}`, undefined, { localAddress });
+      earlyReturns++;
+      return String(body) === "old" ? watch(localAddress) : `${status} ${String(body)}`;
+    };
+    await readCurrent(`${path}?raw`);
+
+    await cluster.kill("agent-1");
+    try {
+      const watches = Promise.all(Array.from({ length: 600 }, (_, count) => watch(`127.233.0.${101 + (count % 3)}`)));
+      await Promise.race([
+        watches,
+        eventually("no watch has returned", () => Promise.resolve(assert.ok(earlyReturns))),
+      ]);
+      await readCurrent("catalog/services");
+      await cluster.api("server-1").put(path, "new");
+
+      assert.deepEqual(new Set(await watches), new Set(["200 new"]));
+    } finally {
+      cluster.start("agent-1");
+      await cluster.waitUntilReady();
+    }
   });
 
   it("stops the holders of `consul lock` when their agent is killed, before another worker can get the lock", async () => {

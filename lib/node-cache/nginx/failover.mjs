@@ -78,6 +78,14 @@ async function trySource(request, source, lookup, started, deadline) {
   if (!isOver()) timeouts.recordTimeout(source, lookup);
 }
 
+/** Like `proxy_redirect` in nginx.conf. @param {NginxHTTPRequest} request */
+function restoreQuery(request) {
+  const location = request.headersOut.Location;
+  if (location === undefined) return;
+
+  request.headersOut.Location = `${location.split("?")[0]}${request.variables.is_args}${request.variables.args || ""}`;
+}
+
 /** @param {NginxHTTPRequest} request @param {string} source @param {import("./answer.mjs").Answer} answer */
 function send(request, source, answer) {
   if (answer.body === undefined) {
@@ -88,6 +96,7 @@ function send(request, source, answer) {
   metrics.countLookup(answers.isFailure(answer) ? "failed" : source);
   // `return` would replace the empty body of a 404 with nginx's error page.
   answers.setHeaders(request, answer);
+  if (answer.status >= 300 && answer.status < 400) restoreQuery(request);
   request.sendHeader();
   request.send(answer.body);
   request.finish();

@@ -9,6 +9,9 @@ import store from "./store.mjs";
 import timeouts from "./timeouts.mjs";
 import writes from "./writes.mjs";
 
+/** The shortest pause of a watch that is polled. A random part of as much again spreads the polls out. */
+const pollIntervalMs = 1000;
+
 /** @param {NginxHTTPRequest} request @returns {string} */
 function selectForwardLocation(request) {
   if (request.method === "PUT" && request.uri.startsWith("/v1/agent/")) return registration.admit(request);
@@ -37,6 +40,9 @@ async function route(request) {
   request.variables.position = sequence.next();
 
   const lookup = lookups.parse(request);
+  // The store must be able to read the answer.
+  if (lookup !== undefined) request.variables.agent_encoding = "";
+
   const location = lookup === undefined ? selectForwardLocation(request) : selectStreamLocation(lookup);
 
   if (location === undefined) await failover.respond(request, lookup);
@@ -45,6 +51,16 @@ async function route(request) {
 
 /** @param {NginxHTTPRequest} request */
 async function confirmDenial(request) {
+  await failover.respond(request, lookups.parse(request));
+}
+
+/**
+ * Answers a watch for which no other agent has a connection to spare. A blocking query may return without a change, and
+ * the client then repeats it.
+ * @param {NginxHTTPRequest} request
+ */
+async function pollInsteadOfWatching(request) {
+  await new Promise((resolve) => setTimeout(resolve, Math.round(pollIntervalMs * (1 + Math.random()))));
   await failover.respond(request, lookups.parse(request));
 }
 
@@ -73,4 +89,4 @@ function close(request) {
   request.return(444);
 }
 
-export default { route, confirmDenial, handleLargeTimeout, recordWrite, recordRestore, close };
+export default { route, confirmDenial, pollInsteadOfWatching, handleLargeTimeout, recordWrite, recordRestore, close };

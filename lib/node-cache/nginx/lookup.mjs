@@ -17,7 +17,7 @@ import urls from "./url.mjs";
 
 /** Spring Cloud Consul reports the application as unhealthy if it cannot look up the leader. */
 const discoveryPath = /^\/v1\/(health\/|catalog\/|status\/leader|query\/.+\/execute$)/;
-const identityHeaders = ["x-consul-token", "authorization", "x-consul-namespace", "x-consul-partition"];
+const identityHeaders = ["authorization", "x-consul-namespace", "x-consul-partition"];
 
 /** With these, the caller limits how old the answer may be. */
 const freshnessParameters = ["consistent", "leader", "max_stale", "hash"];
@@ -40,13 +40,18 @@ function parse(request) {
   // Bytes that are not UTF-8 would not survive as a string.
   if (request.method !== "GET" || request.variables.request_uri.includes("\ufffd")) return undefined;
 
-  const url = urls.parse(request.variables.request_uri);
+  const url = urls.parse(request.variables.agent_uri || request.variables.request_uri);
   const isKv = url.path.startsWith("/v1/kv/") && listKvPrefixes(request).some((prefix) => url.path.startsWith(prefix));
   if (!isKv && !discoveryPath.test(url.path)) return undefined;
   if (url.path.split("/").includes("..")) return undefined;
 
+  // Those that token.mjs could not move.
   const tokens = url.parameters.filter((parameter) => parameter.name === "token");
-  const tokenKey = hash([tokens, identityHeaders.map((name) => request.headersIn[name])]);
+  const tokenKey = hash([
+    tokens,
+    request.variables.agent_token,
+    identityHeaders.map((name) => request.headersIn[name]),
+  ]);
   // A follower may lack a write that other readers of the key expect to see.
   const isFollowerRead = isKv && urls.hasAny(url, ["stale", "max_stale"]);
   const cacheControl = request.headersIn["cache-control"];

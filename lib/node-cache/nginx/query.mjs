@@ -27,6 +27,7 @@ const unforwardedHeaders = [
   "te",
   "transfer-encoding",
   "upgrade",
+  "x-consul-token",
 ];
 
 /** The Service routes each connection to any ready agent, which may be the one that has just failed. */
@@ -97,6 +98,8 @@ async function fetchFromLeader(request, source, lookup, headers) {
 /** @param {NginxHTTPRequest} request @param {Lookup} lookup @param {Query} query */
 async function run(request, lookup, query) {
   const headers = request.rawHeadersIn.filter((header) => !unforwardedHeaders.includes(header[0].toLowerCase()));
+  if (request.variables.agent_token) headers.push(["X-Consul-Token", request.variables.agent_token]);
+
   query.answer = await fetchAnswer(request, query.source, lookups.formatNonBlocking(lookup), headers);
   if (hasFailed(query.answer)) return;
 

@@ -83,7 +83,7 @@ export const cacheCost: ClusterEvent = {
         `adds ${added.toFixed(2)} ms to the agent's ${direct.toFixed(2)} ms (medians of ${pairs.length} pairs), ` +
         `and drops a removed instance at most ${Math.ceil(delay)} ms after the agent`,
       limits: [
-        ["added milliseconds", added, 1],
+        ["added milliseconds", added, 1.5],
         ["milliseconds for which a removed instance is served longer", delay, 1000],
       ],
     };

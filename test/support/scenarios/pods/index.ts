@@ -1,6 +1,6 @@
 import { agentRollout, badImage, hungAgent, isolatedAgent, rolloutWithNotReadyNode, unknownNames } from "./agents";
 import { cacheCost, cacheCrash, cacheUpdate, hungCache } from "./cache";
-import { buildRotation, logLevelChange } from "./reloads";
+import { buildRotation, logLevelChange, scaleInDuringRotation } from "./reloads";
 import { observeFromPods, PodScenario } from "./scenario";
 import { fullDisk, leaderPowerFailure, snapshotRestore, totalOutage } from "./servers";
 import {
@@ -39,6 +39,7 @@ export const scenarios: readonly PodScenario[] = [
   buildRotation("CA"),
   buildRotation("agent token"),
   buildRotation("application token"),
+  scaleInDuringRotation,
   // Late, when the other deployments no longer compete for the CPU.
   cacheCost,
   // Last, because the agents then log every request.

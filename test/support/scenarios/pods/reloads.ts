@@ -1,7 +1,9 @@
 /** Changes that running agents apply without a restart. */
+import { waitForNode } from "../../e2e/cluster";
 import { consulNamespace, Credential, Testbed } from "../../e2e/testbed";
+import { appNamespace } from "../../e2e/workload";
 import { countRestarts, listAgentPods } from "./faults";
-import { ClusterEvent, expectNoImpact, Observation, timeUntil } from "./scenario";
+import { ClusterEvent, expectDiscoverable, expectNoImpact, Observation, timeUntil } from "./scenario";
 
 export function buildRotation(credential: Credential): ClusterEvent {
   return {
@@ -11,6 +13,35 @@ export function buildRotation(credential: Credential): ClusterEvent {
     targets: expectNoImpact,
   };
 }
+
+/** The node then returns with its disk, so this also covers one that was only down. */
+export const scaleInDuringRotation: ClusterEvent = {
+  name: "A scale-in during a rotation of the gossip key",
+  appliesTo: ({ deployment }) => deployment.rotate !== undefined,
+  breaksCache: true,
+  async inject(testbed) {
+    const { deployment, kubectl } = testbed;
+    const node = testbed.nodes[2];
+
+    // As the autoscaler does: the applications move, and the agent gets no chance to leave.
+    await kubectl.run(["drain", node.name, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=300s"]);
+    await kubectl.waitForRollout(appNamespace, "deployment/stock");
+    const removeNode = async (): Promise<void> => {
+      await node.powerOff();
+      await kubectl.run(["delete", "node", node.name]);
+    };
+
+    const start = Date.now();
+    try {
+      await Promise.all([deployment.rotate?.("gossip key"), removeNode()]);
+      return { faultyNode: node, note: `rotated in ${Math.round((Date.now() - start) / 1000)} s` };
+    } finally {
+      await node.powerOn();
+      await waitForNode(testbed, node, "Ready");
+    }
+  },
+  targets: (_, others) => ({ ...expectDiscoverable(others), "no call fails on other nodes": others.failedCalls === 0 }),
+};
 
 export const logLevelChange: ClusterEvent = {
   name: "Change of the agents' log level",
