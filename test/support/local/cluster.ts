@@ -83,7 +83,10 @@ export class TestCluster extends Cluster {
     if (aclCacheSeconds !== undefined) {
       flags.push(`-hcl=acl { token_ttl = "${aclCacheSeconds}s", policy_ttl = "${aclCacheSeconds}s" }`);
     }
-    super.start(name, { ...node, command: [...node.command, ...flags] });
+
+    // The wrapper of an agent would restart it once, because most of the declared servers are unreachable.
+    const files = node.files.filter(({ path }) => !(this.hasOneServer && path.endsWith("/sweep.sh")));
+    super.start(name, { ...node, files, command: [...node.command, ...flags] });
   }
 
   /**
