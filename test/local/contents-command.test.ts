@@ -526,6 +526,19 @@ describe("contents, through npm start and npm run contents", () => {
       }
     });
 
+    it("writes a key that is too large for a transaction, although the router would clean its name", async () => {
+      await test.consul.putKeys({ "a//b": "small" });
+      await run(0, "pull");
+      await start();
+      const [file = ""] = readdirSync(test.directory, { recursive: true, encoding: "utf8" }).filter((path) =>
+        path.endsWith("b"),
+      );
+
+      const value = "x".repeat(512 << 10);
+      await start({ [file]: value });
+      await hasKeys({ "a//b": value });
+    });
+
     it("recreates pulled items, including the catch-all query", async () => {
       const restoreEmpty = await test.consul.snapshot();
       const keys = {

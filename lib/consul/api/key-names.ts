@@ -21,3 +21,9 @@ export function findKeyNameProblem(key: string, version: string): string | undef
   if (decoded.startsWith(" ") || decoded.endsWith(" ")) return "starts or ends with a space";
   return decoded.split("/").includes("..") ? "has a .. segment" : undefined;
 }
+
+/** The API path of a key. Slashes and dots are escaped too, or the router would remove empty and relative segments. */
+export function formatKeyPath(key: Buffer): string {
+  const escape = (character: string) => `%${character.charCodeAt(0).toString(16).padStart(2, "0")}`;
+  return `kv/${key.toString("latin1").replace(/[^\w-]/g, escape)}`;
+}

@@ -3,6 +3,7 @@
 import { isUtf8 } from "buffer";
 import { retryTransient } from "../../contents/retry";
 import { ConsulError, isSuccess, isTransient, Request, Response, Send } from "../api/client";
+import { formatKeyPath } from "../api/key-names";
 import { WriteResult } from "./change";
 import { isKeyWrite, KeyChange } from "./key-changes";
 
@@ -149,7 +150,7 @@ export async function findDifferentKeys(send: Send, writes: readonly Write[]): P
 }
 
 function buildRead({ key }: Write): Request {
-  if (!isUtf8(key)) return { method: "GET", path: `${toPath(key)}?consistent` };
+  if (!isUtf8(key)) return { method: "GET", path: `${formatKeyPath(key)}?consistent` };
   return {
     method: "PUT",
     path: "txn?consistent",
@@ -176,12 +177,6 @@ function buildTransaction(writes: readonly Write[]): Request {
 }
 
 function buildRequest({ key, saved, index }: Write): Request {
-  if (saved === undefined) return { method: "DELETE", path: `${toPath(key)}?cas=${index}` };
-  return { method: "PUT", path: `${toPath(key)}?flags=${saved.flags}&cas=${index}`, body: saved.value };
-}
-
-/** Slashes and dots are escaped too, so that a router finds no empty or relative segment to remove. */
-function toPath(key: Buffer): string {
-  const escape = (character: string) => `%${character.charCodeAt(0).toString(16).padStart(2, "0")}`;
-  return `kv/${key.toString("latin1").replace(/[^\w-]/g, escape)}`;
+  if (saved === undefined) return { method: "DELETE", path: `${formatKeyPath(key)}?cas=${index}` };
+  return { method: "PUT", path: `${formatKeyPath(key)}?flags=${saved.flags}&cas=${index}`, body: saved.value };
 }

@@ -1,6 +1,7 @@
 // Reads KV keys, and turns plan steps (one change each) into check-and-set transactions.
 
 import { groupBy } from "../../collections";
+import { formatKeyPath } from "../../consul/api/key-names";
 import { bytesOf } from "../model";
 import type { Step } from "../step";
 import { getKeys, Operation, operationSize, packOperations, transaction, transactionLimits } from "../transactions";
@@ -46,6 +47,6 @@ function toOperation({ name: Key, declared, live }: Step): Operation {
 /** Base64 makes the largest values exceed the transaction limit. */
 function writeOversizedKey(step: Step): Write {
   const { name, declared, live } = step;
-  const path = `kv/${encodeKey(name)}?cas=${live?.index ?? 0}&flags=${live?.flags ?? 0}`;
+  const path = `${formatKeyPath(Buffer.from(name))}?cas=${live?.index ?? 0}&flags=${live?.flags ?? 0}`;
   return { steps: [step], request: { method: "PUT", path, body: bytesOf(declared?.value ?? "") } };
 }
