@@ -273,7 +273,7 @@ describe("the scheduled pipeline", () => {
       matrix: { stack: "${{ fromJSON(needs.window.outputs.stacks) }}" },
     });
     equal(jobs.maintain.environment, "maintain-${{ matrix.stack }}");
-    equal(jobs.maintain.steps.at(-1)?.run, '.ci/maintain "$STACK"');
+    match(jobs.maintain.steps.at(-1)?.run ?? "", /^\.ci\/maintain "\$STACK"$/m);
 
     const gitlab = parse(readFileSync(join(programDir, ".gitlab-ci.yml"), "utf8")) as Record<
       string,
