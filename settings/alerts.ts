@@ -12,6 +12,11 @@ const secretUrl = secret(
   ),
 );
 
+/** Rejects what curl would parse differently, and then quote parts of in an error. */
+function isProxyUrl(url: string): boolean {
+  return /^https?:\/\/([^@/?]*@)?[^@/?]+\/?$/.test(url);
+}
+
 export const alerts = z
   .strictObject({
     webhookUrl: secretUrl.describe("URL to which the servers post alerts. Set it with `--secret`."),
@@ -23,13 +28,24 @@ export const alerts = z
       .describe("Secret of a DingTalk or Feishu bot that requires signatures. Set it with `--secret`."),
     heartbeatUrl: secretUrl
       .optional()
-      .describe("URL that each server requests about once a minute while alerting works. Set it with `--secret`."),
+      .describe(
+        "URL that each server requests about once a minute while writes and alerting work. Set it with `--secret`.",
+      ),
+    proxyUrl: secretUrl
+      .optional()
+      .describe("HTTP proxy for messages and heartbeats, as `http://USER:PASSWORD@HOST:PORT`. Set it with `--secret`."),
     manualUrl: manualUrl
       .optional()
       .describe("Base URL of your published copy of the manual. Messages then link to their runbook there."),
   })
   .check(
-    rule(({ webhookUrl, format, signingSecret, heartbeatUrl }, report) => {
+    rule(({ webhookUrl, format, signingSecret, heartbeatUrl, proxyUrl }, report) => {
+      if (proxyUrl !== undefined && !isProxyUrl(proxyUrl)) {
+        report(
+          ["proxyUrl"],
+          "must have no path or query, and special characters in its password must be percent-encoded",
+        );
+      }
       if (heartbeatUrl !== undefined && findChatService(heartbeatUrl) !== undefined) {
         report(["heartbeatUrl"], "must belong to a service that reports missing requests, not to a chat bot");
       }

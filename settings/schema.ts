@@ -154,7 +154,7 @@ export function jsonSchema(): JsonSchema {
 export type OutputSettingKey =
   | ("vpcId" | "vswitchId" | "imageId" | "image" | "ackClusterId" | "nodeSecurityGroupId" | "kubeconfig")
   | ("gossipKey" | "otherGossipKey" | "caCertificate" | "agentToken" | "managementToken" | "password" | "caKey")
-  | ("webhookUrl" | "signingSecret" | "heartbeatUrl");
+  | ("webhookUrl" | "signingSecret" | "heartbeatUrl" | "proxyUrl");
 
 /**
  * Makes `T` deeply read-only.

@@ -1,5 +1,6 @@
 import { existsSync, readFileSync } from "fs";
 import { join } from "path";
+import { unescape } from "querystring";
 import type { PlainSettings } from "../../settings";
 import type { Stack } from "../deployment/stack";
 
@@ -31,6 +32,7 @@ export function listSecretSettings({
     alerts?.signingSecret,
     ...listUrlSecrets(alerts?.webhookUrl),
     ...listUrlSecrets(alerts?.heartbeatUrl),
+    ...listProxySecrets(alerts?.proxyUrl),
   ].filter((secret) => secret !== undefined);
 }
 
@@ -41,6 +43,15 @@ function listUrlSecrets(url: string | undefined): string[] {
   const { password, pathname, searchParams } = new URL(url);
   const parts = [password, ...pathname.split("/"), ...searchParams.values()];
   return [url, ...parts.filter((part) => part.length >= 16)];
+}
+
+/** A proxy's URL, its password, and what its `Proxy-Authorization` header holds in base64. */
+function listProxySecrets(url: string | undefined): string[] {
+  if (url === undefined) return [];
+
+  const { username, password } = new URL(url);
+  if (password === "") return listUrlSecrets(url);
+  return [url, password, unescape(password), unescape(`${username}:${password}`)];
 }
 
 /** Finds the outputs of RandomPassword and PrivateKey resources. */

@@ -10,6 +10,8 @@ export interface NetworkArgs {
   readonly datacenter: string;
   /** Whether the agents' networks may also reach the HTTPS API. */
   readonly apiForNodes: boolean;
+  /** Whether the servers may reach each other's HTTPS API, which their alerts probe. */
+  readonly apiForServers: boolean;
   /** The networks of peer clusters, which may reach only the gRPC port. */
   readonly peerCidrs: readonly string[];
   readonly tags: Readonly<Record<string, string>>;
@@ -23,7 +25,7 @@ export function createSecurityGroup(
   args: NetworkArgs,
   opts: pulumi.CustomResourceOptions,
 ): SecurityGroup {
-  const { servers, datacenter, apiForNodes, peerCidrs, tags, beforeUpdate } = args;
+  const { servers, datacenter, apiForNodes, apiForServers, peerCidrs, tags, beforeUpdate } = args;
   const group = new SecurityGroup(
     `${name}-sg`,
     {
@@ -51,7 +53,7 @@ export function createSecurityGroup(
   }
 
   const clientCidrs = apiForNodes ? [...apiCidrs, ...agentCidrs] : apiCidrs;
-  for (const cidr of new Set(clientCidrs)) {
+  for (const cidr of new Set(apiForServers ? [...clientCidrs, ...serverCidrs] : clientCidrs)) {
     allow("https", "tcp", ports.https, cidr, "HTTPS API and UI");
   }
 

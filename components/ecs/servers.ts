@@ -108,7 +108,15 @@ export function createEcsServers(
   const peerCidrs = listPeerCidrs(settings);
   const securityGroup = createSecurityGroup(
     name,
-    { servers, datacenter, apiForNodes, peerCidrs, tags: { ...tags, ...guard.tags }, beforeUpdate: guard.beforeUpdate },
+    {
+      servers,
+      datacenter,
+      apiForNodes,
+      apiForServers: settings.alerts !== undefined,
+      peerCidrs,
+      tags: { ...tags, ...guard.tags },
+      beforeUpdate: guard.beforeUpdate,
+    },
     { parent },
   );
   const deploymentSet = createDeploymentSet(name, args, parent);

@@ -1073,9 +1073,13 @@ export interface ConsulClusterArgs {
      */
     signingSecret?: pulumi.Input<string>;
     /**
-     * URL that each server requests about once a minute while alerting works. Set it with `--secret`.
+     * URL that each server requests about once a minute while writes and alerting work. Set it with `--secret`.
      */
     heartbeatUrl?: pulumi.Input<string>;
+    /**
+     * HTTP proxy for messages and heartbeats, as `http://USER:PASSWORD@HOST:PORT`. Set it with `--secret`.
+     */
+    proxyUrl?: pulumi.Input<string>;
     /**
      * Base URL of your published copy of the manual. Messages then link to their runbook there.
      */

@@ -26,6 +26,7 @@ const placeholderTemplates: Readonly<Record<OutputSettingKey | "secretKeys" | "c
   webhookUrl: `https://${unresolvedHost}/#`,
   signingSecret: "signing-secret-#",
   heartbeatUrl: `https://${unresolvedHost}/#`,
+  proxyUrl: `http://user-#@${unresolvedHost}`,
   // These two are maps, and any of their values can be an output.
   secretKeys: "value of an output #",
   contentsSecrets: "value of an output #",

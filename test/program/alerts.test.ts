@@ -23,11 +23,13 @@ import { createMockProviders, renderProd } from "../support/system/prod-servers"
 
 const hash = (text: string): string => createHash("sha256").update(text).digest("hex");
 const [token, secret, checkId] = [hash("token"), hash("secret"), hash("check")];
-const anySecret = new RegExp([token, secret, checkId].map((text) => text.slice(0, 10)).join("|"));
+const password = hash("password").slice(0, 10);
+const anySecret = new RegExp([token, secret, checkId, password].map((text) => text.slice(0, 10)).join("|"));
 const alerts = {
   webhookUrl: `https://oapi.dingtalk.com/robot/send?access_token=${token}`,
   signingSecret: `SEC${secret}`,
   heartbeatUrl: `https://heartbeat.example/${checkId}`,
+  proxyUrl: `http://consul:${password}%40@proxy.example:3128`,
 };
 
 function readUserData({ resources }: Pick<ProgramRun, "resources">): string {
@@ -66,11 +68,28 @@ describe("consul:alerts", () => {
     }
   });
 
+  it("opens the HTTPS API to the other servers, which probe it", async () => {
+    const listSources = async (edit: (config: Record<string, string>) => void): Promise<unknown[]> => {
+      const { resources } = await runFixture("prod-servers", edit);
+      const sources = resources
+        .filter(({ inputs }) => inputs.portRange === "8501/8501")
+        .map(({ inputs }) => inputs.cidrIp);
+      return sources.filter((cidr) => String(cidr).endsWith("/32"));
+    };
+
+    equal((await listSources((config) => (config["consul:alerts"] = JSON.stringify(alerts)))).length, 3);
+    deepEqual(await listSources((config) => delete config["consul:alerts"]), []);
+  });
+
   it("accepts outputs in the component, and detects the format once they resolve", async () => {
     const cloud = new FakeCloud({ names: ["consul-1", "consul-2", "consul-3"], version: pinnedVersion });
     const providers = { ...createMockProviders(), cloud };
     const run = await runProgram("prod", { "alicloud:region": "cn-hangzhou" }, providers, () => {
-      const outputs = { webhookUrl: pulumi.secret(alerts.webhookUrl), signingSecret: pulumi.secret(secret) };
+      const outputs = {
+        webhookUrl: pulumi.secret(alerts.webhookUrl),
+        signingSecret: pulumi.secret(secret),
+        proxyUrl: pulumi.secret(alerts.proxyUrl),
+      };
       new ConsulCluster("consul", { environment, servers, alerts: outputs }, {}, { cloud });
       return {};
     });
@@ -95,6 +114,8 @@ describe("consul:alerts", () => {
     [{ webhookUrl: alerts.webhookUrl.replace("https", "http") }, /must start with https/],
     [{ ...alerts, format: "wecom" }, /is only for DingTalk and Feishu/],
     [{ ...alerts, heartbeatUrl: alerts.webhookUrl }, /not to a chat bot/],
+    [{ ...alerts, proxyUrl: `http://consul:${password}@1@proxy.example` }, /must be percent-encoded/],
+    [{ ...alerts, proxyUrl: `consul:${password}@proxy.example:3128` }, /proxyUrl: .*must be an HTTP or HTTPS URL/],
   ];
   for (const [block, expected] of mistakes) {
     it(`reports "${expected.source}" without showing a secret`, () => {
@@ -113,7 +134,7 @@ describe("consul:alerts", () => {
   it("is redacted in logs and debug bundles, also if only its token appears", () => {
     const outputs = { gossipKeys: [], agentToken: "", managementToken: "" };
     const stack = { settings: parseSettings({ environment, servers, alerts }), outputs };
-    const lines = [...Object.values(alerts), `invalid: ${token}`, `GET /${checkId}`];
+    const lines = [...Object.values(alerts), `invalid: ${token}`, `GET /${checkId}`, `password ${password}@`];
 
     doesNotMatch(redactLines(lines, listKnownSecrets(stack as unknown as Stack)).join(), anySecret);
   });

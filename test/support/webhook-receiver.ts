@@ -82,6 +82,7 @@ export class WebhookReceiver {
         if (!isSigned || !isRecent(timestamp)) return [200, { errcode: 310000, errmsg: "sign not match" }];
         return this.accept(content, { errcode: 0, errmsg: "ok" });
       }
+      case "/open-apis/bot/v2/hook/token":
       case "/feishu": {
         const isSigned = body.sign === sign(`${body.timestamp}\n${signingSecret}`, "");
         if (!isSigned || !isRecent(Number(body.timestamp) * 1000)) {
@@ -93,6 +94,11 @@ export class WebhookReceiver {
         return this.accept(Buffer.byteLength(content ?? "") <= 2048 && content, { errcode: 0, errmsg: "ok" });
       case "/slack":
         return this.accept(body.text, "ok");
+      case "/triggers/slack":
+        if (Object.values(body).some((value) => typeof value !== "string")) return [400, { ok: false }];
+        return this.accept(body.text, { ok: true });
+      case "/workflows/slack":
+        return this.accept(body.text, "");
       case "/json":
         return this.accept(body.text, "");
       default:

@@ -8,7 +8,7 @@ from typing import Iterable
 from checks import Observation, check_certificates, check_disk, check_lost_leader, check_servers, check_snapshots
 from checks import has_leader
 from store import LocalStore, SharedStore, read_file, write_file
-from webhook import RequestError, check_response, parse_object, request, send_message
+from webhook import RequestError, parse_object, request_receiver, send_message
 
 
 class Reporter:
@@ -96,7 +96,7 @@ def run_checks(reporter: Reporter, saved: dict) -> None:
 def send_heartbeat(config: dict) -> str:
     try:
         if "heartbeatUrl" in config:
-            check_response("json", *request(config["heartbeatUrl"], 10))
+            request_receiver(config, config["heartbeatUrl"], 10)
         return ""
     except RequestError as error:
         return f"cannot send the heartbeat: {error}\n"

@@ -15,6 +15,7 @@ export interface AlertConfig {
   readonly format?: WebhookFormat | undefined;
   readonly signingSecret?: string | undefined;
   readonly heartbeatUrl?: string | undefined;
+  readonly proxyUrl?: string | undefined;
   readonly manualUrl?: string | undefined;
   readonly environment: string;
   readonly datacenter: string;
@@ -65,9 +66,11 @@ function buildScriptConfig(alerts: AlertConfig, sender: string): object {
 
   return {
     webhookUrl,
+    isFormatDetected: alerts.format === undefined,
     format: getWebhookFormat(alerts),
     signingSecret,
     heartbeatUrl,
+    proxyUrl: alerts.proxyUrl,
     source: { datacenter, environment, sender },
     runbooks: Object.fromEntries(Object.entries(runbooks).map(([alert, page]) => [alert, formatRunbook(page)])),
     servers: Object.fromEntries(alerts.servers.map(({ name, address }) => [name, address])),

@@ -426,8 +426,9 @@ describe("doctor", function () {
     });
 
     it("warns if alerts have no route out, without showing their URL", async () => {
-      const check = async (host: string) => {
-        const report = await doctor({ ...settings, alerts: { webhookUrl: `https://${host}/bot-token` } });
+      const check = async (host: string, proxyUrl?: string) => {
+        const alerts = { webhookUrl: `https://${host}/bot-token`, ...(proxyUrl && { proxyUrl }) };
+        const report = await doctor({ ...settings, alerts });
         ok(!JSON.stringify(report).includes("bot-token"));
         return list(report, "ok", "warn").find((line) => line.includes("alert-route")) ?? "";
       };
@@ -435,7 +436,11 @@ describe("doctor", function () {
 
       account.snatEntries = [];
       match(await check("hooks.slack.com"), /^warn .* cannot send alerts to the internet: \S+ has no SNAT entry$/);
-      match(await check(account.vswitches[0]?.cidr.replace(/\/.*/, "") ?? ""), /^ok .* is inside the VPC$/);
+
+      const inVpc = account.vswitches[0]?.cidr.replace(/\/.*/, "") ?? "";
+      match(await check(inVpc), /^ok .* is inside the VPC$/);
+      match(await check("hooks.slack.com", `http://user:bot-token@${inVpc}:3128`), /^ok .*proxyUrl is inside the VPC$/);
+      match(await check("hooks.slack.com", "http://proxy.internal:3128"), /^warn .*proxyUrl was not checked$/);
     });
 
     it("checks a lost server like a new one", async () => {

@@ -1,9 +1,12 @@
-import { deepEqual, equal, match } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, match } from "assert/strict";
+import { once } from "events";
 import { mkdtempSync, rmSync } from "fs";
+import { createServer, request as forward } from "http";
+import { AddressInfo } from "net";
 import { tmpdir } from "os";
 import { join } from "path";
 import type { AlertConfig } from "../../../../../lib/consul/alerts/alerts";
-import { WebhookFormat, webhookFormats } from "../../../../../lib/consul/alerts/formats";
+import { getWebhookFormat, WebhookFormat, webhookFormats } from "../../../../../lib/consul/alerts/formats";
 import { findPython, runAlertScript } from "../../../../support/alert-script";
 import { signingSecret, WebhookReceiver } from "../../../../support/webhook-receiver";
 
@@ -84,6 +87,72 @@ describe("sending a message to a webhook", () => {
   it("accepts Feishu's older response", async () => {
     receiver.failure = [200, { Extra: null, StatusCode: 0, StatusMessage: "success" }];
     equal(await send("feishu"), "sent");
+  });
+
+  it("recognizes Feishu on each of its hosts, and by its path on any other", async () => {
+    for (const host of ["open.feishu.cn", "open.larksuite.com", "open.larkoffice.com", "OPEN.feishu.cn."]) {
+      equal(getWebhookFormat({ webhookUrl: `https://${host}/hook` }), "feishu", host);
+    }
+
+    const webhookUrl = `${receiver.url}/open-apis/bot/v2/hook/token`;
+    equal(await send("feishu", { webhookUrl, format: undefined }), "sent");
+    deepEqual(receiver.messages, [text]);
+  });
+
+  it("fails the test if an unrecognized service rejects plain JSON with status 200", async () => {
+    for (const rejection of [{ code: 19002 }, { errcode: 40035 }, { ok: false }]) {
+      receiver.failure = [200, rejection];
+      match(await send("json", { format: undefined }), /looks like a rejection\. Set alerts\.format$/);
+    }
+    equal(await send("json"), "sent");
+
+    receiver.failure = [200, { code: 200, message: "success" }];
+    equal(await send("json", { format: undefined }), "sent");
+  });
+
+  it("delivers it to a Slack workflow, which does not respond with `ok`", async () => {
+    equal(await send("slack", { webhookUrl: `${receiver.url}/triggers/slack` }), "sent");
+    equal(await send("slack", { webhookUrl: `${receiver.url}/workflows/slack` }), "sent");
+    deepEqual(receiver.messages, [text, text]);
+
+    receiver.failure = [200, { ok: false, error: "trigger_not_found" }];
+    equal(await send("slack"), "cannot send the message: slack error");
+  });
+
+  it("sends the message and the heartbeat through a proxy, and never shows its password", async () => {
+    const tunnels: (string | undefined)[] = [];
+    const proxy = createServer((request, response) => {
+      const credentials = Buffer.from(request.headers["proxy-authorization"]?.slice(6) ?? "", "base64").toString();
+      if (credentials !== "consul:s3cret@") return void response.writeHead(407).end();
+
+      const { method, headers } = request;
+      const url = receiver.url + new URL(request.url ?? "").pathname;
+      request.pipe(forward(url, { method, headers }, (reply) => reply.pipe(response)));
+    });
+    proxy.on("connect", ({ url }, socket) => {
+      tunnels.push(url);
+      socket.end("HTTP/1.1 403 Forbidden\r\n\r\n");
+    });
+    await once(proxy.listen(0, "127.0.0.1"), "listening");
+    const address = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+
+    // Only the proxy can reach this host.
+    const urls = { webhookUrl: "http://chat.invalid/json", heartbeatUrl: "http://chat.invalid/heartbeat" };
+    const proxyUrl = `http://consul:s3cret%40@${address}`;
+    try {
+      equal(await send("json", { ...urls, proxyUrl }), "sent");
+      deepEqual({ messages: receiver.messages, heartbeats: receiver.heartbeats }, { messages: [text], heartbeats: 1 });
+
+      equal(await send("json", { ...urls, proxyUrl: `http://${address}` }), "cannot send the message: HTTP 407");
+      match(await send("json", { webhookUrl: "https://chat.invalid/json", proxyUrl }), /^cannot send .*curl: .*403/);
+      deepEqual(tunnels, ["chat.invalid:443"]);
+
+      const output = await send("json", { ...urls, proxyUrl: "http://consul:s3cret@127.0.0.1:99999" });
+      match(output, /^cannot send the message: curl: /);
+      doesNotMatch(output, /s3cret/);
+    } finally {
+      proxy.close();
+    }
   });
 
   it("fails on any other status than 2xx, without quoting the URL", async () => {
