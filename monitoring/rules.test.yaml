@@ -213,7 +213,7 @@ tests:
         exp_alerts:
           - exp_labels: { consul_datacenter: dc1, severity: critical }
             exp_annotations:
-              summary: "Consul datacenter dc1 has no leader: registrations and writes are failing"
+              summary: "Consul datacenter dc1 has no leader, or keeps losing it: registrations and writes are failing"
               action: "Run `consul-alicloud status`, and start the stopped servers. If a majority is permanently lost, run `consul-alicloud recover`"
               runbook_url: docs/runbooks/quorum-lost.md
 
@@ -436,3 +436,110 @@ tests:
               summary: "Lookups through Consul cache b are failing"
               action: "Run `consul-alicloud status` to check the servers and that node's agent"
               runbook_url: docs/runbooks/agents-missing.md#repair-the-node-local-cache
+
+  # test/system/alert-timelines.test.ts evaluates the rules on the metrics of real servers in the next four cases.
+  - name: a leader that accepts no connections is named
+    interval: 30s
+    input_series:
+      - series: 'up{job="consul-servers", instance="a", consul_datacenter="dc1"}'
+        values: "1x10"
+      - series: 'up{job="consul-servers", instance="b", consul_datacenter="dc1"}'
+        values: "1x10"
+      - series: 'consul_server_isLeader{job="consul-servers", instance="a", consul_datacenter="dc1"}'
+        values: "1x10"
+      - series: 'consul_server_isLeader{job="consul-servers", instance="b", consul_datacenter="dc1"}'
+        values: "0x10"
+      - series: 'consul_rpc_request{job="consul-servers", instance="a", consul_datacenter="dc1"}'
+        values: "66 107x9"
+      - series: 'consul_rpc_request{job="consul-servers", instance="b", consul_datacenter="dc1"}'
+        values: "41+55x10"
+    alert_rule_test:
+      - { eval_time: 1m, alertname: ConsulWritesFailing, exp_alerts: [] }
+      - eval_time: 4m
+        alertname: ConsulWritesFailing
+        exp_alerts:
+          - exp_labels: { consul_datacenter: dc1, instance: a, job: consul-servers, severity: critical }
+            exp_annotations:
+              summary: "Consul server a is the leader, but receives no requests: writes through the other servers are failing"
+              action: "Check that the security group and the firewalls allow ports 8300 and 8301 to it"
+              runbook_url: docs/runbooks/quorum-lost.md
+
+  - name: a server that keeps crashing costs quorum, if another one is dead
+    interval: 30s
+    input_series:
+      - series: 'up{job="consul-servers", instance="a", consul_datacenter="dc1"}'
+        values: "1x12"
+      - series: 'up{job="consul-servers", instance="b", consul_datacenter="dc1"}'
+        values: "1 0 1 1 1 0 1 1 0 1 1 1 0"
+      - series: 'up{job="consul-servers", instance="c", consul_datacenter="dc1"}'
+        values: "0x12"
+      - series: 'consul_server_isLeader{job="consul-servers", instance="a", consul_datacenter="dc1"}'
+        values: "1 0 1 1 1 0 1 1 0 1 1 1 0"
+      - series: 'consul_raft_state_candidate{job="consul-servers", instance="a", consul_datacenter="dc1"}'
+        values: "1 4 5 5 5 8 9 9 12 13 13 13 16"
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: ConsulNoLeader
+        exp_alerts:
+          - exp_labels: { consul_datacenter: dc1, severity: critical }
+            exp_annotations:
+              summary: "Consul datacenter dc1 has no leader, or keeps losing it: registrations and writes are failing"
+              action: "Run `consul-alicloud status`, and start the stopped servers. If a majority is permanently lost, run `consul-alicloud recover`"
+              runbook_url: docs/runbooks/quorum-lost.md
+      - eval_time: 5m
+        alertname: ConsulServerFlapping
+        exp_alerts:
+          - exp_labels: { consul_datacenter: dc1, instance: b, severity: critical }
+            exp_annotations:
+              summary: "Consul server b keeps stopping or losing contact with the leader"
+              action: "Read its log with `consul-alicloud logs`, and check its network. Do not restart or change other servers meanwhile"
+              runbook_url: docs/runbooks/server-down.md
+      - eval_time: 5m
+        alertname: ConsulServerDown
+        exp_alerts:
+          - exp_labels: { consul_datacenter: dc1, instance: c, job: consul-servers, severity: critical }
+            exp_annotations:
+              summary: "Consul server c is not responding"
+              action: "Run `consul-alicloud status` for the cause, such as a stopped instance or a full disk. Do not restart or change other servers until it is back"
+              runbook_url: docs/runbooks/server-down.md
+
+  - name: a server that is cut off most of the time is named
+    interval: 30s
+    input_series:
+      - series: 'up{job="consul-servers", instance="a", consul_datacenter="dc1"}'
+        values: "1x10"
+      - series: 'up{job="consul-servers", instance="b", consul_datacenter="dc1"}'
+        values: "1x10"
+      - series: 'consul_server_isLeader{job="consul-servers", instance="a", consul_datacenter="dc1"}'
+        values: "1x10"
+      - series: 'consul_raft_state_candidate{job="consul-servers", instance="a", consul_datacenter="dc1"}'
+        values: "1 1 1 1 2 2 2 2 3 3 3"
+      - series: 'consul_raft_state_candidate{job="consul-servers", instance="b", consul_datacenter="dc1"}'
+        values: "0 1 5 8 10 11 15 19 20 22 25"
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: ConsulServerFlapping
+        exp_alerts:
+          - exp_labels: { consul_datacenter: dc1, instance: b, severity: critical }
+            exp_annotations:
+              summary: "Consul server b keeps stopping or losing contact with the leader"
+              action: "Read its log with `consul-alicloud logs`, and check its network. Do not restart or change other servers meanwhile"
+              runbook_url: docs/runbooks/server-down.md
+      - { eval_time: 5m, alertname: ConsulNoLeader, exp_alerts: [] }
+
+  - name: a rolling update fires nothing
+    interval: 30s
+    input_series:
+      - series: 'up{job="consul-servers", instance="a", consul_datacenter="dc1"}'
+        values: "1 1 1 1 0 1x5"
+      - series: 'up{job="consul-servers", instance="b", consul_datacenter="dc1"}'
+        values: "1 0 1x8"
+      - series: 'consul_server_isLeader{job="consul-servers", instance="a", consul_datacenter="dc1"}'
+        values: "1 1 1 1 stale 0x5"
+      - series: 'consul_server_isLeader{job="consul-servers", instance="b", consul_datacenter="dc1"}'
+        values: "0 stale 0 0 0 1x5"
+      - series: 'consul_raft_state_candidate{job="consul-servers", instance="b", consul_datacenter="dc1"}'
+        values: "0 stale 0 0 0 1x5"
+    alert_rule_test:
+      - { eval_time: 5m, alertname: ConsulNoLeader, exp_alerts: [] }
+      - { eval_time: 5m, alertname: ConsulServerFlapping, exp_alerts: [] }

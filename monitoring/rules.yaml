@@ -5,12 +5,27 @@ groups:
   - name: consul-servers
     rules:
       - alert: ConsulNoLeader
-        expr: sum by (consul_datacenter) (consul_server_isLeader{job="consul-servers"}) == 0
+        expr: >-
+          sum by (consul_datacenter) (consul_server_isLeader{job="consul-servers"}) == 0
+          or sum_over_time((sum by (consul_datacenter) (consul_server_isLeader{job="consul-servers"}) == bool 0)[10m:30s]) >= 3
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "Consul datacenter {{ $labels.consul_datacenter }} has no leader: registrations and writes are failing"
+          summary: "Consul datacenter {{ $labels.consul_datacenter }} has no leader, or keeps losing it: registrations and writes are failing"
           action: "Run `consul-alicloud status`, and start the stopped servers. If a majority is permanently lost, run `consul-alicloud recover`"
+          runbook_url: docs/runbooks/quorum-lost.md
+
+      # Such a leader still replicates, and reports all servers as healthy. Normally they query it every two seconds.
+      - alert: ConsulWritesFailing
+        expr: >-
+          consul_server_isLeader{job="consul-servers"} == 1
+          and on (consul_datacenter, instance) rate(consul_rpc_request{job="consul-servers"}[2m]) == 0
+          and on (consul_datacenter) count by (consul_datacenter) (up{job="consul-servers"} == 1) > 1
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "Consul server {{ $labels.instance }} is the leader, but receives no requests: writes through the other servers are failing"
+          action: "Check that the security group and the firewalls allow ports 8300 and 8301 to it"
           runbook_url: docs/runbooks/quorum-lost.md
 
       - alert: ConsulServerDown
@@ -20,6 +35,22 @@ groups:
         annotations:
           summary: "Consul server {{ $labels.instance }} is not responding"
           action: "Run `consul-alicloud status` for the cause, such as a stopped instance or a full disk. Do not restart or change other servers until it is back"
+          runbook_url: docs/runbooks/server-down.md
+
+      # A rolling update stops a server once. One that campaigns although there is a leader has lost contact with it.
+      - alert: ConsulServerFlapping
+        expr: >-
+          max by (consul_datacenter, instance) (
+            resets(up{job="consul-servers"}[10m]) >= 3
+            or sum_over_time((
+              idelta(consul_raft_state_candidate{job="consul-servers"}[3m]) > bool 0
+              and on (consul_datacenter) consul_server_isLeader{job="consul-servers"} == 1
+            )[10m:30s]) >= 6
+          )
+        labels: { severity: critical }
+        annotations:
+          summary: "Consul server {{ $labels.instance }} keeps stopping or losing contact with the leader"
+          action: "Read its log with `consul-alicloud logs`, and check its network. Do not restart or change other servers meanwhile"
           runbook_url: docs/runbooks/server-down.md
 
       - alert: ConsulFailureToleranceZero
