@@ -26,6 +26,8 @@ export interface ServerFacts {
   readonly failedUnits: readonly string[];
   /** Set if the instance cannot refuse agents while it catches up. */
   readonly lacksNftables?: boolean;
+  /** The open alerts whose fault comes and goes, as ALERT or ALERT/SERVER. */
+  readonly flapping?: readonly string[];
   /** Start time of the newest snapshot on the server's disk. */
   readonly snapshotTaken?: Date | undefined;
   /** The last snapshot that reached all of its destinations, as recorded in the KV store. */
@@ -182,6 +184,7 @@ export function parseServerFacts(lines: readonly string[]): ServerFacts {
     lines.filter((line) => line.startsWith(`${key} `)).map((line) => line.slice(key.length + 1));
   const [size, free] = (getValues("disk")[0] ?? "").split(" ").map(Number);
   const config = getValues("config")[0]?.split(",");
+  const flapping = getValues("flapping");
 
   return {
     version: getValues("version")[0],
@@ -190,6 +193,7 @@ export function parseServerFacts(lines: readonly string[]): ServerFacts {
     disk: size === undefined || free === undefined ? undefined : { size, free },
     failedUnits: getValues("failed"),
     ...(getValues("missing").includes("nftables") && { lacksNftables: true }),
+    ...(flapping.length > 0 && { flapping }),
     snapshotTaken: parseSnapshotTime(getValues("snapshot")[0] ?? ""),
     snapshot: parseSnapshotMetrics(getValues("metrics")[0] ?? ""),
   };

@@ -1,4 +1,4 @@
-import { getSamples, Sample } from "../../lib/consul/quorum";
+import { Blocker, getSamples, Sample } from "../../lib/consul/quorum";
 import type { Stack } from "../deployment/stack";
 import type { QueriedServer } from "./query";
 
@@ -27,6 +27,35 @@ export function getQuorumState(
 
   const unqueried = servers.filter((server) => !isDown(server) && getSamples(server.view).length === 0);
   return isMajority(unqueried.length) ? "unknown" : "lost";
+}
+
+/**
+ * Replaces the blockers of followers that cannot connect to their leader. The leader can still replicate to them, so
+ * the gate sees only that their requests time out.
+ */
+export function explainUnreachableLeader(
+  reasons: readonly Blocker[],
+  servers: readonly QueriedServer[],
+): readonly Blocker[] {
+  const followers = servers.filter(cannotForward).map(({ name }) => name);
+  const others = reasons.filter(({ server }) => !followers.includes(server));
+  const leader = servers.find(({ view }) => getSamples(view).at(-1)?.self?.state === "Leader");
+  const address = getSamples(servers.find(cannotForward)?.view).at(-1)?.leader;
+  if (others.length === reasons.length || !address) return reasons;
+
+  const blocker = {
+    server: leader?.name ?? `the server at ${address}`,
+    message: `is the leader, but ${followers.join(", ")} cannot reach it, so writes through them fail`,
+    hint: "check that the security group and the firewalls allow ports 8300 and 8301 to it",
+  };
+  return [blocker, ...others];
+}
+
+/** Whether a server follows a leader in every sample, and no request that it passes to that leader succeeds. */
+export function cannotForward({ view }: QueriedServer): boolean {
+  const samples = getSamples(view);
+  const isStranded = ({ leader, self, raft }: Sample) => Boolean(leader) && self?.state === "Follower" && raft === null;
+  return samples.length > 0 && samples.every(isStranded);
 }
 
 function isDown({ host, view }: QueriedServer): boolean {

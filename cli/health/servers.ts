@@ -6,7 +6,7 @@ import type { Stack } from "../deployment/stack";
 import { Finding, withRunbook } from "../report/finding";
 import { describeExpiration, Expiration, toExpiration } from "./keys";
 import type { QueriedServer } from "./query";
-import { getQuorumState, QuorumState } from "./quorum";
+import { cannotForward, explainUnreachableLeader, getQuorumState, QuorumState } from "./quorum";
 
 // `status --json` prints the interface below, so its field names are part of the public API.
 
@@ -58,6 +58,7 @@ export function evaluateServers(stack: Stack, queried: readonly QueriedServer[],
     problems: [
       ...withRunbook(formatDocsPath("runbooks/quorum-lost.md"), quorum === "held" ? [] : [quorumProblems[quorum]]),
       ...findQuorumProblems(queried, settings, quorum),
+      ...findFlappingFaults(queried),
       ...servers.flatMap((server) => findServerProblems(server, stack)),
       ...queried.flatMap((server) => findFailedUnits(server, stack)),
       ...withRunbook(formatDocsPath("runbooks/server-down.md"), findMissingCertificates(queried)),
@@ -84,7 +85,8 @@ function checkSafeToStop(
   const verdict = checkQuorum(servers, { candidate, lost, legacyServers: migration?.servers ?? [] });
   if (verdict.ok) return { ok: true, reasons: [] };
 
-  return { ok: false, reasons: verdict.reasons.map((reason) => formatWithFix(matchRole(reason, servers))) };
+  const reasons = explainUnreachableLeader(verdict.reasons, servers);
+  return { ok: false, reasons: reasons.map((reason) => formatWithFix(matchRole(reason, servers))) };
 }
 
 /** The gate requires a vote in every sample, from Raft and from autopilot. The role shown is Raft's in the last one. */
@@ -136,7 +138,7 @@ function findQuorumProblems(
   const verdict = checkQuorum(servers, { lost: gate.skip, legacyServers: migration?.servers ?? [] });
   if (verdict.ok) return [];
 
-  return verdict.reasons.map((reason) => ({
+  return explainUnreachableLeader(verdict.reasons, servers).map((reason) => ({
     message: formatWithFix(matchRole(reason, servers)),
     status: "fail",
     docs: selectRunbook(reason, servers, quorum),
@@ -148,8 +150,27 @@ function selectRunbook(reason: Blocker, servers: readonly QueriedServer[], quoru
   const wasStoppedByWatchdog = unit.startsWith("disk-") || unit === "stuck";
   if (wasStoppedByWatchdog) return formatDocsPath("runbooks/disk-full.md");
 
-  const hasLeader = quorum === "held" && getLatestSamples(servers).length > 0;
+  const hasLeader = quorum === "held" && getLatestSamples(servers).length > 0 && !servers.some(cannotForward);
   return hasLeader ? formatDocsPath("runbooks/server-down.md") : formatDocsPath("runbooks/quorum-lost.md");
+}
+
+/** What the servers' alerts have seen over the last minutes, which one look at the cluster can miss. */
+function findFlappingFaults(servers: readonly QueriedServer[]): Finding[] {
+  const incidents = new Set(servers.flatMap(({ facts }) => facts?.flapping ?? []));
+
+  return [...incidents].flatMap((incident) => {
+    const [alert, server] = incident.split("/");
+    const period = "repeatedly in the last 10 minutes";
+
+    if (alert === "ConsulServerDown") {
+      const message = `${server} has been down or cut off ${period}: check its log and its network`;
+      return withRunbook(formatDocsPath("runbooks/server-down.md"), [message]);
+    }
+    if (alert !== "ConsulNoLeader" && alert !== "ConsulWritesFailing") return [];
+
+    const message = `writes ${server === undefined ? "" : `through ${server} `}have failed ${period}: check the servers' logs`;
+    return withRunbook(formatDocsPath("runbooks/quorum-lost.md"), [message]);
+  });
 }
 
 function findServerProblems(server: ServerStatus, stack: Stack): Finding[] {

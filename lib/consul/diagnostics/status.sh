@@ -32,4 +32,9 @@ case $metrics in *consul_snapshot_last_success*) report metrics "$metrics" ;; es
 if [ -n "$3" ]; then
   systemctl list-units --failed --plain --no-legend "$3" | while read -r unit _; do report failed "$unit"; done
   [ ! -e /usr/local/lib/consul/catch-up.sh ] || [ -x /usr/sbin/nft ] || report missing nftables
+
+  # Only while the alerts run (alerts/incidents.py).
+  find /run/consul-alerts/state -mmin -2 2>/dev/null | while read -r file; do
+    json_rows 'flapping.*' . <"$file" | while read -r incident; do report flapping "$incident"; done
+  done
 fi

@@ -382,6 +382,34 @@ describe("evaluating the status of a deployment", () => {
     );
   });
 
+  it("names a leader that its followers cannot reach, and does not blame them", () => {
+    const evaluate = (...followers: string[]) => {
+      const sample: Overrides["sample"] = (sample, name) => {
+        if (followers.includes(name)) Object.assign(sample, { health: null, raft: null });
+      };
+      return evaluateHealth(stack, buildResults({ sample }), now).status;
+    };
+
+    const { problems, runbooks, servers } = evaluate("consul-1", "consul-2");
+    deepEqual(problems, [
+      "consul-3 is the leader, but consul-1, consul-2 cannot reach it, so writes through them fail: " +
+        "check that the security group and the firewalls allow ports 8300 and 8301 to it",
+    ]);
+    match(runbooks.join(), /quorum-lost\.md$/);
+    for (const { mayGoDown } of servers) deepEqual(mayGoDown, { ok: false, reasons: problems });
+
+    match(evaluate("consul-2").problems.join("\n"), /^consul-3 is the leader, but consul-2 cannot reach it, .*$/);
+  });
+
+  it("reports a fault that comes and goes, also between two episodes", () => {
+    const { flapping = [] } = parseServerFacts(["flapping ConsulServerDown/consul-2", "flapping ConsulNoLeader"]);
+
+    deepEqual(evaluateHealth(stack, buildResults({ facts: () => ({ flapping }) }), now).status.problems, [
+      "consul-2 has been down or cut off repeatedly in the last 10 minutes: check its log and its network",
+      "writes have failed repeatedly in the last 10 minutes: check the servers' logs",
+    ]);
+  });
+
   it("does not take an election for lost quorum", () => {
     const results = buildResults();
     const servers = createProbedServers((sample, _name, index) => {
