@@ -49,6 +49,7 @@ const table = {
 
   "system/agent-rollout-large": { tier: "full", needs: ["kubernetes"], alone: true },
   "system/machine-day-two": { tier: "full", needs: ["machines", "pulumi"] },
+  "system/alert-timelines": { tier: "full", needs: ["packaged-promtool"] },
   "system/machine-monitoring": { tier: "full", needs: ["machines"] },
   "system/machine-changes": { tier: "ci", needs: ["machines"] },
   "system/machines": { tier: "ci", needs: ["machines"] },
@@ -108,6 +109,7 @@ const table = {
   "local/migration-tls": { tier: "ci" },
   "local/recover": { tier: "ci" },
   "local/alerts": { tier: "ci" },
+  "unit/lib/consul/alerts/model": { tier: "ci" },
   "local/operation-lock": { tier: "ci" },
   "local/rotate-revert": { tier: "ci" },
   "local/snapshot-command": { tier: "ci" },

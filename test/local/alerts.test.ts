@@ -21,6 +21,7 @@ describe("alerts from the servers", function () {
   const receiver = new WebhookReceiver();
   const layout = { tokenFile: join(directory, "token"), certificateFile: "", caFile: "" };
   const percentFree: Record<string, number> = {};
+  const clockErrors: Record<string, number> = { "server-1": -45, "server-3": -90 };
   let cluster: Cluster;
   let now = Math.round(Date.now() / 1000);
   let getSettings: (server: string) => Partial<AlertConfig>;
@@ -41,6 +42,7 @@ describe("alerts from the servers", function () {
       const { failed, output } = await runAlertScript({
         python,
         now,
+        clockError: clockErrors[server],
         server,
         directory: join(directory, server),
         alerts: { ...urls, servers: listServers(), ...getSettings(server) },
@@ -100,9 +102,15 @@ describe("alerts from the servers", function () {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  it("sends only heartbeats from a healthy cluster, at most one a minute from each server", async () => {
+  it("sends only heartbeats from a healthy cluster, each after a write that changes no data", async () => {
+    const api = cluster.api("server-3");
+    const readIndex = async () =>
+      Number((await api.get<{ Stats: { raft: { last_log_index: string } } }>("agent/self")).Stats.raft.last_log_index);
+    const index = await readIndex();
+
     deepEqual([...(await hold(day)), ...(await tick(15))], []);
     equal(receiver.heartbeats, 6);
+    ok((await readIndex()) >= index + 6);
   });
 
   it("reports a filling disk once, although it hovers at the threshold and the instance reboots", async () => {
@@ -121,12 +129,12 @@ describe("alerts from the servers", function () {
   });
 
   it("reports the watchdog's cause, and no other text from its marker", async () => {
-    const marker = join(directory, "server-2/stopped");
+    const marker = join(directory, "server-1/stopped");
     writeFileSync(marker, "disk-read-only\n");
-    deepEqual(await hold(60, ["server-2"]), ["[FIRING] the watchdog has stopped server-2: disk-read-only"]);
+    deepEqual(await hold(60, ["server-1"]), ["[FIRING] the watchdog has stopped server-1: disk-read-only"]);
 
     writeFileSync(marker, "<!channel>");
-    deepEqual(await hold(60, ["server-2"]), ["[RESOLVED] the data disk of server-2 has 50% free"]);
+    deepEqual(await hold(60, ["server-1"]), ["[RESOLVED] the data disk of server-1 has 50% free"]);
   });
 
   it("reports the certificates of all servers as one incident, until the CA is renewed too", async () => {
@@ -144,11 +152,12 @@ describe("alerts from the servers", function () {
 
   it("reports a first snapshot that is overdue", async () => {
     getSettings = () => ({ snapshotEveryHours: 1 });
-    deepEqual(await hold(7200), []);
-    deepEqual(await tick(1800), ["[FIRING] no snapshot has been taken"]);
+    const server = ["server-2"];
+    deepEqual(await hold(7200, server), []);
+    deepEqual(await tick(1800, server), ["[FIRING] no snapshot has been taken"]);
 
     await put("consul-snapshot/metrics", `consul_snapshot_last_success_timestamp_seconds ${now}\n`);
-    deepEqual(await hold(60), ["[RESOLVED] the last snapshot is 0.0 hours old"]);
+    deepEqual(await hold(60, server), ["[RESOLVED] the last snapshot is 0.0 hours old"]);
   });
 
   it("stops the heartbeat while a message is undelivered, and sends it from another server", async () => {
@@ -156,13 +165,14 @@ describe("alerts from the servers", function () {
     await tick(3 * 3600);
     receiver.failure = [503, ""];
     receiver.heartbeats = 0;
-    await tick(60);
-    const [first] = failedUnits;
-    deepEqual([failedUnits.length, receiver.heartbeats], [1, 0]);
+    await tick(60, ["server-1"]);
+    deepEqual(failedUnits, ["server-1"]);
 
     receiver.failure = undefined;
+    deepEqual(await tick(0, ["server-2", "server-3"]), []);
+    equal(receiver.heartbeats, 0);
     deepEqual(await tick(30), ["[FIRING] the last snapshot is 3.0 hours old"]);
-    ok((receiver.lastBody as { sender: string }).sender !== first);
+    ok((receiver.lastBody as { sender: string }).sender !== "server-1");
 
     getSettings = () => ({});
     deepEqual(await hold(60), ["[RESOLVED] snapshots are no longer scheduled"]);
@@ -173,10 +183,20 @@ describe("alerts from the servers", function () {
     const servers = [...listServers(), { name: "server-4", address: "127.135.63.99" }];
     getSettings = (name) => (name === "server-2" ? { servers } : {});
     deepEqual(await hold(120), ["[FIRING] server-4 is down or unhealthy. Healthy voters: 3"]);
-    deepEqual(await hold(120), []);
+    deepEqual(await tick(120), []);
 
     getSettings = () => ({});
     deepEqual(await hold(60), ["[RESOLVED] server-4 was removed from the stack"]);
+  });
+
+  it("reports a check that keeps failing on one server, which then sends no heartbeat", async () => {
+    const { caFile } = layout;
+    layout.caFile = join(directory, "missing");
+    deepEqual(await hold(180, ["server-2"]), ["[FIRING] server-2 cannot complete its checks"]);
+    equal(receiver.heartbeats, 0);
+
+    layout.caFile = caFile;
+    deepEqual(await hold(300, ["server-2"]), ["[RESOLVED] the checks work again"]);
   });
 
   it("does not report a stopped server while an operation renews its lock", async () => {
@@ -185,13 +205,13 @@ describe("alerts from the servers", function () {
 
     for (const renewal of ["1", "2"]) {
       await put(operationLockKey, renewal);
-      deepEqual(await tick(600), []);
+      deepEqual(await tick(600, ["server-3"]), []);
     }
   });
 
   it("reports it once when that operation has been killed, and once a day after that", async () => {
-    deepEqual(await tick(90), ["[FIRING] server-1 is down or unhealthy. Healthy voters: 2"]);
-    deepEqual(await tick(day - 1), []);
+    deepEqual(await tick(90, ["server-3"]), ["[FIRING] server-1 is down or unhealthy. Healthy voters: 2"]);
+    deepEqual(await tick(day - 1, ["server-3"]), []);
     deepEqual(await tick(1), ["[REMINDER] server-1 is down or unhealthy. Healthy voters: 2"]);
   });
 
@@ -215,7 +235,10 @@ describe("alerts from the servers", function () {
     await cluster.waitUntilReady();
     await waitForHealthy(3);
 
-    deepEqual((await hold(60)).sort(), ["[RESOLVED] server-1 is healthy", "[RESOLVED] the cluster has a leader"]);
+    deepEqual((await hold(300)).sort(), [
+      "[RESOLVED] server-1 is healthy",
+      "[RESOLVED] the cluster has a leader, and writes succeed",
+    ]);
     deepEqual(await cluster.api("server-3").get("kv/consul-operation/?keys"), [operationLockKey]);
   });
 

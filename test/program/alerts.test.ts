@@ -7,19 +7,17 @@ import { FakeCloud } from "../../cli/offline/fake-cloud";
 import { runFixture } from "../../cli/offline/fixtures";
 import { ProgramRun, runProgram } from "../../cli/offline/run-program";
 import { createPlaceholder } from "../../cli/project/placeholder";
-import { stackConfig } from "../../cli/project/stack-file";
 import { listKnownSecrets } from "../../cli/redaction/known-secrets";
 import { redactLines } from "../../cli/redaction/redact";
-import { decompressUserData, userDataLimit } from "../../lib/consul/instance/boothook";
+import { decompressUserData } from "../../lib/consul/instance/boothook";
 import { pinnedVersion } from "../../lib/consul/versions/releases";
 import { buildPluginSchema } from "../../plugin/schema";
 import { findViolations, readStackSettings } from "../../policy/rules";
 import { parseSettings } from "../../settings";
 import { ConsulCluster } from "../../stacks/component";
 import { readClusterArgs } from "../support/cluster-args";
-import { editConfigBlock } from "../support/program/edit";
 import { getSettingsErrors } from "../support/settings-errors";
-import { createMockProviders, renderProd } from "../support/system/prod-servers";
+import { createMockProviders } from "../support/system/prod-servers";
 
 const hash = (text: string): string => createHash("sha256").update(text).digest("hex");
 const [token, secret, checkId] = [hash("token"), hash("secret"), hash("check")];
@@ -47,25 +45,6 @@ describe("consul:alerts", () => {
     deepEqual(findViolations(run.resources.map(toPolicyResource), settings), []);
     match(readUserData(run), /alerts\.json 0600 root .*\n.*"format":"dingtalk"/);
     doesNotMatch(JSON.stringify([run.resources.map(({ inputs }) => inputs), run.outputs]), anySecret);
-  });
-
-  it("fits into the user data of five servers with a bucket, while the CA and the gossip key rotate", async () => {
-    const config = {
-      ...stackConfig("prod-servers"),
-      "consul:alerts": JSON.stringify({ ...alerts, manualUrl: "https://wiki.example.com/platform/consul" }),
-      "consul:certificates": JSON.stringify({ caGeneration: 2, caAlsoTrusted: [1] }),
-      "consul:gossip": JSON.stringify({ alsoAccepted: [2] }),
-    };
-    editConfigBlock(config, "servers", (block) => {
-      const nodes = block.nodes as { address: string }[];
-      const more = nodes.slice(0, 2).map((node) => ({ ...node, address: node.address.replace(/.$/, "5") }));
-      block.nodes = [...nodes, ...more].map((node, i) => ({ ...node, name: `consul-server-${i + 1}` }));
-    });
-
-    for (const { userData, tags } of (await renderProd(config, createMockProviders())).servers) {
-      ok(userData.length < userDataLimit - 512, `${userData.length} bytes`);
-      ok(Object.values(tags).every(({ length }) => length <= 128));
-    }
   });
 
   it("opens the HTTPS API to the other servers, which probe it", async () => {

@@ -182,6 +182,7 @@ const ecsStack: Change = {
     format: "dingtalk",
     signingSecret: "example",
     heartbeatUrl: "https://heartbeat.example.com/a",
+    proxyUrl: "http://proxy.example.com:3128",
     manualUrl: "https://docs.example.com",
   },
   monitoring: {

@@ -28,6 +28,8 @@ export class WebhookReceiver {
   readonly messages: string[] = [];
   lastBody: unknown;
   heartbeats = 0;
+  onHeartbeat?: () => void;
+  onMessage?: (body: unknown) => void;
   /** Replaces the response to every message. */
   failure: Reply | "hang" | undefined;
 
@@ -68,6 +70,7 @@ export class WebhookReceiver {
   private receive({ pathname, search, searchParams }: URL, body: Body): Reply | "hang" {
     if (pathname === "/heartbeat") {
       this.heartbeats++;
+      this.onHeartbeat?.();
       return [200, "OK"];
     }
     if (this.failure) return this.failure;
@@ -110,6 +113,7 @@ export class WebhookReceiver {
     if (typeof text !== "string") return [400, "invalid_payload"];
 
     this.messages.push(text);
+    this.onMessage?.(this.lastBody);
     return [200, response];
   }
 }

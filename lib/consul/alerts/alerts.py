@@ -4,92 +4,77 @@
 # Runs on the Python that cloud-init needs, 3.6 or later. Timers use the monotonic clock, and start again at each boot.
 import sys
 import time
-from typing import Iterable
-from checks import Observation, check_certificates, check_disk, check_lost_leader, check_servers, check_snapshots
-from checks import has_leader
-from store import LocalStore, SharedStore, read_file, write_file
+from typing import Optional, Tuple
+from checks import check_certificates, check_disk, check_servers, check_snapshots
+from incidents import Observation, Reporter
+from store import DeniedError, LocalStore, SharedStore, read_file, write_file
 from webhook import RequestError, parse_object, request_receiver, send_message
+from writes import Survey, check_writes, find_leader, probe_write
 
 
-class Reporter:
-    def __init__(self, config: dict, state: dict) -> None:
-        self.config = config
-        self.state = state
-        # Since when each observation has differed from what was reported. A timer that this run does not confirm ends.
-        self.timers = state.get("timers", {})
-        state["timers"] = {}
-        self.has_unsent = False
-        self.has_unknown = False
-
-    # A check that fails, for whatever reason, must not keep the others from running.
-    def report(self, store: LocalStore, observations: Iterable[Observation]) -> None:
-        try:
-            for observation in observations:
-                status = self.advance_timer(observation, store.records.get(observation.incident, {}))
-                if status and observation.is_sender and not self.deliver(store, observation, status):
-                    self.has_unsent = True
-        except Exception as error:
-            self.log_unknown(error)
-
-    def log_unknown(self, error: Exception) -> None:
-        self.has_unknown = True
-        print(f"a check failed: {error}")
-
-    # Returns the status of the message that is due, if any.
-    def advance_timer(self, observation: Observation, record: dict) -> str:
-        if observation.is_fault == ("sent" in record):
-            return "reminder" if observation.is_fault and abs(time.time() - record["sent"]) >= 86400 else ""
-
-        status = "firing" if observation.is_fault else "resolved"
-        timer = f"{status} {observation.incident}"
-        since = self.state["timers"][timer] = self.timers.get(timer, time.monotonic())
-        return status if time.monotonic() - since >= observation.seconds else ""
-
-    # The claim keeps the other servers from sending the same message. It expires, in case this one dies or fails.
-    def deliver(self, store: LocalStore, observation: Observation, status: str) -> bool:
-        incident = observation.incident
-        record = store.records.get(incident, {})
-        failure = self.state.get("failure", {})
-
-        must_wait = time.monotonic() < failure.get("retry", 0) or abs(time.time() - record.get("claimed", 0)) < 30
-        if must_wait or not store.write(incident, dict(record, claimed=time.time())):
-            return False
-
-        try:
-            send_message(self.config, status, incident, observation.summary)
-        except RequestError as error:
-            print(f"cannot send {incident}: {error}")
-            # Longer than a claim, so that a server with a working route gets its turn.
-            delay = min(failure.get("delay", 30) * 2, 600)
-            self.state["failure"] = {"delay": delay, "retry": time.monotonic() + delay}
-            return False
-
-        print(f"sent {status} {incident}: {observation.summary}")
-        sent = {"sent": time.time(), "sender": self.config["source"]["sender"]}
-        return store.write(incident, sent if observation.is_fault else {})
-
-
-def run_checks(reporter: Reporter, saved: dict) -> None:
-    config = reporter.config
-    local = LocalStore(saved.setdefault("records", {}))
-
-    reporter.report(local, check_disk(config))
-    if not has_leader(config):
-        reporter.has_unknown = True
-        reporter.report(local, check_lost_leader(config, "hadLeader" in saved))
-        return
-
-    saved["hadLeader"] = True
-    reporter.report(local, [Observation("ConsulNoLeader", False, "the cluster has a leader")])
+# Returns the shared records if the local server can read and write, and what `Survey` needs to know about that.
+def open_shared_store(reporter: Reporter, must_write: bool) -> Tuple[Optional[SharedStore], Optional[bool]]:
     try:
-        shared = SharedStore(config)
+        if must_write:
+            probe_write(reporter.config)
+        return SharedStore(reporter.config), True
     except RequestError as error:
         reporter.log_unknown(error)
-        return
+        return None, None if isinstance(error, DeniedError) else False
 
-    reporter.report(shared, check_servers(config, reporter.state, shared))
+
+def run_shared_checks(reporter: Reporter, shared: SharedStore, survey: Survey) -> None:
+    config, name = reporter.config, reporter.name
+
+    # The cluster has worked without this server, and has reported it. What it saw meanwhile is not another incident.
+    if "sent" in shared.records.get(f"ConsulServerDown/{name}", {}):
+        for incident in ("ConsulNoLeader", f"ConsulWritesFailing/{name}"):
+            reporter.timers.get(incident, {}).pop("levels", None)
+
+    # A leader that nobody can reach would blame its followers.
+    if not survey.is_outage:
+        reporter.report(shared, check_servers(config, reporter.state, shared))
     reporter.report(shared, check_snapshots(config))
-    reporter.report(shared, check_certificates(config, shared))
+    reporter.report(shared, check_certificates(config, reporter.state, shared))
+
+    summary = f"{name} cannot complete its checks" if reporter.has_unknown else "the checks work again"
+    reporter.report(shared, [Observation("ConsulCheckFailing", reporter.has_unknown, summary, 180, 300)])
+
+
+# Returns whether writes work: now, through a server that is not the leader, and for most of the last three minutes.
+def run_checks(reporter: Reporter, saved: dict, is_heartbeat_due: bool) -> bool:
+    config, state, name = reporter.config, reporter.state, reporter.name
+    local = LocalStore(saved.setdefault("records", {}))
+    failed_runs = state["failedRuns"] = [at for at in state.get("failedRuns", []) if time.monotonic() - at < 180]
+
+    reporter.report(local, check_disk(config))
+
+    # While all is well, one write a minute is enough, and keeps the Raft log small.
+    leader = find_leader(config)
+    shared, works = open_shared_store(reporter, is_heartbeat_due or bool(failed_runs)) if leader else (None, False)
+    if leader:
+        saved["hadLeader"] = True
+        # The request may have failed because that leader has just stepped down.
+        leader = leader if shared else find_leader(config)
+
+    survey = Survey(config, leader, works)
+    if survey.is_outage or works is False:
+        failed_runs.append(time.monotonic())
+    reporter.report(local, check_writes(config, state, survey))
+
+    if shared:
+        saved["hadAccess"] = True
+        run_shared_checks(reporter, shared, survey)
+
+    # A new or migrating cluster rejects the token at first. If all servers are rejected, they take turns to say so.
+    if works is not False and "hadAccess" in saved:
+        summary = f"Consul {'accepts' if works else 'rejects'} the token that {name} needs for its checks"
+        seconds = 180 + 1800 * (survey.serving + [name]).index(name)
+        reporter.report(local, [Observation(f"ConsulCheckFailing/{name}", not works, summary, seconds, 300)])
+
+    if shared and is_heartbeat_due:
+        state["nextHeartbeat"] = time.monotonic() + 60
+    return bool(shared) and not survey.is_outage and not survey.has_only_leader and len(failed_runs) < 3
 
 
 # Returns why it failed, if it did.
@@ -107,14 +92,19 @@ def monitor(config: dict) -> bool:
     state = parse_object(read_file(config["stateFile"]))
     saved = state.setdefault("saved", parse_object(read_file(config["savedFile"])))
 
+    # Just after a boot, this server has not seen enough to give an all-clear.
+    is_heartbeat_due = time.monotonic() >= state.get("nextHeartbeat", 180)
     reporter = Reporter(config, state)
-    run_checks(reporter, saved)
+    writes_work = run_checks(reporter, saved, is_heartbeat_due)
+    reporter.finish()
 
     if not reporter.has_unsent:
         state.pop("failure", None)
-        if not reporter.has_unknown and time.monotonic() >= state.get("nextHeartbeat", 0):
-            state["nextHeartbeat"] = time.monotonic() + 60
+        if writes_work and is_heartbeat_due and not reporter.has_unknown:
             print(send_heartbeat(config), end="")
+
+    # An earlier release's timers would be outdated after a rollback.
+    state.pop("timers", None)
 
     write_file(config["stateFile"], state)
     if saved != parse_object(read_file(config["savedFile"])):

@@ -26,15 +26,17 @@ export interface AlertConfig {
 
 const runbooks = {
   ConsulNoLeader: "runbooks/quorum-lost",
+  ConsulWritesFailing: "runbooks/quorum-lost",
   ConsulServerDown: "runbooks/server-down",
   ConsulServerDisk: "runbooks/disk-full",
   ConsulSnapshotOld: "runbooks/snapshots-failing",
   ConsulServerCertificateExpiring: "runbooks/certificate-expired",
+  ConsulCheckFailing: "operations/alerts",
   ConsulTest: "operations/alerts",
 };
 
 /** Each imports only from those before it. */
-const modules = ["webhook", "store", "checks", "alerts"];
+const modules = ["webhook", "store", "incidents", "writes", "checks", "alerts"];
 
 const scriptPath = `${scriptDir}/alerts.py`;
 const configPath = `${scriptDir}/alerts.json`;
@@ -66,11 +68,11 @@ function buildScriptConfig(alerts: AlertConfig, sender: string): object {
 
   return {
     webhookUrl,
-    isFormatDetected: alerts.format === undefined,
     format: getWebhookFormat(alerts),
     signingSecret,
     heartbeatUrl,
     proxyUrl: alerts.proxyUrl,
+    isFormatDetected: alerts.format === undefined,
     source: { datacenter, environment, sender },
     runbooks: Object.fromEntries(Object.entries(runbooks).map(([alert, page]) => [alert, formatRunbook(page)])),
     servers: Object.fromEntries(alerts.servers.map(({ name, address }) => [name, address])),

@@ -6,6 +6,10 @@ from typing import Any
 from webhook import RequestError, parse_object, request
 
 
+class DeniedError(RequestError):
+    pass
+
+
 def read_file(path: str) -> str:
     try:
         return Path(path).read_text(errors="replace").strip()
@@ -21,12 +25,12 @@ def write_file(path: str, value: dict) -> None:
 # Returns None if there is no such key. A failed transaction (409) and an unhealthy autopilot (429) have a valid body.
 def query(config: dict, path: str, **options: str) -> Any:
     header = "X-Consul-Token: " + read_file(config["tokenFile"])
-    status, body = request(config["api"] + path, 5, header=header, **options)
+    status, body = request(config["api"] + path, 5, header=header, noproxy="*", **options)
     if status == 404:
         return None
     if status == 200 or (status in (409, 429) and body.startswith("{")):
         return json.loads(body)
-    raise RequestError(f"{path}: HTTP {status}")
+    raise (DeniedError if status == 403 else RequestError)(f"{path}: HTTP {status}")
 
 
 def decode_value(entry: dict) -> bytes:

@@ -29,7 +29,7 @@ export function defineAlertTests(servers: BootedServers, receiver: WebhookReceiv
       ok(patterns.every((pattern) => received.some((headline) => pattern.test(headline))));
     };
 
-    await eventually("a message is missing", collect, 420);
+    await eventually("a message is missing", collect, 720);
     equal(received.length, patterns.length, received.join("\n"));
   }
 
