@@ -2,7 +2,13 @@ import * as pulumi from "@pulumi/pulumi";
 import { AppAccess, EnvVar, TokenReference, tokenVariables } from "../components/kubernetes/app-access";
 
 export { tokenEnvironment } from "../components/kubernetes/app-access";
-export type { AppAccess, ContainerHooks, EnvVar, TokenReference } from "../components/kubernetes/app-access";
+export type {
+  AppAccess,
+  ContainerHooks,
+  EnvVar,
+  InitContainer,
+  TokenReference,
+} from "../components/kubernetes/app-access";
 
 /** When each credential expires or is due for rotation, in RFC 3339 format. Empty for a stack with existing servers. */
 export interface Expiry {

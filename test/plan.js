@@ -95,6 +95,10 @@ const table = {
   "local/region-drill": { tier: "full" },
   "local/spring-app": { tier: "full", needs: ["spring-app", "spring-stock", "nodes"] },
   "local/spring-discovery": { tier: "full", needs: ["spring-stock", "spring-stock-4.3", "spring-stock-2.2"] },
+  "local/spring-settings": {
+    tier: "full",
+    needs: ["spring-stock", "spring-stock-4.3", "spring-stock-3.1", "spring-stock-2.2"],
+  },
   "local/node-app": { tier: "full", needs: ["node-app"] },
   "local/go-app": { tier: "full", needs: ["go-app"] },
   "local/python-app": { tier: "full", needs: ["python-app"] },
@@ -126,6 +130,7 @@ const table = {
   "local/migration-audit": { tier: "ci" },
   "local/example": { tier: "ci" },
   "local/docker-register": { tier: "ci" },
+  "local/pod-hook": { tier: "ci" },
   "local/login-app": { tier: "ci" },
   "local/watchdog": { tier: "ci" },
   "local/revoked-tokens": { tier: "ci" },

@@ -41,10 +41,17 @@ interface ExecProbe extends ExecAction {
 export interface ContainerHooks {
   /** Takes the pod out of discovery before it stops. Use it only together with `startupProbe`, which undoes that. */
   readonly lifecycle: { readonly preStop: ExecAction };
-  /** Passes once the pod can be discovered. */
+  /** Passes once the container can be discovered. After a crash, it takes the instance out of discovery until then. */
   readonly startupProbe: ExecProbe;
-  /** Fails if the agent has lost the pod's registration. */
+  /** Fails only if the agent has lost the registration. It takes a Spring service out of discovery while it hangs. */
   readonly livenessProbe: ExecProbe;
+}
+
+/** An init container that waits for the node's agent, in pod spec format. Add the application's own `image`. */
+export interface InitContainer {
+  readonly name: string;
+  readonly command: string[];
+  readonly env: EnvVar[];
 }
 
 /** What an application in consul:apps needs to connect to Consul. Contains no secrets. */
@@ -53,4 +60,6 @@ export interface AppAccess extends TokenReference {
   readonly environment: readonly EnvVar[];
   /** Undefined outside Kubernetes, and if the application's `springDiscovery` is `none`. */
   readonly hooks?: ContainerHooks;
+  /** Undefined whenever `hooks` is. */
+  readonly initContainer?: InitContainer;
 }

@@ -4,13 +4,14 @@ import { ports } from "../../lib/consul/config/node-config";
 import {
   buildSpringPodVariables,
   buildSpringVariables,
+  configImportToken,
   SpringDiscovery,
   Variables,
 } from "../../lib/consul/spring-environment";
 import { agentEndpoint, AppEndpoint } from "../../lib/kubernetes/app-endpoint";
 import { buildLabels } from "../../lib/kubernetes/labels";
 import { AppAccess, EnvVar, tokenEnvironment, TokenReference } from "./app-access";
-import { buildHookVariables, containerHooks } from "./app-hooks";
+import { buildHookVariables, buildInitContainer, containerHooks } from "./app-hooks";
 import type { ClusterAccess } from "./cluster";
 
 /** Whom an environment is for. */
@@ -68,7 +69,20 @@ export function buildAppAccess(token: TokenReference, endpoint = agentEndpoint, 
   }
 
   const environment = [...buildAppEnvironment(endpoint, app), ...tokenEnvironment(token)];
-  return app.springDiscovery === "none" ? { ...token, environment } : { ...token, environment, hooks: containerHooks };
+  if (app.springDiscovery === "none") return { ...token, environment };
+
+  return {
+    ...token,
+    environment: [...environment, ...toEnvVars(configImportToken)],
+    hooks: containerHooks,
+    initContainer: buildInitContainer(environment),
+  };
+}
+
+/** A manifest may pass its token in a variable of its own, so only the mode for old versions overrides that. */
+function buildConfigMapVariables(app: AppProfile): Variables {
+  const needsImportToken = app.springDiscovery === "http-check" && app.name !== undefined;
+  return { ...buildDiscoveryVariables(app), ...(needsImportToken ? configImportToken : {}) };
 }
 
 /**
@@ -94,7 +108,7 @@ export function createAccessConfigMaps(
 
   for (const namespace of new Set(apps.flatMap((app) => app.namespace ?? []))) {
     // An exception for one application must also hold if it reads the shared ConfigMap.
-    const shared = intersect(apps.filter((app) => app.namespace === namespace).map(buildDiscoveryVariables));
+    const shared = intersect(apps.filter((app) => app.namespace === namespace).map(buildConfigMapVariables));
     create(`access-${namespace}`, "consul-access", namespace, shared);
   }
 
@@ -104,7 +118,7 @@ export function createAccessConfigMaps(
 
   for (const app of apps) {
     if (app.name === undefined || app.namespace === undefined) continue;
-    create(`app-access-${app.name}`, `${app.name}-consul-access`, app.namespace, buildDiscoveryVariables(app));
+    create(`app-access-${app.name}`, `${app.name}-consul-access`, app.namespace, buildConfigMapVariables(app));
   }
 }
 

@@ -9,7 +9,8 @@ import { getCacheHome } from "../../cli/tools/go-build";
 import { createOnce } from "../../cli/tools/lock";
 
 /** An application in `examples/` that must be compiled, or have its dependencies installed, before it can run. */
-export type Example = "spring-app" | `spring-stock${"" | "-2.2" | "-4.3"}` | "python-app" | "go-app" | "node-app";
+export type Example =
+  "spring-app" | `spring-stock${"" | "-2.2" | "-3.1" | "-4.3"}` | "python-app" | "go-app" | "node-app";
 
 interface Recipe {
   /** The directory in `examples/`, if it has another name. */
@@ -35,6 +36,7 @@ const recipes: Readonly<Record<Example, Recipe>> = {
   "spring-app": maven,
   "spring-stock": maven,
   "spring-stock-2.2": { ...maven, directory: "spring-stock", build: [...maven.build, "--file=pom-2.2.xml"] },
+  "spring-stock-3.1": { ...maven, directory: "spring-stock", build: [...maven.build, "--file=pom-3.1.xml"] },
   "spring-stock-4.3": { ...maven, directory: "spring-stock", build: [...maven.build, "--file=pom-4.3.xml"] },
   "python-app": {
     versionCommands: [

@@ -17,10 +17,14 @@ const common: Variables = {
   RIBBON_SERVERLISTREFRESHINTERVAL: "2000",
   MANAGEMENT_HEALTH_CONSUL_ENABLED: "false",
   SPRING_CLOUD_DISCOVERY_CLIENT_HEALTHINDICATOR_ENABLED: "false",
+  // Since 3.1, Spring Boot exits if a health group names an indicator that is off.
+  MANAGEMENT_ENDPOINT_HEALTH_VALIDATEGROUPMEMBERSHIP: "false",
 };
 
 const checks = {
   heartbeat: {
+    // Not for http-check, which an application that has turned its check off may be unable to pass.
+    [`${discovery}_REGISTERHEALTHCHECK`]: "true",
     [`${discovery}_HEARTBEAT_ENABLED`]: "true",
     [`${discovery}_HEARTBEAT_TTL`]: "20s",
     [`${discovery}_HEARTBEAT_INTERVALRATIO`]: "0.1",
@@ -44,11 +48,23 @@ const podIdentity: Variables = {
     "${spring.application.name:application}-${POD_IP:${spring.cloud.client.ip-address}}-${server.port:8080}",
 };
 
-/** With a separate management port, the first key does not exist, so that port's own prefix applies. */
-const actuatorPath =
+/**
+ * With spring.config.import, versions before 3.1.3, and 4.0.0 and 4.0.1, read the token only from this property. The
+ * value is what the other versions do. It is empty without a token, and would then hide the application's own.
+ */
+export const configImportToken: Variables = {
+  SPRING_CLOUD_CONSUL_CONFIG_ACLTOKEN: "${consul.token:${spring.cloud.consul.token:${CONSUL_HTTP_TOKEN:}}}",
+};
+
+/**
+ * With a separate management port, the first key does not exist, so that port's own prefix applies. If a part ends in a
+ * slash, the startup probe repairs the check.
+ */
+const healthPath =
   "${server.servlet.context-path${management.server.port:}:" +
   "${management.server.base-path:${management.server.servlet.context-path:}}}" +
-  "${management.endpoints.web.base-path:/actuator}";
+  "${management.endpoints.web.base-path:/actuator}" +
+  "/${management.endpoints.web.path-mapping.health:health}";
 
 /** The variables for an application that keeps its address and has an agent of its own, as on a VM. */
 export function buildSpringVariables(mode: SpringDiscovery): Variables {
@@ -73,6 +89,6 @@ function buildOwnHealthPath(appName: string): Variables {
   const group = `consul${appName.replaceAll("-", "")}`;
   return {
     [`MANAGEMENT_ENDPOINT_HEALTH_GROUP_${group.toUpperCase()}_INCLUDE`]: "*",
-    [`${discovery}_HEALTHCHECKPATH`]: `${actuatorPath}/health/${group}`,
+    [`${discovery}_HEALTHCHECKPATH`]: `${healthPath}/${group}`,
   };
 }

@@ -5,12 +5,11 @@ import { createServer } from "http";
 import { tmpdir } from "os";
 import { join } from "path";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
-import { logToStderr } from "../../cli/tools/progress";
-import { buildExample, Example, ToolchainMissingError } from "../../hack/tools/examples";
 import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applications";
 import { SpringDiscovery } from "../../lib/consul/spring-environment";
 import { buildAppEnv, httpGet, Pod, resolvePodEnv, runHook } from "../support/local/app-pod";
 import { listDistinct, startRecordingProxy } from "../support/local/recording-proxy";
+import { buildSpringCommand } from "../support/local/spring";
 
 type Env = Record<string, string>;
 
@@ -23,17 +22,6 @@ const versions = [
   { version: "4.3", example: "spring-stock-4.3", mode: "heartbeat", registersAgain: true },
   { version: "2.2", example: "spring-stock-2.2", mode: "http-check", registersAgain: false },
 ] as const;
-
-async function buildCommand(context: Mocha.Context, example: Example): Promise<string[]> {
-  try {
-    const jar = await buildExample(example, logToStderr);
-    return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx128m", "-jar", jar];
-  } catch (error) {
-    if (!(error instanceof ToolchainMissingError)) throw error;
-    console.log(`      skipped: ${error.message}`);
-    return context.skip();
-  }
-}
 
 describe("an unchanged Spring service with consul:springDiscovery", function () {
   this.timeout(1_800_000); // Consul and the examples may have to be built first
@@ -122,7 +110,7 @@ describe("an unchanged Spring service with consul:springDiscovery", function () 
         return listDistinct(proxy.requests.filter(({ line }) => !/check\/fail|application.*wait/.test(line)));
       }
 
-      const spring = await record(await buildCommand(this, "spring-stock"));
+      const spring = await record(await buildSpringCommand(this, "spring-stock"));
 
       deepEqual(await record([process.execPath, join(__dirname, "../support/e2e/pods/stock.js")]), spring);
     });
@@ -137,7 +125,7 @@ describe("an unchanged Spring service with consul:springDiscovery", function () 
       let pod: Pod;
 
       before(async function () {
-        command = await buildCommand(this, example);
+        command = await buildSpringCommand(this, example);
         env = { ...buildEnv(mode, newAddress), ...contextPath };
       });
       after(removePods);

@@ -47,6 +47,27 @@ describe("consul:springDiscovery", () => {
     assert.equal(getApp("custom")?.hooks, undefined);
   });
 
+  it("offers an init container beside the hooks, which keep their fields", () => {
+    const { hooks, initContainer } = getApp("orders") ?? {};
+
+    assert.deepEqual(Object.keys(hooks ?? {}).sort(), ["lifecycle", "livenessProbe", "startupProbe"]);
+    assert.deepEqual(
+      initContainer?.env.map(({ name }) => name),
+      ["HOST_IP", "CONFIG_SERVICE_HOST", "CONFIG_SERVICE_PORT", "CONSUL_POD_HOOK"],
+    );
+    assert.equal(getApp("custom")?.initContainer, undefined);
+    assert.equal(getApp("vm")?.initContainer, undefined);
+  });
+
+  it("sets the token for spring.config.import only if that cannot hide a newer application's own", () => {
+    const name = "SPRING_CLOUD_CONSUL_CONFIG_ACLTOKEN";
+
+    assert.ok(findValue(getApp("orders")?.environment, name));
+    assert.ok(getData("consul-app-access-ledger")[name]);
+    assert.equal(getData("consul-app-access-orders")[name], undefined);
+    assert.equal(findValue(run.outputs.appEnvironment?.value as EnvVar[], name), undefined);
+  });
+
   it("points Spring's own properties at the agent", () => {
     const { SPRING_CLOUD_CONSUL_HOST, SPRING_CLOUD_CONSUL_PORT } = getData("consul-app-access-orders");
 

@@ -1,10 +1,13 @@
 import { ChildProcess, execFile, spawn } from "child_process";
 import { once } from "events";
+import { mkdtempSync, rmSync } from "fs";
 import { request } from "http";
+import { tmpdir } from "os";
+import { join } from "path";
 import { promisify } from "util";
 import { EnvVar } from "../../../components/kubernetes/app-access";
 import { buildAppAccess } from "../../../components/kubernetes/app-environment";
-import { buildHookVariables, containerHooks } from "../../../components/kubernetes/app-hooks";
+import { buildHookVariables, buildInitContainer, containerHooks } from "../../../components/kubernetes/app-hooks";
 import { SpringDiscovery } from "../../../lib/consul/spring-environment";
 import { agentEndpoint } from "../../../lib/kubernetes/app-endpoint";
 
@@ -35,14 +38,39 @@ export function resolvePodEnv(
   return expanded;
 }
 
-/** Runs one of the hooks in the `apps` output, as the kubelet would. @throws if it fails */
+const hookCommands = {
+  initContainer: buildInitContainer([]).command,
+  startupProbe: containerHooks.startupProbe.exec.command,
+  livenessProbe: containerHooks.livenessProbe.exec.command,
+  preStop: containerHooks.lifecycle.preStop.exec.command,
+};
+
+export type Hook = keyof typeof hookCommands;
+
+let sharedMemory: string | undefined;
+
+/** Stands for the pods' /dev/shm. The hooks' files there have the pod's address in their names. */
+function getSharedMemory(): string {
+  if (sharedMemory !== undefined) return sharedMemory;
+
+  const directory = mkdtempSync(join(tmpdir(), "consul-pod-shm-"));
+  process.once("exit", () => rmSync(directory, { recursive: true, force: true }));
+  return (sharedMemory = directory);
+}
+
+/**
+ * Runs one of the hooks in the `apps` output, as the kubelet would.
+ * @param enterContainer the start of a command that runs the rest in a container
+ * @throws if it fails
+ */
 export async function runHook(
-  hook: "preStop" | "startupProbe" | "livenessProbe",
+  hook: Hook,
   env: Readonly<Record<string, string>>,
+  enterContainer: readonly string[] = [],
 ): Promise<void> {
-  const { exec } = hook === "preStop" ? containerHooks.lifecycle.preStop : containerHooks[hook];
-  const [program = "", ...args] = exec.command;
-  await promisify(execFile)(program, args, { env: { PATH: process.env.PATH, ...buildHookVariables(), ...env } });
+  const [program = "", ...args] = [...enterContainer, ...hookCommands[hook]];
+  const defaults = { PATH: process.env.PATH, CONSUL_POD_HOOK_STATE: getSharedMemory(), ...buildHookVariables() };
+  await promisify(execFile)(program, args, { env: { ...defaults, ...env } });
 }
 
 /**
@@ -109,6 +137,10 @@ export class Pod {
       await exited;
     }
     return child.exitCode ?? child.signalCode;
+  }
+
+  signal(signal: NodeJS.Signals): void {
+    this.child?.kill(signal);
   }
 
   get running(): boolean {
