@@ -74,6 +74,23 @@ export async function deployExample(kubectl: Kubectl): Promise<void> {
   await kubectl.waitForRollout(appNamespace, "deployment/orders");
 }
 
+/** A pod of `orders` that is pending until the node exists. It exits, as Spring does, if it cannot reach its agent. */
+export function buildPendingPod(options: WorkloadOptions, nodeName: string): object {
+  const { environment, hooks, initContainer } = buildAccess("orders", options);
+  const container = { name: "orders", image: images.node, command: ["node", "/workload/stock.js"], resources };
+
+  return {
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { name: `pending-${nodeName}`, namespace: appNamespace, labels: { app: "pending" } },
+    spec: {
+      nodeSelector: { "kubernetes.io/hostname": nodeName },
+      initContainers: initContainer ? [{ ...initContainer, image: images.node }] : [],
+      containers: [{ ...container, env: environment, readinessProbe: { httpGet: { port: 8080 } }, ...hooks }],
+    },
+  };
+}
+
 /** Runs a script of pods/ in one of the probes' pods. @returns its output */
 export function runInProbe(kubectl: Kubectl, script: string, ...args: string[]): Promise<string> {
   return kubectl.run(["exec", "-n", appNamespace, "daemonset/probe", "--", "node", `/workload/${script}`, ...args]);

@@ -2,12 +2,18 @@
 // weaknesses: it registers once, and closes its port before it deregisters. test/local/spring-discovery.test.ts compares them.
 "use strict";
 const { createServer } = require("http");
+const { setTimeout: sleep } = require("timers/promises");
 const { SpringClient } = require("./spring-client");
 
 const { CONSUL_HTTP_ADDR, CONSUL_HTTP_TOKEN, GREETING, POD_IP } = process.env;
 const consul = new SpringClient(CONSUL_HTTP_ADDR, CONSUL_HTTP_TOKEN, 60_000);
 
+// SIGUSR2 starts and ends a hang of every request thread. As in Spring, the heartbeats go on.
+let isHung = false;
+process.on("SIGUSR2", () => (isHung = !isHung));
+
 const server = createServer(async ({ url }, response) => {
+  while (isHung) await sleep(100);
   if (url === "/actuator/health") await consul.checkHealth().catch(() => (response.statusCode = 503));
   response.end(GREETING);
 });

@@ -5,8 +5,11 @@ import { observeFromPods, PodScenario } from "./scenario";
 import { fullDisk, leaderPowerFailure, snapshotRestore, totalOutage } from "./servers";
 import {
   applicationRollout,
+  crashedContainer,
+  hungService,
   killedPod,
   lostRegistration,
+  newNodes,
   nodeDrain,
   nodePowerFailure,
   reusedAddress,
@@ -27,6 +30,8 @@ export const scenarios: readonly PodScenario[] = [
   nodePowerFailure,
   nodeDrain,
   applicationRollout,
+  hungService,
+  crashedContainer,
   killedPod,
   reusedAddress,
   lostRegistration,
@@ -40,6 +45,7 @@ export const scenarios: readonly PodScenario[] = [
   buildRotation("agent token"),
   buildRotation("application token"),
   scaleInDuringRotation,
+  newNodes,
   // Late, when the other deployments no longer compete for the CPU.
   cacheCost,
   // Last, because the agents then log every request.

@@ -46,6 +46,6 @@ export async function repairRegistrations(testbed: Testbed): Promise<void> {
   }
 }
 
-export async function killStock(node: KubeNode): Promise<void> {
-  await node.run("pkill -KILL --full '^node /workload/stock.js'");
+export async function killStock(node: KubeNode, signal: "KILL" | "USR2" = "KILL"): Promise<void> {
+  await node.run(`pkill -${signal} --full '^node /workload/stock.js'`);
 }

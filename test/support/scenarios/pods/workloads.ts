@@ -3,10 +3,10 @@ import { waitForNode } from "../../e2e/cluster";
 import { images } from "../../e2e/images";
 import { KubeNode } from "../../e2e/node";
 import { deploySpringJar, findJavaHome } from "../../e2e/spring-jar";
-import { Testbed } from "../../e2e/testbed";
-import { appNamespace, buildStockContainer, deployStock } from "../../e2e/workload";
-import { deregister, killStock, listRegistrations } from "./registrations";
-import { ClusterEvent, expectDiscoverable, expectNoImpact } from "./scenario";
+import { findLeader, runConsul, Testbed } from "../../e2e/testbed";
+import { appNamespace, buildPendingPod, buildStockContainer, deployStock } from "../../e2e/workload";
+import { callAgent, deregister, killStock, listRegistrations } from "./registrations";
+import { ClusterEvent, expectDiscoverable, expectNoImpact, timeUntil } from "./scenario";
 
 /** Returns a node that runs an instance of `stock`, but not CoreDNS. */
 async function findStockNode({ kubectl, nodes: [, second, third] }: Testbed): Promise<KubeNode> {
@@ -98,6 +98,88 @@ export const killedPod: ClusterEvent = {
   targets: expectDiscoverable,
   limits: ({ deadSeconds }) => [["seconds for which the dead instance is served", deadSeconds, 30]],
 };
+
+async function countContainerRestarts({ kubectl }: Testbed, selector: string): Promise<number> {
+  const pods = await kubectl.listPods(appNamespace, selector);
+  const statuses = pods.flatMap(({ status }) => status?.containerStatuses ?? []);
+  return statuses.reduce((sum, { restartCount }) => sum + restartCount, 0);
+}
+
+export const crashedContainer: ClusterEvent = {
+  name: "A container crashes, and restarts",
+  // The kubelet delays a container's second restart.
+  prepare: ({ kubectl }) => kubectl.restart(appNamespace, "deployment/stock"),
+  async inject(testbed) {
+    await killStock(await findStockNode(testbed));
+
+    const seconds = await timeUntil(async () => (await countContainerRestarts(testbed, "app=stock")) > 0, 120);
+    return { targets: { "the container restarts": seconds !== undefined } };
+  },
+  targets: expectDiscoverable,
+  limits: ({ deadSeconds }) => [["seconds for which the dead instance is served", deadSeconds, 5]],
+};
+
+export const hungService: ClusterEvent = {
+  name: "Every request thread of a service hangs",
+  async inject(testbed) {
+    const node = await findStockNode(testbed);
+    const restarts = await countContainerRestarts(testbed, "app=stock");
+    const pods = await testbed.kubectl.listPods(appNamespace, "app=stock");
+    const address = pods.find(({ spec }) => spec?.nodeName === node.name)?.status?.podIP ?? "";
+    const { ID = "" } = (await listRegistrations(testbed, node)).find(({ Address }) => Address === address) ?? {};
+    const isHidden = async () =>
+      (await callAgent(testbed, node, `checks?filter=ServiceID==%22${ID}%22`)).includes('"critical"');
+
+    await killStock(node, "USR2");
+    const seconds = await timeUntil(isHidden, 120);
+    // Long enough for a liveness probe to restart the container.
+    await sleep(40_000);
+    const hasRestarted = (await countContainerRestarts(testbed, "app=stock")) > restarts;
+    if (!hasRestarted) await killStock(node, "USR2");
+
+    return {
+      targets: { "it leaves discovery": seconds !== undefined, "it is not restarted": !hasRestarted },
+      limits: [["seconds until it leaves discovery", seconds ?? Infinity, 21]],
+    };
+  },
+  targets: expectDiscoverable,
+};
+
+const newNodeNames = ["node-4", "node-5"];
+
+export const newNodes: ClusterEvent = {
+  name: "New nodes start pending pods",
+  async inject(testbed) {
+    const { deployment, kubectl } = testbed;
+    await kubectl.apply(...newNodeNames.map((name) => buildPendingPod(deployment, name)));
+
+    const nodes = await testbed.addTwoNodes();
+    try {
+      await kubectl.run([
+        "wait",
+        "-n",
+        appNamespace,
+        "pods",
+        "-l=app=pending",
+        "--for=condition=Ready",
+        "--timeout=600s",
+      ]);
+      const restarts = await countContainerRestarts(testbed, "app=pending");
+      return { note: `${restarts} restarts`, targets: { "no pod restarts": restarts === 0 } };
+    } finally {
+      for (const node of nodes) await removeNode(testbed, node);
+    }
+  },
+  targets: expectNoImpact,
+};
+
+async function removeNode(testbed: Testbed, node: KubeNode): Promise<void> {
+  const { kubectl } = testbed;
+  await node.powerOff();
+  await kubectl.run(["delete", "node", node.name]);
+  await kubectl.run(["delete", "pods", "--all-namespaces", `--field-selector=spec.nodeName=${node.name}`, "--force"]);
+  await runConsul(testbed, await findLeader(testbed), `force-leave -prune ${node.name}`);
+}
 
 /** Starts a pod that responds to every request with status 200. @returns its address */
 async function startOtherService({ kubectl }: Testbed, node: KubeNode, address: string): Promise<string | undefined> {
