@@ -25,12 +25,22 @@ export function createEcsPreflight(
   async function check(state: ClusterState): Promise<void> {
     placement.check({ oldInputs: listStored(state, "SecurityGroup", "sg")[0]?.inputs });
 
-    // A lost server may be replaced instead of updated.
+    const instances = listStored(state, "Instance");
+    if (instances.length === 0) return;
+
+    // The export may not show the result of `--refresh` yet, so ECS decides whether an instance exists and how it is
+    // paid for. If its API fails, the quorum gate reports that as soon as it matters.
+    const hosts = await update.transport.list().catch(() => []);
+
     const deployed = wanted.flatMap(({ server, inputs }) => {
       const name = getEcsResourceNames(state.name).instance(server);
-      const instance = listStored(state, "Instance").find((resource) => getName(resource) === name);
-      if (instance === undefined || update.gate.isSkipped(server)) return [];
-      return [{ change: { server, inputs, state: instance.outputs ?? {} }, tags: readTags(instance.inputs ?? {}) }];
+      const instance = instances.find((resource) => getName(resource) === name);
+      const host = hosts.find((candidate) => candidate.name === server && candidate.status !== "missing");
+      // A lost server may be replaced instead of updated.
+      if (instance === undefined || host === undefined || update.gate.isSkipped(server)) return [];
+
+      const current = { ...instance.outputs, instanceChargeType: host.isSubscription ? "PrePaid" : "PostPaid" };
+      return [{ change: { server, inputs, state: current }, tags: readTags(instance.inputs ?? {}) }];
     });
 
     // The instance's hook prints the warnings.

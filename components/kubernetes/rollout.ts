@@ -36,7 +36,11 @@ export class PodRollout {
     this.update = createPodUpdate({ ...args, ...createTrustReaders(args.trust), log: createLog() });
   }
 
-  createPreflight(namespace: string | undefined): Preflight {
+  /** @param readDeployed resolves to undefined if there is no StatefulSet */
+  createPreflight(
+    namespace: string | undefined,
+    readDeployed: () => Promise<Partial<RolloutTarget> | undefined>,
+  ): Preflight {
     const { update } = this;
 
     return {
@@ -46,7 +50,11 @@ export class PodRollout {
         const [statefulSet] = listStored(state, "StatefulSet", "server");
         if (statefulSet === undefined || readNamespace(statefulSet) !== namespace) return;
 
-        const deployed = readTarget(statefulSet.inputs);
+        // The export may not show yet that `--refresh` has found the StatefulSet deleted.
+        const isLive = (await resolveLiveMetadata(statefulSet.outputs ?? {})) !== undefined;
+        const deployed = isLive ? await readDeployed() : readTarget(statefulSet.inputs);
+        if (deployed === undefined) return;
+
         checkTargetChange(update, deployed);
         await checkLiveCluster(update, [deployed], podLayout.dataDir);
       },

@@ -84,7 +84,7 @@ function isRunningWith({ spec, status }: Pod, secretName: string): boolean {
 }
 
 /** @returns undefined if the StatefulSet does not exist */
-async function readDeployedTarget(cluster: ClusterAccess): Promise<Partial<RolloutTarget> | undefined> {
+export async function readDeployedTarget(cluster: ClusterAccess): Promise<Partial<RolloutTarget> | undefined> {
   const options = await cluster.getKubectlOptions();
   const path = `/apis/apps/v1/namespaces/${options.namespace}/statefulsets/${serverStatefulSetName}`;
 

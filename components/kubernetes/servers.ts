@@ -26,7 +26,7 @@ import {
   podSecurityContext,
 } from "./pod";
 import { PodRollout } from "./rollout";
-import { createServerFiles } from "./server-files";
+import { createServerFiles, readDeployedTarget } from "./server-files";
 import { createServerServices, getServerPorts } from "./server-services";
 import { createStorage } from "./storage";
 
@@ -108,7 +108,7 @@ export function createKubernetesServers(args: KubernetesServersArgs): Kubernetes
   createDisruptionBudget(component);
 
   const ready = rollout.converge([statefulSet.id, api.id], files.reload).apply((): pulumi.Resource[] => [parent]);
-  const preflight = rollout.createPreflight(settings.cluster?.namespace);
+  const preflight = rollout.createPreflight(settings.cluster?.namespace, () => readDeployedTarget(cluster));
   return { preflight, ready, retire: (after) => rollout.retireCredentials([ready, after]) };
 }
 

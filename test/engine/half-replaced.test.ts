@@ -1,7 +1,7 @@
 // Stacks that an earlier release deployed. 0.3.0 replaced resources while it rejected a change, and the releases before
 // it stored no record of what they own.
 import { deepEqual, doesNotMatch, match, ok } from "assert/strict";
-import { readFileSync, writeFileSync } from "fs";
+import { readFileSync, rmSync, writeFileSync } from "fs";
 import { dirname, join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { checkOutOrSkip, Project, requirePulumi } from "../support/engine/project";
@@ -27,6 +27,8 @@ describe("a stack of an earlier release", function () {
   /** @returns a function that restores the deployed settings */
   async function deploy(context: Mocha.Context, release: string, stack: string, values: Change): Promise<() => void> {
     project = new Project(stack);
+    // The release deploys its own stack file.
+    rmSync(project.stackFile);
     load(checkOutOrSkip(context, release, dirname(project.workDir)));
     change({ environment: "staging", ...values });
     await project.expectSuccess(`pulumi stack init ${stack} && ${project.up}`);

@@ -98,13 +98,13 @@ describe("a change that would delete an object in use", function () {
     };
     project.editConfig((config) => applyChange(config, change));
 
-    await expectRejection(project, /switching from the WAL to BoltDB/);
+    await expectRejection(project, /switching from the WAL to BoltDB/, { inPreview: false });
   });
 
   for (const flags of ["--continue-on-error", "--parallel 1", "--target '**Namespace::consul-namespace'"]) {
     itInFullRun(`is rejected with ${flags}`, async () => {
       project.editConfig((config) => applyChange(config, { "cluster.namespace": "other" }));
-      await expectRejection(project, /add namespace to/, flags);
+      await expectRejection(project, /add namespace to/, { flags, inPreview: false });
     });
   }
 
@@ -155,6 +155,16 @@ describe("a change that would delete an object in use", function () {
     doesNotMatch(await project.expectSuccess("pulumi stack export"), /Secret::consul-registry"|ram\/role:Role::/);
   });
 
+  itInFullRun("accepts an older version once every instance has been deleted", async () => {
+    configure({ "consul:version": "1.21.5" });
+    await expectRejection(project, /cannot downgrade Consul/);
+
+    updateRegion(project.regionFile, ({ instances }) => {
+      for (const id of Object.keys(instances)) Reflect.deleteProperty(instances, id);
+    });
+    await project.expectSuccess(`${project.up} --refresh`);
+  });
+
   itInFullRun("is rejected before anything changes: the end of a migration that would cut off a node", async () => {
     const legacyAgent = "member\tvm-1\t10.18.0.1\t1\tnode\tother";
     configure({ "consul:migration": { tls: "use" } });
@@ -165,6 +175,6 @@ describe("a change that would delete an object in use", function () {
       (region) => void (region.scriptOutputs = { "scripts/legacy-nodes.sh": legacyAgent }),
     );
     configure({ "consul:migration": undefined, "consul:certificates": { serverDays: 300 } });
-    await expectRejection(project, /would cut off these legacy nodes: vm-1/);
+    await expectRejection(project, /would cut off these legacy nodes: vm-1/, { inPreview: false });
   });
 });

@@ -49,11 +49,12 @@ export const guardedElsewhere: Readonly<Record<string, string>> = {
   imagePullSecrets: "test/engine/hand-over.test.ts",
   "servers.nodes[].systemDiskEncrypted": "test/program/system-disk-encryption.test.ts",
   "agents.cache.enabled": "test/engine/node-cache.test.ts",
-  "agents.platform": "test/engine/node-cache.test.ts",
-  contents: "test/engine/contents.test.ts",
-  "apps[].contents": "test/engine/contents.test.ts",
-  secretKeys: "test/engine/contents.test.ts",
-  contentsSecrets: "test/engine/contents.test.ts",
+  // It can change only together with servers.platform.
+  "agents.platform": "test/engine/hand-over.test.ts",
+  contents: "test/local/contents-model.test.ts",
+  "apps[].contents": "test/local/contents-model.test.ts",
+  secretKeys: "test/local/contents-model.test.ts",
+  contentsSecrets: "test/local/contents-model.test.ts",
 };
 
 export interface SafeChanges {

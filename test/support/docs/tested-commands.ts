@@ -39,7 +39,7 @@ export const pulumiCommandGroups: readonly (readonly [string, ...string[]])[] = 
 
 /** Commands for other projects (`-C`) or backends, those that are only mentioned, and `destroy`, which has its own test. */
 const excludedPulumiCommand =
-  /^pulumi (.*-C |cancel|destroy|login|new|package add|stack import|stack init$|state unprotect$|state delete)/;
+  /^pulumi (.*-C |cancel|destroy|login|new|package add|stack (export$|history|import)|stack init$|state unprotect$|state delete)/;
 
 /** The network example has this output. */
 const networkExampleCommand = "pulumi stack output ackClusterId";

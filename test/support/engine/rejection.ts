@@ -17,15 +17,22 @@ export async function exportResources(project: Project): Promise<StoredResource[
   return withoutSource.sort((a, b) => a.urn.localeCompare(b.urn));
 }
 
-/** Asserts that an update without a preview fails, and changes neither the state nor an instance. */
-export async function expectRejection(project: Project, error: RegExp, flags = ""): Promise<void> {
+/**
+ * Asserts that an update without a preview fails, and changes neither the state nor an instance.
+ * @param inPreview whether to assert that a preview fails too. A preview does not query the servers.
+ */
+export async function expectRejection(
+  project: Project,
+  error: RegExp,
+  { flags = "", inPreview = isFullRun } = {},
+): Promise<void> {
   const inspect = async () => ({
     resources: await exportResources(project),
     instances: readRegion(project.regionFile).instances,
   });
   const before = await inspect();
 
-  if (isFullRun) match(await project.expectFailure(`pulumi preview --non-interactive ${flags}`), error);
+  if (inPreview) match(await project.expectFailure("pulumi preview --non-interactive"), error);
   match(await project.expectFailure(`${project.up} ${flags}`), error);
   deepEqual(await inspect(), before);
 }
