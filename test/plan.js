@@ -4,10 +4,10 @@ const { readdirSync } = require("fs");
 const { join } = require("path");
 
 /**
- * Each tier includes the ones before it.
+ * Each tier includes the ones before it. docs/contributing/development.md has their budgets.
  *
- * - `test` runs in `npm test`: 5 minutes on two cores, and nothing to compile that takes long except Consul
- * - `ci` runs in `.ci/run`: an hour in all on a cold two-core machine
+ * - `test` runs in `npm test`, with nothing to compile that takes long except Consul
+ * - `ci` runs in `.ci/run`
  * - `full` runs in `.ci/run --full`, and in a suite that is started without `--core`
  *
  * @typedef {"test" | "ci" | "full"} Tier
@@ -15,6 +15,7 @@ const { join } = require("path");
  * @typedef {object} Entry
  * @property {Tier} tier
  * @property {readonly string[]} [needs] what to prepare before any test starts; see support/prepare-tools.ts
+ * @property {readonly string[]} [fullNeeds] what only its tests of the full run need
  * @property {boolean} [alone] no other file runs meanwhile, because this one reports durations or fills the CPU
  * @property {boolean} [optional] it may skip all of its tests even in CI
  */
@@ -24,7 +25,7 @@ const { join } = require("path");
  * @type {Readonly<Record<string, Entry>>}
  */
 const defaults = {
-  local: { tier: "test" },
+  local: { tier: "ci" },
   program: { tier: "test" },
   unit: { tier: "test" },
   system: { tier: "ci" },
@@ -122,7 +123,7 @@ const table = {
   "local/standby": { tier: "ci" },
   "local/server": { tier: "ci", needs: ["pulumi"] },
   "local/exec": { tier: "ci" },
-  "local/peering": { tier: "ci", needs: ["pulumi", "spring-app"] },
+  "local/peering": { tier: "ci", needs: ["pulumi"], fullNeeds: ["spring-app"] },
   "local/rotate": { tier: "ci" },
   "local/adopt-blockers": { tier: "ci" },
   "local/adopt-environment": { tier: "ci" },
@@ -142,12 +143,15 @@ const table = {
   "local/agent-start": { tier: "ci" },
   "local/debug": { tier: "ci" },
   "local/example-languages": { tier: "ci" },
+  "local/status": { tier: "ci" },
+  "local/operations-tokens": { tier: "ci" },
+  "local/operations-ca": { tier: "ci" },
   "local/stub-domain": { tier: "ci", needs: ["coredns"] },
   "local/dns": { tier: "ci", needs: ["coredns"], alone: true },
 
-  "local/status": { tier: "test" },
-  "local/operations-tokens": { tier: "test" },
-  "local/operations-ca": { tier: "test" },
+  "local/cluster": { tier: "test" },
+  "local/commands": { tier: "test" },
+  "local/pipeline-scripts": { tier: "test" },
   "local/linearizability": { tier: "test", needs: ["porcupine"] },
   "local/compose": { tier: "test", needs: ["docker-compose"] },
   "local/workflows": { tier: "test", needs: ["actionlint"] },
@@ -188,12 +192,16 @@ const table = {
  * @property {boolean} optional
  */
 
-/** @returns {TestFile[]} every test file, in the order in which they start */
-function listTestFiles() {
+/**
+ * @param {"core" | "full"} scope decides what the files need
+ * @returns {TestFile[]} every test file, in the order in which they start
+ */
+function listTestFiles(scope = "full") {
   const files = Object.entries(defaults).flatMap(([folder, folderDefaults]) =>
     listTestNames(folder).map((name) => {
       const { tier, alone = false, optional = false } = { ...folderDefaults, ...table[name] };
       const needs = [...(folderDefaults.needs ?? []), ...(table[name]?.needs ?? [])];
+      if (scope === "full") needs.push(...(table[name]?.fullNeeds ?? []));
       return { name, path: `test/${name}.test.ts`, folder, tier, needs, alone, optional };
     }),
   );
@@ -223,7 +231,7 @@ function getSuite({ folder, tier }) {
  * @throws if a selector matches no file
  */
 function selectFiles(selectors, scope) {
-  const files = listTestFiles();
+  const files = listTestFiles(scope);
   const isInScope = (file) => scope === "full" || file.tier !== "full";
   const matches = (file, selector) =>
     selector === getSuite(file) ? isInScope(file) : [file.name, file.path].includes(selector);
