@@ -14,8 +14,10 @@ describe("the pipelines' commands, with the Pulumi CLI", function () {
   let firstUpdate: string;
 
   const git = "git -c user.name=t -c user.email=t@example.com";
+  /** cli/bin.js would run `npm ci` in the copy, whose node_modules is a link to this checkout's. */
+  const cli = `node --require ./lib/typescript-loader.js --eval 'require("./cli/main").main()' -- cli`;
   /** Inside the maintenance window, and long after the certificates are due. */
-  const applyDue = "node cli/bin.js due prod --apply --at 2099-01-05T18:30:00Z";
+  const applyDue = `${cli} due prod --apply --at 2099-01-05T18:30:00Z`;
 
   before(async function () {
     await requirePulumi(this);
@@ -51,7 +53,7 @@ describe("the pipelines' commands, with the Pulumi CLI", function () {
       Object.assign(config["consul:servers"] as object, { instanceType: "ecs.g7.xlarge" });
       Object.assign(config["consul:agents"] as object, { priorityClassName: "high" });
     });
-    const comment = await project.expectSuccess("node cli/bin.js preview prod --live");
+    const comment = await project.expectSuccess(`${cli} preview prod --live`);
 
     match(comment, /prod\n\n- \*\*consul-1, consul-2, consul-3:\*\* the instance will stop and start \(instanceType/);
     match(comment, /^- \*\*Agents:\*\* will restart on every node$/m);
@@ -62,7 +64,7 @@ describe("the pipelines' commands, with the Pulumi CLI", function () {
 
     for (const stack of ["prod-agents", "prod-servers"]) {
       await project.expectSuccess(`pulumi stack init ${stack}`);
-      const output = await project.expectFailure("node cli/bin.js preview prod-agents --live");
+      const output = await project.expectFailure(`${cli} preview prod-agents --live`);
 
       match(output, /which is not deployed\. Run `pulumi up -s organization\/consul\/prod-servers` first/);
       doesNotMatch(output, /^ +at /m);
