@@ -33,6 +33,8 @@ export interface ProcessOptions {
   readonly main?: string;
   /** Runs an update instead of a preview. The entry point must use a fake cloud. */
   readonly update?: boolean;
+  /** The Node.js executable. Defaults to the one that runs this process. */
+  readonly node?: string;
 }
 
 interface RuntimeOptions {
@@ -66,7 +68,7 @@ export async function runProcess(
     if (!options.update) args.push("--dry-run");
     args.push("--parallel", "16", join(directory, options.main ?? "index.ts"));
 
-    const { exitCode, output } = await runNode(args, directory, {
+    const { exitCode, output } = await runNode(options.node ?? process.execPath, args, directory, {
       ...process.env,
       PULUMI_CONFIG: JSON.stringify(options.config ?? stackConfig(stack)),
       PULUMI_CONFIG_SECRET_KEYS: "[]",
@@ -105,11 +107,12 @@ function renderUsageRecorder(usageFile: string): string {
 
 /** Runs Node.js to completion and collects its stdout and stderr. The child is killed if this process exits first. */
 async function runNode(
+  node: string,
   args: readonly string[],
   cwd: string,
   env: NodeJS.ProcessEnv,
 ): Promise<{ exitCode: number | null; output: string }> {
-  const child = spawn(process.execPath, args, { cwd, env, stdio: ["ignore", "pipe", "pipe"] });
+  const child = spawn(node, args, { cwd, env, stdio: ["ignore", "pipe", "pipe"] });
   const killChild = () => child.kill("SIGKILL");
   process.once("exit", killChild);
 

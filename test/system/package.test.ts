@@ -1,11 +1,23 @@
-import { deepEqual, equal, match, ok } from "assert/strict";
+import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { execFile, spawnSync } from "child_process";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "fs";
 import { tmpdir } from "os";
-import { delimiter, join, resolve } from "path";
+import { delimiter, dirname, join, resolve } from "path";
+import ts from "typescript";
 import { promisify } from "util";
 import { Preview } from "../../cli/commands/preview/format";
 import { FixtureProviders, prodOutputs } from "../../cli/offline/fixtures";
+import { listNpmOptions } from "../../cli/project/packages";
 import { programDir } from "../../cli/project/paths";
 import { stackConfig } from "../../cli/project/stack-file";
 import { findConsul, getReleaseSettings } from "../../cli/tools/consul-binary";
@@ -20,8 +32,11 @@ import { Project, requirePulumi } from "../support/engine/project";
 import { fakePulumi } from "../support/fake-pulumi";
 import { collectHints } from "../support/hints";
 import { itInFullRun } from "../support/scope";
+import { findToolOrSkip } from "../support/tools";
+import { describeGeneratedJobs } from "./package/generated-jobs";
 
-// Tests the npm package as users install it: from a tarball and from a git URL. Dependencies come from the registry.
+// Tests the npm package as users install it: from a tarball and from a git URL. It runs on Node 24, with the
+// newest peers from the registry. The e2e suite installs it with the Node that runs the tests.
 
 /** Returns VPC and vSwitch IDs in Alibaba Cloud's format. */
 class CloudProviders extends FixtureProviders {
@@ -39,32 +54,49 @@ describe("the package", function () {
   this.timeout(900_000);
   let directory: string;
   let project: string;
+  let tarball: string;
+  let node: string;
+  const originalPath = process.env.PATH;
 
   const run = async (cwd: string, command: string, ...args: readonly string[]) =>
     (await promisify(execFile)(command, args, { cwd, maxBuffer: 1 << 26 })).stdout;
 
-  before(async () => {
+  before(async function () {
     directory = mkdtempSync(join(tmpdir(), "package-"));
+    node = realpathSync(await findToolOrSkip(this, "node-24"));
+    process.env.PATH = dirname(node) + delimiter + (originalPath ?? "");
+
     project = join(directory, "project");
     mkdirSync(project);
     await run(programDir, "npm", "pack", "--pack-destination", directory);
-    const [tarball = ""] = readdirSync(directory).filter((name) => name.endsWith(".tgz"));
+    tarball = join(directory, readdirSync(directory).find((name) => name.endsWith(".tgz")) ?? "");
     writeFileSync(join(project, "package.json"), JSON.stringify({ name: "mine", private: true }));
-    await run(project, "npm", "install", "--ignore-scripts", "--no-audit", join(directory, tarball));
+    await run(project, "npm", "install", "--ignore-scripts", "--no-audit", tarball);
   });
-  after(() => rmSync(directory, { recursive: true, force: true }));
+  after(() => {
+    process.env.PATH = originalPath;
+    rmSync(directory, { recursive: true, force: true });
+  });
 
   function runCli(cwd: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
-    return spawnSync("npx", ["consul-alicloud", ...args], { cwd, encoding: "utf8", env: { ...process.env, ...env } });
+    const cli = join(project, "node_modules/.bin/consul-alicloud");
+    return spawnSync(cli, args, { cwd, encoding: "utf8", env: { ...process.env, ...env } });
   }
 
-  async function assertStartCheckPasses(cwd: string): Promise<void> {
-    const { binary } = await findConsul(getReleaseSettings(stackConfig("local")));
-    const { status, stdout, stderr } = runCli(cwd, ["start", "--check"], { CONSUL_BIN: binary });
+  it("is installed on Node 24, with the newest release of every peer", async () => {
+    const { peerDependencies } = require("../../package.json") as { peerDependencies: Record<string, string> };
+    const outdated = spawnSync("npm", ["outdated", "--all", "--json", ...Object.keys(peerDependencies)], {
+      cwd: project,
+      encoding: "utf8",
+    });
+    const entries = Object.values(JSON.parse(outdated.stdout) as Record<string, { current: string; wanted: string }>);
 
-    equal(status, 0, stdout + stderr);
-    match(stdout, /^All checks passed/m);
-  }
+    match(await run(project, "node", "--version"), /^v24\./);
+    deepEqual(
+      entries.flat().filter(({ current, wanted }) => current !== wanted),
+      [],
+    );
+  });
 
   it("contains compiled code and run-time assets, but no sources or development tools", () => {
     const files = readdirSync(join(project, "node_modules/consul-alicloud"), { recursive: true }).map(String);
@@ -86,6 +118,7 @@ describe("the package", function () {
       "docs/ram-policy.json",
       "docs/ram-policy-read-only.json",
       "docs/ram-policy-verify.json",
+      "docs/trust-policy-github.json",
     ]) {
       ok(files.includes(asset), asset);
     }
@@ -101,7 +134,13 @@ describe("the package", function () {
     deepEqual(findDeadLinks(root, pages), []);
   });
 
-  it("passes start --check", () => assertStartCheckPasses(project));
+  it("passes start --check", async () => {
+    const { binary } = await findConsul(getReleaseSettings(stackConfig("local")));
+    const { status, stdout, stderr } = runCli(project, ["start", "--check"], { CONSUL_BIN: binary });
+
+    equal(status, 0, stdout + stderr);
+    match(stdout, /^All checks passed/m);
+  });
 
   it("names its own command in hints, instead of the npm aliases", () => {
     const { status, stderr } = runCli(project, ["status", "local"]);
@@ -143,9 +182,9 @@ console.log(process.argv.slice(2).map((page) => formatDocsPath(page)).join("\\n"
     const resources = [{ urn: "urn::a", type: "consul:index:ConsulCluster", outputs }];
     writeFileSync(join(bin, "export.json"), JSON.stringify({ deployment: { resources } }));
     writeFileSync(join(bin, "kubectl"), '#!/bin/sh\necho "error: called with $*" >&2\nexit 1\n', { mode: 0o755 });
-    const env = { ...process.env, PATH: `${bin}${delimiter}${process.env.PATH ?? ""}` };
-    const args = ["consul-alicloud", "status", "prod"];
-    const { status, stderr } = spawnSync("npx", args, { cwd: project, encoding: "utf8", env });
+    const { status, stderr } = runCli(project, ["status", "prod"], {
+      PATH: bin + delimiter + (process.env.PATH ?? ""),
+    });
     match(stderr, /^status: kubectl get: error: called with .*--context[ =]nowhere/);
     equal(status, 2);
   });
@@ -159,7 +198,7 @@ ${change}`;
     writeFileSync(join(project, "index.ts"), text);
     writeFileSync(join(project, "Pulumi.yaml"), "name: mine\nruntime: { name: nodejs, options: {} }\n");
     const config = { "alicloud:region": region };
-    const result = await runProcess("prod", new CloudProviders(prodOutputs), { directory: project, config });
+    const result = await runProcess("prod", new CloudProviders(prodOutputs), { directory: project, config, node });
     equal(result.exitCode, 0, result.log + result.output);
     return result;
   };
@@ -176,13 +215,21 @@ ${change}`;
     };
     for (const [name, text] of Object.entries(sources)) writeFileSync(join(project, name), text);
 
-    // One run for all files, because nearly all of its time goes to the types of the providers.
-    const tsc = join(programDir, "node_modules/typescript/bin/tsc");
-    const options = "--noEmit --strict --target es2022 --module commonjs --types node".split(" ");
-    const args = [tsc, ...options, ...Object.keys(sources)];
-    const { stdout } = spawnSync(process.execPath, args, { cwd: project, encoding: "utf8" });
+    const { options } = ts.parseCommandLine("--strict --target es2022 --module commonjs --types node".split(" "));
+    const host = { ...ts.createCompilerHost(options), getCurrentDirectory: () => project };
+    const compilation = ts.createProgram(
+      Object.keys(sources).map((name) => join(project, name)),
+      options,
+      host,
+    );
 
-    match(stdout, /^typo\.ts.*'enviroment' does not exist.*\n$/);
+    // Checking the providers' own declarations would take most of the time.
+    const ownFiles = compilation
+      .getSourceFiles()
+      .filter(({ fileName }) => !/node_modules\/(?!consul-alicloud\/)/.test(fileName));
+    const errors = ownFiles.flatMap((file) => ts.getPreEmitDiagnostics(compilation, file));
+
+    match(ts.formatDiagnostics(errors, host), /^typo\.ts.*'enviroment' does not exist.*\n$/);
   });
 
   it("describes each setting in its types", () => {
@@ -286,6 +333,8 @@ new random.RandomPet("pet", { prefix: pulumi.secret(process.env.USER_SECRET) });
     },
   );
 
+  describeGeneratedJobs(() => ({ tarball, project }));
+
   // Runs last, because it replaces the package. The project keeps its dependencies, which saves installing them again.
   describe("installed from a git URL", () => {
     /** Commits this checkout, with its uncommitted changes, to a new repository. @returns its URL for npm */
@@ -299,15 +348,23 @@ new random.RandomPet("pet", { prefix: pulumi.secret(process.env.USER_SECRET) });
       return `git+file://${repository}`;
     }
 
-    it("passes start --check", async () => {
+    it("has the same files as the tarball, with npm 12 and the option that the pipelines pass", async () => {
       const url = await commitWorkingTree();
-      rmSync(join(project, "node_modules/consul-alicloud"), { recursive: true });
+      const [installed, fromTarball] = [join(project, "node_modules/consul-alicloud"), join(directory, "from-tarball")];
+      renameSync(installed, fromTarball);
 
-      await run(project, "npm", "install", "--no-audit", "--prefer-offline", `consul-alicloud@${url}`);
+      await run(directory, "npm", "install", "--prefix", "npm", "--no-audit", "--prefer-offline", "npm@12.2.3");
+      const npm = join(directory, "npm/node_modules/.bin/npm");
+      const install = ["install", "--no-audit", "--prefer-offline", `consul-alicloud@${url}`];
+
+      await rejects(run(project, npm, ...install), /EALLOWGIT/);
+      await run(project, npm, ...install, ...listNpmOptions(url));
 
       match(readFileSync(join(project, "node_modules/.package-lock.json"), "utf8"), /"resolved": "git\+file:/);
-      ok(existsSync(join(project, "node_modules/consul-alicloud/dist/stacks/component/index.d.ts")));
-      await assertStartCheckPasses(project);
+      equal(
+        await run(directory, "diff", "--recursive", "--brief", "--exclude=node_modules", fromTarball, installed),
+        "",
+      );
     });
   });
 });
