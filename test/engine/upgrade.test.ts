@@ -17,6 +17,7 @@ const releases = {
   "59dd39f": "before the contents ledger",
   "7a516f8": "before subscriptions",
   "0c71f1e": "before alerts",
+  "5c2ef59b": "before the guards read the state",
 };
 
 /** The release that defines the first format of stored data. The others are left to the full run. */
