@@ -277,7 +277,7 @@ function createDataDisk(node: NodeSettings, context: Context): EcsDisk {
       parent,
       protect: settings.protect,
       // The group's hook may reject the replacement of this disk. The disk must not depend on the group in the state.
-      dependsOn: waitUntilRegistered(context.securityGroup).then<pulumi.Resource[], never>(() => []),
+      dependsOn: waitUntilRegistered(context.securityGroup).then<pulumi.Resource[]>(() => []),
       hooks: { afterUpdate: [rollout.createResizeHook(node.name)] },
     },
   );

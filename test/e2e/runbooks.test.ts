@@ -123,8 +123,9 @@ describe("runbooks, as printed, on real nodes and cloud-init servers", function 
 
     await page.run("consul-alicloud logs");
     await page.run("consul-alicloud status", { retry: true });
-    for (const text of ["dataDisk.size", "consul-alicloud server"])
+    for (const text of ["dataDisk.size", "consul-alicloud server"]) {
       page.skip(text, "test/engine/runbooks.test.ts runs it");
+    }
     page.assertComplete();
   });
 

@@ -54,7 +54,7 @@ describe("the operation lock in `pulumi up`", function () {
     return project;
   }
 
-  after(async () => {
+  after(() => {
     for (const project of projects) project.remove();
   });
 

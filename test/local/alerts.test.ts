@@ -8,7 +8,10 @@ import { operationLockKey } from "../../lib/consul/lock/operation-lock";
 import { findPython, runAlertScript } from "../support/alert-script";
 import { eventually } from "../support/harness/health";
 import { createCertificate } from "../support/legacy-pki";
+import { reservePrefix } from "../support/local/addresses";
 import { WebhookReceiver } from "../support/webhook-receiver";
+
+const prefix = reservePrefix();
 
 const day = 86_400;
 
@@ -79,7 +82,7 @@ describe("alerts from the servers", function () {
 
     await receiver.listen();
     // The clock jumps, so an election or a late contact on a busy host would count as lasting for minutes.
-    const config = { ...loopbackConfig("127.135.63", 3, 1), "consul:raftMultiplier": "5" };
+    const config = { ...loopbackConfig(prefix, 3, 1), "consul:raftMultiplier": "5" };
     cluster = await startCluster({ dir: join(directory, "cluster"), config });
     const autopilot = await cluster.api("server-3").get<object>("operator/autopilot/configuration");
     await cluster
@@ -180,7 +183,7 @@ describe("alerts from the servers", function () {
   });
 
   it("keeps one incident while the servers disagree on the list of servers", async () => {
-    const servers = [...listServers(), { name: "server-4", address: "127.135.63.99" }];
+    const servers = [...listServers(), { name: "server-4", address: `${prefix}.99` }];
     getSettings = (name) => (name === "server-2" ? { servers } : {});
     deepEqual(await hold(120), ["[FIRING] server-4 is down or unhealthy. Healthy voters: 3"]);
     deepEqual(await tick(120), []);

@@ -28,7 +28,7 @@ describe("documented commands on a local cluster", function () {
   const cluster = useCluster({ agents: 3 });
   const { tempDir: directory } = cluster;
 
-  before(async function () {
+  before(function () {
     copyFileSync(join(programDir, "examples/catalog-sync/external.json"), join(directory, "external.json"));
   });
 

@@ -22,7 +22,7 @@ describe("syncGrants through a server's host", function () {
   const cluster = useCluster({ servers: 1 });
   let send: Send;
 
-  before(async function () {
+  before(function () {
     send = createLocalClient(getLocalServers(cluster), { limits: cloudAssistantLimits }).send;
   });
 

@@ -14,6 +14,7 @@ import { ports } from "../../lib/consul/config/node-config";
 import { stableJson } from "../../lib/consul/node";
 import { supportsConfigKey } from "../../lib/consul/config/versioned-keys";
 import { extractSection } from "../support/documents";
+import { reservePrefix } from "../support/local/addresses";
 import { queryDns } from "../support/local/dns-client";
 import { takeSnapshot } from "../support/local/snapshots";
 import { describeInFullRun } from "../support/scope";
@@ -90,7 +91,7 @@ describeInFullRun("metrics of a real cluster", function () {
 
   before(async function () {
     this.timeout(3_600_000); // the first run builds Consul
-    const config = loopbackConfig("127.62.0", 3, 2);
+    const config = loopbackConfig(reservePrefix(), 3, 2);
     // Local servers do not get the file from lib/consul/config/host-metrics.ts. Versions without the key omit it.
     const servers = JSON.parse(config["consul:servers"] ?? "") as object;
     const extraConfig = { telemetry: { enable_host_metrics: true } };

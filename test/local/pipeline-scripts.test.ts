@@ -230,10 +230,12 @@ describe("CI pipeline scripts", function () {
     const image = join(directory, "image");
     writeFiles(image, { "mirror/v1.34.3/bin/linux/arm64/kubectl": "#!/bin/sh\necho kubectl runs\n" });
     mkdirSync(join(image, "bin"));
-    for (const name of ["cat", "chmod", "curl", "mktemp"])
+    for (const name of ["cat", "chmod", "curl", "mktemp"]) {
       symlinkSync(findOnPath(name) ?? name, join(image, "bin", name));
-    for (const name of ["dpkg", "npm"])
+    }
+    for (const name of ["dpkg", "npm"]) {
       writeFileSync(join(image, "bin", name), "#!/bin/sh\necho arm64\n", { mode: 0o755 });
+    }
 
     for (const [pipeline, job] of [
       [renderGitlabPipeline(plainProject), ".consul"],

@@ -10,6 +10,7 @@ import { logToStderr } from "../../cli/tools/progress";
 import { buildExample, ToolchainMissingError } from "../../hack/tools/examples";
 import { AppPermissions, buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applications";
 import { cachePort } from "../../lib/node-cache/config";
+import { reservePrefix } from "../support/local/addresses";
 import { httpGet, Pod, resolvePodEnv } from "../support/local/app-pod";
 import { describeClientApp } from "../support/local/client-suite";
 import { eventually } from "../support/harness/health";
@@ -32,7 +33,7 @@ const buildCommand = (jar: string) => [...java, "-Dspring.profiles.active=prod",
 
 describeClientApp({
   example: "spring-app",
-  prefix: "127.75.0",
+  prefix: reservePrefix(),
   manifest: "spring-app/kubernetes.yaml",
   // A Spring profile has its own KV prefix.
   key: "config/orders,prod/data",
@@ -42,7 +43,7 @@ describeClientApp({
 
 describe("examples/spring-app with a profile and an actuator port", function () {
   this.timeout(600_000);
-  const prefix = "127.75.1";
+  const prefix = reservePrefix();
   const address = `${prefix}.101`;
   const paymentsAddress = `${prefix}.102`;
   const tokens = {

@@ -7,13 +7,14 @@ import { join } from "path";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applications";
 import { SpringDiscovery } from "../../lib/consul/spring-environment";
+import { reservePrefix } from "../support/local/addresses";
 import { buildAppEnv, httpGet, Pod, resolvePodEnv, runHook } from "../support/local/app-pod";
 import { listDistinct, startRecordingProxy } from "../support/local/recording-proxy";
 import { buildSpringCommand } from "../support/local/spring";
 
 type Env = Record<string, string>;
 
-const prefix = "127.75.2";
+const prefix = reservePrefix();
 const [oldAddress, newAddress] = [`${prefix}.101`, `${prefix}.102`];
 const token = "0de50000-0000-4000-8000-0000000000d4";
 

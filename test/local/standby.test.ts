@@ -94,7 +94,7 @@ describe("a restore into a standby", function () {
     await source.save(file);
   });
 
-  after(async () => {
+  after(() => {
     bucket.stop();
     for (const holder of semaphoreHolders) holder.kill();
   });

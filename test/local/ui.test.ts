@@ -106,7 +106,7 @@ describe("npm run ui", function () {
     writeFileSync(join(directory, "kubectl"), formatFakeKubectl(server));
     chmodSync(join(directory, "kubectl"), 0o755);
   });
-  after(async () => {
+  after(() => {
     process.env.PATH = originalPath;
   });
 

@@ -66,7 +66,7 @@ describe("the watchdog of a server whose disk is full", function () {
     await cluster.waitUntilReady();
   });
 
-  after(async () => {
+  after(() => {
     for (const { pid, exitCode } of children) {
       if (pid !== undefined && exitCode === null) process.kill(-pid, "SIGKILL");
     }

@@ -59,8 +59,9 @@ describe("alerts on real servers and the real clock", function () {
   }
 
   before(async function () {
-    if (process.platform !== "linux" || process.getuid?.() !== 0)
+    if (process.platform !== "linux" || process.getuid?.() !== 0) {
       skipFor(this, "network namespaces need root on Linux");
+    }
 
     const missing = (await installMissingTools({ nft: "nftables", ip: "iproute2" })) ?? (await installPromtool());
     if (missing !== undefined) skipFor(this, missing);

@@ -6,11 +6,14 @@ import { createServer, IncomingMessage, RequestListener, Server, ServerResponse 
 import { setTimeout as sleep } from "timers/promises";
 import { ports } from "../../lib/consul/config/node-config";
 import { eventually } from "../support/harness/health";
+import { reservePrefix } from "../support/local/addresses";
 import { requireMachines } from "../support/system/machines-available";
 import { callCache, Reply, RunningCache, startCache } from "../support/system/node-cache";
 
-const hostIp = "127.233.1.1";
-const config = { anyAgentIp: "127.233.1.2", maxAgeSeconds: 3600, keyPrefixes: ["config/", '配置 "$a",+/'] };
+const prefix = reservePrefix();
+
+const hostIp = `${prefix}.1`;
+const config = { anyAgentIp: `${prefix}.2`, maxAgeSeconds: 3600, keyPrefixes: ["config/", '配置 "$a",+/'] };
 const lookup = "/v1/health/service/orders?passing";
 const call = callCache.bind(undefined, hostIp);
 const put = (path: string, options = {}) => call(`/v1/${path}`, { method: "PUT", body: "{}", ...options });
@@ -440,7 +443,7 @@ describe("the node-local cache, in front of scripted agents", function () {
 
   it("repeats a waiting registration, and lets no change pass it on its way to the agent", async () => {
     const { response, finishRestart } = await registerDuringRestart();
-    await put("agent/check/pass/b", { localAddress: "127.233.1.102" });
+    await put("agent/check/pass/b", { localAddress: `${prefix}.102` });
     const repeated = new Promise<ServerResponse>((resolve) => {
       local = (request, response) => (request.method === "PUT" ? resolve(response) : response.end());
     });

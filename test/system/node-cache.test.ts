@@ -10,10 +10,13 @@ import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/s
 import { ports } from "../../lib/consul/config/node-config";
 import { cachePort } from "../../lib/node-cache/config";
 import { eventually, listNodeNames } from "../support/harness/health";
+import { reservePrefix } from "../support/local/addresses";
 import { itInFullRun } from "../support/scope";
 import { compareWithAgent } from "../support/system/cache-differential";
 import { requireMachines } from "../support/system/machines-available";
 import { callCache, Reply, RunningCache, startCache } from "../support/system/node-cache";
+
+const prefix = reservePrefix();
 
 const lookups = [
   "health/service/consul?passing",
@@ -60,7 +63,7 @@ describe("the node-local cache, in front of Consul", function () {
   before(async function () {
     await requireMachines(this);
     directory = mkdtempSync(join(tmpdir(), "consul-node-cache-"));
-    cluster = await startCluster({ dir: directory, config: loopbackConfig("127.233.0", 3, 2) });
+    cluster = await startCluster({ dir: directory, config: loopbackConfig(prefix, 3, 2) });
     const config = { anyAgentIp: cluster.node("agent-2").address, maxAgeSeconds: 3600, keyPrefixes: ["config/"] };
     cache = await startCache(cluster.node("agent-1").address, config);
 
@@ -84,10 +87,10 @@ describe("the node-local cache, in front of Consul", function () {
     const watch = (localAddress: string, count: number) =>
       Array.from({ length: count }, () => call(`${key}?raw&index=${index}`, undefined, { localAddress }));
 
-    const modest = watch("127.233.0.101", 50);
-    const greedy = watch("127.233.0.102", 420);
+    const modest = watch(`${prefix}.101`, 50);
+    const greedy = watch(`${prefix}.102`, 420);
     assert.equal((await Promise.race(greedy)).status, 429);
-    modest.push(...watch("127.233.0.103", 50));
+    modest.push(...watch(`${prefix}.103`, 50));
     await call(key, undefined, { method: "PUT", body: "two" });
 
     assert.deepEqual(new Set((await Promise.all(modest)).map(({ body }) => String(body))), new Set(["two"]));
@@ -184,11 +187,8 @@ describe("the node-local cache, in front of Consul", function () {
 
     await cluster.kill("agent-1");
     try {
-      const watches = Promise.all(Array.from({ length: 600 }, (_, count) => watch(`127.233.0.${101 + (count % 3)}`)));
-      await Promise.race([
-        watches,
-        eventually("no watch has returned", () => Promise.resolve(assert.ok(earlyReturns))),
-      ]);
+      const watches = Promise.all(Array.from({ length: 600 }, (_, count) => watch(`${prefix}.${101 + (count % 3)}`)));
+      await Promise.race([watches, eventually("no watch has returned", () => assert.ok(earlyReturns))]);
       await readCurrent("catalog/services");
       await cluster.api("server-1").put(path, "new");
 
@@ -275,7 +275,7 @@ describe("the node-local cache, in front of Consul", function () {
     for (let batch = 0; batch < 100; batch++) {
       await Promise.all(Array.from({ length: 50 }, () => api.put("kv/config/counter", String(batch))));
     }
-    await api.put("catalog/register", { Node: "external", Address: "127.233.0.200", Service: { Service: "late" } });
+    await api.put("catalog/register", { Node: "external", Address: `${prefix}.200`, Service: { Service: "late" } });
     const { SecretID } = await createReader();
     await readCurrent("catalog/service/late?consistent");
     await readCurrent("kv/config/counter?raw", SecretID);

@@ -51,8 +51,9 @@ export async function adoptCluster(
 
 /** @returns whether the file was written */
 function writeIfAbsent(path: string, content: string): boolean {
-  if (path.endsWith(".json"))
+  if (path.endsWith(".json")) {
     throw new UsageError("`adopt` writes stack files in YAML. Convert Pulumi.json to Pulumi.yaml");
+  }
   mkdirSync(dirname(path), { recursive: true });
 
   try {

@@ -48,8 +48,9 @@ export function planProjectSetup(): ProjectSetup {
 
   if (hasProjectFile()) {
     const { name, main } = readProject();
-    if (hasFile("Pulumi.json"))
+    if (hasFile("Pulumi.json")) {
       throw new UsageError("`init` writes stack files in YAML. Convert Pulumi.json to Pulumi.yaml");
+    }
     if (runsBundledProgram(projectDir, main)) return { name, files: {}, install };
 
     throw new UsageError(

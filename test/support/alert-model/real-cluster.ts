@@ -101,8 +101,9 @@ async function play(timeline: Timeline, cluster: Cluster, directory: string): Pr
     if (listActive().some(({ kind }) => kind === "update")) void write(operationLockKey);
 
     const failed = Number(!(await write("client")));
-    while (samples.length * sampleSeconds <= getTime())
+    while (samples.length * sampleSeconds <= getTime()) {
       samples.push({ at: samples.length * sampleSeconds, failed, absent });
+    }
   }
 
   const messages: Message[] = [];

@@ -133,8 +133,9 @@ export class FakeProvider implements Provider {
 
     const id = `${idPrefixes[type] ?? "x"}-${randomBytes(6).toString("hex")}`;
     if (type === instanceResource) await createInstance(this.regionFile, id, inputs as unknown as InstanceInputs);
-    if (type === attachmentResource)
+    if (type === attachmentResource) {
       await attachDisk(this.regionFile, String(inputs.diskId), String(inputs.instanceId));
+    }
     return {
       id,
       outs: { ...inputs, ...readComputedOutputs(this.regionFile, id), arn: `acs:ram::1234567890123456:role/${id}` },

@@ -1,7 +1,7 @@
 import { spawn } from "child_process";
 import { once } from "events";
 import { realpathSync, writeFileSync } from "fs";
-import type { Socket } from "net";
+import { Socket } from "net";
 import { tmpdir } from "os";
 import { delimiter, dirname, join } from "path";
 import { findOnPath } from "../../../cli/tools/consul-binary";
@@ -36,7 +36,8 @@ async function startProviderHost(): Promise<void> {
   const [port] = (await Promise.race([once(host.stdout, "data"), failed])) as [Buffer];
   writeFileSync(getPortFile(), port);
 
-  for (const handle of [host, host.stdin as Socket, host.stdout as Socket]) handle.unref();
+  host.unref();
+  for (const pipe of [host.stdin, host.stdout]) if (pipe instanceof Socket) pipe.unref();
 }
 
 /** Whether Pulumi's own language host is on PATH or beside the CLI. Call `addPulumiToPath` first. */

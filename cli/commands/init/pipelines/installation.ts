@@ -47,8 +47,9 @@ export function warnAboutLockfile(project: string, root: string, warn: Warn): vo
   }
 
   const sdk = findMissingSdk(project);
-  if (sdk !== undefined)
+  if (sdk !== undefined) {
     warn(`Pulumi cannot find its SDK in this project. Run \`pnpm add ${sdk}\`, and commit the result`);
+  }
 
   const tarball = /^file:(.+)/.exec(findLockedSource(lockfile) ?? "")?.[1];
   if (tarball === undefined) return;
