@@ -12,7 +12,13 @@ const layers = [
   { name: "stacks", path: "^(index\\.ts$|stacks/)" },
   { name: "components", path: "^components/" },
   { name: "settings", path: "^settings/" },
-  { name: "lib", path: "^lib/" },
+  { name: "lib-update", path: "^lib/update/" },
+  { name: "lib-runtimes", path: "^lib/(apps|instance|verify)/" },
+  { name: "lib-features", path: "^lib/(alerts|contents|node-cache|peering|restore|snapshots)/" },
+  { name: "lib-clients", path: "^lib/(alicloud|kubernetes|transport)/" },
+  { name: "lib-pod", path: "^lib/pod/" },
+  { name: "lib-consul", path: "^lib/consul/" },
+  { name: "lib-util", path: "^lib/util/" },
 ];
 
 const layerRules = layers.slice(1).map(({ name, path }, index) => ({
@@ -28,6 +34,13 @@ module.exports = {
   forbidden: [
     ...layerRules,
     { name: "no-cycles", severity: "error", from: {}, to: { circular: true } },
+    {
+      name: "no-cycles-between-lib-folders",
+      severity: "error",
+      scope: "folder",
+      from: { path: "^lib/[^/]+$" },
+      to: { circular: true },
+    },
     {
       name: "no-imports-between-commands",
       severity: "error",

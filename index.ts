@@ -1,14 +1,14 @@
 import * as pulumi from "@pulumi/pulumi";
-import { explainCreateFailures } from "./components/create-failures";
+import { explainCreateFailures } from "./components/pulumi/create-failures";
 import {
   disableUnneededSourceMaps,
   exitWhenInterrupted,
   exitWhenOrphaned,
   repairUncaughtStackTraces,
   withRejectionHandlers,
-} from "./components/error-reporting";
-import { skipPromiseStackTraces } from "./components/promise-stacks";
-import { replaceDefaultProviders } from "./components/providers";
+} from "./components/pulumi/error-reporting";
+import { skipPromiseStackTraces } from "./components/pulumi/promise-stacks";
+import { replaceDefaultProviders } from "./components/pulumi/providers";
 import { ecsApi } from "./lib/alicloud/ecs-api";
 import { loadCloudConfig, loadSettings } from "./settings";
 import { createConsulStack } from "./stacks/consul";

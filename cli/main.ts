@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { packaged } from "../lib/hints";
+import { packaged } from "../lib/util/hints";
 import { version } from "../package.json";
 import { createAdoptCommand } from "./commands/adopt/command";
 import { createCompletionCommand } from "./commands/completion/command";

@@ -8,7 +8,7 @@ import type { Send } from "../lib/consul/api/client";
 import { readInheritedLocks } from "../lib/consul/lock/operation-lock";
 import { UpdateLock } from "../lib/update/lock";
 import type { UpdateLog } from "../lib/update/log";
-import { failOnInterrupt } from "./error-reporting";
+import { failOnInterrupt } from "./pulumi/error-reporting";
 
 export interface Hook<Args = pulumi.ResourceHookArgs> {
   /** Runs first, in previews too. It must change nothing. */

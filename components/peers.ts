@@ -1,5 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
-import type { Peer } from "../lib/consul/peering/model";
+import type { Peer } from "../lib/peering/model";
 
 /** Shows changes of consul:peers in a preview. `npm start` syncs a local cluster from the inputs of this resource. */
 export class Peers extends pulumi.ComponentResource {

@@ -9,8 +9,8 @@ import { findSigner, LegacySigner, normalizeBundle } from "../lib/consul/migrati
 import { ManagementTokens } from "../lib/consul/acl/management-token";
 import { areAclsEnabled } from "../lib/consul/migration/compatibility";
 import { encodeGossipKey, parseUuid7Time } from "../lib/consul/config/secrets";
-import { formatDocsPath } from "../lib/hints";
-import { getTrustResourceNames } from "../lib/resource-names";
+import { formatDocsPath } from "../lib/util/hints";
+import { getTrustResourceNames } from "../lib/update/resource-names";
 import { Settings } from "../settings";
 import { createRandomHex, createRandomToken } from "./random";
 

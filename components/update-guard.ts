@@ -8,8 +8,8 @@ import { ClusterState, selectClusterState } from "../lib/update/guards/state";
 import { Settings } from "../settings";
 import { listConflicts, listRecordEntries, mergeRecordWithState } from "../settings/deployment-record";
 import { createHook, unlessPreview } from "./lifecycle";
-import { isMocked } from "./mocks";
-import { resolveIfKnown } from "./resolve-output";
+import { isMocked } from "./pulumi/mocks";
+import { resolveIfKnown } from "./pulumi/resolve-output";
 import { Scope } from "./scope";
 import { exportStack } from "./stack-state";
 

@@ -5,5 +5,5 @@
 // Pulumi's language host registers ts-node, which would spend half a minute on type checking.
 delete require.extensions[".ts"];
 require("../lib/typescript-loader");
-require("../lib/hints").usePackageHints();
+require("../lib/util/hints").usePackageHints();
 require("./provider");

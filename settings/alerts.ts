@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { findChatService, getWebhookFormat, unresolvedHost, webhookFormats } from "../lib/consul/alerts/formats";
+import { findChatService, getWebhookFormat, unresolvedHost, webhookFormats } from "../lib/alerts/formats";
 import { manualUrl } from "./monitoring";
 import { rule } from "./validation";
 import { oneOf, secret, text } from "./values";

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { listAppServices, snapshotMetricsKey } from "../lib/consul/acl/applications";
 import { reservedServices } from "../lib/consul/acl/logins";
 import { normalizeSpringServiceName } from "../lib/consul/acl/presets";
-import { springDiscoveryModes } from "../lib/consul/spring-environment";
+import { springDiscoveryModes } from "../lib/apps/spring-environment";
 import { contents } from "./contents";
 import { reportDuplicates, rule } from "./validation";
 import { dnsLabel, flag, generation, list, oneOf, text } from "./values";

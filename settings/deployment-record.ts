@@ -1,7 +1,7 @@
 // Each update stores what it owns, and where, as a list of strings. The next one compares its settings with that list.
 // Every release must understand the entries of earlier ones, and ignores those that it does not know.
-import { formatDocsPath } from "../lib/hints";
-import { getDiskName } from "../lib/resource-names";
+import { formatDocsPath } from "../lib/util/hints";
+import { getDiskName } from "../lib/update/resource-names";
 import { ClusterState, listStored, readInput, readNamespace } from "../lib/update/guards/state";
 import {
   describeClaims,

@@ -1,8 +1,8 @@
 import { z } from "zod";
 import { canEncryptSystemDisk, zonesWithoutSystemDiskEncryption } from "../lib/alicloud/regions";
-import { maxInstanceTags, requiredTagCount } from "../lib/consul/instance/tags";
+import { maxInstanceTags, requiredTagCount } from "../lib/instance/tags";
 import { extraConfig } from "./extra-config";
-import { cidrContains, getAddressRange } from "../lib/ip";
+import { cidrContains, getAddressRange } from "../lib/util/ip";
 import { IssueReporter, Path, rule } from "./validation";
 import {
   cidr,

@@ -1,7 +1,7 @@
 import { listConfigKeys } from "../lib/consul/config/keys";
 import { findConfigOverrides } from "../lib/consul/config/overrides";
 import { ConfigEntry, ConfigTree, listConfigEntries } from "../lib/consul/config/tree";
-import { formatDocsPath } from "../lib/hints";
+import { formatDocsPath } from "../lib/util/hints";
 import { findClosest } from "./suggestion";
 
 /** Consul's own examples capitalize the keys of these blocks, and the stack sets none of them. */

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { formatDocsPath } from "../lib/hints";
+import { formatDocsPath } from "../lib/util/hints";
 import { extraConfig } from "./extra-config";
 import { bytes, image, podMetadata, resources, secretName, tolerations } from "./kubernetes-values";
 import { rule } from "./validation";

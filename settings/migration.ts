@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { findSigner, parseCertificates, parsePrivateKey } from "../lib/consul/migration/legacy-ca";
-import { formatDocsPath } from "../lib/hints";
+import { formatDocsPath } from "../lib/util/hints";
 import { rule } from "./validation";
 import { flag, ipv4, list, oneOf, secret, text } from "./values";
 

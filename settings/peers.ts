@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { isWidePublicCidr } from "../lib/ip";
+import { isWidePublicCidr } from "../lib/util/ip";
 import { IssueReporter, reportDuplicates, rule } from "./validation";
 import { cidr, dnsLabel, flag, list, text } from "./values";
 

@@ -1,9 +1,9 @@
 import { getRegionOfZone } from "../lib/alicloud/regions";
 import { listConfigEntries } from "../lib/consul/config/tree";
 import { areAclsEnabled } from "../lib/consul/migration/compatibility";
-import { listServerPods } from "../lib/consul/pod/pod";
+import { listServerPods } from "../lib/pod/pod";
 import { isNewer, oldestSupportedVersion, supportsPolicyBinding } from "../lib/consul/versions/releases";
-import { formatDocsPath } from "../lib/hints";
+import { formatDocsPath } from "../lib/util/hints";
 import { getRamNames, getServersRegion, parseRrsaClusterId } from "./backups";
 import { clusterAccessError, cluster as clusterSchema } from "./cluster";
 import { expectedApiServer } from "./logins";

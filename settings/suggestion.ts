@@ -1,5 +1,5 @@
 import { distance } from "fastest-levenshtein";
-import { formatDocsPath } from "../lib/hints";
+import { formatDocsPath } from "../lib/util/hints";
 import { JsonSchema, listSettings } from "./json-schema";
 import { formatPath, Path } from "./validation";
 

@@ -1,7 +1,7 @@
 import { isIPv4 } from "net";
 import { z } from "zod";
 import { oldestSupportedVersion, validateRelease } from "../lib/consul/versions/releases";
-import { isCidr } from "../lib/ip";
+import { isCidr } from "../lib/util/ip";
 import { rule } from "./validation";
 
 // Reusable schemas for setting values. An `expected` parameter completes the error message "must be ...".

@@ -1,10 +1,10 @@
 import { canEncryptSystemDisk, isMainlandChina } from "../lib/alicloud/regions";
 import { listVersionWarnings } from "../lib/consul/versions/advisories";
 import { officialSources } from "../lib/consul/versions/releases";
-import { formatCommand, formatDocsPath } from "../lib/hints";
+import { formatCommand, formatDocsPath } from "../lib/util/hints";
 import { defaultCacheImage } from "../lib/node-cache/config";
 import { collectExtraConfigWarnings } from "./extra-config-warnings";
-import { isWidePublicCidr } from "../lib/ip";
+import { isWidePublicCidr } from "../lib/util/ip";
 import type { Settings } from "./schema";
 import { parseDuration } from "./values";
 

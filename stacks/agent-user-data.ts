@@ -1,6 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 import { combineJoinConfig } from "../components/agent-node";
-import { renderAgentUserData } from "../lib/consul/instance/agent-user-data";
+import { renderAgentUserData } from "../lib/instance/agent-user-data";
 import { Settings } from "../settings";
 import { getAgentExtraConfig } from "./existing-servers";
 import { Servers } from "./server-types";

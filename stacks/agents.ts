@@ -6,7 +6,7 @@ import { createClusterDns } from "../components/kubernetes/dns";
 import { LocalNode } from "../components/local/nodes";
 import { deriveAgentNodeId } from "../lib/consul/config/node-config";
 import { getLocalLayout } from "../lib/consul/config/local-layout";
-import { agentEndpoint, AppEndpoint, cacheEndpoint } from "../lib/kubernetes/app-endpoint";
+import { agentEndpoint, AppEndpoint, cacheEndpoint } from "../lib/apps/endpoint";
 import { getAgentExtraConfig } from "./existing-servers";
 import { Servers } from "./server-types";
 import { Stack } from "./stack";

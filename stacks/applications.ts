@@ -11,7 +11,7 @@ import { createLoginConfigMaps, createLogins } from "../components/kubernetes/lo
 import { createMonitoring } from "../components/kubernetes/monitoring";
 import { createSnapshotCronJob } from "../components/snapshots/cron-job";
 import { buildAppRules, listAppServices, metricsRules, snapshotRules } from "../lib/consul/acl/applications";
-import { getAccessName, getAppSecretName } from "../lib/resource-names";
+import { getAccessName, getAppSecretName } from "../lib/update/resource-names";
 import { Settings } from "../settings";
 import { Agents } from "./agents";
 import { connectToConsul } from "./contents";

@@ -3,7 +3,7 @@ import { existsSync } from "fs";
 import { ContentsFolder } from "../components/contents/folder";
 import { ContentsSync } from "../components/contents/sync";
 import type { AccessTokens } from "../components/kubernetes/access-tokens";
-import { resolveOutput } from "../components/resolve-output";
+import { resolveOutput } from "../components/pulumi/resolve-output";
 import type { Scope } from "../components/scope";
 import type { ConsulClient } from "../lib/consul/api/client";
 import { configuredFolders, DesiredState, loadDesiredState } from "../lib/contents/desired";

@@ -1,8 +1,8 @@
 import * as pulumi from "@pulumi/pulumi";
-import { withRejectionHandlers } from "../components/error-reporting";
+import { withRejectionHandlers } from "../components/pulumi/error-reporting";
 import { createLog, runAfter, unlessPreview } from "../components/lifecycle";
 import { recordClusterId } from "../components/snapshots/cluster-id";
-import { formatDataLoss, isForeignCluster, LiveCluster, readCluster } from "../lib/consul/snapshots/cluster";
+import { formatDataLoss, isForeignCluster, LiveCluster, readCluster } from "../lib/snapshots/cluster";
 import { Host, Transport } from "../lib/transport/transport";
 import { runStep } from "../lib/update/run";
 import { steps } from "../lib/update/steps";

@@ -1,6 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
-import { formatDocsPath } from "../lib/hints";
-import { daysUntil } from "../lib/timestamp";
+import { formatDocsPath } from "../lib/util/hints";
+import { daysUntil } from "../lib/util/timestamp";
 import type { Expiry } from "./outputs";
 
 export function countDaysLeft(expiry: Expiry): Record<keyof Expiry, number> {

@@ -1,10 +1,10 @@
 import * as pulumi from "@pulumi/pulumi";
-import { withRejectionHandlers } from "../components/error-reporting";
+import { withRejectionHandlers } from "../components/pulumi/error-reporting";
 import { createLog, runAfter, unlessPreview } from "../components/lifecycle";
 import { Peers } from "../components/peers";
-import { trackRevision } from "../components/revision";
-import { mayHaveSyncedPeers } from "../lib/consul/peering/sync";
-import { digestOf } from "../lib/contents/model";
+import { trackRevision } from "../components/pulumi/revision";
+import { mayHaveSyncedPeers } from "../lib/peering/sync";
+import { digestOf } from "../lib/consul/kinds/model";
 import type { Host } from "../lib/transport/transport";
 import { runStep } from "../lib/update/run";
 import { steps } from "../lib/update/steps";

@@ -3,7 +3,7 @@ import { ClusterAccess } from "../components/kubernetes/cluster";
 import { Scope } from "../components/scope";
 import { Cloud } from "../lib/alicloud/cloud";
 import { StackName } from "../lib/consul/acl/applications";
-import { createPodTransport } from "../lib/transport/pod-transport";
+import { createPodTransport } from "../lib/kubernetes/pod-transport";
 import { Settings } from "../settings";
 
 /** The context that every part of a deployment is created in. */

@@ -1,7 +1,7 @@
 import { getKubeconfig } from "../../lib/alicloud/ack-queries";
 import { createCloudApi } from "../../lib/alicloud/api";
 import type { CloudConfig } from "../../lib/alicloud/config";
-import { findAckContext, KubectlOptions } from "../../lib/transport/kubectl";
+import { findAckContext, KubectlOptions } from "../../lib/kubernetes/kubectl";
 
 /** The settings of `consul:cluster` that say how to reach the cluster. */
 type ClusterLocation = KubectlOptions & {

@@ -3,7 +3,7 @@
 import type { GossipKeys } from "../../lib/consul/config/gossip";
 import type { ManagementTokens } from "../../lib/consul/acl/management-token";
 import { encodeGossipKey, formatTokenUuid } from "../../lib/consul/config/secrets";
-import { getTrustName, parseGeneration, getTrustResourceNames } from "../../lib/resource-names";
+import { getTrustName, parseGeneration, getTrustResourceNames } from "../../lib/update/resource-names";
 import type { StackOutputs } from "./stack";
 import type { State } from "./state";
 

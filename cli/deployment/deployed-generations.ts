@@ -10,7 +10,7 @@ import {
   parseGeneration,
   parseTokenHolder,
   getTrustResourceNames,
-} from "../../lib/resource-names";
+} from "../../lib/update/resource-names";
 import type { Generations, OverlappingGenerations } from "./generations";
 import { getStackOutputs, State } from "./state";
 

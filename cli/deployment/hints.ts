@@ -1,6 +1,6 @@
 // The parts of a message that depend on which deployment it is about.
 
-import { formatCommand } from "../../lib/hints";
+import { formatCommand } from "../../lib/util/hints";
 import { ClusterDirectory } from "../local-cluster/cluster-directory";
 import type { Stack } from "./stack";
 

@@ -1,4 +1,4 @@
-import { defaultClusterName } from "../../lib/resource-names";
+import { defaultClusterName } from "../../lib/update/resource-names";
 import { connectToSupervisor } from "../local-cluster/control";
 import { Credentials, findCredentials } from "./credentials";
 import type { Deployment } from "./deployment";

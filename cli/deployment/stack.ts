@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from "fs";
 import { join } from "path";
 import { promisify } from "util";
 import { CloudConfig } from "../../lib/alicloud/config";
-import { formatCommand, packaged } from "../../lib/hints";
+import { formatCommand, packaged } from "../../lib/util/hints";
 import { loadCloudConfig, readSettings, parseSettings, PlainSettings } from "../../settings";
 import type * as contract from "../../stacks/outputs";
 import { ClusterDirectory, readRunState } from "../local-cluster/cluster-directory";

@@ -1,5 +1,5 @@
 import type * as rpc from "@pulumi/pulumi/runtime/rpc";
-import { getClusterIdResourceName } from "../../lib/resource-names";
+import { getClusterIdResourceName } from "../../lib/update/resource-names";
 import { cloudKeys } from "../../settings/cloud";
 
 // Repeated here, because the SDK is slow to load. Their types keep them equal to the SDK's.

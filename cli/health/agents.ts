@@ -1,4 +1,4 @@
-import { formatCommand } from "../../lib/hints";
+import { formatCommand } from "../../lib/util/hints";
 import { findLogFile, formatAgentsDeployHint, formatStackOptions } from "../deployment/hints";
 import type { Stack } from "../deployment/stack";
 import type { QueryResults } from "./query";

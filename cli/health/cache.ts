@@ -1,10 +1,10 @@
-import { AgentDaemonSet, DaemonSetRef } from "../../lib/agent-rollout/daemon-set";
-import type { RolloutState } from "../../lib/agent-rollout/plan";
-import type { AgentPod } from "../../lib/agent-rollout/pod-status";
+import { AgentDaemonSet, DaemonSetRef } from "../../lib/update/agents/daemon-set";
+import type { RolloutState } from "../../lib/update/agents/plan";
+import type { AgentPod } from "../../lib/update/agents/pod-status";
 import { connectToApi, hasStatus, KubernetesApi } from "../../lib/kubernetes/api";
 import { buildLabels } from "../../lib/kubernetes/labels";
 import { cacheName } from "../../lib/node-cache/config";
-import { Pending, poll } from "../../lib/poll";
+import { Pending, poll } from "../../lib/util/poll";
 import { isCacheEnabled } from "../../settings/node-cache";
 import { createDeployment, Deployment } from "../deployment/deployment";
 import { formatDeployHint } from "../deployment/hints";

@@ -1,8 +1,8 @@
 // Finds a split or diverged cluster, which servers cause if they return with their old data after `recover`.
 
 import { getSamples, Server } from "../../lib/consul/quorum";
-import { formatCommand } from "../../lib/hints";
-import { Pending, poll } from "../../lib/poll";
+import { formatCommand } from "../../lib/util/hints";
+import { Pending, poll } from "../../lib/util/poll";
 import type { CommandResult, Host } from "../../lib/transport/transport";
 import type { Servers } from "../deployment/servers/servers";
 import type { Check } from "../report/finding";

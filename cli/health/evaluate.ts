@@ -1,5 +1,5 @@
 import { formatMissingTokenWarning } from "../../lib/consul/acl/without-token";
-import { formatDocsPath } from "../../lib/hints";
+import { formatDocsPath } from "../../lib/util/hints";
 import type { Stack } from "../deployment/stack";
 import { Finding, withRunbook } from "../report/finding";
 import { findAgentProblems } from "./agents";

@@ -1,6 +1,6 @@
 import { X509Certificate } from "crypto";
-import { formatDocsPath } from "../../lib/hints";
-import { daysUntil } from "../../lib/timestamp";
+import { formatDocsPath } from "../../lib/util/hints";
+import { daysUntil } from "../../lib/util/timestamp";
 import type { StackOutputs } from "../deployment/stack";
 import type { Finding } from "../report/finding";
 

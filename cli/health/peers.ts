@@ -1,4 +1,4 @@
-import { formatCommand } from "../../lib/hints";
+import { formatCommand } from "../../lib/util/hints";
 import { Host, runOnAnyHost, Transport } from "../../lib/transport/transport";
 import type { Stack } from "../deployment/stack";
 

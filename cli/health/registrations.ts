@@ -5,9 +5,9 @@ import { isIP } from "net";
 import { listAppServices } from "../../lib/consul/acl/applications";
 import { shellQuote } from "../../lib/consul/commands";
 import { getSpringPermissions } from "../../lib/consul/acl/presets";
-import { escapeControlCharacters } from "../../lib/escape";
+import { escapeControlCharacters } from "../../lib/util/escape";
 import { buildLabels } from "../../lib/kubernetes/labels";
-import { getAppSecretName } from "../../lib/resource-names";
+import { getAppSecretName } from "../../lib/update/resource-names";
 import type { Settings } from "../../settings";
 
 type App = Pick<NonNullable<Settings["apps"]>[number], "name" | "namespace" | "services" | "preset">;

@@ -4,7 +4,7 @@
 import { parseResponse } from "../../lib/consul/api/client";
 import { connectToApi } from "../../lib/kubernetes/api";
 import { isBeingRemoved, KubernetesNode } from "../../lib/kubernetes/node";
-import { Pending, poll } from "../../lib/poll";
+import { Pending, poll } from "../../lib/util/poll";
 import { createDeployment, Deployment } from "../deployment/deployment";
 import { readAgentStacks } from "../deployment/servers-stack";
 import { formatAgentList } from "./agents";

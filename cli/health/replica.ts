@@ -1,8 +1,8 @@
-import { maxSnapshotAgeIntervals } from "../../lib/consul/snapshots/snapshots";
+import { maxSnapshotAgeIntervals } from "../../lib/snapshots/snapshots";
 import { getOssEndpoint } from "../../lib/alicloud/endpoints";
-import { parseSnapshotTime } from "../../lib/consul/snapshots/files";
-import { formatDocsPath } from "../../lib/hints";
-import { withTimeout } from "../../lib/poll";
+import { parseSnapshotTime } from "../../lib/snapshots/files";
+import { formatDocsPath } from "../../lib/util/hints";
+import { withTimeout } from "../../lib/util/poll";
 import type { BackupsSettings } from "../../settings";
 import { Bucket } from "../deployment/bucket";
 import type { DeploymentOptions } from "../deployment/deployment";

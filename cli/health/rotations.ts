@@ -1,6 +1,6 @@
 // What a rotation can leave behind: services that were registered with a revoked token, and an outdated stack file.
 
-import { formatDocsPath } from "../../lib/hints";
+import { formatDocsPath } from "../../lib/util/hints";
 import { CommandResult, Host, runOnHost, Transport } from "../../lib/transport/transport";
 import { describeReverts, findReverts } from "../deployment/generations";
 import type { Stack } from "../deployment/stack";

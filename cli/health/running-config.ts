@@ -1,5 +1,5 @@
 import { findConfigDrift } from "../../lib/consul/config/drift";
-import { formatDocsPath } from "../../lib/hints";
+import { formatDocsPath } from "../../lib/util/hints";
 import { formatDeployHint } from "../deployment/hints";
 import type { Stack } from "../deployment/stack";
 import { Finding, withRunbook } from "../report/finding";

@@ -1,6 +1,6 @@
 import { Blocker, checkQuorum, formatBlocker, getSamples, Sample, sampling } from "../../lib/consul/quorum";
 import { isSameVersion } from "../../lib/consul/versions/releases";
-import { formatCommand, formatDocsPath } from "../../lib/hints";
+import { formatCommand, formatDocsPath } from "../../lib/util/hints";
 import { formatDeployHint, formatStackOptions } from "../deployment/hints";
 import type { Stack } from "../deployment/stack";
 import { Finding, withRunbook } from "../report/finding";

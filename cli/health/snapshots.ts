@@ -1,4 +1,4 @@
-import { maxSnapshotAgeIntervals } from "../../lib/consul/snapshots/snapshots";
+import { maxSnapshotAgeIntervals } from "../../lib/snapshots/snapshots";
 import type { BackupsSettings } from "../../settings";
 import { countHours, hourMs } from "../snapshots/age";
 import type { QueriedServer } from "./query";

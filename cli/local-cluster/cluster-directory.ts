@@ -5,11 +5,11 @@ import { getKeyringPaths } from "../../lib/consul/config/gossip";
 import { getLocalLayout } from "../../lib/consul/config/local-layout";
 import { ConsulNode, stableJson } from "../../lib/consul/node";
 import { supportsConfigKey } from "../../lib/consul/config/versioned-keys";
-import { formatCommand } from "../../lib/hints";
-import { Pending, poll } from "../../lib/poll";
+import { formatCommand } from "../../lib/util/hints";
+import { Pending, poll } from "../../lib/util/poll";
 import { ignoreClusterFiles, ignoreInGit, isNodeDirectory } from "../project/git-ignore";
 import type { ConsulBinary } from "../tools/consul-binary";
-import { getProcessIdentity } from "../../lib/process-identity";
+import { getProcessIdentity } from "../../lib/util/process-identity";
 import { ProcessId } from "./processes";
 
 /** The contents of run.json. It acts as a lock, and lets the next supervisor find orphaned node processes. */

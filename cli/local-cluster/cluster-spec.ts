@@ -4,7 +4,7 @@ import type { AclObject } from "../../lib/consul/acl/objects";
 import type { GossipKeys } from "../../lib/consul/config/gossip";
 import type { ManagementTokens } from "../../lib/consul/acl/management-token";
 import type { ConsulNode } from "../../lib/consul/node";
-import type { Peer } from "../../lib/consul/peering/model";
+import type { Peer } from "../../lib/peering/model";
 import { runProgram } from "../offline/run-program";
 import { selectOutputs } from "./outputs";
 import type { LocalProviders } from "./providers";

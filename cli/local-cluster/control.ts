@@ -10,7 +10,7 @@ import { join } from "path";
 import { createInterface } from "readline";
 import { text } from "stream/consumers";
 import { listHeldLocks, parseLockIds, readInheritedLocks } from "../../lib/consul/lock/operation-lock";
-import { formatCommand } from "../../lib/hints";
+import { formatCommand } from "../../lib/util/hints";
 import type { Credentials } from "../deployment/credentials";
 import type { Deployer } from "../operation/deployer";
 import { readRunState } from "./cluster-directory";

@@ -2,7 +2,7 @@ import { resolve } from "path";
 import { renderPlainCommand } from "../../lib/consul/commands";
 import { ports } from "../../lib/consul/config/node-config";
 import { execute } from "../../lib/transport/execute";
-import { runOnEachHost } from "../../lib/transport/pod-transport";
+import { runOnEachHost } from "../../lib/kubernetes/pod-transport";
 import type { Transport } from "../../lib/transport/transport";
 
 /**

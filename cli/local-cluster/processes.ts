@@ -5,7 +5,7 @@ import { closeSync, openSync } from "fs";
 import { createServer } from "net";
 import { ports } from "../../lib/consul/config/node-config";
 import type { ConsulNode } from "../../lib/consul/node";
-import { getProcessIdentity } from "../../lib/process-identity";
+import { getProcessIdentity } from "../../lib/util/process-identity";
 
 /** Identifies a process even if its PID is reused later. Stored in run.json. */
 export interface ProcessId {

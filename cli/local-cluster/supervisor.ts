@@ -5,7 +5,7 @@ import type { AclObject } from "../../lib/consul/acl/objects";
 import { ports } from "../../lib/consul/config/node-config";
 import type { ConsulNode } from "../../lib/consul/node";
 import { getRolloutTarget, RolloutTarget, validateTargetChange } from "../../lib/consul/versions/upgrade";
-import { Pending, poll } from "../../lib/poll";
+import { Pending, poll } from "../../lib/util/poll";
 import type { PlainSettings } from "../../settings";
 import { getGenerations } from "../deployment/generations";
 import { loadPlaintextConfig } from "../project/stack-file";

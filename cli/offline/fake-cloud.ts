@@ -1,7 +1,7 @@
 import { generateKeyPairSync } from "crypto";
 import { Cloud, PowerAction } from "../../lib/alicloud/cloud";
 import { Command, probeQuorum } from "../../lib/consul/commands";
-import { listServerPods } from "../../lib/consul/pod/pod";
+import { listServerPods } from "../../lib/pod/pod";
 import { Sample, sampling } from "../../lib/consul/quorum";
 import { CommandResult, Host, Transport } from "../../lib/transport/transport";
 

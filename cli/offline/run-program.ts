@@ -1,8 +1,8 @@
 import * as pulumi from "@pulumi/pulumi";
 import { MockMonitor } from "@pulumi/pulumi/runtime/mocks";
-import { skipPromiseStackTraces } from "../../components/promise-stacks";
+import { skipPromiseStackTraces } from "../../components/pulumi/promise-stacks";
 import { Cloud } from "../../lib/alicloud/cloud";
-import { expandConfigTags } from "../../lib/consul/instance/tags";
+import { expandConfigTags } from "../../lib/instance/tags";
 import { Transport } from "../../lib/transport/transport";
 import { loadSettings, Settings } from "../../settings";
 import { createConsulStack } from "../../stacks/consul";

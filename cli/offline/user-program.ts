@@ -2,7 +2,7 @@ import { createHash } from "crypto";
 import { existsSync } from "fs";
 import { createRequire } from "module";
 import { join, resolve } from "path";
-import { packaged } from "../../lib/hints";
+import { packaged } from "../../lib/util/hints";
 import { useFakeTransports } from "../../stacks/component/transports";
 import { createFakePodTransport } from "./fake-cloud";
 import { recommendedVersion } from "../../lib/consul/versions/releases";

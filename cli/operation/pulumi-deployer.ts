@@ -1,7 +1,7 @@
 import { ConcurrentUpdateError, EngineEvent, LocalWorkspace, Stack, Workspace } from "@pulumi/pulumi/automation";
 import { hostname } from "os";
 import { inheritedLocksVariable, listHeldLocks } from "../../lib/consul/lock/operation-lock";
-import { getProcessIdentity } from "../../lib/process-identity";
+import { getProcessIdentity } from "../../lib/util/process-identity";
 import { runPulumi } from "../deployment/stack";
 import { projectDir } from "../project/paths";
 import type { Deployer } from "./deployer";

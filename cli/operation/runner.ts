@@ -6,8 +6,8 @@ import {
   LockUnavailableError,
   OperationLock,
 } from "../../lib/consul/lock/operation-lock";
-import { retryTransient } from "../../lib/contents/retry";
-import { formatCommand } from "../../lib/hints";
+import { retryTransient } from "../../lib/consul/api/retry";
+import { formatCommand } from "../../lib/util/hints";
 import type { Deployment } from "../deployment/deployment";
 import { throwAsUsageError, UsageError } from "../framework/command";
 import { decideOnPlan, PlanOptions } from "../framework/confirm";

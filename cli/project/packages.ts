@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from "fs";
 import { basename, dirname, join } from "path";
-import { packaged } from "../../lib/hints";
+import { packaged } from "../../lib/util/hints";
 import { readProject } from "./stack-file";
 
 // Finds out how a project's packages are installed. In a workspace, the lockfile and node_modules are above the project.

@@ -1,5 +1,5 @@
 import { join } from "path";
-import { packaged } from "../../lib/hints";
+import { packaged } from "../../lib/util/hints";
 
 /** The root of this program: the repository in a clone, dist/ in the installed package. */
 export const programDir = join(__dirname, "../..");

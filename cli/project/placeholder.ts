@@ -1,4 +1,4 @@
-import { unresolvedHost } from "../../lib/consul/alerts/formats";
+import { unresolvedHost } from "../../lib/alerts/formats";
 import { jsonSchema } from "../../settings";
 import { listSettings } from "../../settings/json-schema";
 

@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, readFileSync } from "fs";
 import { basename, extname, join } from "path";
-import { packaged } from "../../lib/hints";
+import { packaged } from "../../lib/util/hints";
 import { jsonSchema } from "../../settings";
 import type { JsonSchema } from "../../settings/json-schema";
 import { findProjectFile } from "../../settings/project-file";

@@ -1,6 +1,6 @@
 import type { Command, OptionValues } from "@commander-js/extra-typings";
 import { constants } from "os";
-import { escapeControlCharacters } from "../../lib/escape";
+import { escapeControlCharacters } from "../../lib/util/escape";
 import { defineCommand, Invocation, Subcommand } from "../framework/command";
 import { stdoutHasColours } from "../framework/output";
 import { Finding, FindingStatus, hasFailure } from "./finding";

@@ -1,9 +1,9 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
-import { parsePendingRestore } from "../../lib/consul/restore/records";
+import { parsePendingRestore } from "../../lib/restore/records";
 import { shortDigest } from "../../lib/consul/config/secrets";
-import { ClusterIdentity, formatDataLoss, isForeignCluster, readCluster } from "../../lib/consul/snapshots/cluster";
-import { formatDocsPath } from "../../lib/hints";
+import { ClusterIdentity, formatDataLoss, isForeignCluster, readCluster } from "../../lib/snapshots/cluster";
+import { formatDocsPath } from "../../lib/util/hints";
 import { Transport } from "../../lib/transport/transport";
 import type { Stack } from "../deployment/stack";
 import { LocalProviders } from "../local-cluster/providers";

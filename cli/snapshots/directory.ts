@@ -1,5 +1,5 @@
 import { resolve } from "path";
-import { serverSnapshotDirs } from "../../lib/consul/snapshots/snapshots";
+import { serverSnapshotDirs } from "../../lib/snapshots/snapshots";
 import type { Deployment } from "../deployment/deployment";
 import { getLocalSnapshotDir } from "./data-loss";
 

@@ -1,4 +1,4 @@
-import { SnapshotCounts } from "../../lib/consul/snapshots/summary";
+import { SnapshotCounts } from "../../lib/snapshots/summary";
 
 export function formatBytes(bytes: number): string {
   const units = ["B", "KB", "MB", "GB"];

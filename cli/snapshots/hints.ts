@@ -1,10 +1,10 @@
 // The commands that finish and undo a restore.
 
 import { shellQuote } from "../../lib/consul/commands";
-import { PendingRestore } from "../../lib/consul/restore/records";
-import { pendingRestoreKey } from "../../lib/consul/snapshots/cluster";
-import { escapeControlCharacters } from "../../lib/escape";
-import { formatCommand } from "../../lib/hints";
+import { PendingRestore } from "../../lib/restore/records";
+import { pendingRestoreKey } from "../../lib/snapshots/cluster";
+import { escapeControlCharacters } from "../../lib/util/escape";
+import { formatCommand } from "../../lib/util/hints";
 
 /** @param pending undefined if the record cannot be parsed */
 export function describeUnfinishedRestore(pending: PendingRestore | undefined, stack: string): string {

@@ -1,10 +1,10 @@
 import { existsSync, readdirSync, statSync } from "fs";
 import { copyFile } from "fs/promises";
 import { basename, join } from "path";
-import { groupBy, mapConcurrently } from "../../lib/collections";
-import { parseSnapshotFiles, parseSnapshotTime } from "../../lib/consul/snapshots/files";
-import { snapshotCronJob } from "../../lib/consul/snapshots/snapshots";
-import { summarizeSnapshot } from "../../lib/consul/snapshots/summary";
+import { groupBy, mapConcurrently } from "../../lib/util/collections";
+import { parseSnapshotFiles, parseSnapshotTime } from "../../lib/snapshots/files";
+import { snapshotCronJob } from "../../lib/snapshots/snapshots";
+import { summarizeSnapshot } from "../../lib/snapshots/summary";
 import { Host, runOnAnyHost } from "../../lib/transport/transport";
 import { Bucket } from "../deployment/bucket";
 import { SnapshotContext } from "./context";

@@ -1,9 +1,9 @@
 import { existsSync } from "fs";
-import { CorruptSnapshotError, isTarFile } from "../../lib/consul/snapshots/archive";
-import { isForeignCluster } from "../../lib/consul/snapshots/cluster";
-import { manualRestoreHint } from "../../lib/consul/snapshots/compatibility";
-import { SnapshotSummary, summarizeSnapshot } from "../../lib/consul/snapshots/summary";
-import { formatCommand } from "../../lib/hints";
+import { CorruptSnapshotError, isTarFile } from "../../lib/snapshots/archive";
+import { isForeignCluster } from "../../lib/snapshots/cluster";
+import { manualRestoreHint } from "../../lib/snapshots/compatibility";
+import { SnapshotSummary, summarizeSnapshot } from "../../lib/snapshots/summary";
+import { formatCommand } from "../../lib/util/hints";
 import { UsageError } from "../framework/command";
 import { showProgress } from "../framework/output";
 import { SnapshotContext } from "./context";

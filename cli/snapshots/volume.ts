@@ -1,7 +1,7 @@
 import { randomBytes } from "crypto";
-import { snapshotCronJob } from "../../lib/consul/snapshots/snapshots";
+import { snapshotCronJob } from "../../lib/snapshots/snapshots";
 import { PodSpec } from "../../lib/kubernetes/pod";
-import * as kubectl from "../../lib/transport/kubectl";
+import * as kubectl from "../../lib/kubernetes/kubectl";
 import { Host } from "../../lib/transport/transport";
 import type { Deployment } from "../deployment/deployment";
 import { showProgress } from "../framework/output";

@@ -6,7 +6,7 @@ import { homedir } from "os";
 import { delimiter, dirname, join, resolve } from "path";
 import { promisify } from "util";
 import { isNewer, oldestSupportedVersion, pinnedVersion, validateRelease } from "../../lib/consul/versions/releases";
-import { formatCommand } from "../../lib/hints";
+import { formatCommand } from "../../lib/util/hints";
 import { buildGoTool, consulTool, getCacheHome, readGoToolVersion } from "./go-build";
 import type { Progress } from "./progress";
 import { downloadFile, findChecksum, releaseFiles, sha256 } from "./release";

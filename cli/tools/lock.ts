@@ -1,7 +1,7 @@
 import { existsSync, rmSync } from "fs";
 import { mkdir, readFile, rm, stat, utimes, writeFile } from "fs/promises";
 import { dirname } from "path";
-import { Pending, poll } from "../../lib/poll";
+import { Pending, poll } from "../../lib/util/poll";
 
 const heartbeatIntervalMs = 5_000;
 const staleAfterMs = 30_000;

@@ -2,7 +2,7 @@ import * as pulumi from "@pulumi/pulumi";
 import type { ConsulClient } from "../../lib/consul/api/client";
 import { legacyItems, LegacyState } from "../../lib/contents/attach";
 import type { DesiredState } from "../../lib/contents/desired";
-import { DeclaredItem, kinds } from "../../lib/contents/model";
+import { DeclaredItem, kinds } from "../../lib/consul/kinds/model";
 import { runStep } from "../../lib/update/run";
 import { steps } from "../../lib/update/steps";
 import { createLog } from "../lifecycle";

@@ -1,9 +1,9 @@
 import * as pulumi from "@pulumi/pulumi";
-import { getUpdateEffect, InstanceDiff, UpdateEffect } from "../../lib/consul/instance/diff";
-import { expandConfigTags, Tags } from "../../lib/consul/instance/tags";
-import { findChangedFiles, UserData } from "../../lib/consul/instance/user-data";
+import { getUpdateEffect, InstanceDiff, UpdateEffect } from "../../lib/instance/diff";
+import { expandConfigTags, Tags } from "../../lib/instance/tags";
+import { findChangedFiles, UserData } from "../../lib/instance/user-data";
 import { stableJson } from "../../lib/consul/node";
-import { resolveOutput } from "../resolve-output";
+import { resolveOutput } from "../pulumi/resolve-output";
 
 export type Inputs = Readonly<Record<string, unknown>>;
 

@@ -1,7 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
-import { findMovedServers, formatPlacementTag, ServerPlacement } from "../../lib/consul/instance/placement";
+import { findMovedServers, formatPlacementTag, ServerPlacement } from "../../lib/instance/placement";
 import { fingerprint, splitFingerprints } from "../../lib/consul/config/secrets";
-import { formatCommand, formatDocsPath } from "../../lib/hints";
+import { formatCommand, formatDocsPath } from "../../lib/util/hints";
 import { EcsServersSettings } from "../../settings";
 import { createHook } from "../lifecycle";
 

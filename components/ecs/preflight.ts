@@ -1,5 +1,5 @@
-import { getInstanceLayout } from "../../lib/consul/instance/layout";
-import { getEcsResourceNames } from "../../lib/resource-names";
+import { getInstanceLayout } from "../../lib/consul/config/instance-layout";
+import { getEcsResourceNames } from "../../lib/update/resource-names";
 import { ClusterState, getName, listStored } from "../../lib/update/guards/state";
 import { checkLiveCluster, listCheckedValues } from "../../lib/update/servers";
 import { EcsServersSettings } from "../../settings";

@@ -2,8 +2,8 @@ import * as pulumi from "@pulumi/pulumi";
 import { Cloud } from "../../lib/alicloud/cloud";
 import { checkLiveChange, checkPlannedChange, InstanceChange } from "../../lib/alicloud/instance-change";
 import { revokeTokens } from "../../lib/consul/commands";
-import type { Tags } from "../../lib/consul/instance/tags";
-import { UserData } from "../../lib/consul/instance/user-data";
+import type { Tags } from "../../lib/instance/tags";
+import { UserData } from "../../lib/instance/user-data";
 import { getRolloutTarget, RolloutTarget } from "../../lib/consul/versions/upgrade";
 import {
   checkTargetChange,
@@ -17,7 +17,7 @@ import { runStep } from "../../lib/update/run";
 import { steps } from "../../lib/update/steps";
 import type { EcsUpdate } from "../../lib/update/update";
 import { createHook, createLog, runAfter, unlessPreview } from "../lifecycle";
-import { resolveOutput } from "../resolve-output";
+import { resolveOutput } from "../pulumi/resolve-output";
 import { createTrustReaders, retireCredentialsAfter, RolloutArgs } from "../servers/rollout";
 import { logPlannedEffect, readInstanceDiff, readTags } from "./instance-diff";
 

@@ -1,10 +1,10 @@
 import * as pulumi from "@pulumi/pulumi";
-import type { AlertConfig } from "../../lib/consul/alerts/alerts";
+import type { AlertConfig } from "../../lib/alerts/alerts";
 import { ServerConfig } from "../../lib/consul/config/node-config";
-import { userDataLimit } from "../../lib/consul/instance/boothook";
-import { getInstanceLayout } from "../../lib/consul/instance/layout";
-import { createSample, estimateRotationSize } from "../../lib/consul/instance/rotation-size";
-import { renderUserData, UserData } from "../../lib/consul/instance/user-data";
+import { userDataLimit } from "../../lib/instance/boothook";
+import { getInstanceLayout } from "../../lib/consul/config/instance-layout";
+import { createSample, estimateRotationSize } from "../../lib/instance/rotation-size";
+import { renderUserData, UserData } from "../../lib/instance/user-data";
 import { normalizeBundle } from "../../lib/consul/migration/legacy-ca";
 import { EcsServersSettings, Settings } from "../../settings";
 import { describeServer } from "../server-node";

@@ -10,8 +10,8 @@ import { getRetryWindowMs } from "../../lib/alicloud/retry";
 import { findActiveContext, renderExecCredential, renderExecKubeconfig } from "../../lib/kubernetes/kubeconfig";
 import { cloudKeys, loadCloudConfig } from "../../settings/cloud";
 import { getCloudSettings } from "../cloud-settings";
-import { isMocked } from "../mocks";
-import { explicitProviders } from "../providers";
+import { isMocked } from "../pulumi/mocks";
+import { explicitProviders } from "../pulumi/providers";
 import { Scope } from "../scope";
 
 const packagedPlugin = "consul-alicloud/dist/cli/ack-credentials";

@@ -5,8 +5,8 @@ import {
   buildReloadedFiles,
   buildStartupFiles,
   reloadStateDir,
-} from "../../lib/consul/pod/agent-files";
-import { reloadablePodLayout } from "../../lib/consul/pod/pod";
+} from "../../lib/pod/agent-files";
+import { reloadablePodLayout } from "../../lib/pod/pod";
 import { connectToApi } from "../../lib/kubernetes/api";
 import { runStep } from "../../lib/update/run";
 import { steps } from "../../lib/update/steps";

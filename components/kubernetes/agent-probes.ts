@@ -1,6 +1,6 @@
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import { ports } from "../../lib/consul/config/node-config";
-import { podLayout } from "../../lib/consul/pod/pod";
+import { podLayout } from "../../lib/pod/pod";
 import { readScript, stripComments } from "../../lib/consul/scripts";
 import { dnsServiceName } from "./dns";
 

@@ -7,8 +7,8 @@ import {
   configImportToken,
   SpringDiscovery,
   Variables,
-} from "../../lib/consul/spring-environment";
-import { agentEndpoint, AppEndpoint } from "../../lib/kubernetes/app-endpoint";
+} from "../../lib/apps/spring-environment";
+import { agentEndpoint, AppEndpoint } from "../../lib/apps/endpoint";
 import { buildLabels } from "../../lib/kubernetes/labels";
 import { AppAccess, EnvVar, tokenEnvironment, TokenReference } from "./app-access";
 import { buildHookVariables, buildInitContainer, containerHooks } from "./app-hooks";

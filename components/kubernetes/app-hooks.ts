@@ -1,10 +1,10 @@
 import { readScript, stripComments } from "../../lib/consul/scripts";
-import { Variables } from "../../lib/consul/spring-environment";
+import { Variables } from "../../lib/apps/spring-environment";
 import { ContainerHooks, EnvVar, InitContainer } from "./app-access";
 
 /** The script is in the environment, so that a plain manifest gets it from a ConfigMap without mounting a volume. */
 export function buildHookVariables(): Variables {
-  return { CONSUL_POD_HOOK: stripComments(readScript("scripts/pod-hook.sh")) };
+  return { CONSUL_POD_HOOK: stripComments(readScript("apps/pod-hook.sh")) };
 }
 
 const buildCommand = (action: string) => ["sh", "-c", 'eval "$CONSUL_POD_HOOK"', "sh", action];

@@ -2,12 +2,12 @@
 // cache would cut all of them off from Consul. The agents' DaemonSet records that the cache is advertised, because a
 // delete hook or `protect` on the cache itself would also block `pulumi destroy`.
 import * as pulumi from "@pulumi/pulumi";
-import { formatDocsPath } from "../../lib/hints";
+import { formatDocsPath } from "../../lib/util/hints";
 import { cachePort } from "../../lib/node-cache/config";
 import { listStored } from "../../lib/update/guards/state";
 import { KubernetesAgentsSettings, Settings } from "../../settings";
 import { isCacheEnabled } from "../../settings/node-cache";
-import { resolveOutput } from "../resolve-output";
+import { resolveOutput } from "../pulumi/resolve-output";
 import type { Preflight } from "../update-guard";
 
 type Annotations = Readonly<Record<string, string>>;

@@ -1,7 +1,7 @@
 import { DaemonSet } from "@pulumi/kubernetes/apps/v1/daemonSet";
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
-import { resolveConsulImage } from "../../lib/consul/pod/image";
+import { resolveConsulImage } from "../../lib/pod/image";
 import {
   buildCacheFiles,
   cacheCommand,

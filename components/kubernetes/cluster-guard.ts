@@ -3,7 +3,7 @@ import { ClusterFingerprint, getClusterIdentifier } from "../../lib/kubernetes/c
 import { ClusterState, listStored, readInput } from "../../lib/update/guards/state";
 import { Settings } from "../../settings";
 import { formatUndoHint } from "../../settings/locations";
-import { resolveIfKnown } from "../resolve-output";
+import { resolveIfKnown } from "../pulumi/resolve-output";
 import type { Preflight } from "../update-guard";
 
 /** Rejects a move of server pods to another Kubernetes cluster. Agents may move, because they hold no data. */

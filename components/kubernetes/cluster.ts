@@ -1,12 +1,12 @@
 import { Secret } from "@pulumi/kubernetes/core/v1/secret";
 import { Provider, ProviderArgs } from "@pulumi/kubernetes/provider";
 import * as pulumi from "@pulumi/pulumi";
-import { getPullSecretName, resolveConsulImage } from "../../lib/consul/pod/image";
+import { getPullSecretName, resolveConsulImage } from "../../lib/pod/image";
 import type { ClusterFingerprint } from "../../lib/kubernetes/cluster-identity";
 import { getRegistryHost, renderDockerConfig } from "../../lib/kubernetes/pull-secret";
-import { KubectlOptions } from "../../lib/transport/kubectl";
+import { KubectlOptions } from "../../lib/kubernetes/kubectl";
 import { ClusterSettings, Settings } from "../../settings";
-import { resolveOutput } from "../resolve-output";
+import { resolveOutput } from "../pulumi/resolve-output";
 import { Scope } from "../scope";
 import { getAckKubeconfig } from "./ack-kubeconfig";
 import { createNamespace, relinquishNamespace } from "./namespace";

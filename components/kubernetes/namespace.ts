@@ -4,8 +4,8 @@ import * as pulumi from "@pulumi/pulumi";
 import { connectToApi, hasStatus } from "../../lib/kubernetes/api";
 import { ConnectOptions } from "../../lib/kubernetes/kubeconfig";
 import type { Settings } from "../../settings";
-import { isMocked } from "../mocks";
-import { resolveIfKnown, waitUntilRegistered } from "../resolve-output";
+import { isMocked } from "../pulumi/mocks";
+import { resolveIfKnown, waitUntilRegistered } from "../pulumi/resolve-output";
 import { Scope } from "../scope";
 
 interface NamespaceArgs {

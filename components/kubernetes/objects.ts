@@ -3,7 +3,7 @@ import { ServiceAccount } from "@pulumi/kubernetes/core/v1/serviceAccount";
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
 import { buildLabels } from "../../lib/kubernetes/labels";
-import { resolveOutput } from "../resolve-output";
+import { resolveOutput } from "../pulumi/resolve-output";
 import type { ClusterAccess } from "./cluster";
 
 /** Stops Pulumi from waiting for an object to become ready. For objects whose readiness says little about Consul. */

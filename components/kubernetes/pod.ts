@@ -3,10 +3,10 @@ import { Secret } from "@pulumi/kubernetes/core/v1/secret";
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
 import { stableJson } from "../../lib/consul/node";
-import { podLayout } from "../../lib/consul/pod/pod";
+import { podLayout } from "../../lib/pod/pod";
 import { shortDigest } from "../../lib/consul/config/secrets";
-import { recordFirstValue } from "../first-value";
-import { resolveIfKnown } from "../resolve-output";
+import { recordFirstValue } from "../pulumi/first-value";
+import { resolveIfKnown } from "../pulumi/resolve-output";
 import { PodImage, PodMetadataSettings } from "./cluster";
 import { Component, encodeSecretData } from "./objects";
 

@@ -10,10 +10,10 @@ import {
 } from "../../lib/kubernetes/cluster-identity";
 import { ConnectOptions, selectContext } from "../../lib/kubernetes/kubeconfig";
 import { ClusterSettings } from "../../settings";
-import { recordFirstValue } from "../first-value";
+import { recordFirstValue } from "../pulumi/first-value";
 import { createHook } from "../lifecycle";
-import { isMocked } from "../mocks";
-import { resolveIfKnown } from "../resolve-output";
+import { isMocked } from "../pulumi/mocks";
+import { resolveIfKnown } from "../pulumi/resolve-output";
 import { Scope } from "../scope";
 import { useCredentialPlugin } from "./ack-kubeconfig";
 

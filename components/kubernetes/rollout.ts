@@ -2,7 +2,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { aclOwners } from "../../lib/consul/acl/objects";
 import { applyAclObjects } from "../../lib/consul/commands";
 import { stableJson } from "../../lib/consul/node";
-import { podLayout } from "../../lib/consul/pod/pod";
+import { podLayout } from "../../lib/pod/pod";
 import { getRolloutTarget, RolloutTarget } from "../../lib/consul/versions/upgrade";
 import { listStored, readNamespace } from "../../lib/update/guards/state";
 import {

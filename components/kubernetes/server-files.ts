@@ -1,20 +1,20 @@
 import type { Secret } from "@pulumi/kubernetes/core/v1/secret";
 import * as pulumi from "@pulumi/pulumi";
 import { buildServerNode, ServerConfig } from "../../lib/consul/config/node-config";
-import { reloadablePodLayout, serverStatefulSetName } from "../../lib/consul/pod/pod";
+import { reloadablePodLayout, serverStatefulSetName } from "../../lib/pod/pod";
 import {
   buildServerPodCommand,
   buildServerSecretFiles,
   buildServerStartupFiles,
   listServerSecretItems,
-} from "../../lib/consul/pod/server-files";
+} from "../../lib/pod/server-files";
 import type { RolloutTarget } from "../../lib/consul/versions/upgrade";
 import { connectToApi, formatLabelSelector, hasStatus } from "../../lib/kubernetes/api";
 import { isPodReady, ObjectMeta, Pod } from "../../lib/kubernetes/pod";
 import { requestVolumeUpdates } from "../../lib/kubernetes/pod-api";
 import { runStep } from "../../lib/update/run";
 import { steps } from "../../lib/update/steps";
-import { resolveOutput } from "../resolve-output";
+import { resolveOutput } from "../pulumi/resolve-output";
 import { describeServer } from "../server-node";
 import { Trust } from "../trust";
 import { ClusterAccess } from "./cluster";

@@ -1,7 +1,7 @@
 import { Service } from "@pulumi/kubernetes/core/v1/service";
 import { Ingress } from "@pulumi/kubernetes/networking/v1/ingress";
 import { ports } from "../../lib/consul/config/node-config";
-import { apiServiceName, serverStatefulSetName } from "../../lib/consul/pod/pod";
+import { apiServiceName, serverStatefulSetName } from "../../lib/pod/pod";
 import { KubernetesServersSettings } from "../../settings";
 import { Component, skipAwait } from "./objects";
 

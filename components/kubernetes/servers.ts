@@ -3,8 +3,8 @@ import { PodDisruptionBudget } from "@pulumi/kubernetes/policy/v1/podDisruptionB
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
 import { ports, ServerConfig } from "../../lib/consul/config/node-config";
-import { resolveConsulImage } from "../../lib/consul/pod/image";
-import { podLayout, serverStatefulSetName } from "../../lib/consul/pod/pod";
+import { resolveConsulImage } from "../../lib/pod/image";
+import { podLayout, serverStatefulSetName } from "../../lib/pod/pod";
 import { watchdogDir } from "../../lib/consul/config/watchdog";
 import { buildLabels } from "../../lib/kubernetes/labels";
 import { Transport } from "../../lib/transport/transport";

@@ -3,8 +3,8 @@ import { PersistentVolumeClaim } from "@pulumi/kubernetes/core/v1/persistentVolu
 import type { Provider } from "@pulumi/kubernetes/provider";
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
-import { podLayout } from "../../lib/consul/pod/pod";
-import { getClaimName, nfsClaimName } from "../../lib/resource-names";
+import { podLayout } from "../../lib/pod/pod";
+import { getClaimName, nfsClaimName } from "../../lib/update/resource-names";
 import { KubernetesServersSettings } from "../../settings";
 import { Component, skipAwait } from "./objects";
 import { Mount } from "./pod";

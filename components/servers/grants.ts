@@ -4,7 +4,7 @@ import type { GrantsArgs } from "../../lib/update/changes/acl";
 import { runStep } from "../../lib/update/run";
 import { steps } from "../../lib/update/steps";
 import { createHook, createLog } from "../lifecycle";
-import { resolveOutput } from "../resolve-output";
+import { resolveOutput } from "../pulumi/resolve-output";
 
 /**
  * ACL policies and tokens that `pulumi up` applies through a server. The component has no children and creates nothing

@@ -7,7 +7,7 @@ import { retireCredentials } from "../../lib/update/servers";
 import { prefetchStaleCredentials } from "../../lib/update/stale-credentials";
 import type { ServersUpdate } from "../../lib/update/update";
 import { runAfter, unlessPreview } from "../lifecycle";
-import { resolveOutput } from "../resolve-output";
+import { resolveOutput } from "../pulumi/resolve-output";
 import type { Trust } from "../trust";
 
 export interface RolloutArgs extends Pick<ServersUpdate, "transport" | "settings" | "lock" | "pollIntervalMs"> {

@@ -1,5 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
-import { getClusterIdResourceName } from "../../lib/resource-names";
+import { getClusterIdResourceName } from "../../lib/update/resource-names";
 import { Scope } from "../scope";
 
 /**

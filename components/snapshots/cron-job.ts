@@ -3,9 +3,9 @@ import { PersistentVolumeClaim } from "@pulumi/kubernetes/core/v1/persistentVolu
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
 import { ports } from "../../lib/consul/config/node-config";
-import { apiServiceName, podLayout } from "../../lib/consul/pod/pod";
+import { apiServiceName, podLayout } from "../../lib/pod/pod";
 import { readScript, stripComments } from "../../lib/consul/scripts";
-import { buildSnapshotArgs, formatCronSchedule, snapshotCronJob } from "../../lib/consul/snapshots/snapshots";
+import { buildSnapshotArgs, formatCronSchedule, snapshotCronJob } from "../../lib/snapshots/snapshots";
 import { TokenReference } from "../kubernetes/app-access";
 import { ClusterAccess, getJobImage } from "../kubernetes/cluster";
 import { createComponent, createServiceAccount, skipAwait } from "../kubernetes/objects";

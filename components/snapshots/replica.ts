@@ -5,7 +5,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { isMainlandChina } from "../../lib/alicloud/regions";
 import { BackupsSettings } from "../../settings";
 import { RamNames } from "../../settings/backups";
-import { createRegionalProvider } from "../providers";
+import { createRegionalProvider } from "../pulumi/providers";
 import { createPrivateBucket } from "./private-bucket";
 import { attachPolicy, createPolicy, renderServiceTrustPolicy } from "./ram";
 

@@ -1,5 +1,5 @@
 import { cpus } from "os";
-import { Pending, poll } from "../../lib/poll";
+import { Pending, poll } from "../../lib/util/poll";
 import { measureIdleCores } from "../../test/support/runner/schedule";
 
 const maxBusyCores = 0.2;

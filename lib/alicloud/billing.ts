@@ -1,5 +1,5 @@
 import { randomUUID } from "crypto";
-import { formatDocsPath } from "../hints";
+import { formatDocsPath } from "../util/hints";
 import type { CloudApi } from "./api";
 
 export type ChargeType = "PrePaid" | "PostPaid";

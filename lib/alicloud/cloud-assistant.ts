@@ -1,7 +1,7 @@
 // Runs commands within the limits of Cloud Assistant (docs/contributing/assumptions/cloud.md), so that callers get their whole output.
 import { randomUUID } from "crypto";
 import { gunzipSync } from "zlib";
-import { mapConcurrently } from "../collections";
+import { mapConcurrently } from "../util/collections";
 import { Command, renderInstanceCommand } from "../consul/commands";
 import { readScript, stripComments } from "../consul/scripts";
 import { CommandResult, NonRetryableError } from "../transport/transport";

@@ -1,5 +1,5 @@
 import { randomUUID } from "crypto";
-import { Pending, poll } from "../poll";
+import { Pending, poll } from "../util/poll";
 import { Host, NonRetryableError } from "../transport/transport";
 import { assistantOfflineMessage, Cloud, MustBeStoppedError, PowerAction } from "./cloud";
 import { Invocation, Invoke, runCommand } from "./cloud-assistant";

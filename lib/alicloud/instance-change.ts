@@ -1,7 +1,7 @@
 // Checks of an instance update that the provider would begin, but could not finish. See "Subscriptions" in
 // docs/contributing/assumptions/cloud.md.
 
-import { formatDocsPath } from "../hints";
+import { formatDocsPath } from "../util/hints";
 import type { Host } from "../transport/transport";
 import { describeRefundLimit } from "./billing";
 import type { Cloud } from "./cloud";

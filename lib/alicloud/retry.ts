@@ -1,4 +1,4 @@
-import { retry } from "../poll";
+import { retry } from "../util/poll";
 import { NonRetryableError } from "../transport/transport";
 import { RpcError } from "./rpc";
 

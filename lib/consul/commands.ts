@@ -1,7 +1,7 @@
 import { createCipheriv, createDecipheriv, pbkdf2Sync, randomBytes } from "crypto";
 import { AclObject, aclOwners, deriveAccessorId } from "./acl/objects";
 import { formatKeyDigests, formatKeyring, GossipKeys } from "./config/gossip";
-import { aclDir, dataMount } from "./instance/layout";
+import { aclDir, dataMount } from "./config/instance-layout";
 import { normalizeSample, ProbeResult, Sample, sampling } from "./quorum";
 import { readApiScript, readScript, ScriptPath, stripComments } from "./scripts";
 

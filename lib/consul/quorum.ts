@@ -1,9 +1,9 @@
 // The rules of the quorum gate. Decides, from what the servers report about themselves and each other, whether the
 // cluster is healthy and whether a server is safe to stop.
 
-import { formatCommand, formatDocsPath } from "../hints";
+import { formatCommand, formatDocsPath } from "../util/hints";
 import { inServerShell } from "./hints";
-import { leftMarker } from "./instance/layout";
+import { leftMarker } from "./config/instance-layout";
 
 /**
  * How many samples each server takes before one is stopped, and the seconds between them. Autopilot refreshes its

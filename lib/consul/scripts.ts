@@ -1,7 +1,7 @@
 import { readFileSync } from "fs";
 import { join } from "path";
 
-/** Relative to `consul/`. */
+/** Relative to `lib/`. */
 export type ScriptPath = `${string}/${string}.sh`;
 
 /**
@@ -9,7 +9,7 @@ export type ScriptPath = `${string}/${string}.sh`;
  * runs on a host that an older release deployed.
  */
 export function readScript(path: ScriptPath): string {
-  const text = readFileSync(join(__dirname, path), "utf8");
+  const text = readFileSync(join(__dirname, "..", path), "utf8");
   return text.replace(/^# @include (\S+\.sh)\n/gm, (_line, included: ScriptPath) => readScript(included));
 }
 

@@ -1,15 +1,15 @@
 // Carries out a plan, which has one step per item. Updates the ledger before and after the writes, so that an
 // interrupted run can resume.
 
-import { chunk } from "../collections";
+import { chunk } from "../util/collections";
 import { isSuccess, Response, Send } from "../consul/api/client";
 import { isEntryConflict } from "../consul/kinds/entries";
 import { fingerprint, isEquivalent } from "./compare";
 import type { DesiredState } from "./desired";
 import { Ledger, LedgerRecord, saveLedger } from "./ledger";
-import { idOf, indexById, Kind, LiveItem } from "./model";
+import { idOf, indexById, Kind, LiveItem } from "../consul/kinds/model";
 import { confirmedRecord, pendingRecord } from "./records";
-import { nodeOf } from "./registration";
+import { nodeOf } from "../consul/kinds/registration";
 import { isWrite, Step } from "./step";
 import { readItems, stores } from "./stores";
 import { removeEmptyNodes } from "./stores/services";

@@ -4,9 +4,9 @@
 import type { Send } from "../consul/api/client";
 import type { DesiredState } from "./desired";
 import { allShards, loadLedger, saveLedger } from "./ledger";
-import { DeclaredItem, idOf, indexById, ItemRef, Kind, kinds, Value } from "./model";
+import { DeclaredItem, idOf, indexById, ItemRef, Kind, kinds, Value } from "../consul/kinds/model";
 import { pendingRecord } from "./records";
-import { retryTransient } from "./retry";
+import { retryTransient } from "../consul/api/retry";
 
 /** Format 1: the values last written, in the inputs of a folder's resource or in a local cluster's contents.json. */
 export interface LegacyState extends Partial<Record<Kind, Readonly<Record<string, Value>>>> {

@@ -2,12 +2,12 @@
 // the same ID. Data is managed if the stack has a record of it in the ledger.
 
 import { isDeepStrictEqual } from "util";
-import { groupBy } from "../collections";
+import { groupBy } from "../util/collections";
 import { changedNodeFields } from "./compare";
 import type { LedgerRecord } from "./ledger";
-import { DeclaredItem, idOf, ItemRef, Json, LiveItem } from "./model";
-import { normalize } from "./normalize";
-import { agentCheckId, Check, checksOf, nodeOf } from "./registration";
+import { DeclaredItem, idOf, ItemRef, Json, LiveItem } from "../consul/kinds/model";
+import { normalize } from "../consul/kinds/normalize";
+import { agentCheckId, Check, checksOf, nodeOf } from "../consul/kinds/registration";
 
 export interface Collision {
   readonly reason: string;

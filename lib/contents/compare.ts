@@ -2,9 +2,9 @@
 // holds in place of values.
 
 import { isDeepStrictEqual } from "util";
-import { digestOf, idOf, Item, Json, omit, splitName, Value } from "./model";
-import { normalize } from "./normalize";
-import { checksOf, nodeFields } from "./registration";
+import { digestOf, idOf, Item, Json, omit, splitName, Value } from "../consul/kinds/model";
+import { normalize } from "../consul/kinds/normalize";
+import { checksOf, nodeFields } from "../consul/kinds/registration";
 
 /** The digest of an exact value. The ID is included so that the ledger does not reveal which values are equal. */
 export function valueDigest(item: Item, value: Value = item.value): string {

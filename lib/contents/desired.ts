@@ -3,12 +3,12 @@
 
 import { existsSync } from "fs";
 import { relative, resolve } from "path";
-import { exportsEntryName, failoverQueryName, Peer } from "../consul/peering/model";
+import { exportsEntryName, failoverQueryName, Peer } from "../peering/model";
 import { Checkout, gitIgnoredMessage, inspectCheckout } from "./folder/git";
 import { isReserved } from "./folder/ignore";
 import { checkValueSize, lintItem } from "./folder/lint";
 import { Folder, FolderError, readFolder } from "./folder/read";
-import { DeclaredItem, idOf, ItemRef, pathOf, Value } from "./model";
+import { DeclaredItem, idOf, ItemRef, pathOf, Value } from "../consul/kinds/model";
 import { insertSecrets, referencedSecrets } from "./secrets";
 
 /** The settings that affect contents. */

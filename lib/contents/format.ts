@@ -3,9 +3,9 @@
 
 import { createHash } from "crypto";
 import { structuredPatch } from "diff";
-import { escapeControlCharacters } from "../escape";
+import { escapeControlCharacters } from "../util/escape";
 import { containsKnownSecret, masked, maskLines, textOfItem } from "./mask";
-import { bytesOf, ItemRef, pathOf, Value } from "./model";
+import { bytesOf, ItemRef, pathOf, Value } from "../consul/kinds/model";
 import type { Step } from "./step";
 
 /** A difference to display. An undefined value means that the item does not exist. */

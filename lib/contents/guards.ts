@@ -1,11 +1,11 @@
 // Rejects a sync plan before it writes anything if it creates keys with invalid names, or deletes too many of the items
 // that the stack manages.
 
-import { groupBy } from "../collections";
+import { groupBy } from "../util/collections";
 import type { DesiredState } from "./desired";
 import { invalidKeyReason } from "./folder/lint";
 import { formatList } from "./format";
-import { ItemRef, pathOf } from "./model";
+import { ItemRef, pathOf } from "../consul/kinds/model";
 
 /** The plan needs a decision by the user. Nothing of it was written. */
 export class PlanRejectedError extends Error {}

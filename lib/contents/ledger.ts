@@ -2,9 +2,9 @@
 // has digests of what that stack last wrote.
 
 import { hash } from "crypto";
-import { chunk, groupBy } from "../collections";
+import { chunk, groupBy } from "../util/collections";
 import { ConsulClient, ConsulError, Send } from "../consul/api/client";
-import { bytesOf, compareItems, digestOf, idOf, ItemRef } from "./model";
+import { bytesOf, compareItems, digestOf, idOf, ItemRef } from "../consul/kinds/model";
 import {
   getKeys,
   Operation,

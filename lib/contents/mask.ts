@@ -1,7 +1,7 @@
 // Heuristics that keep credentials in the values of items out of logs and pull request comments. They prefer hiding too
 // much.
 
-import { canonicalJson, Item } from "./model";
+import { canonicalJson, Item } from "../consul/kinds/model";
 
 export const masked = "[secret]";
 

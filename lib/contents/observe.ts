@@ -1,12 +1,12 @@
 // Reads what a sync plan needs: the live state of items and their records in the ledger. The ledger is split into
 // shards, one KV key each, and only those that may need work are loaded.
 
-import { groupBy } from "../collections";
+import { groupBy } from "../util/collections";
 import type { ConsulClient, Send } from "../consul/api/client";
 import { findCollisions } from "./collisions";
 import { DesiredState, folderFor, reasonToRelease } from "./desired";
 import { allShards, isKeyShard, Ledger, LedgerRecord, loadLedger, scanLedger, shardOf, summarize } from "./ledger";
-import { compareItems, DeclaredItem, idOf, indexById, ItemRef } from "./model";
+import { compareItems, DeclaredItem, idOf, indexById, ItemRef } from "../consul/kinds/model";
 import { expectedRecord } from "./records";
 import type { ItemState } from "./step";
 import { readItems } from "./stores";

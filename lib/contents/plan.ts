@@ -2,11 +2,11 @@
 // Consul has (`live`) and the item's records in the ledger. It does no I/O.
 
 import { isDeepStrictEqual } from "util";
-import { groupBy } from "../collections";
+import { groupBy } from "../util/collections";
 import { fingerprint, isEquivalent, liveDigest, valueDigest } from "./compare";
 import { DesiredState, reasonToRelease } from "./desired";
 import type { LedgerRecord } from "./ledger";
-import { DeclaredItem, idOf, ItemRef, Json, LiveItem } from "./model";
+import { DeclaredItem, idOf, ItemRef, Json, LiveItem } from "../consul/kinds/model";
 import type { Decision, ItemState, Step } from "./step";
 
 export interface PlanOptions {

@@ -4,7 +4,7 @@
 import { isDeepStrictEqual } from "util";
 import { DesiredState, reasonToRelease, resolveItem, SecretValues } from "./desired";
 import type { Change } from "./format";
-import { compareItems, DeclaredItem, idOf, indexById } from "./model";
+import { compareItems, DeclaredItem, idOf, indexById } from "../consul/kinds/model";
 
 /** What a stack declares, with references to secrets unresolved. */
 export interface Revision extends SecretValues {

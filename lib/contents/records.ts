@@ -3,9 +3,9 @@
 
 import { fingerprint, liveDigest, valueDigest } from "./compare";
 import type { LedgerRecord } from "./ledger";
-import { DeclaredItem, LiveItem, pathOf } from "./model";
+import { DeclaredItem, LiveItem, pathOf } from "../consul/kinds/model";
 import { matchesRecord } from "./plan";
-import { nodeCheckIds } from "./registration";
+import { nodeCheckIds } from "../consul/kinds/registration";
 import type { ItemState } from "./step";
 
 /** The part of an item's record that follows from its declaration. */

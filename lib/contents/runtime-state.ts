@@ -1,8 +1,8 @@
 // Recognizes runtime state: items that a running program maintains, such as locks and Terraform state. By default,
 // `pull` does not copy them into a folder.
 
-import { failoverQueryName, isManaged } from "../consul/peering/model";
-import type { Json, LiveItem } from "./model";
+import { failoverQueryName, isManaged } from "../peering/model";
+import type { Json, LiveItem } from "../consul/kinds/model";
 import { isTerraformState } from "./terraform-state";
 
 /** The flags with which Consul's client library marks locks and semaphores, also while nobody holds them. */

@@ -1,6 +1,6 @@
 // Finds and resolves the references to Pulumi secrets (consul:contentsSecrets) in the files of a contents folder.
 
-import { isObject, Value } from "./model";
+import { isObject, Value } from "../consul/kinds/model";
 
 /** `${pulumi-secret:NAME}` inserts a secret as it is. `${pulumi-secret-json:NAME}` inserts it as a quoted string. */
 const reference = /\$\{pulumi-secret(-json)?:([^}\n]*)\}/g;

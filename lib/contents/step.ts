@@ -2,7 +2,7 @@
 
 import type { Collision } from "./collisions";
 import type { LedgerRecord } from "./ledger";
-import type { DeclaredItem, ItemRef, LiveItem } from "./model";
+import type { DeclaredItem, ItemRef, LiveItem } from "../consul/kinds/model";
 
 type Action =
   | "create"

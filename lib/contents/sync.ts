@@ -3,17 +3,17 @@
 
 import { ConsulClient, ConsulError, isTransient } from "../consul/api/client";
 import { shellQuote } from "../consul/commands";
-import { escapeControlCharacters } from "../escape";
-import { formatCommand } from "../hints";
+import { escapeControlCharacters } from "../util/escape";
+import { formatCommand } from "../util/hints";
 import { ApplyOptions, applySteps, dependsOnOtherEntry, WriteResult } from "./apply";
 import type { DesiredState } from "./desired";
 import { formatChanges, formatList, formatResult, toChange } from "./format";
 import { checkDeletions, checkKeyNames, PlanRejectedError } from "./guards";
 import { maskKnownSecrets } from "./mask";
-import { compareItems, idOf, pathOf } from "./model";
+import { compareItems, idOf, pathOf } from "../consul/kinds/model";
 import { Observation, observe, ObserveOptions } from "./observe";
 import { PlanOptions, planSteps } from "./plan";
-import { retryTransient } from "./retry";
+import { retryTransient } from "../consul/api/retry";
 import { isWrite, Step } from "./step";
 
 export interface SyncOptions extends ObserveOptions, PlanOptions, Pick<ApplyOptions, "tokens"> {

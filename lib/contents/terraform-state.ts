@@ -1,7 +1,7 @@
 // Recognizes the keys of Terraform's Consul backend. See "Terraform state" in docs/contributing/assumptions/consul.md.
 
 import { constants, gunzipSync } from "zlib";
-import { bytesOf, Item } from "./model";
+import { bytesOf, Item } from "../consul/kinds/model";
 
 const chunkName = /\/tfstate\.[0-9a-f]{32}\/\d+$/;
 

@@ -1,8 +1,8 @@
 // Builds requests for Consul's KV transaction API (/v1/txn) within its size limits, and reads keys in bulk with it.
 
-import { chunk } from "../collections";
+import { chunk } from "../util/collections";
 import { ConsulError, parseResponse, Request, Response, Send } from "../consul/api/client";
-import { LiveItem, toKeyValue } from "./model";
+import { LiveItem, toKeyValue } from "../consul/kinds/model";
 
 /** Consul's limits for one transaction (docs/contributing/assumptions/consul.md). */
 export const transactionLimits = { operations: 128, bytes: 500_000 };

@@ -7,7 +7,7 @@ import { getProxyForUrl } from "proxy-from-env";
 import { buffer } from "stream/consumers";
 import { parse } from "yaml";
 import { gunzipSync } from "zlib";
-import { findKubeconfigFile } from "../transport/kubectl";
+import { findKubeconfigFile } from "./kubectl";
 import { ConnectOptions, listDefaultKubeconfigs } from "./kubeconfig";
 
 const loadClient = require("./load-client") as () => Promise<typeof import("@kubernetes/client-node")>;

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from "fs";
 import { homedir } from "os";
 import { delimiter, dirname, join, resolve } from "path";
 import { parse } from "yaml";
-import { findKubeconfigFile, KubectlOptions } from "../transport/kubectl";
+import { findKubeconfigFile, KubectlOptions } from "./kubectl";
 
 interface ClusterEntry {
   readonly server?: string;

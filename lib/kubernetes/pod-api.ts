@@ -1,6 +1,6 @@
 // Requests to the API server that concern single pods.
 
-import { mapConcurrently } from "../collections";
+import { mapConcurrently } from "../util/collections";
 import { ports } from "../consul/config/node-config";
 import type { ApiResponse, KubernetesApi } from "./api";
 import type { ObjectMeta, Pod } from "./pod";

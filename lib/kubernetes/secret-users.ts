@@ -1,6 +1,6 @@
 // Restarts the pods that use a Secret, so that they read its new value.
 
-import { Pending, poll } from "../poll";
+import { Pending, poll } from "../util/poll";
 import { KubernetesApi } from "./api";
 import { hasPodEnded, ObjectMeta, Pod, PodSpec } from "./pod";
 

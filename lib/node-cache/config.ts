@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from "fs";
 import { join } from "path";
 import { ports } from "../consul/config/node-config";
-import { podLayout } from "../consul/pod/pod";
+import { podLayout } from "../pod/pod";
 import { stripComments } from "../consul/scripts";
 
 /** The name of the DaemonSet and of its Service. */

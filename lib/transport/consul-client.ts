@@ -2,7 +2,7 @@ import { randomUUID } from "crypto";
 import type { ConsulClient, Request, Response } from "../consul/api/client";
 import { shellQuote } from "../consul/commands";
 import { readScript, stripComments } from "../consul/scripts";
-import { createStickyFailover, selectLastError, toError } from "../failover";
+import { createStickyFailover, selectLastError, toError } from "../util/failover";
 import { exchange, ExchangeArgs } from "./encrypted-exchange";
 import type { Host } from "./transport";
 
@@ -30,7 +30,7 @@ export function createRemoteClient(args: ClientArgs): ConsulClient {
  * @param token as in `ClientArgs`
  */
 export function createShellClient(runShell: (script: string) => Promise<string>, token: string): ConsulClient {
-  const prelude = [stripComments(readScript("contents/requests.sh")), heredoc("cat >token", tokenHeader(token))];
+  const prelude = [stripComments(readScript("transport/requests.sh")), heredoc("cat >token", tokenHeader(token))];
   const run = (commands: readonly string[]): Promise<string> => runShell([...prelude, ...commands, ""].join("\n"));
 
   return {

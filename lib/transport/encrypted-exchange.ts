@@ -1,8 +1,8 @@
 import { createPublicKey, diffieHellman, generateKeyPairSync, randomUUID } from "crypto";
 import { gunzipSync, gzipSync } from "zlib";
-import { chunk, mapConcurrently } from "../collections";
+import { chunk, mapConcurrently } from "../util/collections";
 import { Command, decrypt, encrypt, renderPlainCommand, ScriptCall } from "../consul/commands";
-import { failOver, selectLastError, toError } from "../failover";
+import { failOver, selectLastError, toError } from "../util/failover";
 import { Host, runOnAnyHost, Transport } from "./transport";
 
 /** How much one remote command can carry. */
@@ -81,7 +81,7 @@ async function agreeOnKey(transport: ExchangeArgs["transport"], node: Host): Pro
   const { privateKey, publicKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
   const args = ["key", id, String(publicKey.export({ type: "spki", format: "pem" }))];
 
-  const printed = await runOnAnyHost(transport, [node], [{ script: "contents/exchange.sh", args }]);
+  const printed = await runOnAnyHost(transport, [node], [{ script: "transport/exchange.sh", args }]);
   if (!printed.includes("BEGIN PUBLIC KEY")) throw createOutputError(node, printed);
 
   return { id, key: diffieHellman({ privateKey, publicKey: createPublicKey(printed) }).toString("base64") };
@@ -98,7 +98,7 @@ async function runExchange(
   script: string,
 ): Promise<string> {
   const run = (calls: readonly (readonly string[])[]): Promise<string> => {
-    const command = calls.map((args): ScriptCall => ({ script: "contents/exchange.sh", args, environment }));
+    const command = calls.map((args): ScriptCall => ({ script: "transport/exchange.sh", args, environment }));
     return runOnAnyHost(transport, [node], command, commandTimeoutSeconds);
   };
 

@@ -10,7 +10,7 @@ import {
   Server,
 } from "../consul/quorum";
 import { supportsLeadershipTransfer } from "../consul/versions/releases";
-import { Pending, poll } from "../poll";
+import { Pending, poll } from "../util/poll";
 import { Host, NonRetryableError, probeServers, runOnAnyHost, Transport } from "./transport";
 
 export interface QuorumGateArgs {

@@ -1,5 +1,5 @@
 import { ConsulError, Request, Response, Send } from "../consul/api/client";
-import { createStickyFailover } from "../failover";
+import { createStickyFailover } from "../util/failover";
 import { Host, runOnHost, Transport } from "./transport";
 
 const commandTimeoutSeconds = 20;

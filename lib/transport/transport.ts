@@ -1,6 +1,6 @@
 import { Command, parseView, probeQuorum } from "../consul/commands";
 import { HostState, QuorumQuery, requiredSamples, Server } from "../consul/quorum";
-import { failOver, selectLastError } from "../failover";
+import { failOver, selectLastError } from "../util/failover";
 
 /** An instance, pod or process that runs a Consul server. */
 export interface Host extends HostState {

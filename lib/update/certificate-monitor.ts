@@ -1,6 +1,6 @@
 import { CertificateDates, Command, parseCertificateDates } from "../consul/commands";
-import { formatDocsPath } from "../hints";
-import { Pending, poll } from "../poll";
+import { formatDocsPath } from "../util/hints";
+import { Pending, poll } from "../util/poll";
 import { Host, Transport } from "../transport/transport";
 import type { UpdateLog } from "./log";
 

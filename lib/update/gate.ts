@@ -1,5 +1,5 @@
 import type { Server } from "../consul/quorum";
-import { formatDocsPath } from "../hints";
+import { formatDocsPath } from "../util/hints";
 import { GateFailure, QuorumGate } from "../transport/quorum-gate";
 import type { RemoteUpdate } from "./update";
 

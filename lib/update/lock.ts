@@ -5,7 +5,7 @@ import {
   LockedError,
   OperationLock,
 } from "../consul/lock/operation-lock";
-import { Pending, poll } from "../poll";
+import { Pending, poll } from "../util/poll";
 import { NonRetryableError } from "../transport/transport";
 import type { UpdateLog } from "./log";
 

@@ -1,6 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 import { getCloudSettings } from "../../components/cloud-settings";
-import { resolveOutput } from "../../components/resolve-output";
+import { resolveOutput } from "../../components/pulumi/resolve-output";
 import { Cloud } from "../../lib/alicloud/cloud";
 import { CloudConfig } from "../../lib/alicloud/config";
 import { ecsApi } from "../../lib/alicloud/ecs-api";

@@ -1,6 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
-import { explainCreateFailures } from "../../components/create-failures";
-import { withRejectionHandlers } from "../../components/error-reporting";
+import { explainCreateFailures } from "../../components/pulumi/create-failures";
+import { withRejectionHandlers } from "../../components/pulumi/error-reporting";
 import { parseSettings } from "../../settings";
 import { collectWarnings } from "../../settings/warnings";
 import { createConsulStack } from "../consul";

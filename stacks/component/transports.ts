@@ -1,5 +1,5 @@
 import type { Cloud } from "../../lib/alicloud/cloud";
-import type { createPodTransport } from "../../lib/transport/pod-transport";
+import type { createPodTransport } from "../../lib/kubernetes/pod-transport";
 import type { Settings } from "../../settings";
 
 /** Replacements for the ECS API client and for kubectl. */

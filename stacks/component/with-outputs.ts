@@ -1,5 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
-import { unresolvedHost } from "../../lib/consul/alerts/formats";
+import { unresolvedHost } from "../../lib/alerts/formats";
 import { OutputSettingKey, SettingsError } from "../../settings";
 import { unresolvedCaKey } from "../../settings/migration";
 import { formatPath, Path, ValidationIssue } from "../../settings/validation";

@@ -3,7 +3,7 @@ import { doesNotMatch, equal, match, ok, rejects } from "assert/strict";
 import { execFileSync } from "child_process";
 import { deriveAgentNodeId } from "../../lib/consul/config/node-config";
 import { formatKeyring } from "../../lib/consul/config/gossip";
-import { withTimeout } from "../../lib/poll";
+import { withTimeout } from "../../lib/util/poll";
 import { DevStack, useDevStack } from "../support/e2e/dev-stack";
 import { isPodReady } from "../support/e2e/kubectl";
 import { KubeNode } from "../support/e2e/node";

@@ -4,8 +4,8 @@ import { join } from "path";
 import { parseState } from "../../cli/deployment/state";
 import { useCleanups } from "../support/cleanup";
 import { eventually } from "../support/harness/health";
-import type { ExportsEntry } from "../../lib/consul/peering/exports";
-import { managedLabel } from "../../lib/consul/peering/model";
+import type { ExportsEntry } from "../../lib/peering/exports";
+import { managedLabel } from "../../lib/peering/model";
 import { Project, requirePulumi } from "../support/engine/project";
 import { useCluster } from "../support/local/cluster";
 

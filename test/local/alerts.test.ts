@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
-import type { AlertConfig } from "../../lib/consul/alerts/alerts";
+import type { AlertConfig } from "../../lib/alerts/alerts";
 import { operationLockKey } from "../../lib/consul/lock/operation-lock";
 import { findPython, runAlertScript } from "../support/alert-script";
 import { eventually } from "../support/harness/health";

@@ -161,6 +161,6 @@ describe("a folder of contents, in a cluster of this machine", function () {
 
   it("knows the fields that HashiCorp's client of the API has", async () => {
     const printed = execFileSync(await buildTool("consul-fields", logToStderr), { encoding: "utf8" });
-    equal(printed, readFileSync(join(programDir, "lib/contents/api-types.json"), "utf8"));
+    equal(printed, readFileSync(join(programDir, "lib/consul/kinds/api-types.json"), "utf8"));
   });
 });

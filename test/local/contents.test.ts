@@ -8,7 +8,7 @@ import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applicati
 import type { ConsulClient } from "../../lib/consul/api/client";
 import { renderInstanceCommand } from "../../lib/consul/commands";
 import { renameOwner } from "../../lib/contents/attach";
-import { digestOf } from "../../lib/contents/model";
+import { digestOf } from "../../lib/consul/kinds/model";
 import { removeEmptyNodes } from "../../lib/contents/stores/services";
 import { sync, SyncOptions, SyncResult } from "../../lib/contents/sync";
 import { cloudAssistantLimits } from "../../lib/transport/encrypted-exchange";

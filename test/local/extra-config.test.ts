@@ -10,7 +10,7 @@ import { findConfigDifferences } from "../../cli/commands/adopt/config-differenc
 import { createStatusCommand } from "../../cli/commands/status/command";
 import { Status } from "../../cli/health/evaluate";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
-import { buildValidationJob } from "../../lib/agent-rollout/validation-job";
+import { buildValidationJob } from "../../lib/update/agents/validation-job";
 import { ports } from "../../lib/consul/config/node-config";
 import { oldestReleaseKeys } from "../../lib/consul/config/keys";
 import { useCleanups } from "../support/cleanup";

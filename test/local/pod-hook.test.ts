@@ -6,7 +6,7 @@ import { createServer } from "http";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applications";
-import { SpringDiscovery } from "../../lib/consul/spring-environment";
+import { SpringDiscovery } from "../../lib/apps/spring-environment";
 import { buildAppEnv, Hook, Pod, resolvePodEnv, runHook } from "../support/local/app-pod";
 import { useCluster } from "../support/local/cluster";
 import { describeInFullRun, itInFullRun } from "../support/scope";

@@ -8,7 +8,7 @@ import { Api } from "../../cli/local-cluster/api";
 import { connectToSupervisor, Supervisor } from "../../cli/local-cluster/control";
 import { useCleanups } from "../support/cleanup";
 import { eventually } from "../support/harness/health";
-import { summarizeSnapshot } from "../../lib/consul/snapshots/summary";
+import { summarizeSnapshot } from "../../lib/snapshots/summary";
 import { LocalProject, startCli, startLocalProject } from "../support/local/local-project";
 
 // One incident from start to end. The tests share a cluster and depend on their order.

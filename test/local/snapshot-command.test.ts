@@ -14,7 +14,7 @@ import { SnapshotContext } from "../../cli/snapshots/context";
 import { createDeployment } from "../../cli/deployment/deployment";
 import { eventually } from "../support/harness/health";
 import { LoadGenerator } from "../support/harness/load";
-import { mapConcurrently } from "../../lib/collections";
+import { mapConcurrently } from "../../lib/util/collections";
 import { Transport } from "../../lib/transport/transport";
 import { Token, useSnapshotCluster } from "../support/local/snapshot-cluster";
 import { takeSnapshot } from "../support/local/snapshots";

@@ -6,7 +6,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applications";
-import { SpringDiscovery } from "../../lib/consul/spring-environment";
+import { SpringDiscovery } from "../../lib/apps/spring-environment";
 import { reservePrefix } from "../support/local/addresses";
 import { buildAppEnv, httpGet, Pod, resolvePodEnv, runHook } from "../support/local/app-pod";
 import { listDistinct, startRecordingProxy } from "../support/local/recording-proxy";

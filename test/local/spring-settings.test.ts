@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from "fs";
 import { connect, Socket } from "net";
 import { join } from "path";
 import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applications";
-import { SpringDiscovery } from "../../lib/consul/spring-environment";
+import { SpringDiscovery } from "../../lib/apps/spring-environment";
 import { buildAppEnv, httpGet, Pod, resolvePodEnv, runHook } from "../support/local/app-pod";
 import { useCluster } from "../support/local/cluster";
 import { buildSpringCommand, buildSpringJar } from "../support/local/spring";

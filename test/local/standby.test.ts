@@ -7,7 +7,7 @@ import { restore, RestoreOptions } from "../../cli/commands/snapshot/restore";
 import { createLocalClient, getLocalServers } from "../../cli/local-cluster/contents";
 import { syncContents } from "../support/scenarios/local/region";
 import { eventually } from "../support/harness/health";
-import { syncPeers } from "../../lib/consul/peering/sync";
+import { syncPeers } from "../../lib/peering/sync";
 import { FakeBucket } from "../support/fake-bucket";
 import { KvEntry, SnapshotCluster, useSnapshotCluster } from "../support/local/snapshot-cluster";
 import { runSnapshotAction, runSnapshotProcess } from "../support/snapshot-actions";

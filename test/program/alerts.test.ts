@@ -9,7 +9,7 @@ import { ProgramRun, runProgram } from "../../cli/offline/run-program";
 import { createPlaceholder } from "../../cli/project/placeholder";
 import { listKnownSecrets } from "../../cli/redaction/known-secrets";
 import { redactLines } from "../../cli/redaction/redact";
-import { decompressUserData } from "../../lib/consul/instance/boothook";
+import { decompressUserData } from "../../lib/instance/boothook";
 import { pinnedVersion } from "../../lib/consul/versions/releases";
 import { buildPluginSchema } from "../../plugin/schema";
 import { findViolations, readStackSettings } from "../../policy/rules";

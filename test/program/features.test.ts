@@ -9,7 +9,7 @@ import { buildAppAccess } from "../../components/kubernetes/app-environment";
 import { resolveLink } from "../../hack/site/links";
 import { deriveAccessorId } from "../../lib/consul/acl/objects";
 import { getGrantOwner } from "../../lib/consul/acl/applications";
-import { decompressUserData } from "../../lib/consul/instance/boothook";
+import { decompressUserData } from "../../lib/instance/boothook";
 import { disableFeatures, editConfigBlock } from "../support/program/edit";
 import { decodeBase64, findResource, getResource, listResources, readSecretData } from "../support/program/resources";
 

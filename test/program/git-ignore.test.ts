@@ -76,7 +76,7 @@ describe("generated secrets in a user's git repository", () => {
     // Only the installed package does this. A clone ignores .local/ in its own .gitignore.
     const script = `
       require(${JSON.stringify(join(programDir, "lib/typescript-loader.js"))});
-      require(${JSON.stringify(join(programDir, "lib/hints"))}).packaged = true;
+      require(${JSON.stringify(join(programDir, "lib/util/hints"))}).packaged = true;
       require(${JSON.stringify(join(programDir, "cli/main"))}).main();`;
     execFileSync(process.execPath, ["--eval", script, "consul-alicloud", "adopt", "--help"], { cwd: project });
 

@@ -1,7 +1,7 @@
 import { deepEqual, equal, notEqual, ok } from "assert/strict";
 import { FixtureRun, runFixture } from "../../cli/offline/fixtures";
-import { getUpdateEffect } from "../../lib/consul/instance/diff";
-import { Tags } from "../../lib/consul/instance/tags";
+import { getUpdateEffect } from "../../lib/instance/diff";
+import { Tags } from "../../lib/instance/tags";
 
 function run(stack: string, tokens: object): Promise<FixtureRun> {
   return runFixture(stack, (config) => (config["consul:tokens"] = JSON.stringify(tokens)));

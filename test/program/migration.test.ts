@@ -4,7 +4,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { runFixture } from "../../cli/offline/fixtures";
 import { RegisteredResource } from "../../cli/offline/resource-recorder";
-import { requiredTagCount } from "../../lib/consul/instance/tags";
+import { requiredTagCount } from "../../lib/instance/tags";
 import { createCertificate, readCertificate, readKey } from "../support/legacy-pki";
 import { editConfigBlock } from "../support/program/edit";
 

@@ -88,7 +88,7 @@ describe("the program in its own process, as the Pulumi CLI starts it", function
     equal(created.id, "hello-world");
   });
 
-  // Without components/error-reporting.ts, this hangs on Node 20.
+  // Without components/pulumi/error-reporting.ts, this hangs on Node 20.
   it("reports a failure of the final health check and exits", async () => {
     const options = { main: "test/support/program/failing-update.ts", update: true };
     const run = await runProcess("prod-servers", new FixtureProviders(prodOutputs), options);

@@ -2,7 +2,7 @@ import { equal, ok, rejects } from "assert/strict";
 import { createHash } from "crypto";
 import { runFixture } from "../../cli/offline/fixtures";
 import { stackConfig } from "../../cli/project/stack-file";
-import { userDataLimit } from "../../lib/consul/instance/boothook";
+import { userDataLimit } from "../../lib/instance/boothook";
 import { editConfigBlock } from "../support/program/edit";
 import { itInFullRun } from "../support/scope";
 import { createMockProviders, renderProd } from "../support/system/prod-servers";

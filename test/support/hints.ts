@@ -22,7 +22,7 @@ export function collectHints(): Hints {
   const hints: Hints = { commands: [], pages: [], strings: [] };
   const files = listTrackedFiles().filter((path) => /^(cli|components|lib|settings|stacks)\/.*\.ts$/.test(path));
 
-  for (const file of files.filter((path) => path !== "lib/hints.ts")) {
+  for (const file of files.filter((path) => path !== "lib/util/hints.ts")) {
     const visit = (node: ts.Node): void => {
       if (ts.isCallExpression(node)) {
         const [first = "", second = ""] = node.arguments.map(toText);

@@ -5,7 +5,7 @@ import { createHash } from "crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { recordTypes } from "../../lib/consul/snapshots/archive";
+import { recordTypes } from "../../lib/snapshots/archive";
 
 type Fields = Readonly<Record<string, string | bigint>>;
 

@@ -1,5 +1,5 @@
 import { deepEqual, equal, ok, rejects } from "assert/strict";
-import { chunk } from "../../lib/collections";
+import { chunk } from "../../lib/util/collections";
 import { useCleanups } from "../support/cleanup";
 import { pairNeighbors, SimulatedAgents } from "../support/system/agent-rollout";
 import { findKubeSkipReason, Kube, startKube } from "../support/system/kube";

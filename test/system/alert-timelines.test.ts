@@ -26,7 +26,7 @@ const unshareArgs = [
   "sh",
 ];
 
-// test/unit/lib/consul/alerts/model.test.ts expects the same messages from the simulated cluster.
+// test/unit/lib/alerts/model.test.ts expects the same messages from the simulated cluster.
 describe("alerts on real servers and the real clock", function () {
   this.timeout("20m");
   const directory = mkdtempSync(join(tmpdir(), "consul-timelines-"));

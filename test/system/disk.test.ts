@@ -17,7 +17,7 @@ import { join } from "path";
 import { readScript } from "../../lib/consul/scripts";
 import { installMissingTools } from "../support/system/rootfs";
 
-// Runs lib/consul/instance/disk.sh against loop devices, each run in its own mount namespace, to check which disks it
+// Runs lib/instance/disk.sh against loop devices, each run in its own mount namespace, to check which disks it
 // formats and which it refuses to touch. machines.test.ts covers the script on booted machines.
 
 const script = readScript("instance/disk.sh");

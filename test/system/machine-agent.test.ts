@@ -1,7 +1,7 @@
 import assert from "assert/strict";
 import { randomBytes } from "crypto";
 import { readFileSync } from "fs";
-import { decompressUserData } from "../../lib/consul/instance/boothook";
+import { decompressUserData } from "../../lib/instance/boothook";
 import { useCleanups } from "../support/cleanup";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { createNetwork, findOrphanedResources, Machine, Network } from "../support/system/machine";

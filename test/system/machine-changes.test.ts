@@ -1,9 +1,9 @@
 import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, match, notEqual, ok, rejects } from "assert/strict";
 import { readFileSync } from "fs";
-import { chunk } from "../../lib/collections";
-import { decompressUserData } from "../../lib/consul/instance/boothook";
-import { Tags } from "../../lib/consul/instance/tags";
+import { chunk } from "../../lib/util/collections";
+import { decompressUserData } from "../../lib/instance/boothook";
+import { Tags } from "../../lib/instance/tags";
 import { supportsLeadershipTransfer } from "../../lib/consul/versions/releases";
 import { parseLabeledLines } from "../../lib/consul/acl/without-token";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";

@@ -2,7 +2,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { readFileSync } from "fs";
 import { join } from "path";
-import { Tags } from "../../lib/consul/instance/tags";
+import { Tags } from "../../lib/instance/tags";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { parseBlocks } from "../support/docs/page";
 import { simulateUpdate } from "../support/harness/ecs-update";

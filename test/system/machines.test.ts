@@ -2,7 +2,7 @@ import assert from "assert";
 import { readFileSync } from "fs";
 import { MockProviders } from "../../cli/offline/run-program";
 import { probeQuorum, renderInstanceCommand } from "../../lib/consul/commands";
-import { decompressUserData } from "../../lib/consul/instance/boothook";
+import { decompressUserData } from "../../lib/instance/boothook";
 import { supportsConfigKey } from "../../lib/consul/config/versioned-keys";
 import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
 import { eventually } from "../support/harness/health";

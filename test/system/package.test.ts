@@ -109,7 +109,7 @@ describe("the package", function () {
       [],
     );
     for (const asset of [
-      "dist/lib/consul/scripts/acl.sh",
+      "dist/lib/scripts/acl.sh",
       "dist/monitoring/rules.yaml",
       "dist/Pulumi.local.yaml",
       "dist/cli/tools/consul/go.sum",
@@ -159,7 +159,7 @@ describe("the package", function () {
     const pages = collectHints().pages.map(({ page }) => page.replace(/#.*/, ""));
     const script = `const { formatDocsPath } = require(process.argv[1]);
 console.log(process.argv.slice(2).map((page) => formatDocsPath(page)).join("\\n"));`;
-    const hintsModule = join(project, "node_modules/consul-alicloud/dist/lib/hints");
+    const hintsModule = join(project, "node_modules/consul-alicloud/dist/lib/util/hints");
 
     // The second directory does not depend on the package, as with `npx` or a global installation.
     for (const cwd of [project, directory]) {

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { chunk } from "../../../lib/collections";
+import { chunk } from "../../../lib/util/collections";
 import type { InspectionGap } from "./cluster";
 import { ApiEndpoint, ApiResponse, sendRequest } from "./http-client";
 

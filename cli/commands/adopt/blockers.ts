@@ -1,5 +1,5 @@
 import { isIPv4 } from "net";
-import { groupBy } from "../../../lib/collections";
+import { groupBy } from "../../../lib/util/collections";
 import { ports } from "../../../lib/consul/config/node-config";
 import { schema } from "../../../settings";
 import { dnsName } from "../../../settings/existing-servers";

@@ -1,5 +1,5 @@
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { formatExamples, Subcommand } from "../../framework/command";
 import { projectDir } from "../../project/paths";
 import { defineReport } from "../../report/define-report";

@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { mapConcurrently } from "../../../lib/collections";
-import { isObject } from "../../../lib/contents/model";
+import { mapConcurrently } from "../../../lib/util/collections";
+import { isObject } from "../../../lib/consul/kinds/model";
 import { parseObjects } from "../../../lib/contents/folder/parse";
 import { AccessCheck, ApiReader, nullableList, tokenHint } from "./api-reader";
 import { Cluster, topics } from "./cluster";

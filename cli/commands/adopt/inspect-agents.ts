@@ -1,7 +1,7 @@
 import { isIPv6 } from "net";
 import { z } from "zod";
-import { mapConcurrently } from "../../../lib/collections";
-import { groupBy } from "../../../lib/collections";
+import { mapConcurrently } from "../../../lib/util/collections";
+import { groupBy } from "../../../lib/util/collections";
 import { getSeriesIndex, isNewer } from "../../../lib/consul/versions/releases";
 import { Progress, ProgressCounter } from "../../tools/progress";
 import { ApiReader, fetchJson, nullableList, tryParseJson } from "./api-reader";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { groupBy, mapConcurrently } from "../../../lib/collections";
+import { groupBy, mapConcurrently } from "../../../lib/util/collections";
 import { findKeyNameProblem } from "../../../lib/consul/api/key-names";
 import { recommendedVersion } from "../../../lib/consul/versions/releases";
 import { Progress, ProgressCounter } from "../../tools/progress";

@@ -1,4 +1,4 @@
-import { groupBy } from "../../../lib/collections";
+import { groupBy } from "../../../lib/util/collections";
 import { ports } from "../../../lib/consul/config/node-config";
 import { getReservation } from "../../../lib/consul/config/extra-config";
 import { recommendedVersion } from "../../../lib/consul/versions/releases";

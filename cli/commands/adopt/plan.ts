@@ -10,7 +10,7 @@ import {
   supportsLeadershipTransfer,
   validateRelease,
 } from "../../../lib/consul/versions/releases";
-import { formatCommand, formatDocsPath } from "../../../lib/hints";
+import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
 import { findAgentsOnlyBlockers, findMigrationBlockers, findRestoreBlockers, listServerGossipPorts } from "./blockers";
 import { Cluster, findOldestServerVersion, usesTls } from "./cluster";
 import { findLosses, Loss, Strategy } from "./losses";

@@ -1,7 +1,7 @@
 import { isIPv4 } from "net";
 import { ports } from "../../../lib/consul/config/node-config";
-import { escapeControlCharacters } from "../../../lib/escape";
-import { formatPortableDocsPath, formatSchemaComment } from "../../../lib/hints";
+import { escapeControlCharacters } from "../../../lib/util/escape";
+import { formatPortableDocsPath, formatSchemaComment } from "../../../lib/util/hints";
 import { schema } from "../../../settings";
 import { listServerGossipPorts } from "./blockers";
 import { Cluster, coversName, usesTls } from "./cluster";

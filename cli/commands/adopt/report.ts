@@ -1,7 +1,7 @@
-import { groupBy } from "../../../lib/collections";
+import { groupBy } from "../../../lib/util/collections";
 import { getReservation } from "../../../lib/consul/config/extra-config";
-import { escapeControlCharacters } from "../../../lib/escape";
-import { formatDocsPath } from "../../../lib/hints";
+import { escapeControlCharacters } from "../../../lib/util/escape";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { formatTable } from "../../framework/output";
 import type { Finding } from "../../report/finding";
 import { Cluster, Member, summarizeNames, topics, usesTls } from "./cluster";

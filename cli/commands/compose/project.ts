@@ -2,7 +2,7 @@ import { basename } from "path";
 import { AclObject } from "../../../lib/consul/acl/objects";
 import { ports } from "../../../lib/consul/config/node-config";
 import { ConsulFile, ConsulNode } from "../../../lib/consul/node";
-import { buildLeaderProbe, buildPodCommand, podLayout } from "../../../lib/consul/pod/pod";
+import { buildLeaderProbe, buildPodCommand, podLayout } from "../../../lib/pod/pod";
 import { readApiScript } from "../../../lib/consul/scripts";
 import { ClusterSpec } from "../../local-cluster/cluster-spec";
 

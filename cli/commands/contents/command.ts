@@ -2,7 +2,7 @@
 // external services) between Consul and the folders that declare them.
 
 import { Command, OptionValues } from "@commander-js/extra-typings";
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import type { DeploymentOptions } from "../../deployment/deployment";
 import { defineCommand, formatExamples, Subcommand } from "../../framework/command";
 import { defineGroup } from "../../framework/group";

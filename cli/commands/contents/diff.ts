@@ -2,8 +2,8 @@
 // declares, what Consul has (`live`) and its `record` in the ledger.
 
 import { formatChanges, formatList, toChange } from "../../../lib/contents/format";
-import { pathOf } from "../../../lib/contents/model";
-import { retryTransient } from "../../../lib/contents/retry";
+import { pathOf } from "../../../lib/consul/kinds/model";
+import { retryTransient } from "../../../lib/consul/api/retry";
 import { isWrite } from "../../../lib/contents/step";
 import { planSync } from "../../../lib/contents/sync";
 import { Context, planScope, FolderResult } from "./context";

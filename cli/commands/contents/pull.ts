@@ -2,7 +2,7 @@
 // such as locks) and items that another stack manages according to the ledger.
 
 import { relative } from "path";
-import { groupBy } from "../../../lib/collections";
+import { groupBy } from "../../../lib/util/collections";
 import { getAll } from "../../../lib/consul/api/client";
 import { DesiredState, folderFor, mainFolder, StackFolder } from "../../../lib/contents/desired";
 import { gitIgnoredMessage, inspectCheckout } from "../../../lib/contents/folder/git";
@@ -13,13 +13,13 @@ import { writeFolder } from "../../../lib/contents/folder/write";
 import { formatSection } from "../../../lib/contents/format";
 import { allShards, LedgerRecord, loadLedger } from "../../../lib/contents/ledger";
 import { containsKnownSecret, looksSecret, textOfItem } from "../../../lib/contents/mask";
-import { idOf, indexById, Item, ItemRef, Json, LiveItem, omit, pathOf } from "../../../lib/contents/model";
+import { idOf, indexById, Item, ItemRef, Json, LiveItem, omit, pathOf } from "../../../lib/consul/kinds/model";
 import { isInSync } from "../../../lib/contents/plan";
 import { runtimeStateReason } from "../../../lib/contents/runtime-state";
 import { listObjects } from "../../../lib/contents/stores";
 import { encodeKey } from "../../../lib/contents/stores/keys";
 import { getKeys } from "../../../lib/contents/transactions";
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { showProgress } from "../../framework/output";
 import type { Context, FolderResult } from "./context";
 

@@ -1,7 +1,7 @@
 // `contents push`: writes the selected items from the folders to Consul, overwriting drift, and updates the ledger.
 
 import { formatKept, formatSection } from "../../../lib/contents/format";
-import { pathOf } from "../../../lib/contents/model";
+import { pathOf } from "../../../lib/consul/kinds/model";
 import type { Step } from "../../../lib/contents/step";
 import { sync } from "../../../lib/contents/sync";
 import { showProgress } from "../../framework/output";

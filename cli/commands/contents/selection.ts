@@ -4,8 +4,8 @@
 import { distance } from "fastest-levenshtein";
 import type { DesiredState } from "../../../lib/contents/desired";
 import { decodeFileName } from "../../../lib/contents/folder/names";
-import { directories, idOf, indexById, ItemRef, Kind, kinds, pathOf, splitName } from "../../../lib/contents/model";
-import { escapeControlCharacters } from "../../../lib/escape";
+import { directories, idOf, indexById, ItemRef, Kind, kinds, pathOf, splitName } from "../../../lib/consul/kinds/model";
+import { escapeControlCharacters } from "../../../lib/util/escape";
 
 /** The items that the PATH arguments and --without select. */
 export interface Selection {

@@ -3,7 +3,7 @@
 
 import { folderFor } from "../../../lib/contents/desired";
 import { isReserved, reservedPrefixes } from "../../../lib/contents/folder/ignore";
-import { idOf, ItemRef } from "../../../lib/contents/model";
+import { idOf, ItemRef } from "../../../lib/consul/kinds/model";
 import { runtimeStateReason } from "../../../lib/contents/runtime-state";
 import type { Step } from "../../../lib/contents/step";
 import { listObjects } from "../../../lib/contents/stores";

@@ -2,7 +2,7 @@ import { execFileSync } from "child_process";
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { basename, dirname, join, resolve } from "path";
-import { formatCompactTimestamp } from "../../../lib/timestamp";
+import { formatCompactTimestamp } from "../../../lib/util/timestamp";
 import { Deployment, openServersDeployment } from "../../deployment/deployment";
 import { showProgress } from "../../framework/output";
 import { listKnownSecrets } from "../../redaction/known-secrets";

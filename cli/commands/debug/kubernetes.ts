@@ -1,7 +1,7 @@
-import { mapConcurrently } from "../../../lib/collections";
+import { mapConcurrently } from "../../../lib/util/collections";
 import { isPodReady, Pod } from "../../../lib/kubernetes/pod";
-import type { KubectlOptions } from "../../../lib/transport/kubectl";
-import * as kubectl from "../../../lib/transport/kubectl";
+import type { KubectlOptions } from "../../../lib/kubernetes/kubectl";
+import * as kubectl from "../../../lib/kubernetes/kubectl";
 import type { Deployment } from "../../deployment/deployment";
 import type { BundleBuilder } from "./bundle-builder";
 

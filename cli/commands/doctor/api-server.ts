@@ -1,5 +1,5 @@
 import { AccessDeniedError, ApiError, CredentialsError } from "../../../lib/alicloud/errors";
-import { formatCommand } from "../../../lib/hints";
+import { formatCommand } from "../../../lib/util/hints";
 import type { PlainSettings } from "../../../settings";
 import { createConsulStack } from "../../../stacks/consul";
 import { resolveClusterAccess } from "../../deployment/cluster-access";

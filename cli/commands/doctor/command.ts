@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
 import { collectValues, componentOption, resolveStack, stackOption } from "../../framework/options";
 import { showProgress } from "../../framework/output";

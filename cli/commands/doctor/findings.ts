@@ -1,5 +1,5 @@
 import { AccessDeniedError, ApiError, CredentialsError, credentialsFix } from "../../../lib/alicloud/errors";
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { Check, Finding, unknown } from "../../report/finding";
 
 /** A check cannot continue, because of a problem that another check reports. */

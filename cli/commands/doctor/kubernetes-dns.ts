@@ -1,5 +1,5 @@
 import { dnsServiceName } from "../../../components/kubernetes/dns";
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { fail, Finding, ok, unknown, warn } from "../../report/finding";
 import { ConfigMap, findObject, KubernetesContext, listObjects } from "./kubernetes-context";
 

@@ -1,7 +1,7 @@
 // Docker Hub limits anonymous pulls by address, and the nodes of a cluster usually share that of a NAT gateway. See
 // "Docker Hub" in docs/contributing/assumptions/kubernetes.md.
 
-import { formatCommand, formatDocsPath } from "../../../lib/hints";
+import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
 import { isOnDockerHub } from "../../../lib/kubernetes/pull-secret";
 import { Finding, ok, warn } from "../../report/finding";
 import { KubernetesContext, listObjects, orUnknown, unique } from "./kubernetes-context";

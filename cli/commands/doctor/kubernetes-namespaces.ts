@@ -1,4 +1,4 @@
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { hasStatus } from "../../../lib/kubernetes/api";
 import { fail, Finding, ok, unknown } from "../../report/finding";
 import { findObject, KubernetesContext, orUnknown, unique } from "./kubernetes-context";

@@ -1,4 +1,4 @@
-import { groupBy, mapConcurrently } from "../../../lib/collections";
+import { groupBy, mapConcurrently } from "../../../lib/util/collections";
 import { KubernetesApi } from "../../../lib/kubernetes/api";
 import { fail, Finding, ok } from "../../report/finding";
 import { discoverKinds, KubernetesContext, unique } from "./kubernetes-context";

@@ -1,5 +1,5 @@
-import { groupBy } from "../../../lib/collections";
-import { formatDocsPath } from "../../../lib/hints";
+import { groupBy } from "../../../lib/util/collections";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { hasPodEnded, ObjectMeta, Pod, PodSpec } from "../../../lib/kubernetes/pod";
 import { cacheName, cachePort } from "../../../lib/node-cache/config";
 import { isCacheEnabled } from "../../../settings/node-cache";

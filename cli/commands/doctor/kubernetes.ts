@@ -1,4 +1,4 @@
-import { escapeControlCharacters } from "../../../lib/escape";
+import { escapeControlCharacters } from "../../../lib/util/escape";
 import { connectToApi, hasStatus, KubernetesApi } from "../../../lib/kubernetes/api";
 import { ConnectOptions } from "../../../lib/kubernetes/kubeconfig";
 import { PlainSettings } from "../../../settings";

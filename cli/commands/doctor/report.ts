@@ -1,7 +1,7 @@
 import { styleText } from "util";
 import type { Money } from "../../../lib/alicloud/account-queries";
-import { escapeControlCharacters } from "../../../lib/escape";
-import { formatDocsPath } from "../../../lib/hints";
+import { escapeControlCharacters } from "../../../lib/util/escape";
+import { formatDocsPath } from "../../../lib/util/hints";
 import type { Report } from "../../report/define-report";
 import { Check, FindingStatus } from "../../report/finding";
 

@@ -1,4 +1,4 @@
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { parseSettings, PlainSettings, schema, SettingsError } from "../../../settings";
 import { dns } from "../../../settings/cluster";
 import { decodeSettings } from "../../../settings/load";

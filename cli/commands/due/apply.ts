@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "util";
-import { packaged } from "../../../lib/hints";
+import { packaged } from "../../../lib/util/hints";
 import { Change, formatReport } from "../../../policy/check-preview";
 import { showProgress } from "../../framework/output";
 import { Job, runJob, runTool, ToolResult } from "../../pipeline/job";

@@ -1,5 +1,5 @@
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { defineCommand, formatExamples, Streams, throwAsUsageError } from "../../framework/command";
 import { componentOption, resolveStack, stackOption } from "../../framework/options";
 import { showProgress } from "../../framework/output";

@@ -1,4 +1,4 @@
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import type { Settings } from "../../../settings";
 import type { Expiry } from "../../../stacks/outputs";
 import { fail, Finding } from "../../report/finding";

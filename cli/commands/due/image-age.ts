@@ -1,4 +1,4 @@
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import type { PlainSettings } from "../../../settings";
 
 const yearMs = 365 * 86_400_000;

@@ -1,5 +1,5 @@
 import { listVersionWarnings } from "../../../lib/consul/versions/advisories";
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { Settings } from "../../../settings";
 import type { Stack } from "../../deployment/stack";
 import type { Report } from "../../report/define-report";

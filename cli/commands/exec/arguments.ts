@@ -1,6 +1,6 @@
 // What `exec` needs to know about a Consul command line. The arguments themselves are never changed.
 
-import { formatCommand } from "../../../lib/hints";
+import { formatCommand } from "../../../lib/util/hints";
 import { UsageError } from "../../framework/command";
 
 export interface CommandLine {

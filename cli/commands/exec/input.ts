@@ -1,7 +1,7 @@
 import { readFileSync, statSync } from "fs";
 import { isAbsolute, normalize, sep } from "path";
 import type { Readable } from "stream";
-import { formatCommand } from "../../../lib/hints";
+import { formatCommand } from "../../../lib/util/hints";
 import { showProgress } from "../../framework/output";
 import { findFileReferences, readsStandardInput } from "./arguments";
 

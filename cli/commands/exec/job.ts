@@ -1,8 +1,8 @@
-// The client of lib/consul/diagnostics/exec.sh.
+// The client of lib/diagnostics/exec.sh.
 
 import { dirname } from "path";
 import { shellQuote } from "../../../lib/consul/commands";
-import { retry } from "../../../lib/poll";
+import { retry } from "../../../lib/util/poll";
 import type { Host } from "../../../lib/transport/transport";
 import { renderScript } from "../../deployment/render-script";
 import type { Servers } from "../../deployment/servers/servers";

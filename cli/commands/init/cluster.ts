@@ -1,7 +1,7 @@
 import { AckCluster, AckClusterDetail, findCluster, listClusters } from "../../../lib/alicloud/ack-queries";
 import { CloudApi } from "../../../lib/alicloud/api";
-import { escapeControlCharacters } from "../../../lib/escape";
-import { formatDocsPath } from "../../../lib/hints";
+import { escapeControlCharacters } from "../../../lib/util/escape";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { UsageError } from "../../framework/command";
 import { formatTable, showProgress } from "../../framework/output";
 import { ask } from "./prompt";

@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { defineCommand, formatExamples, Subcommand, UsageError } from "../../framework/command";
 
 const description = `Create a stack for three Consul servers on ECS and an agent on every node of an ACK cluster. \

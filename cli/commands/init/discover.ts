@@ -1,5 +1,5 @@
 import { CloudApi } from "../../../lib/alicloud/api";
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { suggestRamPrefix } from "../../../settings/backups";
 import { UsageError } from "../../framework/command";
 import { showProgress } from "../../framework/output";

@@ -1,8 +1,8 @@
 import { parse } from "yaml";
 import { createCloudApi } from "../../../lib/alicloud/api";
 import { AccessDeniedError } from "../../../lib/alicloud/errors";
-import { escapeControlCharacters } from "../../../lib/escape";
-import { formatDocsPath } from "../../../lib/hints";
+import { escapeControlCharacters } from "../../../lib/util/escape";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { loadCloudConfig, parseSettings } from "../../../settings";
 import { ecsServers } from "../../../settings/ecs-servers";
 import { Streams, UsageError } from "../../framework/command";

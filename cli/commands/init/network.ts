@@ -2,8 +2,8 @@ import { AckClusterDetail, listNodePools, NodePool } from "../../../lib/alicloud
 import { CloudApi } from "../../../lib/alicloud/api";
 import { AccessDeniedError } from "../../../lib/alicloud/errors";
 import * as vpc from "../../../lib/alicloud/vpc-queries";
-import { formatDocsPath } from "../../../lib/hints";
-import { cidrContains } from "../../../lib/ip";
+import { formatDocsPath } from "../../../lib/util/hints";
+import { cidrContains } from "../../../lib/util/ip";
 import { Network, VSwitch, Warn } from "./model";
 
 /** Describes the VPC of a cluster, and the addresses and security group of its nodes. */

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from "fs";
 import { createRequire } from "module";
 import { isAbsolute, join, resolve } from "path";
 import { promisify } from "util";
-import { formatDocsPath, packaged } from "../../../lib/hints";
+import { formatDocsPath, packaged } from "../../../lib/util/hints";
 import { UsageError } from "../../framework/command";
 import { bundledProgramEntry, runsBundledProgram } from "../../project/bundled-program";
 import { findMissingSdk, listNpmOptions } from "../../project/packages";

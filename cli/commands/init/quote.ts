@@ -1,4 +1,4 @@
-import { escapeControlCharacters } from "../../../lib/escape";
+import { escapeControlCharacters } from "../../../lib/util/escape";
 
 const plainWord = /^[a-z][\w./-]*$/;
 const ipv4OrCidr = /^\d+(\.\d+){3}(\/\d+)?$/;

@@ -1,6 +1,6 @@
 import { canEncryptSystemDisk, isMainlandChina, offersZoneRedundantStorage } from "../../../lib/alicloud/regions";
 import { recommendedVersion } from "../../../lib/consul/versions/releases";
-import { formatCommand, formatPortableDocsPath, formatSchemaComment } from "../../../lib/hints";
+import { formatCommand, formatPortableDocsPath, formatSchemaComment } from "../../../lib/util/hints";
 import { suggestRamPrefix } from "../../../settings/backups";
 import { certificateDefaults, chooseBucketName, chooseTimeZone } from "./defaults";
 import { Plan, Server } from "./model";

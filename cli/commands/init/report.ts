@@ -1,7 +1,7 @@
 import { canEncryptSystemDisk } from "../../../lib/alicloud/regions";
 import { recommendedVersion } from "../../../lib/consul/versions/releases";
-import { escapeControlCharacters } from "../../../lib/escape";
-import { formatCommand, formatDocsPath } from "../../../lib/hints";
+import { escapeControlCharacters } from "../../../lib/util/escape";
+import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
 import { formatTable, showProgress } from "../../framework/output";
 import { StackFile } from "./create";
 import { InitOptions, Plan } from "./model";

@@ -1,6 +1,6 @@
 import { canEncryptSystemDisk } from "../../../lib/alicloud/regions";
-import { groupBy } from "../../../lib/collections";
-import { getAddressRange } from "../../../lib/ip";
+import { groupBy } from "../../../lib/util/collections";
+import { getAddressRange } from "../../../lib/util/ip";
 import { Offer } from "./hardware";
 import { Server, VSwitch } from "./model";
 

@@ -1,5 +1,5 @@
-import { escapeControlCharacters } from "../../../lib/escape";
-import { Pending, poll } from "../../../lib/poll";
+import { escapeControlCharacters } from "../../../lib/util/escape";
+import { Pending, poll } from "../../../lib/util/poll";
 import { NonRetryableError } from "../../../lib/transport/transport";
 import { Deployment, openServersDeployment } from "../../deployment/deployment";
 import type { LogLine, LogReader } from "../../deployment/logs/reader";

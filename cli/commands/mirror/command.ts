@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { defineCommand, formatExamples } from "../../framework/command";
 import { mirrorDefaults } from "./defaults";
 

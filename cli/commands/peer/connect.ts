@@ -2,10 +2,10 @@
 
 import { parseResponse, Request } from "../../../lib/consul/api/client";
 import { ports } from "../../../lib/consul/config/node-config";
-import { managedLabel } from "../../../lib/consul/peering/model";
-import { retryTransient } from "../../../lib/contents/retry";
-import { formatDocsPath } from "../../../lib/hints";
-import { Pending, poll } from "../../../lib/poll";
+import { managedLabel } from "../../../lib/peering/model";
+import { retryTransient } from "../../../lib/consul/api/retry";
+import { formatDocsPath } from "../../../lib/util/hints";
+import { Pending, poll } from "../../../lib/util/poll";
 import { NonRetryableError } from "../../../lib/transport/transport";
 import { showProgress } from "../../framework/output";
 import { abandonOnAbort } from "../../framework/signals";

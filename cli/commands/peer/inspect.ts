@@ -1,7 +1,7 @@
 import { getAll } from "../../../lib/consul/api/client";
-import type { Peering } from "../../../lib/consul/peering/model";
-import { retryTransient } from "../../../lib/contents/retry";
-import { Pending, poll } from "../../../lib/poll";
+import type { Peering } from "../../../lib/peering/model";
+import { retryTransient } from "../../../lib/consul/api/retry";
+import { Pending, poll } from "../../../lib/util/poll";
 import type { Side, Sides } from "./sides";
 
 interface Instance {

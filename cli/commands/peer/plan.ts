@@ -1,7 +1,7 @@
 import { ports } from "../../../lib/consul/config/node-config";
-import { isManaged, Peering } from "../../../lib/consul/peering/model";
-import { readSyncedPeers } from "../../../lib/consul/peering/sync";
-import { retryTransient } from "../../../lib/contents/retry";
+import { isManaged, Peering } from "../../../lib/peering/model";
+import { readSyncedPeers } from "../../../lib/peering/sync";
+import { retryTransient } from "../../../lib/consul/api/retry";
 import { formatDeployHint } from "../../deployment/hints";
 import type { Plan, Step } from "../../operation/steps";
 import { deletePeerings, exchangeToken, waitUntilActive } from "./connect";

@@ -1,9 +1,9 @@
 // Finds the two sides of a peering: which entry of consul:peers means the other cluster, and which cluster dials.
 
 import type { Send } from "../../../lib/consul/api/client";
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import type { PlainSettings } from "../../../settings";
-import { cidrContains } from "../../../lib/ip";
+import { cidrContains } from "../../../lib/util/ip";
 import { Deployment, DeploymentOptions, openDeployment, openServersDeployment } from "../../deployment/deployment";
 import { formatDeployHint } from "../../deployment/hints";
 import { Stack } from "../../deployment/stack";

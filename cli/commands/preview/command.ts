@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { defineCommand, formatExamples, throwAsUsageError, UsageError } from "../../framework/command";
 import { resolveStack, stackOption } from "../../framework/options";
 import { stdoutHasColours } from "../../framework/output";

@@ -1,6 +1,6 @@
 import { styleText } from "util";
 import { stringify } from "yaml";
-import { packaged } from "../../../lib/hints";
+import { packaged } from "../../../lib/util/hints";
 import type { Violation } from "../../../policy/rules";
 import type { RegisteredResource } from "../../offline/resource-recorder";
 import { getGoldenFilePath } from "./golden-files";

@@ -1,7 +1,7 @@
 // Reads and formats the golden files in test/expected/, which record the resources that each environment registers.
 import { existsSync, readFileSync } from "fs";
 import { join } from "path";
-import { decompressUserData } from "../../../lib/consul/instance/boothook";
+import { decompressUserData } from "../../../lib/instance/boothook";
 import { stableJson } from "../../../lib/consul/node";
 import { RegisteredResource } from "../../offline/resource-recorder";
 import { ProgramRun } from "../../offline/run-program";

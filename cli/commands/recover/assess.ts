@@ -4,7 +4,7 @@
 // such servers elects its own leader, which can overwrite the recovered log. So every server must either take part in
 // the recovery or have no data any more.
 
-import { formatCommand } from "../../../lib/hints";
+import { formatCommand } from "../../../lib/util/hints";
 import type { Host } from "../../../lib/transport/transport";
 import { crashLoopStatuses } from "../../deployment/servers/pod-hold";
 import { comparePositions, ServerReport } from "./report";

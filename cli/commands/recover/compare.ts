@@ -2,8 +2,8 @@
 
 import { shellQuote } from "../../../lib/consul/commands";
 import { readScript, stripComments } from "../../../lib/consul/scripts";
-import { isForeignCluster } from "../../../lib/consul/snapshots/cluster";
-import { withTimeout } from "../../../lib/poll";
+import { isForeignCluster } from "../../../lib/snapshots/cluster";
+import { withTimeout } from "../../../lib/util/poll";
 import type { Deployment } from "../../deployment/deployment";
 import { showProgress } from "../../framework/output";
 import { createSnapshotContext, SnapshotContext } from "../../snapshots/context";

@@ -1,6 +1,6 @@
 // What a recovery loses, as far as that is known, and what it could not find out.
 
-import { formatCommand } from "../../../lib/hints";
+import { formatCommand } from "../../../lib/util/hints";
 import { formatStackOptions } from "../../deployment/hints";
 import type { Stack } from "../../deployment/stack";
 import { isSplit, listNames, Server, withRole } from "./assess";

@@ -1,4 +1,4 @@
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { Deployment, openServersDeployment } from "../../deployment/deployment";
 import { formatDeployHint } from "../../deployment/hints";
 import { readCredentials } from "../../deployment/read-credentials";

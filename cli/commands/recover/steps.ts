@@ -1,8 +1,8 @@
 // Carries out Consul's outage recovery: every survivor restarts with the same peers.json. Each step can be repeated.
 
-import { formatCommand } from "../../../lib/hints";
-import { retry } from "../../../lib/poll";
-import { formatCompactTimestamp } from "../../../lib/timestamp";
+import { formatCommand } from "../../../lib/util/hints";
+import { retry } from "../../../lib/util/poll";
+import { formatCompactTimestamp } from "../../../lib/util/timestamp";
 import { findHost, Host, runOnAnyHost } from "../../../lib/transport/transport";
 import type { Credentials } from "../../deployment/credentials";
 import type { Deployment } from "../../deployment/deployment";

@@ -2,8 +2,8 @@
 
 import { CloudApi, createCloudApi } from "../../../lib/alicloud/api";
 import { listDisks } from "../../../lib/alicloud/ecs-queries";
-import { getClaimName, getDiskName, nfsClaimName } from "../../../lib/resource-names";
-import { hasVolume } from "../../../lib/transport/kubectl";
+import { getClaimName, getDiskName, nfsClaimName } from "../../../lib/update/resource-names";
+import { hasVolume } from "../../../lib/kubernetes/kubectl";
 import type { Deployment } from "../../deployment/deployment";
 import type { Servers } from "../../deployment/servers/servers";
 

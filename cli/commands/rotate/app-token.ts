@@ -1,7 +1,7 @@
 import { deriveAccessorId } from "../../../lib/consul/acl/objects";
 import { connectToApi } from "../../../lib/kubernetes/api";
 import { listWorkloadsUsingSecret, restartSecretUsers } from "../../../lib/kubernetes/secret-users";
-import { getAccessName, getAppSecretName, getHolderTokenName } from "../../../lib/resource-names";
+import { getAccessName, getAppSecretName, getHolderTokenName } from "../../../lib/update/resource-names";
 import type { Deployment } from "../../deployment/deployment";
 import { showProgress } from "../../framework/output";
 import type { DeployTarget } from "../../operation/targets";

@@ -1,6 +1,6 @@
 import { auditTokens, parseTokenAudit } from "../../../lib/consul/acl/token-audit";
-import { formatDocsPath } from "../../../lib/hints";
-import { getTrustName, getTrustResourceNames } from "../../../lib/resource-names";
+import { formatDocsPath } from "../../../lib/util/hints";
+import { getTrustName, getTrustResourceNames } from "../../../lib/update/resource-names";
 import type { Deployment } from "../../deployment/deployment";
 import { ClusterDirectory } from "../../local-cluster/cluster-directory";
 import type { DeployTargets } from "../../operation/targets";

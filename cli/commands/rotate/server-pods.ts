@@ -1,5 +1,5 @@
 import { formatBlocker } from "../../../lib/consul/quorum";
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { QuorumGate } from "../../../lib/transport/quorum-gate";
 import type { Deployment } from "../../deployment/deployment";
 import { showProgress } from "../../framework/output";

@@ -1,9 +1,9 @@
 // What a rotation acts on, and how far it has come.
 
 import { Command, findStaleCredentials } from "../../../lib/consul/commands";
-import { formatCommand, formatDocsPath } from "../../../lib/hints";
-import { Pending, poll } from "../../../lib/poll";
-import { GenerationName, getTrustName, parseGeneration, getTrustResourceNames } from "../../../lib/resource-names";
+import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
+import { Pending, poll } from "../../../lib/util/poll";
+import { GenerationName, getTrustName, parseGeneration, getTrustResourceNames } from "../../../lib/update/resource-names";
 import { runOnAnyHost } from "../../../lib/transport/transport";
 import { Deployment, openDeployment } from "../../deployment/deployment";
 import { StackOutputs } from "../../deployment/stack";

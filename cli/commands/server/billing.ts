@@ -2,7 +2,7 @@
 
 import { createCloudApi } from "../../../lib/alicloud/api";
 import { endSubscriptions, Subscription } from "../../../lib/alicloud/billing";
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import type { Host } from "../../../lib/transport/transport";
 import type { Deployment } from "../../deployment/deployment";
 import { showProgress } from "../../framework/output";

@@ -1,7 +1,7 @@
 // The checks before a server is stopped or started.
 
 import { holdIfAvailable, OperationLock } from "../../../lib/consul/lock/operation-lock";
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { QuorumGate } from "../../../lib/transport/quorum-gate";
 import type { Deployment } from "../../deployment/deployment";
 import { createUnknownServerError, describeStoppedHost } from "../../deployment/servers/hosts";

@@ -3,7 +3,7 @@
 import { parseView, probeQuorum } from "../../../lib/consul/commands";
 import type { OperationLock } from "../../../lib/consul/lock/operation-lock";
 import { getSamples, Sample } from "../../../lib/consul/quorum";
-import { formatCommand, formatDocsPath } from "../../../lib/hints";
+import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
 import { Host, runOnAnyHost, Transport } from "../../../lib/transport/transport";
 import type { Deployment } from "../../deployment/deployment";
 import { showProgress } from "../../framework/output";

@@ -1,7 +1,7 @@
 // Recreates a server under the same name in another zone. gate.skip lists it from the first edit until it has rejoined,
 // which lets the update replace it, and tells a second run that the move is under way.
 
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { Deployment, openServersDeployment } from "../../deployment/deployment";
 import { createUnknownServerError } from "../../deployment/servers/hosts";
 import { createDeployStep } from "../../operation/deploy-step";

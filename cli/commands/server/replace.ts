@@ -1,7 +1,7 @@
 // Rebuilds a server from its peers, on the same host and disk.
 
 import { holdIfAvailable } from "../../../lib/consul/lock/operation-lock";
-import { formatCompactTimestamp } from "../../../lib/timestamp";
+import { formatCompactTimestamp } from "../../../lib/util/timestamp";
 import { Deployment, openServersDeployment } from "../../deployment/deployment";
 import { showProgress } from "../../framework/output";
 import type { Plan, Step } from "../../operation/steps";

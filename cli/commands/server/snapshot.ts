@@ -1,5 +1,5 @@
-import { readCluster } from "../../../lib/consul/snapshots/cluster";
-import { saveOnServer } from "../../../lib/consul/snapshots/files";
+import { readCluster } from "../../../lib/snapshots/cluster";
+import { saveOnServer } from "../../../lib/snapshots/files";
 import type { Deployment } from "../../deployment/deployment";
 import { showProgress } from "../../framework/output";
 import { abandonOnAbort } from "../../framework/signals";

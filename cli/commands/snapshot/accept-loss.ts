@@ -1,4 +1,4 @@
-import { acceptedClusterKey, isForeignCluster } from "../../../lib/consul/snapshots/cluster";
+import { acceptedClusterKey, isForeignCluster } from "../../../lib/snapshots/cluster";
 import { Operation } from "../../operation/runner";
 import { SnapshotContext } from "../../snapshots/context";
 import { readRecordedClusterId } from "../../snapshots/data-loss";

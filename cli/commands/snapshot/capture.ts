@@ -1,7 +1,7 @@
 import { randomUUID } from "crypto";
-import { manualRestoreHint } from "../../../lib/consul/snapshots/compatibility";
-import { saveOnServer } from "../../../lib/consul/snapshots/files";
-import { SnapshotSummary, summarizeSnapshot } from "../../../lib/consul/snapshots/summary";
+import { manualRestoreHint } from "../../../lib/snapshots/compatibility";
+import { saveOnServer } from "../../../lib/snapshots/files";
+import { SnapshotSummary, summarizeSnapshot } from "../../../lib/snapshots/summary";
 import { showProgress } from "../../framework/output";
 import { SnapshotContext } from "../../snapshots/context";
 import { prepareLocalSnapshots } from "../../snapshots/data-loss";

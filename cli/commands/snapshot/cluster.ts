@@ -1,7 +1,7 @@
 import { parseResponse, Request } from "../../../lib/consul/api/client";
-import { LiveCluster, readCluster, ReadClusterOptions } from "../../../lib/consul/snapshots/cluster";
-import { retryTransient } from "../../../lib/contents/retry";
-import { formatCommand } from "../../../lib/hints";
+import { LiveCluster, readCluster, ReadClusterOptions } from "../../../lib/snapshots/cluster";
+import { retryTransient } from "../../../lib/consul/api/retry";
+import { formatCommand } from "../../../lib/util/hints";
 import { Host } from "../../../lib/transport/transport";
 import type { Deployment } from "../../deployment/deployment";
 

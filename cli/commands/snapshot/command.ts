@@ -1,5 +1,5 @@
 import { Command, Option, OptionValues } from "@commander-js/extra-typings";
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import type { DeploymentOptions } from "../../deployment/deployment";
 import { defineCommand, formatExamples, Subcommand } from "../../framework/command";
 import { withPlanOptions } from "../../framework/confirm";

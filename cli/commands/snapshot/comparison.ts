@@ -1,15 +1,15 @@
 // Compares a whole snapshot with the cluster.
 
-import { AclImport, AclSelection, selectAclObjects } from "../../../lib/consul/restore/acl-selection";
-import { KeyScope, readManagedItems } from "../../../lib/consul/restore/key-changes";
-import { ClusterObjects, listEntryKinds, readObjects } from "../../../lib/consul/restore/objects";
-import { findOwners } from "../../../lib/consul/restore/owners";
-import { DeadImport, findDeadImports } from "../../../lib/consul/restore/peer-imports";
-import { Addition, PendingRestore } from "../../../lib/consul/restore/records";
-import { isForeignCluster } from "../../../lib/consul/snapshots/cluster";
-import { listServerVersions } from "../../../lib/consul/snapshots/compatibility";
-import { retryTransient } from "../../../lib/contents/retry";
-import { formatDocsPath } from "../../../lib/hints";
+import { AclImport, AclSelection, selectAclObjects } from "../../../lib/restore/acl-selection";
+import { KeyScope, readManagedItems } from "../../../lib/restore/key-changes";
+import { ClusterObjects, listEntryKinds, readObjects } from "../../../lib/restore/objects";
+import { findOwners } from "../../../lib/restore/owners";
+import { DeadImport, findDeadImports } from "../../../lib/restore/peer-imports";
+import { Addition, PendingRestore } from "../../../lib/restore/records";
+import { isForeignCluster } from "../../../lib/snapshots/cluster";
+import { listServerVersions } from "../../../lib/snapshots/compatibility";
+import { retryTransient } from "../../../lib/consul/api/retry";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { showProgress } from "../../framework/output";
 import { SnapshotContext } from "../../snapshots/context";
 import { isOwnSnapshot, readRecordedClusterId } from "../../snapshots/data-loss";

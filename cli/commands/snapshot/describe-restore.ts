@@ -1,9 +1,9 @@
 // The plan of a whole restore, as text and for `--json`.
 
 import { formatQueryName } from "../../../lib/consul/kinds/queries";
-import { formatLink } from "../../../lib/consul/restore/acl-links";
-import { AclObject, canCreate } from "../../../lib/consul/restore/acl-objects";
-import { Action, Change, Differences, Notice } from "../../../lib/consul/restore/change";
+import { formatLink } from "../../../lib/restore/acl-links";
+import { AclObject, canCreate } from "../../../lib/restore/acl-objects";
+import { Action, Change, Differences, Notice } from "../../../lib/restore/change";
 import { SnapshotContext } from "../../snapshots/context";
 import { formatCount } from "../../snapshots/format";
 import { Comparison } from "./comparison";

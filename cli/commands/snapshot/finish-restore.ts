@@ -1,7 +1,7 @@
-import { parsePendingRestore, PendingRestore } from "../../../lib/consul/restore/records";
-import { isForeignCluster, pendingRestoreKey } from "../../../lib/consul/snapshots/cluster";
-import { formatCommand, formatDocsPath } from "../../../lib/hints";
-import { Pending, poll } from "../../../lib/poll";
+import { parsePendingRestore, PendingRestore } from "../../../lib/restore/records";
+import { isForeignCluster, pendingRestoreKey } from "../../../lib/snapshots/cluster";
+import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
+import { Pending, poll } from "../../../lib/util/poll";
 import { CommandResult } from "../../../lib/transport/transport";
 import { showProgress } from "../../framework/output";
 import { abandonOnAbort } from "../../framework/signals";

@@ -1,11 +1,11 @@
 // A restore from another stack revokes nothing. Its plan names the credentials that work here and not on the source.
 
 import { getSeriesIndex } from "../../../lib/consul/versions/releases";
-import { aclId, AclObject, getAclLabel } from "../../../lib/consul/restore/acl-objects";
-import { getOwner } from "../../../lib/consul/restore/acl-selection";
-import { getServerSeries } from "../../../lib/consul/snapshots/compatibility";
-import { escapeControlCharacters } from "../../../lib/escape";
-import { formatCommand } from "../../../lib/hints";
+import { aclId, AclObject, getAclLabel } from "../../../lib/restore/acl-objects";
+import { getOwner } from "../../../lib/restore/acl-selection";
+import { getServerSeries } from "../../../lib/snapshots/compatibility";
+import { escapeControlCharacters } from "../../../lib/util/escape";
+import { formatCommand } from "../../../lib/util/hints";
 import { SnapshotContext } from "../../snapshots/context";
 import { formatCount } from "../../snapshots/format";
 import { Comparison } from "./comparison";

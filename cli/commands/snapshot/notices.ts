@@ -1,8 +1,8 @@
 // The part of a plan that says what will not be as in the snapshot, and what the operator has to do.
 
-import { Notice } from "../../../lib/consul/restore/change";
-import { Owner } from "../../../lib/consul/restore/owners";
-import { escapeControlCharacters } from "../../../lib/escape";
+import { Notice } from "../../../lib/restore/change";
+import { Owner } from "../../../lib/restore/owners";
+import { escapeControlCharacters } from "../../../lib/util/escape";
 import { formatAffected, KeyPlan } from "./plan";
 
 const texts: Readonly<Record<Notice["reason"], readonly [noun: string, effect: string, plural?: string]>> = {

@@ -1,4 +1,4 @@
-import { PendingRestore } from "../../../lib/consul/restore/records";
+import { PendingRestore } from "../../../lib/restore/records";
 import { RestoreJob } from "./comparison";
 
 /** Returns the record of a restore as it is once everything has been written. */

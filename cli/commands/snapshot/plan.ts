@@ -2,11 +2,11 @@
 
 import { statSync } from "fs";
 import { findKeyNameProblem } from "../../../lib/consul/api/key-names";
-import { AclObject, getAclLabel } from "../../../lib/consul/restore/acl-objects";
-import { isKeyWrite, KeyChange, KeyScope, listKeyChanges } from "../../../lib/consul/restore/key-changes";
-import { listOwnersOf, Owner } from "../../../lib/consul/restore/owners";
-import { toWrite, Write } from "../../../lib/consul/restore/write-keys";
-import { escapeControlCharacters } from "../../../lib/escape";
+import { AclObject, getAclLabel } from "../../../lib/restore/acl-objects";
+import { isKeyWrite, KeyChange, KeyScope, listKeyChanges } from "../../../lib/restore/key-changes";
+import { listOwnersOf, Owner } from "../../../lib/restore/owners";
+import { toWrite, Write } from "../../../lib/restore/write-keys";
+import { escapeControlCharacters } from "../../../lib/util/escape";
 import { formatAge, formatCount } from "../../snapshots/format";
 import { Snapshot } from "../../snapshots/select";
 

@@ -1,11 +1,11 @@
 // Restores the data of a snapshot into a running cluster, with ordinary writes through the HTTP API.
 
 import { randomUUID } from "crypto";
-import { listAdded, listUndone } from "../../../lib/consul/restore/acl-selection";
-import { Change, WriteResult } from "../../../lib/consul/restore/change";
-import { planObjects } from "../../../lib/consul/restore/object-changes";
-import { deleteAddition, PendingRestore, putAdditions, putPendingRestore } from "../../../lib/consul/restore/records";
-import { writeObjects } from "../../../lib/consul/restore/write-objects";
+import { listAdded, listUndone } from "../../../lib/restore/acl-selection";
+import { Change, WriteResult } from "../../../lib/restore/change";
+import { planObjects } from "../../../lib/restore/object-changes";
+import { deleteAddition, PendingRestore, putAdditions, putPendingRestore } from "../../../lib/restore/records";
+import { writeObjects } from "../../../lib/restore/write-objects";
 import { showProgress } from "../../framework/output";
 import { abandonOnAbort } from "../../framework/signals";
 import { SnapshotContext } from "../../snapshots/context";

@@ -1,10 +1,10 @@
 // `restore --kv-prefix`: brings back the keys under a prefix. It deletes nothing, and is safe to repeat.
 
-import { KeyScope } from "../../../lib/consul/restore/key-changes";
-import { findOwners } from "../../../lib/consul/restore/owners";
-import { listServerVersions } from "../../../lib/consul/snapshots/compatibility";
-import { readKeys } from "../../../lib/consul/snapshots/keys";
-import { formatCommand } from "../../../lib/hints";
+import { KeyScope } from "../../../lib/restore/key-changes";
+import { findOwners } from "../../../lib/restore/owners";
+import { listServerVersions } from "../../../lib/snapshots/compatibility";
+import { readKeys } from "../../../lib/snapshots/keys";
+import { formatCommand } from "../../../lib/util/hints";
 import { PlanOptions } from "../../framework/confirm";
 import { abandonOnAbort } from "../../framework/signals";
 import { Operation } from "../../operation/runner";

@@ -4,17 +4,17 @@
 import { stat, writeFile } from "fs/promises";
 import { Request } from "../../../lib/consul/api/client";
 import { OperationLock } from "../../../lib/consul/lock/operation-lock";
-import { applySelection, listAdded } from "../../../lib/consul/restore/acl-selection";
-import { listAdminTokens, reconcileAcls, reconcileCluster } from "../../../lib/consul/restore/reconcile";
+import { applySelection, listAdded } from "../../../lib/restore/acl-selection";
+import { listAdminTokens, reconcileAcls, reconcileCluster } from "../../../lib/restore/reconcile";
 import {
   parsePendingRestore,
   PendingRestore,
   putAdditions,
   putPendingRestore,
-} from "../../../lib/consul/restore/records";
-import { pendingRestoreKey } from "../../../lib/consul/snapshots/cluster";
-import { createSnapshotId, snapshotTimeoutSeconds } from "../../../lib/consul/snapshots/files";
-import { retryTransient } from "../../../lib/contents/retry";
+} from "../../../lib/restore/records";
+import { pendingRestoreKey } from "../../../lib/snapshots/cluster";
+import { createSnapshotId, snapshotTimeoutSeconds } from "../../../lib/snapshots/files";
+import { retryTransient } from "../../../lib/consul/api/retry";
 import { Host, runOnAnyHost, runOnHost } from "../../../lib/transport/transport";
 import { showProgress } from "../../framework/output";
 import { SnapshotContext } from "../../snapshots/context";

@@ -3,10 +3,10 @@
 import { existsSync } from "fs";
 import { resolve } from "path";
 import { OperationLock } from "../../../lib/consul/lock/operation-lock";
-import { parsePendingRestore, PendingRestore } from "../../../lib/consul/restore/records";
-import { isForeignCluster } from "../../../lib/consul/snapshots/cluster";
-import { snapshotTimeoutSeconds } from "../../../lib/consul/snapshots/files";
-import { formatDocsPath } from "../../../lib/hints";
+import { parsePendingRestore, PendingRestore } from "../../../lib/restore/records";
+import { isForeignCluster } from "../../../lib/snapshots/cluster";
+import { snapshotTimeoutSeconds } from "../../../lib/snapshots/files";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { PlanOptions } from "../../framework/confirm";
 import { showProgress } from "../../framework/output";
 import { Operation } from "../../operation/runner";

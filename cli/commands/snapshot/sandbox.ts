@@ -4,11 +4,11 @@ import { once } from "events";
 import { closeSync, createReadStream, openSync, readFileSync, writeFileSync } from "fs";
 import { rm } from "fs/promises";
 import { AddressInfo, createServer } from "net";
-import { mapConcurrently } from "../../../lib/collections";
+import { mapConcurrently } from "../../../lib/util/collections";
 import { getAll, parseResponse, Send } from "../../../lib/consul/api/client";
 import { sendHttp } from "../../../lib/consul/api/http";
-import { SnapshotSummary } from "../../../lib/consul/snapshots/summary";
-import { retry } from "../../../lib/poll";
+import { SnapshotSummary } from "../../../lib/snapshots/summary";
+import { retry } from "../../../lib/util/poll";
 import { Snapshot } from "../../snapshots/select";
 import { Workspace } from "../../snapshots/workspace";
 

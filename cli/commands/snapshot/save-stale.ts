@@ -2,8 +2,8 @@
 // file: among the stored snapshots, its time would make it `latest`.
 
 import { rename, rm } from "fs/promises";
-import { SnapshotSummary, summarizeSnapshot } from "../../../lib/consul/snapshots/summary";
-import { formatCommand } from "../../../lib/hints";
+import { SnapshotSummary, summarizeSnapshot } from "../../../lib/snapshots/summary";
+import { formatCommand } from "../../../lib/util/hints";
 import { Host } from "../../../lib/transport/transport";
 import { SnapshotContext } from "../../snapshots/context";
 import { formatBytes, formatCount } from "../../snapshots/format";

@@ -1,7 +1,7 @@
-import { formatDataLoss, isForeignCluster } from "../../../lib/consul/snapshots/cluster";
-import { saveOnServer, SnapshotFile, SnapshotLabel } from "../../../lib/consul/snapshots/files";
-import { summarizeSnapshot } from "../../../lib/consul/snapshots/summary";
-import { formatCommand } from "../../../lib/hints";
+import { formatDataLoss, isForeignCluster } from "../../../lib/snapshots/cluster";
+import { saveOnServer, SnapshotFile, SnapshotLabel } from "../../../lib/snapshots/files";
+import { summarizeSnapshot } from "../../../lib/snapshots/summary";
+import { formatCommand } from "../../../lib/util/hints";
 import { Host } from "../../../lib/transport/transport";
 import { formatStackOptions } from "../../deployment/hints";
 import { showProgress } from "../../framework/output";

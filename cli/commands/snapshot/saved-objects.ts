@@ -1,9 +1,9 @@
 // Reads the objects of a snapshot through the HTTP API of a throwaway Consul that has loaded the unmodified file.
 
 import { getSeriesIndex } from "../../../lib/consul/versions/releases";
-import { ClusterObjects, readSnapshotObjects } from "../../../lib/consul/restore/objects";
-import { checkSnapshotVersion, getServerSeries } from "../../../lib/consul/snapshots/compatibility";
-import { SnapshotSummary } from "../../../lib/consul/snapshots/summary";
+import { ClusterObjects, readSnapshotObjects } from "../../../lib/restore/objects";
+import { checkSnapshotVersion, getServerSeries } from "../../../lib/snapshots/compatibility";
+import { SnapshotSummary } from "../../../lib/snapshots/summary";
 import { Host } from "../../../lib/transport/transport";
 import { showProgress } from "../../framework/output";
 import { SnapshotContext } from "../../snapshots/context";

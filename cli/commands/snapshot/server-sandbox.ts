@@ -1,7 +1,7 @@
 import { randomInt, randomUUID } from "crypto";
 import { stat } from "fs/promises";
 import { shellQuote } from "../../../lib/consul/commands";
-import { snapshotTimeoutSeconds } from "../../../lib/consul/snapshots/files";
+import { snapshotTimeoutSeconds } from "../../../lib/snapshots/files";
 import { createShellClient } from "../../../lib/transport/consul-client";
 import { Host, runOnAnyHost } from "../../../lib/transport/transport";
 import { SnapshotContext } from "../../snapshots/context";

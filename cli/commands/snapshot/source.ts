@@ -1,6 +1,6 @@
 import { existsSync } from "fs";
 import { CloudConfig } from "../../../lib/alicloud/config";
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { Bucket, isCustomDomain } from "../../deployment/bucket";
 import { UsageError } from "../../framework/command";
 import { showProgress } from "../../framework/output";

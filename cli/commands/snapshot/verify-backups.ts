@@ -1,6 +1,6 @@
 // `snapshot verify --backups`. Its output goes to pipeline logs, so it has only IDs and counts.
 
-import { maxSnapshotAgeIntervals } from "../../../lib/consul/snapshots/snapshots";
+import { maxSnapshotAgeIntervals } from "../../../lib/snapshots/snapshots";
 import { officialSources, pinnedVersion } from "../../../lib/consul/versions/releases";
 import { loadCloudConfig } from "../../../settings";
 import { backups as backupsSchema } from "../../../settings/backups";

@@ -1,7 +1,7 @@
-import { WriteResult } from "../../../lib/consul/restore/change";
-import { KeyScope, listUnrestoredKeys } from "../../../lib/consul/restore/key-changes";
-import { findDifferentKeys } from "../../../lib/consul/restore/write-keys";
-import { retryTransient } from "../../../lib/contents/retry";
+import { WriteResult } from "../../../lib/restore/change";
+import { KeyScope, listUnrestoredKeys } from "../../../lib/restore/key-changes";
+import { findDifferentKeys } from "../../../lib/restore/write-keys";
+import { retryTransient } from "../../../lib/consul/api/retry";
 import { showProgress } from "../../framework/output";
 import { SnapshotContext } from "../../snapshots/context";
 import { captureCluster } from "./capture";

@@ -1,6 +1,6 @@
 import { shellQuote } from "../../../lib/consul/commands";
 import { ports } from "../../../lib/consul/config/node-config";
-import { formatCommand } from "../../../lib/hints";
+import { formatCommand } from "../../../lib/util/hints";
 import { formatTable } from "../../framework/output";
 import type { Member } from "../../local-cluster/api";
 import { Cluster } from "../../local-cluster/supervisor";

@@ -2,7 +2,7 @@ import { Agent, createServer, IncomingMessage, request, Server, ServerResponse }
 import type { AddressInfo } from "net";
 import { Duplex } from "stream";
 import { pipeline } from "stream/promises";
-import { failOver } from "../../../lib/failover";
+import { failOver } from "../../../lib/util/failover";
 import type { Tunnel } from "../../deployment/tunnels/tunnel";
 
 /** A plain HTTP proxy to the servers that listens on loopback, so that the browser need not trust the stack's CA. */

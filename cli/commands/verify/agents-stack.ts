@@ -1,4 +1,4 @@
-import { formatCommand } from "../../../lib/hints";
+import { formatCommand } from "../../../lib/util/hints";
 import { Deployment, openDeployment } from "../../deployment/deployment";
 import { listStackNames, stackConfig } from "../../project/stack-file";
 

@@ -1,6 +1,6 @@
-import { getNodeName, summarizePod } from "../../../lib/agent-rollout/pod-status";
-import { groupBy } from "../../../lib/collections";
-import { formatDocsPath } from "../../../lib/hints";
+import { getNodeName, summarizePod } from "../../../lib/update/agents/pod-status";
+import { groupBy } from "../../../lib/util/collections";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { findCondition, isPodReady, Pod } from "../../../lib/kubernetes/pod";
 import { Node } from "./kubernetes";
 import { HopCheck, fail, formatNames, warn } from "./report";

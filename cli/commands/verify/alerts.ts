@@ -1,5 +1,5 @@
-import { sendTestAlert } from "../../../lib/consul/alerts/alerts";
-import { formatCommand, formatDocsPath } from "../../../lib/hints";
+import { sendTestAlert } from "../../../lib/alerts/alerts";
+import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
 import { runOnHost, Transport } from "../../../lib/transport/transport";
 import { explain } from "./context";
 import { fail, HopCheck, pass } from "./report";

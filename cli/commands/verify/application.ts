@@ -2,8 +2,8 @@
 
 import { randomUUID } from "crypto";
 import { ConsulError, parseResponse, Request } from "../../../lib/consul/api/client";
-import { formatDocsPath } from "../../../lib/hints";
-import { AppEndpoint } from "../../../lib/kubernetes/app-endpoint";
+import { formatDocsPath } from "../../../lib/util/hints";
+import { AppEndpoint } from "../../../lib/apps/endpoint";
 import { Context, retryCheck, sendOne } from "./context";
 import { selectEndpoint } from "./endpoints";
 import { findServiceAddress } from "./kubernetes";

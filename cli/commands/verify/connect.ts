@@ -1,5 +1,5 @@
 import type { ConsulClient } from "../../../lib/consul/api/client";
-import { createStickyFailover, selectLastError } from "../../../lib/failover";
+import { createStickyFailover, selectLastError } from "../../../lib/util/failover";
 import { connectToApi } from "../../../lib/kubernetes/api";
 import { connectToPods, PodShell } from "../../../lib/kubernetes/exec";
 import { isPodReady } from "../../../lib/kubernetes/pod";

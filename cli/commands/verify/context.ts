@@ -1,6 +1,6 @@
 import type { ConsulClient, Request, Response } from "../../../lib/consul/api/client";
 import { hasStatus, KubernetesApi } from "../../../lib/kubernetes/api";
-import { Pending, poll } from "../../../lib/poll";
+import { Pending, poll } from "../../../lib/util/poll";
 import { NonRetryableError, Transport } from "../../../lib/transport/transport";
 import type { PlainSettings } from "../../../settings";
 import { hasFailure } from "../../report/finding";

@@ -1,5 +1,5 @@
 import { ports } from "../../../lib/consul/config/node-config";
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import type { Pair } from "./application";
 import { Context, retryCheck } from "./context";
 import { findServiceAddress } from "./kubernetes";

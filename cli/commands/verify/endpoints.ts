@@ -1,4 +1,4 @@
-import { agentEndpoint, AppEndpoint, cacheEndpoint } from "../../../lib/kubernetes/app-endpoint";
+import { agentEndpoint, AppEndpoint, cacheEndpoint } from "../../../lib/apps/endpoint";
 import { isCacheEnabled } from "../../../settings/node-cache";
 import type { Cluster } from "./context";
 

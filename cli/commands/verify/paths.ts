@@ -1,6 +1,6 @@
 // Turns the results of port probes into checks that name the blocked port, its direction and the fix.
 
-import { groupBy } from "../../../lib/collections";
+import { groupBy } from "../../../lib/util/collections";
 import type { Agent } from "./agents";
 import type { Cluster } from "./context";
 import type { Destination, PortState } from "./ports";

@@ -1,8 +1,8 @@
 // The pods that stand for an application. They only sleep: `verify` runs each step in them, so that no token is stored
 // in a Secret or a pod spec.
 
-import { summarizePod } from "../../../lib/agent-rollout/pod-status";
-import { podLayout } from "../../../lib/consul/pod/pod";
+import { summarizePod } from "../../../lib/update/agents/pod-status";
+import { podLayout } from "../../../lib/pod/pod";
 import { ApiError } from "../../../lib/kubernetes/api";
 import { buildLabels } from "../../../lib/kubernetes/labels";
 import { isPodReady, Pod } from "../../../lib/kubernetes/pod";

@@ -1,5 +1,5 @@
 import type { ConsulClient } from "../../../lib/consul/api/client";
-import { encodeGossipPing } from "../../../lib/consul/verify/gossip-ping";
+import { encodeGossipPing } from "../../../lib/verify/gossip-ping";
 
 /** A port on a named node or server. */
 export interface Destination {

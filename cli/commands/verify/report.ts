@@ -1,5 +1,5 @@
 import { styleText } from "util";
-import { escapeControlCharacters } from "../../../lib/escape";
+import { escapeControlCharacters } from "../../../lib/util/escape";
 import { formatTable } from "../../framework/output";
 import type { Report } from "../../report/define-report";
 import { Check, FindingStatus, hasFailure } from "../../report/finding";

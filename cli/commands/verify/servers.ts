@@ -1,6 +1,6 @@
 import { ConsulError, parseResponse } from "../../../lib/consul/api/client";
 import { ports } from "../../../lib/consul/config/node-config";
-import { formatCommand, formatDocsPath } from "../../../lib/hints";
+import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
 import { NonRetryableError } from "../../../lib/transport/transport";
 import { explain, Cluster } from "./context";
 import { HopCheck, fail, formatCount, formatNames, pass } from "./report";

@@ -1,4 +1,4 @@
-import { formatDocsPath } from "../../../lib/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { hasStatus } from "../../../lib/kubernetes/api";
 import type { Deployment } from "../../deployment/deployment";
 import type { Report } from "../../report/define-report";

@@ -1,4 +1,4 @@
-import type { LogQuery } from "../../../lib/transport/kubectl";
+import type { LogQuery } from "../../../lib/kubernetes/kubectl";
 import { LogLine, LogRange, LogReader, splitLines, toUtc } from "./reader";
 
 /** Polls instead of running `kubectl logs --follow`, which ends when the container restarts or the pod is replaced. */

@@ -1,7 +1,7 @@
-import { createEcsTransport } from "../../../lib/transport/ecs-transport";
+import { createEcsTransport } from "../../../lib/alicloud/ecs-transport";
 import type { Cloud } from "../../../lib/alicloud/cloud";
-import { aclDir, dataMount, etcDir, getInstanceLayout, leftMarker } from "../../../lib/consul/instance/layout";
-import { serverSnapshotDirs } from "../../../lib/consul/snapshots/snapshots";
+import { aclDir, dataMount, etcDir, getInstanceLayout, leftMarker } from "../../../lib/consul/config/instance-layout";
+import { serverSnapshotDirs } from "../../../lib/snapshots/snapshots";
 import { cloudAssistantLimits } from "../../../lib/transport/encrypted-exchange";
 import { runOnAnyHost } from "../../../lib/transport/transport";
 import { createJournalReader } from "../logs/journal";

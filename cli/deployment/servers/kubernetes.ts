@@ -1,8 +1,8 @@
-import { podLayout } from "../../../lib/consul/pod/pod";
+import { podLayout } from "../../../lib/pod/pod";
 import { watchdogMarker } from "../../../lib/consul/config/watchdog";
 import { execLimits } from "../../../lib/transport/encrypted-exchange";
-import { KubectlOptions, readConsulLog } from "../../../lib/transport/kubectl";
-import { createPodTransport } from "../../../lib/transport/pod-transport";
+import { KubectlOptions, readConsulLog } from "../../../lib/kubernetes/kubectl";
+import { createPodTransport } from "../../../lib/kubernetes/pod-transport";
 import { createPodLogReader } from "../logs/pod-log";
 import { holdServerPod, releaseServerPod } from "./pod-hold";
 import { createPortForwardTunnel } from "../tunnels/port-forward";

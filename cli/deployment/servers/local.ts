@@ -1,6 +1,6 @@
 import { resolve } from "path";
 import { getLocalLayout } from "../../../lib/consul/config/local-layout";
-import { formatCommand } from "../../../lib/hints";
+import { formatCommand } from "../../../lib/util/hints";
 import { execLimits } from "../../../lib/transport/encrypted-exchange";
 import type { Host } from "../../../lib/transport/transport";
 import { ClusterDirectory, readRunState } from "../../local-cluster/cluster-directory";

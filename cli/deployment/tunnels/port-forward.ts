@@ -1,5 +1,5 @@
 import { ports } from "../../../lib/consul/config/node-config";
-import { forwardPort, KubectlOptions, PortForward } from "../../../lib/transport/kubectl";
+import { forwardPort, KubectlOptions, PortForward } from "../../../lib/kubernetes/kubectl";
 import { connectTcp, Tunnel } from "./tunnel";
 
 /** Reaches a server pod through `kubectl port-forward`, which is started on demand and again after it exits. */

@@ -1,4 +1,4 @@
-import { formatDocsPath } from "../../hints";
+import { formatDocsPath } from "../../util/hints";
 import { Command } from "../commands";
 import { formatNames } from "../migration/legacy-nodes";
 

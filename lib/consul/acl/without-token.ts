@@ -1,4 +1,4 @@
-import { formatDocsPath } from "../../hints";
+import { formatDocsPath } from "../../util/hints";
 
 /**
  * Returns the values that without-token.sh printed with this label, with JSON escapes decoded. `output` may also

@@ -1,5 +1,5 @@
 import { setImmediate } from "timers/promises";
-import { escapeControlCharacters } from "../../escape";
+import { escapeControlCharacters } from "../../util/escape";
 import type { ScriptPath } from "../scripts";
 
 /** One request to Consul's HTTP API. */
@@ -26,7 +26,7 @@ export type Send = (requests: readonly Request[]) => Promise<readonly Response[]
 /** A client for which every call is expensive: each takes at least one remote command. */
 export interface ConsulClient {
   readonly send: Send;
-  /** Runs a script on a Consul node, so that only its output is transferred. See lib/consul/contents/requests.sh. */
+  /** Runs a script on a Consul node, so that only its output is transferred. See lib/transport/requests.sh. */
   readonly runScript: (script: ScriptPath, args: readonly string[]) => Promise<string>;
 }
 

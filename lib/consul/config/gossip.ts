@@ -1,4 +1,4 @@
-import { formatDocsPath } from "../../hints";
+import { formatDocsPath } from "../../util/hints";
 import { NodeLayout } from "../node";
 import { digest, shortDigest } from "./secrets";
 

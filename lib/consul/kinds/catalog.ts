@@ -1,7 +1,7 @@
 // How Consul identifies, reads and writes nodes, services and checks. `contents` and a restore share it.
 
-import { Json } from "../../contents/model";
-import { agentCheckId } from "../../contents/registration";
+import { Json } from "./model";
+import { agentCheckId } from "./registration";
 import { getAll, Request, Send } from "../api/client";
 
 export interface CatalogNode {

@@ -1,6 +1,6 @@
 // How Consul names, orders and writes config entries. `contents` and a restore share it.
 
-import { Json, splitName } from "../../contents/model";
+import { Json, splitName } from "./model";
 import { getAll, Request, Response, Send } from "../api/client";
 
 /** Each kind may depend on those before it. Kinds that are not listed come last. */

@@ -1,6 +1,6 @@
 // How Consul names and writes prepared queries. `contents` and a restore share it.
 
-import { Json } from "../../contents/model";
+import { Json } from "./model";
 import { Request } from "../api/client";
 
 export function isTemplate(query: Json): boolean {

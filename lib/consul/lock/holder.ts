@@ -4,8 +4,8 @@ import { spawnSync } from "child_process";
 import { createHash, randomUUID } from "crypto";
 import { readFileSync, readlinkSync } from "fs";
 import { hostname, userInfo } from "os";
-import { escapeControlCharacters } from "../../escape";
-import { getProcessIdentity } from "../../process-identity";
+import { escapeControlCharacters } from "../../util/escape";
+import { getProcessIdentity } from "../../util/process-identity";
 
 export interface LockHolder {
   /** Unique for each time that the lock is taken. */

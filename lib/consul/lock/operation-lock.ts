@@ -1,8 +1,8 @@
 // The lock that allows one operation at a time on a cluster (docs/operations/servers.md). It is a lease in KV, written
 // with check-and-set. A Consul session would not do: it belongs to a node, and operations stop and replace nodes.
 
-import { formatDocsPath } from "../../hints";
-import { Pending, poll, withTimeout } from "../../poll";
+import { formatDocsPath } from "../../util/hints";
+import { Pending, poll, withTimeout } from "../../util/poll";
 import { ConsulError, parseResponse, Send } from "../api/client";
 import { describeThisProcess, formatHolder, hasExited, LockHolder, parseHolder } from "./holder";
 

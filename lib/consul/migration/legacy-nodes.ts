@@ -1,4 +1,4 @@
-import { escapeControlCharacters } from "../../escape";
+import { escapeControlCharacters } from "../../util/escape";
 import { Command } from "../commands";
 
 export interface NodeAddress {

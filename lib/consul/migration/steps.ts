@@ -1,6 +1,6 @@
 // The order of the steps of a migration, and which of them can cut off a node (docs/operations/migration.md).
 
-import { formatDocsPath } from "../../hints";
+import { formatDocsPath } from "../../util/hints";
 import { normalizeBundle } from "./legacy-ca";
 import { Migration } from "./compatibility";
 import { fingerprint, splitFingerprints } from "../config/secrets";

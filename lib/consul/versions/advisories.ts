@@ -1,6 +1,6 @@
 // Known faults of Consul releases. Sources are listed in docs/contributing/assumptions/consul.md.
 
-import { formatDocsPath } from "../../hints";
+import { formatDocsPath } from "../../util/hints";
 import { isNewer, recommendedVersion } from "./releases";
 
 interface Advisory {

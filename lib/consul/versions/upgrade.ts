@@ -1,6 +1,6 @@
 // Validates changes that must be made in steps: Consul upgrades and rotations of the CA, gossip key and tokens.
 
-import { formatDocsPath } from "../../hints";
+import { formatDocsPath } from "../../util/hints";
 import { formatGossipTag, GossipGenerations, validateGossipKeyChange } from "../config/gossip";
 import { Migration } from "../migration/compatibility";
 import { formatMigrationTag, validateMigrationChange } from "../migration/steps";

@@ -4,10 +4,10 @@
 import ignore, { Ignore } from "ignore";
 import { snapshotMetricsKey } from "../../consul/acl/applications";
 import { operationPrefix } from "../../consul/lock/operation-lock";
-import { peersRecordKey } from "../../consul/peering/model";
-import { acceptedClusterKey, pendingRestoreKey } from "../../consul/snapshots/cluster";
+import { peersRecordKey } from "../../peering/model";
+import { acceptedClusterKey, pendingRestoreKey } from "../../snapshots/cluster";
 import { ledgerRoot } from "../ledger";
-import { directories, ItemRef } from "../model";
+import { directories, ItemRef } from "../../consul/kinds/model";
 
 export const ignoreFile = ".consulignore";
 

@@ -2,9 +2,9 @@
 
 import { extname } from "path";
 import { parseAllDocuments } from "yaml";
-import { formatDocsPath } from "../../hints";
+import { formatDocsPath } from "../../util/hints";
 import { looksSecret, textOfItem } from "../mask";
-import type { Item, ItemRef } from "../model";
+import type { Item, ItemRef } from "../../consul/kinds/model";
 import { insertSecrets, referencedSecrets } from "../secrets";
 import { isTerraformState } from "../terraform-state";
 import { parseJson } from "./parse";

@@ -1,10 +1,10 @@
 // Keeps the external services of a folder consistent if they share a catalog node: same node fields, unique check IDs.
 
 import { isDeepStrictEqual } from "util";
-import { groupBy } from "../../collections";
-import type { FileItem, Item, Json } from "../model";
-import { normalize } from "../normalize";
-import { Check, checksOf, nodeFields, nodeOf } from "../registration";
+import { groupBy } from "../../util/collections";
+import type { FileItem, Item, Json } from "../../consul/kinds/model";
+import { normalize } from "../../consul/kinds/normalize";
+import { Check, checksOf, nodeFields, nodeOf } from "../../consul/kinds/registration";
 import { referencedSecrets } from "../secrets";
 
 /** Each registration overwrites its node, so all services of a node must be written with the same node fields. */

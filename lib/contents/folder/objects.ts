@@ -3,8 +3,8 @@
 
 import { extname } from "path";
 import { isTemplate } from "../../consul/kinds/queries";
-import { entryKinds, nearest, ReportError, toApiObject, typeOf } from "../fields";
-import { Item, Json, Kind, omit } from "../model";
+import { entryKinds, nearest, ReportError, toApiObject, typeOf } from "../../consul/kinds/fields";
+import { Item, Json, Kind, omit } from "../../consul/kinds/model";
 import { isSecretReference } from "../secrets";
 import { parseObjects } from "./parse";
 

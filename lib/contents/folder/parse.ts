@@ -2,8 +2,8 @@
 
 import { randomUUID } from "crypto";
 import { parseAllDocuments, visit } from "yaml";
-import { Literal } from "../fields";
-import { isObject, Json } from "../model";
+import { Literal } from "../../consul/kinds/fields";
+import { isObject, Json } from "../../consul/kinds/model";
 
 /** Parses a file of config entries, queries or services. Numbers such as 1.10 are returned as a `Literal`. */
 export function parseObjects(text: string, extension: string): Json[] {

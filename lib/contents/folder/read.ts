@@ -3,7 +3,7 @@
 import { Dirent, existsSync, readdirSync, readFileSync, statSync } from "fs";
 import { join } from "path";
 import { formatList } from "../format";
-import { bytesOf, directories, FileItem, idOf, Item, ItemRef, Kind, kinds, pathOf } from "../model";
+import { bytesOf, directories, FileItem, idOf, Item, ItemRef, Kind, kinds, pathOf } from "../../consul/kinds/model";
 import { referencedSecrets } from "../secrets";
 import { checkPatterns, createIgnoreRules, ignoreFile, IgnoreRules } from "./ignore";
 import { checkConflictMarkers, checkValueSize, maxValueSize } from "./lint";

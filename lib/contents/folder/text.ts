@@ -2,7 +2,7 @@
 
 import { isAscii } from "buffer";
 import { TextDecoder } from "util";
-import { bytesOf, KeyValue, toKeyValue } from "../model";
+import { bytesOf, KeyValue, toKeyValue } from "../../consul/kinds/model";
 import { referencedSecrets } from "../secrets";
 import { checkConflictMarkers, checkLfsPointer } from "./lint";
 

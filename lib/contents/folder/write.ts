@@ -2,9 +2,9 @@
 
 import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, rmSync, writeFileSync } from "fs";
 import { dirname, join } from "path";
-import { groupBy } from "../../collections";
+import { groupBy } from "../../util/collections";
 import { isEquivalent } from "../compare";
-import { directories, FileItem, idOf, indexById, Item, KeyValue } from "../model";
+import { directories, FileItem, idOf, indexById, Item, KeyValue } from "../../consul/kinds/model";
 import { encodeFileNames, exactFileName } from "./names";
 import { encodeValue } from "./text";
 

@@ -8,9 +8,9 @@ import {
   readEntries,
   sortEntryWrites,
 } from "../../consul/kinds/entries";
-import { entryKinds } from "../fields";
-import { Json, LiveItem } from "../model";
-import { stripGenerated } from "../normalize";
+import { entryKinds } from "../../consul/kinds/fields";
+import { Json, LiveItem } from "../../consul/kinds/model";
+import { stripGenerated } from "../../consul/kinds/normalize";
 import type { Step } from "../step";
 import type { Store } from "./store";
 

@@ -1,8 +1,8 @@
 // Reads items through the store, or API adapter, of their kind. An object is any item but a key.
 
-import { groupBy } from "../../collections";
+import { groupBy } from "../../util/collections";
 import { mergeConcurrentCalls, Send } from "../../consul/api/client";
-import { indexById, Kind, LiveItem } from "../model";
+import { indexById, Kind, LiveItem } from "../../consul/kinds/model";
 import { entryStore, listEntries } from "./entries";
 import { keyStore } from "./keys";
 import { listQueries, queryStore } from "./queries";

@@ -1,8 +1,8 @@
 // Reads KV keys, and turns plan steps (one change each) into check-and-set transactions.
 
-import { groupBy } from "../../collections";
+import { groupBy } from "../../util/collections";
 import { formatKeyPath } from "../../consul/api/key-names";
-import { bytesOf } from "../model";
+import { bytesOf } from "../../consul/kinds/model";
 import type { Step } from "../step";
 import { getKeys, Operation, operationSize, packOperations, transaction, transactionLimits } from "../transactions";
 import type { Store, Write } from "./store";

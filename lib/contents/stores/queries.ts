@@ -3,8 +3,8 @@
 
 import { getAll, Request, Send } from "../../consul/api/client";
 import { buildQueryRequest, getQueryName } from "../../consul/kinds/queries";
-import { idOf, Json, LiveItem, omit } from "../model";
-import { stripGenerated } from "../normalize";
+import { idOf, Json, LiveItem, omit } from "../../consul/kinds/model";
+import { stripGenerated } from "../../consul/kinds/normalize";
 import type { Step } from "../step";
 import type { Lookup, Store } from "./store";
 

@@ -10,9 +10,9 @@ import {
   register,
   toNodeFields,
 } from "../../consul/kinds/catalog";
-import { DeclaredItem, Json, LiveItem, omit, splitName } from "../model";
-import { stripGenerated } from "../normalize";
-import { agentCheckId, Check, checksOf, nodeOf } from "../registration";
+import { DeclaredItem, Json, LiveItem, omit, splitName } from "../../consul/kinds/model";
+import { stripGenerated } from "../../consul/kinds/normalize";
+import { agentCheckId, Check, checksOf, nodeOf } from "../../consul/kinds/registration";
 import type { Step } from "../step";
 import type { Store } from "./store";
 

@@ -1,7 +1,7 @@
 // The interface of a store: the adapter to Consul's API for one kind of item. A step is the planned change to one item.
 
 import type { Request, Send } from "../../consul/api/client";
-import type { DeclaredItem, ItemRef, LiveItem } from "../model";
+import type { DeclaredItem, ItemRef, LiveItem } from "../../consul/kinds/model";
 import type { Step } from "../step";
 
 /** A request, and the steps that it carries out. */

@@ -1,7 +1,7 @@
 import { AclObject, aclOwners } from "../../consul/acl/objects";
 import { ConsulError, isSuccess, parseResponse, Request, Send } from "../../consul/api/client";
 import { applyAclObjects } from "../../consul/commands";
-import { retry } from "../../poll";
+import { retry } from "../../util/poll";
 import { NonRetryableError, runOnAnyHost } from "../../transport/transport";
 import { listUsableHosts } from "../hosts";
 import { defaultPollIntervalMs, ServersUpdate, Update } from "../update";

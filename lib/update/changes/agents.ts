@@ -1,8 +1,8 @@
 import type { V1PodTemplateSpec } from "@kubernetes/client-node";
-import { ReloadOptions, waitForAgentReload } from "../../agent-reload";
-import type { AgentDaemonSet } from "../../agent-rollout/daemon-set";
-import { rollOutAgents, RolloutOptions } from "../../agent-rollout/rollout";
-import { validateAgents } from "../../agent-rollout/validation";
+import { ReloadOptions, waitForAgentReload } from "../agents/reload";
+import type { AgentDaemonSet } from "../agents/daemon-set";
+import { rollOutAgents, RolloutOptions } from "../agents/rollout";
+import { validateAgents } from "../agents/validation";
 import { hasStatus, KubernetesApi } from "../../kubernetes/api";
 import { failJobsWithoutImage } from "../../kubernetes/job-image";
 import type { Update } from "../update";

@@ -2,7 +2,7 @@
 // any peer. Expiring certificates are therefore replaced on all servers, without a restart, before any other change.
 
 import { CertificateDates, renewCertificate } from "../../consul/commands";
-import { formatDocsPath } from "../../hints";
+import { formatDocsPath } from "../../util/hints";
 import { runWithOneTimeKey } from "../../transport/encrypted-exchange";
 import { runOnHost } from "../../transport/transport";
 import { CertificateStatus, secondsPerDay } from "../certificate-monitor";

@@ -1,6 +1,6 @@
 import { Command, removeOtherKeys, useGossipKeys } from "../../consul/commands";
 import { buildTrustPattern } from "../../consul/config/node-config";
-import { Pending, poll } from "../../poll";
+import { Pending, poll } from "../../util/poll";
 import { runWithOneTimeKey } from "../../transport/encrypted-exchange";
 import { findOutdatedAgents, Host, runOnAnyHost } from "../../transport/transport";
 import { runOnActiveServer } from "../hosts";

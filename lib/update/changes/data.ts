@@ -1,12 +1,12 @@
 // The syncs of contents and peers. Each one's `name` starts its messages.
 
 import type { ConsulClient, Send } from "../../consul/api/client";
-import type { Peer } from "../../consul/peering/model";
-import { syncPeers } from "../../consul/peering/sync";
+import type { Peer } from "../../peering/model";
+import { syncPeers } from "../../peering/sync";
 import { attachFolder, renameOwner } from "../../contents/attach";
 import type { DesiredState } from "../../contents/desired";
 import { formatKept, formatResult } from "../../contents/format";
-import type { DeclaredItem } from "../../contents/model";
+import type { DeclaredItem } from "../../consul/kinds/model";
 import { sync } from "../../contents/sync";
 import { lockForWrite } from "../run";
 import type { Update } from "../update";

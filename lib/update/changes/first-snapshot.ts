@@ -1,8 +1,8 @@
-import { snapshotTimeoutSeconds } from "../../consul/snapshots/files";
-import { snapshotCronJob } from "../../consul/snapshots/snapshots";
-import { Pending, poll, retry } from "../../poll";
-import type { KubectlOptions } from "../../transport/kubectl";
-import * as kubectl from "../../transport/kubectl";
+import { snapshotTimeoutSeconds } from "../../snapshots/files";
+import { snapshotCronJob } from "../../snapshots/snapshots";
+import { Pending, poll, retry } from "../../util/poll";
+import type { KubectlOptions } from "../../kubernetes/kubectl";
+import * as kubectl from "../../kubernetes/kubectl";
 import { Host, runOnAnyHost, Transport } from "../../transport/transport";
 import type { Update } from "../update";
 

@@ -2,11 +2,11 @@
 
 import { MustBeStoppedError } from "../../alicloud/cloud";
 import { ApplyResult, growFileSystem, installConsul, parseApplyResult } from "../../consul/commands";
-import { encodeUserData, encodeUserDataForBoot, UserData } from "../../consul/instance/user-data";
-import { applyUserData } from "../../consul/instance/user-data-upload";
+import { encodeUserData, encodeUserDataForBoot, UserData } from "../../instance/user-data";
+import { applyUserData } from "../../instance/user-data-upload";
 import { serverConnectivityHint } from "../../consul/quorum";
-import { formatDocsPath } from "../../hints";
-import { Pending, poll } from "../../poll";
+import { formatDocsPath } from "../../util/hints";
+import { Pending, poll } from "../../util/poll";
 import { CommandResult, findHost, Host, runOnAnyHost, runOnHost } from "../../transport/transport";
 import type { EcsUpdate } from "../update";
 

@@ -1,4 +1,4 @@
-import { reloadServer } from "../../consul/pod/server-files";
+import { reloadServer } from "../../pod/server-files";
 import { runOnHost } from "../../transport/transport";
 import type { ServersUpdate } from "../update";
 

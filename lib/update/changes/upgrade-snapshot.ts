@@ -1,6 +1,6 @@
 import { checkQuorum } from "../../consul/quorum";
-import { readCluster } from "../../consul/snapshots/cluster";
-import { saveOnServer } from "../../consul/snapshots/files";
+import { readCluster } from "../../snapshots/cluster";
+import { saveOnServer } from "../../snapshots/files";
 import { probeServers, Transport } from "../../transport/transport";
 import type { ServersUpdate } from "../update";
 

@@ -2,9 +2,9 @@
 // finds an instance that has lost it before it stops another server, also in a later update.
 
 import { parseView, probeQuorum } from "../../consul/commands";
-import type { UserData } from "../../consul/instance/user-data";
+import type { UserData } from "../../instance/user-data";
 import { getSamples, ProbeResult, Server } from "../../consul/quorum";
-import { formatDocsPath } from "../../hints";
+import { formatDocsPath } from "../../util/hints";
 import { findHost, runOnHost } from "../../transport/transport";
 import type { EcsUpdate } from "../update";
 import { configureInstance } from "./instance";

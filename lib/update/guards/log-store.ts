@@ -1,5 +1,5 @@
 import { ignoresWal } from "../../consul/config/log-store";
-import { formatDocsPath } from "../../hints";
+import { formatDocsPath } from "../../util/hints";
 import type { ServersUpdate } from "../update";
 
 /**

@@ -11,9 +11,9 @@ import { MigrationStep, planMigrationStep } from "../../consul/migration/steps";
 import { auditTokens, describeTokenUncertainty, parseTokenAudit, TokenAudit } from "../../consul/acl/token-audit";
 import { getAllowedNetworks, getRolloutTarget, RolloutTarget } from "../../consul/versions/upgrade";
 import { formatMissingTokenWarning } from "../../consul/acl/without-token";
-import { formatDocsPath } from "../../hints";
-import { Pending, poll } from "../../poll";
-import { cidrContains } from "../../ip";
+import { formatDocsPath } from "../../util/hints";
+import { Pending, poll } from "../../util/poll";
+import { cidrContains } from "../../util/ip";
 import type { ServersUpdate } from "../update";
 
 export interface MigrationGuardArgs extends Pick<ServersUpdate, "log" | "settings" | "pollIntervalMs"> {

@@ -1,8 +1,8 @@
 // Pulumi deletes a replaced resource at the end of the next successful update. If the change has been undone by then,
 // that update creates the resource again under its old name, and then deletes it by that name.
 
-import { formatDocsPath } from "../../hints";
-import { getEcsResourceNames } from "../../resource-names";
+import { formatDocsPath } from "../../util/hints";
+import { getEcsResourceNames } from "../resource-names";
 import { ClusterState, getName, hasKind, listStored, readInput, readNamespace, StoredResource } from "./state";
 
 /** What the new settings keep in use. */

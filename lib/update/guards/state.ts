@@ -1,6 +1,6 @@
 // The part of a Pulumi state that belongs to one Consul cluster, as the guards read it before an update.
 
-import { defaultClusterName } from "../../resource-names";
+import { defaultClusterName } from "../resource-names";
 
 type Properties = Readonly<Record<string, unknown>>;
 

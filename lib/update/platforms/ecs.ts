@@ -1,12 +1,12 @@
 // Updates Consul servers on ECS one at a time, while the others keep quorum.
 
 import { certificateDates } from "../../consul/commands";
-import { getUpdateEffect, InstanceDiff } from "../../consul/instance/diff";
-import { getInstanceLayout } from "../../consul/instance/layout";
-import type { Tags } from "../../consul/instance/tags";
-import type { UserData } from "../../consul/instance/user-data";
+import { getUpdateEffect, InstanceDiff } from "../../instance/diff";
+import { getInstanceLayout } from "../../consul/config/instance-layout";
+import type { Tags } from "../../instance/tags";
+import type { UserData } from "../../instance/user-data";
 import { isSameVersion } from "../../consul/versions/releases";
-import { serverSnapshotDirs } from "../../consul/snapshots/snapshots";
+import { serverSnapshotDirs } from "../../snapshots/snapshots";
 import { getRolloutTarget, validateTargetChange, validateVersionChange } from "../../consul/versions/upgrade";
 import { CertificateMonitor, CertificateMonitorArgs } from "../certificate-monitor";
 import type { ApplyMode } from "../changes/instance";

@@ -3,10 +3,10 @@
 // so each `prepare…` function takes the lock for it.
 
 import { podCertificateDates } from "../../consul/commands";
-import { podLayout } from "../../consul/pod/pod";
-import { serverSnapshotDirs } from "../../consul/snapshots/snapshots";
+import { podLayout } from "../../pod/pod";
+import { serverSnapshotDirs } from "../../snapshots/snapshots";
 import { getRolloutTarget, RolloutTarget, validateTargetChange } from "../../consul/versions/upgrade";
-import { formatDocsPath } from "../../hints";
+import { formatDocsPath } from "../../util/hints";
 import type { HealthyCheck } from "../../transport/quorum-gate";
 import { CertificateMonitor, CertificateMonitorArgs } from "../certificate-monitor";
 import { createUpdateGate } from "../gate";
@@ -36,7 +36,7 @@ export function checkTargetChange({ settings }: RemoteUpdate, deployed: Deployed
 
 /**
  * Waits until the servers can be replaced one at a time. Also gives autopilot the desired number of servers, so that
- * a server removed by a scale-down leaves the cluster permanently when it stops (lib/consul/pod/before-stop.sh).
+ * a server removed by a scale-down leaves the cluster permanently when it stops (lib/pod/before-stop.sh).
  * @throws an error with the cause and the fix. No pod has been changed in that case.
  */
 export async function prepareStatefulSetUpdate(

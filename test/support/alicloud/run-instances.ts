@@ -1,4 +1,4 @@
-import { cidrContains } from "../../../lib/ip";
+import { cidrContains } from "../../../lib/util/ip";
 import { Account } from "./account";
 import { ErrorResponse, Params } from "./handler";
 import { canAllocate } from "./vpc";

@@ -1,5 +1,5 @@
 import { VSwitch } from "../../../lib/alicloud/vpc-queries";
-import { cidrContains, getAddressRange } from "../../../lib/ip";
+import { cidrContains, getAddressRange } from "../../../lib/util/ip";
 import { Account } from "./account";
 import { ErrorResponse, getNumberedPage, getTokenPage, Handlers, matches } from "./handler";
 

@@ -1,7 +1,7 @@
 /** A cluster with Consul and the workload, ready for scenarios. */
 import { readFileSync } from "fs";
 import { setTimeout as sleep } from "timers/promises";
-import { SpringDiscovery } from "../../../lib/consul/spring-environment";
+import { SpringDiscovery } from "../../../lib/apps/spring-environment";
 import { eventually } from "../harness/health";
 import { resolveTestedConsul, testedVersion } from "../consul-binary";
 import { Machine } from "../system/machine";

@@ -5,8 +5,8 @@ import { parse } from "yaml";
 import { programDir } from "../../../cli/project/paths";
 import { AppAccess, ContainerHooks, EnvVar } from "../../../components/kubernetes/app-access";
 import { buildAppAccess, buildFieldRefEnvVar } from "../../../components/kubernetes/app-environment";
-import { SpringDiscovery } from "../../../lib/consul/spring-environment";
-import { agentEndpoint, cacheEndpoint } from "../../../lib/kubernetes/app-endpoint";
+import { SpringDiscovery } from "../../../lib/apps/spring-environment";
+import { agentEndpoint, cacheEndpoint } from "../../../lib/apps/endpoint";
 import { images } from "./images";
 import { Kubectl } from "./kubectl";
 

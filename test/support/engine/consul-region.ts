@@ -12,7 +12,7 @@ import { createFakeTransports as createPlainTransports, readRegion, RegionCloud 
 
 const { REGION_FILE = "", REAL_CONSUL_ADDRESS, REAL_CONSUL_TOKEN_FILE = "" } = process.env;
 
-const realScripts = ["contents/exchange.sh", "peering/has-key.sh", "scripts/request.sh"];
+const realScripts = ["transport/exchange.sh", "peering/has-key.sh", "scripts/request.sh"];
 
 class ConsulRegionCloud extends RegionCloud {
   protected override async execute(instance: SimulatedInstance, job: Job): Promise<InvocationResult> {

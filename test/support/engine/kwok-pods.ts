@@ -1,7 +1,7 @@
 // Fake servers for pods that kwok simulates on a real API server. They load their Secret as soon as it changes.
 
 import { execFileSync } from "child_process";
-import { reloadServer } from "../../../lib/consul/pod/server-files";
+import { reloadServer } from "../../../lib/pod/server-files";
 import type { Transport } from "../../../lib/transport/transport";
 import { createFakeTransports as createPlainTransports } from "./region";
 

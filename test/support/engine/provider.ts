@@ -3,7 +3,7 @@ import { readFile } from "fs/promises";
 import { setTimeout as sleep } from "timers/promises";
 import { LocalProviders } from "../../../cli/local-cluster/providers";
 import { unwrapSecrets } from "../../../cli/offline/secret-values";
-import { expandConfigTags } from "../../../lib/consul/instance/tags";
+import { expandConfigTags } from "../../../lib/instance/tags";
 import type { ProviderConfig } from "./kubernetes-config";
 import type { Provider } from "./provider-service";
 import { getPluginVersion } from "./pulumi-cli";

@@ -147,6 +147,7 @@ export function createFakeTransports() {
 }
 
 const renamedScripts: Readonly<Record<string, string>> = {
+  "contents/exchange.sh": "transport/exchange.sh",
   "machine/hand-over.sh": "instance/transfer-leadership.sh",
   "scripts/behind.sh": "scripts/outdated-nodes.sh",
   "scripts/unwanted.sh": "scripts/stale-credentials.sh",

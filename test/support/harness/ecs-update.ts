@@ -4,10 +4,10 @@ import * as pulumi from "@pulumi/pulumi";
 import { ok } from "assert/strict";
 import { EcsRollout, EcsRolloutArgs } from "../../../components/ecs/rollout";
 import { createUpdateLock } from "../../../components/lifecycle";
-import { resolveIfKnown } from "../../../components/resolve-output";
-import { Tags } from "../../../lib/consul/instance/tags";
-import { UserData } from "../../../lib/consul/instance/user-data";
-import { createEcsTransport } from "../../../lib/transport/ecs-transport";
+import { resolveIfKnown } from "../../../components/pulumi/resolve-output";
+import { Tags } from "../../../lib/instance/tags";
+import { UserData } from "../../../lib/instance/user-data";
+import { createEcsTransport } from "../../../lib/alicloud/ecs-transport";
 import { createServerSend } from "../../../lib/transport/server-requests";
 
 export function createLockingRollout(

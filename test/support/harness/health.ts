@@ -9,7 +9,7 @@ import {
   Sample,
   sampling,
 } from "../../../lib/consul/quorum";
-import { Pending, poll, retry } from "../../../lib/poll";
+import { Pending, poll, retry } from "../../../lib/util/poll";
 import { formatErrorWithCause } from "./load";
 import { getPauseAfterSlowCheck } from "./pacing";
 
@@ -126,7 +126,7 @@ const emptySample: Sample = {
   minQuorum: 0,
 };
 
-/** Collects the same sample as lib/consul/instance/quorum.sh, with the requests in the same order. */
+/** Collects the same sample as lib/instance/quorum.sh, with the requests in the same order. */
 async function probeServer(api: Api): Promise<Sample> {
   type Members = { Name: string; Status: number; Tags: { role: string } }[];
 

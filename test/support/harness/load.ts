@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "timers/promises";
-import { Pending, poll } from "../../../lib/poll";
+import { Pending, poll } from "../../../lib/util/poll";
 
 export interface RequestStats {
   readonly total: number;

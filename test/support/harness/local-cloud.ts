@@ -6,7 +6,7 @@ import { fakeUploadKey } from "../../../cli/offline/fake-cloud";
 import { PowerAction } from "../../../lib/alicloud/cloud";
 import { InvocationResult } from "../../../lib/alicloud/ecs-client";
 import { AclObject } from "../../../lib/consul/acl/objects";
-import { UserData } from "../../../lib/consul/instance/user-data";
+import { UserData } from "../../../lib/instance/user-data";
 import { getLocalLayout } from "../../../lib/consul/config/local-layout";
 import { readApiScript, readScript } from "../../../lib/consul/scripts";
 import { reportSimulatedResult, runAsAgent } from "../alicloud/assistant-agent";

@@ -3,7 +3,7 @@
 import { randomInt } from "crypto";
 import { mkdirSync, readdirSync, readlinkSync, rmSync, symlinkSync } from "fs";
 import { join } from "path";
-import { getProcessIdentity } from "../../../lib/process-identity";
+import { getProcessIdentity } from "../../../lib/util/process-identity";
 
 /** Holds a link from each reserved prefix to the PID of its owner. It is not in TMPDIR, which differs for each run. */
 const reservations = `/tmp/consul-test-addresses-${process.getuid?.() ?? 0}`;

@@ -8,8 +8,8 @@ import { promisify } from "util";
 import { EnvVar } from "../../../components/kubernetes/app-access";
 import { buildAppAccess } from "../../../components/kubernetes/app-environment";
 import { buildHookVariables, buildInitContainer, containerHooks } from "../../../components/kubernetes/app-hooks";
-import { SpringDiscovery } from "../../../lib/consul/spring-environment";
-import { agentEndpoint } from "../../../lib/kubernetes/app-endpoint";
+import { SpringDiscovery } from "../../../lib/apps/spring-environment";
+import { agentEndpoint } from "../../../lib/apps/endpoint";
 
 // Simulates application pods with local processes. Each has a node and its own address, and is restarted if it exits.
 

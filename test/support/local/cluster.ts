@@ -11,7 +11,7 @@ import { Cluster, ClusterOptions, loopbackConfig } from "../../../cli/local-clus
 import type { ConsulClient, Request, Response, Send } from "../../../lib/consul/api/client";
 import { sendHttp } from "../../../lib/consul/api/http";
 import type { ConsulNode } from "../../../lib/consul/node";
-import { failOver, selectLastError, toError } from "../../../lib/failover";
+import { failOver, selectLastError, toError } from "../../../lib/util/failover";
 import { createShellClient } from "../../../lib/transport/consul-client";
 import { resolveTestedConsul } from "../consul-binary";
 import { reservePrefix } from "./addresses";

@@ -11,7 +11,7 @@ import { save } from "../../../cli/commands/snapshot/save";
 import { Source } from "../../../cli/commands/snapshot/source";
 import { createDeployment, openDeployment } from "../../../cli/deployment/deployment";
 import { Stack } from "../../../cli/deployment/stack";
-import { chunk } from "../../../lib/collections";
+import { chunk } from "../../../lib/util/collections";
 import { ActionResult, runSnapshotAction, SnapshotAction } from "../snapshot-actions";
 import { TestCluster, TestClusterOptions, useCluster } from "./cluster";
 

@@ -1,7 +1,7 @@
 import { mock } from "node:test";
 import { createFakePodTransport, FakeCloud } from "../../../cli/offline/fake-cloud";
 import type * as ecsApiModule from "../../../lib/alicloud/ecs-api";
-import type * as podTransportModule from "../../../lib/transport/pod-transport";
+import type * as podTransportModule from "../../../lib/kubernetes/pod-transport";
 import { CommandResult, NonRetryableError } from "../../../lib/transport/transport";
 import { loadSettings } from "../../../settings";
 
@@ -20,7 +20,7 @@ cloud.run = denyCommand;
 // `mock.method` throws if the export does not exist, so a rename cannot leave the real client in place.
 mock.method(require("../../../lib/alicloud/ecs-api") as typeof ecsApiModule, "ecsApi", () => cloud);
 mock.method(
-  require("../../../lib/transport/pod-transport") as typeof podTransportModule,
+  require("../../../lib/kubernetes/pod-transport") as typeof podTransportModule,
   "createPodTransport",
   (count: number) => ({ ...createFakePodTransport(count, version), run: denyCommand }),
 );

@@ -1,6 +1,6 @@
 import { ok } from "assert/strict";
 import { readFileSync } from "fs";
-import { Tags } from "../../../lib/consul/instance/tags";
+import { Tags } from "../../../lib/instance/tags";
 import { Transport } from "../../../lib/transport/transport";
 import { resolveTestedConsul, testedVersion } from "../consul-binary";
 import { createNetwork, Machine, Network } from "./machine";

@@ -10,7 +10,7 @@ import { AddressInfo, createServer } from "net";
 import { tmpdir } from "os";
 import { join } from "path";
 import { findTool, ToolName } from "../../../hack/tools/find";
-import { Pending, poll } from "../../../lib/poll";
+import { Pending, poll } from "../../../lib/util/poll";
 import { buildKwokConfig, Manifest, KubeletDelays, realNodes, virtualNodes } from "./kube-objects";
 import { skipFor } from "../tools";
 import { logToStderr } from "../../../cli/tools/progress";

@@ -32,8 +32,8 @@ import { mkdir, writeFile } from "fs/promises";
 import { tmpdir } from "os";
 import { basename, join } from "path";
 import { logToStderr } from "../../../cli/tools/progress";
-import { Pending, poll, PollOptions } from "../../../lib/poll";
-import { cidrContains, getAddressRange } from "../../../lib/ip";
+import { Pending, poll, PollOptions } from "../../../lib/util/poll";
+import { cidrContains, getAddressRange } from "../../../lib/util/ip";
 import { getPauseAfterSlowCheck } from "../harness/pacing";
 import {
   Metadata,

@@ -5,7 +5,7 @@ import { IncomingHttpHeaders, IncomingMessage, request, RequestOptions } from "h
 import { tmpdir } from "os";
 import { join } from "path";
 import { buffer } from "stream/consumers";
-import { podLayout } from "../../../lib/consul/pod/pod";
+import { podLayout } from "../../../lib/pod/pod";
 import {
   buildCacheFiles,
   cacheCommand,

@@ -13,10 +13,10 @@ import { createLockingRollout, RunHook, simulateUpdate } from "../harness/ecs-up
 import { findLatestValidFrom } from "../harness/trust";
 import { Cloud } from "../../../lib/alicloud/cloud";
 import { Command } from "../../../lib/consul/commands";
-import { decompressUserData } from "../../../lib/consul/instance/boothook";
-import { Tags } from "../../../lib/consul/instance/tags";
-import { UserData } from "../../../lib/consul/instance/user-data";
-import { applyUserData } from "../../../lib/consul/instance/user-data-upload";
+import { decompressUserData } from "../../../lib/instance/boothook";
+import { Tags } from "../../../lib/instance/tags";
+import { UserData } from "../../../lib/instance/user-data";
+import { applyUserData } from "../../../lib/instance/user-data-upload";
 import { CommandResult } from "../../../lib/transport/transport";
 import { loadSettings, Settings } from "../../../settings";
 import { testedVersion } from "../consul-binary";

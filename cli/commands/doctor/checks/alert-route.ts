@@ -1,7 +1,7 @@
 import { isIPv4 } from "net";
 import { findVpc } from "../../../../lib/alicloud/vpc-queries";
-import { formatCommand } from "../../../../lib/hints";
-import { cidrContains, isPrivateCidr } from "../../../../lib/ip";
+import { formatCommand } from "../../../../lib/util/hints";
+import { cidrContains, isPrivateCidr } from "../../../../lib/util/ip";
 import { Finding, ok, warn } from "../../../report/finding";
 import { CloudCheck, requireSettings } from "../context";
 import { attemptEach } from "../findings";

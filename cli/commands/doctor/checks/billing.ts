@@ -1,6 +1,6 @@
 import { defaultRefundQuota, hoursPerMonth } from "../../../../lib/alicloud/billing";
 import { describeInstanceTypes } from "../../../../lib/alicloud/ecs-queries";
-import { formatDocsPath } from "../../../../lib/hints";
+import { formatDocsPath } from "../../../../lib/util/hints";
 import { fail, Finding, ok, unknown, warn } from "../../../report/finding";
 import { CloudCheck, requireSettings } from "../context";
 import { attemptEach, createBlockedError } from "../findings";

@@ -3,9 +3,9 @@
 import { AckClusterDetail, findCluster, listAddons, listNodePools } from "../../../../lib/alicloud/ack-queries";
 import { findVSwitch, listRoutes, VSwitch } from "../../../../lib/alicloud/vpc-queries";
 import { isNewer } from "../../../../lib/consul/versions/releases";
-import { formatDocsPath } from "../../../../lib/hints";
+import { formatDocsPath } from "../../../../lib/util/hints";
 import type { PlainSettings } from "../../../../settings";
-import { cidrContains, getAddressRange, isCidr } from "../../../../lib/ip";
+import { cidrContains, getAddressRange, isCidr } from "../../../../lib/util/ip";
 import { fail, Finding, ok, unknown, warn } from "../../../report/finding";
 import { CloudCheck, Context, requireSettings } from "../context";
 import { attempt, attemptEach, createBlockedError } from "../findings";

@@ -15,7 +15,7 @@ import {
   listInstanceTypesInStock,
   listSystemDisksInStock,
 } from "../../../../lib/alicloud/stock-queries";
-import { formatCommand } from "../../../../lib/hints";
+import { formatCommand } from "../../../../lib/util/hints";
 import { fail, Finding, ok, unknown, warn } from "../../../report/finding";
 import { CloudCheck, requireSettings } from "../context";
 import { attempt, attemptEach, createBlockedError } from "../findings";

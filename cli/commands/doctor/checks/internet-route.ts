@@ -1,5 +1,5 @@
 import { listDefaultRoutes, listSnatEntries } from "../../../../lib/alicloud/vpc-queries";
-import { cidrContains } from "../../../../lib/ip";
+import { cidrContains } from "../../../../lib/util/ip";
 import { requireSettings } from "../context";
 import { createBlockedError } from "../findings";
 import { getVSwitch, Server, ServersContext } from "./servers";

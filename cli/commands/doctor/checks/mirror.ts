@@ -2,7 +2,7 @@
 
 import { allowsAnonymousDownload } from "../../../../lib/alicloud/bucket-policy";
 import { supportsSourceVpc } from "../../../../lib/alicloud/regions";
-import { formatCommand, formatDocsPath } from "../../../../lib/hints";
+import { formatCommand, formatDocsPath } from "../../../../lib/util/hints";
 import type { PlainSettings } from "../../../../settings";
 import { armFamily } from "../../../../settings/ecs-servers";
 import { Bucket } from "../../../deployment/bucket";
@@ -42,7 +42,7 @@ async function checkMirror(context: ServersContext): Promise<Finding[]> {
   return attemptEach([...files], (file) => checkFile(context, bucket, file));
 }
 
-/** What lib/consul/instance/install.sh downloads. */
+/** What lib/instance/install.sh downloads. */
 function listFiles(context: ServersContext, server: Server): string[] {
   requireSettings(context, server.sources.instanceType);
   const { version, downloadSha256 } = context.settings;

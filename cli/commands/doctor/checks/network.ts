@@ -1,8 +1,8 @@
 import { isIPv4 } from "net";
 import { findVpc, findVSwitch, isAddressFree } from "../../../../lib/alicloud/vpc-queries";
 import { officialSources } from "../../../../lib/consul/versions/releases";
-import { formatCommand, formatDocsPath } from "../../../../lib/hints";
-import { cidrContains, isPrivateCidr } from "../../../../lib/ip";
+import { formatCommand, formatDocsPath } from "../../../../lib/util/hints";
+import { cidrContains, isPrivateCidr } from "../../../../lib/util/ip";
 import { fail, Finding, ok, unknown } from "../../../report/finding";
 import { CloudCheck, requireSettings } from "../context";
 import { attemptEach } from "../findings";

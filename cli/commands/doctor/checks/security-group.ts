@@ -2,7 +2,7 @@ import { listNodePools } from "../../../../lib/alicloud/ack-queries";
 import { findSecurityGroup, IngressRule, SecurityGroup } from "../../../../lib/alicloud/ecs-queries";
 import { ports } from "../../../../lib/consul/config/node-config";
 import { getNodeSecurityGroupId } from "../../../../settings/ownership";
-import { cidrContains } from "../../../../lib/ip";
+import { cidrContains } from "../../../../lib/util/ip";
 import { fail, Finding, ok, unknown, warn } from "../../../report/finding";
 import { CloudCheck, Context, requireSettings } from "../context";
 import { attempt, attemptEach } from "../findings";

@@ -1,4 +1,4 @@
-import { formatCommand, formatDocsPath } from "../../../../lib/hints";
+import { formatCommand, formatDocsPath } from "../../../../lib/util/hints";
 import type { PlainSettings } from "../../../../settings";
 import { collectWarnings } from "../../../../settings/warnings";
 import { fail, Finding, ok, warn } from "../../../report/finding";

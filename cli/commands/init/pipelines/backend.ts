@@ -1,6 +1,6 @@
 import { spawnSync } from "child_process";
 import { z } from "zod";
-import { formatDocsPath } from "../../../../lib/hints";
+import { formatDocsPath } from "../../../../lib/util/hints";
 import { readProject } from "../../../project/stack-file";
 import { Warn } from "../model";
 

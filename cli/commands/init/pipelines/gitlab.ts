@@ -1,4 +1,4 @@
-import { formatPortableDocsPath } from "../../../../lib/hints";
+import { formatPortableDocsPath } from "../../../../lib/util/hints";
 import { quote, quoteList } from "../quote";
 import { getStackName, PipelineArgs, pulumiVersion } from "./model";
 import {

@@ -1,4 +1,4 @@
-import { packaged } from "../../../../lib/hints";
+import { packaged } from "../../../../lib/util/hints";
 import { getStackName, PipelineArgs } from "./model";
 
 // The scripts are the same on every forge. Each is a list of shell commands, and stops at the first one that fails.

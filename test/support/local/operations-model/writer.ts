@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from "timers/promises";
 import type { Api } from "../../../../cli/local-cluster/api";
-import { retry } from "../../../../lib/poll";
+import { retry } from "../../../../lib/util/poll";
 import { elementAt } from "../../harness/health";
 import { agents, connectAsApp, ModelCluster } from "./cluster";
 

@@ -2,7 +2,7 @@
 // rejects some of the changes.
 
 import { createHash, generateKeyPairSync, randomUUID } from "crypto";
-import { Json, omit } from "../../../../lib/contents/model";
+import { Json, omit } from "../../../../lib/consul/kinds/model";
 import { ModelServer } from "./server";
 
 export type Choose = <T>(values: readonly T[]) => T;

@@ -5,7 +5,7 @@ import { readFile, writeFile } from "fs/promises";
 import { Agent } from "http";
 import { isSuccess, parseResponse, Request, Response, Send } from "../../../../lib/consul/api/client";
 import { HttpEndpoint, sendHttp } from "../../../../lib/consul/api/http";
-import { Json } from "../../../../lib/contents/model";
+import { Json } from "../../../../lib/consul/kinds/model";
 import { eventually } from "../../harness/health";
 import { aclHcl, managementToken, ManualConsul, serverHcl } from "../manual-consul";
 

@@ -1,7 +1,7 @@
 // What a client sees of a cluster. This shares no code with the restore, so that both cannot overlook the same thing.
 
 import { createHash } from "crypto";
-import { Json } from "../../../../lib/contents/model";
+import { Json } from "../../../../lib/consul/kinds/model";
 import { meshKinds, teams } from "./changes";
 import { ModelServer } from "./server";
 

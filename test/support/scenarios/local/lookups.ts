@@ -3,7 +3,7 @@
 import assert from "assert/strict";
 import { Resolver } from "../../../../cli/local-cluster/dns";
 import type { Cluster } from "../../../../cli/local-cluster/supervisor";
-import { chunk } from "../../../../lib/collections";
+import { chunk } from "../../../../lib/util/collections";
 import { elementAt, eventually, listNodeNames, ObservableCluster } from "../../harness/health";
 import { formatErrorWithCause, LoadGenerator, lookUpWithRetry, RequestStats } from "../../harness/load";
 import { Guarantees, Limit } from "../runner";

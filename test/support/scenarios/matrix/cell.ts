@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "timers/promises";
 import type { Cluster } from "../../../../cli/local-cluster/supervisor";
-import { withTimeout } from "../../../../lib/poll";
+import { withTimeout } from "../../../../lib/util/poll";
 import { waitUntilHealthy } from "../../harness/health";
 import { formatErrorWithCause } from "../../harness/load";
 import { runScenario, Scenario } from "../runner";

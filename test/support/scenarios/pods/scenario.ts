@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "timers/promises";
-import { Pending, poll } from "../../../../lib/poll";
+import { Pending, poll } from "../../../../lib/util/poll";
 import { KubeNode } from "../../e2e/node";
 import { combine, Figures, formatChanges, readSamples, Sample, summarize } from "../../e2e/samples";
 import { consulNamespace, findLeader, Testbed, waitUntilCorrect } from "../../e2e/testbed";

@@ -1,6 +1,6 @@
 import { deepEqual, match, ok } from "assert/strict";
 import { inspectCachePods, isStarting } from "../../../../cli/health/cache";
-import type { AgentPod } from "../../../../lib/agent-rollout/pod-status";
+import type { AgentPod } from "../../../../lib/update/agents/pod-status";
 import type { KubernetesApi } from "../../../../lib/kubernetes/api";
 
 describe("a cache that is not ready", () => {

@@ -3,7 +3,7 @@ import { spawn } from "child_process";
 import { createSocket } from "dgram";
 import { once } from "events";
 import { createServer } from "net";
-import { getProcessIdentity } from "../../../../lib/process-identity";
+import { getProcessIdentity } from "../../../../lib/util/process-identity";
 import { assertPortsAvailable } from "../../../../cli/local-cluster/processes";
 import { ports } from "../../../../lib/consul/config/node-config";
 import type { ConsulNode } from "../../../../lib/consul/node";

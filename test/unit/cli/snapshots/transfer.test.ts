@@ -11,7 +11,7 @@ import { checkCopyLimit, downloadFile, RemoteFile, uploadFile } from "../../../.
 import { Workspace } from "../../../../cli/snapshots/workspace";
 import { renderInstanceCommand } from "../../../../lib/consul/commands";
 import { execute } from "../../../../lib/transport/execute";
-import { runOnEachHost } from "../../../../lib/transport/pod-transport";
+import { runOnEachHost } from "../../../../lib/kubernetes/pod-transport";
 import { Transport } from "../../../../lib/transport/transport";
 import { createAccount } from "../../../support/alicloud/account";
 import { useFakeAlicloud } from "../../../support/alicloud/hooks";

@@ -11,9 +11,9 @@ import {
 import { EcsRollout } from "../../../../components/ecs/rollout";
 import { assistantOfflineMessage, MustBeStoppedError } from "../../../../lib/alicloud/cloud";
 import { certificateDates, Command, renderInstanceCommand } from "../../../../lib/consul/commands";
-import { getConfigTags } from "../../../../lib/consul/instance/tags";
+import { getConfigTags } from "../../../../lib/instance/tags";
 import { checkQuorum, Sample, sampling } from "../../../../lib/consul/quorum";
-import { createEcsTransport } from "../../../../lib/transport/ecs-transport";
+import { createEcsTransport } from "../../../../lib/alicloud/ecs-transport";
 import { CommandResult, Host, NonRetryableError } from "../../../../lib/transport/transport";
 import { createFakeServers, createSamples, formatCertificateDates, serverNames } from "../../../support/quorum-samples";
 

@@ -6,11 +6,11 @@ import * as pulumi from "@pulumi/pulumi";
 import { createHealthySamples, isQuorumProbe, summarizeCommand } from "../../../../cli/offline/fake-cloud";
 import "../../../../cli/offline/run-program"; // Adds support for hooks to the mock monitor.
 import { PodRollout } from "../../../../components/kubernetes/rollout";
-import { resolveIfKnown } from "../../../../components/resolve-output";
+import { resolveIfKnown } from "../../../../components/pulumi/resolve-output";
 import { aclOwners, buildPolicy } from "../../../../lib/consul/acl/objects";
 import { Command, podCertificateDates, renderPlainCommand } from "../../../../lib/consul/commands";
-import { listServerPods } from "../../../../lib/consul/pod/pod";
-import { describeMissingPod } from "../../../../lib/transport/pod-transport";
+import { listServerPods } from "../../../../lib/pod/pod";
+import { describeMissingPod } from "../../../../lib/kubernetes/pod-transport";
 import { CommandResult, Host, Transport } from "../../../../lib/transport/transport";
 import { reloadServerPods } from "../../../../lib/update/changes/server-pods";
 import { prepareSecretUpdate, prepareStatefulSetUpdate } from "../../../../lib/update/platforms/pods";

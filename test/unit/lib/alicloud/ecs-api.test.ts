@@ -15,7 +15,7 @@ import { Cloud, MustBeStoppedError } from "../../../../lib/alicloud/cloud";
 import { ecsApi } from "../../../../lib/alicloud/ecs-api";
 import { getEcsEndpoint } from "../../../../lib/alicloud/endpoints";
 import { getRetryWindowMs } from "../../../../lib/alicloud/retry";
-import { createEcsTransport } from "../../../../lib/transport/ecs-transport";
+import { createEcsTransport } from "../../../../lib/alicloud/ecs-transport";
 import { NonRetryableError } from "../../../../lib/transport/transport";
 import { Command, renderInstanceCommand } from "../../../../lib/consul/commands";
 import { loadCloudConfig } from "../../../../settings";

@@ -2,13 +2,13 @@ import { deepEqual, equal, match, notEqual, ok, throws } from "assert/strict";
 import { createHash, randomBytes } from "crypto";
 import { anonymousAccessor, buildServerAclObjects, deriveAccessorId } from "../../../../lib/consul/acl/objects";
 import { buildAgentNode, buildServerNode } from "../../../../lib/consul/config/node-config";
-import { decompressUserData, userDataLimit } from "../../../../lib/consul/instance/boothook";
-import { getInstanceLayout } from "../../../../lib/consul/instance/layout";
-import { renderUserData } from "../../../../lib/consul/instance/user-data";
+import { decompressUserData, userDataLimit } from "../../../../lib/instance/boothook";
+import { getInstanceLayout } from "../../../../lib/consul/config/instance-layout";
+import { renderUserData } from "../../../../lib/instance/user-data";
 import { ConsulNode, stableJson } from "../../../../lib/consul/node";
-import { buildPodCommand, podLayout } from "../../../../lib/consul/pod/pod";
+import { buildPodCommand, podLayout } from "../../../../lib/pod/pod";
 import { encodeGossipKey, formatTokenUuid, parseUuid7Time } from "../../../../lib/consul/config/secrets";
-import { cidrContains, getAddressRange, isCidr } from "../../../../lib/ip";
+import { cidrContains, getAddressRange, isCidr } from "../../../../lib/util/ip";
 import { ipv4 } from "../../../../settings/values";
 
 const datacenter = {

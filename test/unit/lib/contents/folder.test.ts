@@ -7,7 +7,7 @@ import { join } from "path";
 import { readFolder } from "../../../../lib/contents/folder/read";
 import { writeFolder } from "../../../../lib/contents/folder/write";
 import { checkDeletions } from "../../../../lib/contents/guards";
-import { Item, Json, toKeyValue, Value } from "../../../../lib/contents/model";
+import { Item, Json, toKeyValue, Value } from "../../../../lib/consul/kinds/model";
 import { loadStack } from "../../../support/contents-project";
 import { Files, writeFiles } from "../../../support/files";
 

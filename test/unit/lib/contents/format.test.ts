@@ -1,7 +1,7 @@
 import { doesNotMatch, equal, match, ok } from "assert/strict";
 import { Change, formatChanges, formatCounts } from "../../../../lib/contents/format";
 import { looksSecret } from "../../../../lib/contents/mask";
-import type { Value } from "../../../../lib/contents/model";
+import type { Value } from "../../../../lib/consul/kinds/model";
 import { formatReport } from "../../../../policy/check-preview";
 import { extractContentsDiff } from "../../../../policy/contents";
 

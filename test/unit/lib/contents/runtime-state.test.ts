@@ -2,7 +2,7 @@ import { equal, match } from "assert/strict";
 import fc from "fast-check";
 import { gzipSync } from "zlib";
 import { lintItem } from "../../../../lib/contents/folder/lint";
-import { Item, toKeyValue } from "../../../../lib/contents/model";
+import { Item, toKeyValue } from "../../../../lib/consul/kinds/model";
 import { runtimeStateReason } from "../../../../lib/contents/runtime-state";
 
 function key(name: string, value: string | Buffer): Item {

@@ -7,7 +7,7 @@ import { decrypt, renderInstanceCommand } from "../../../../lib/consul/commands"
 import { checkManagementToken } from "../../../../lib/consul/acl/management-token";
 import { cloudAssistantLimits, exchange, runWithOneTimeKey } from "../../../../lib/transport/encrypted-exchange";
 import { execute } from "../../../../lib/transport/execute";
-import { runOnEachHost } from "../../../../lib/transport/pod-transport";
+import { runOnEachHost } from "../../../../lib/kubernetes/pod-transport";
 import { Host, Transport } from "../../../../lib/transport/transport";
 
 // Runs exchange.sh with this machine's shell and openssl.

@@ -4,7 +4,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { formatKeyWarnings } from "../../../../../cli/commands/snapshot/notices";
 import { planKeys } from "../../../../../cli/commands/snapshot/plan";
-import { summarizeSnapshot } from "../../../../../lib/consul/snapshots/summary";
+import { summarizeSnapshot } from "../../../../../lib/snapshots/summary";
 import { buildSnapshot } from "../../../../support/snapshot-file";
 
 describe("planKeys", () => {

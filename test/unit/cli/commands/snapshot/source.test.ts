@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { mock } from "node:test";
 import { fetchFromSource, openSource, parseBucketLocation } from "../../../../../cli/commands/snapshot/source";
 import { Workspace } from "../../../../../cli/snapshots/workspace";
-import { recordTypes } from "../../../../../lib/consul/snapshots/archive";
+import { recordTypes } from "../../../../../lib/snapshots/archive";
 import { FakeBucket } from "../../../../support/fake-bucket";
 import { buildSnapshot } from "../../../../support/snapshot-file";
 

@@ -1,6 +1,6 @@
 import { deepEqual, rejects } from "assert/strict";
 import { createPodLogReader } from "../../../../../cli/deployment/logs/pod-log";
-import type { LogQuery } from "../../../../../lib/transport/kubectl";
+import type { LogQuery } from "../../../../../lib/kubernetes/kubectl";
 
 describe("reading a pod's log", () => {
   it("returns each line once, although polls overlap or fail", async () => {

@@ -1,9 +1,9 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { buildAgentNode, buildServerNode } from "../../../../../lib/consul/config/node-config";
 import { validateExtraConfig } from "../../../../../lib/consul/config/extra-config";
-import { getInstanceLayout } from "../../../../../lib/consul/instance/layout";
+import { getInstanceLayout } from "../../../../../lib/consul/config/instance-layout";
 import { ConsulNode } from "../../../../../lib/consul/node";
-import { podLayout } from "../../../../../lib/consul/pod/pod";
+import { podLayout } from "../../../../../lib/pod/pod";
 import { reloadableKeys, selectRestartConfig } from "../../../../../lib/consul/config/reload";
 import { agents } from "../../../../../settings/agents";
 import { servers } from "../../../../../settings/servers";

@@ -1,0 +1,34 @@
+// Removes what only a reader needs from the files of user data that is short of room. The tests compare each result with
+// its source, using the parser of its language.
+import { ConsulFile } from "../consul/node";
+
+export function minifyFile(file: ConsulFile): ConsulFile {
+  return { ...file, content: minifyContent(file) };
+}
+
+function minifyContent({ path, content }: ConsulFile): string {
+  if (path.endsWith(".sh")) return minifyShell(content);
+  if (path.endsWith(".py")) return minifyPython(content);
+  if (path.endsWith(".json")) return content.replace(/\n */g, "");
+  if (path.endsWith(".service")) return minifyUnit(content);
+  return content;
+}
+
+/** Removes indentation, except from a Python program that is passed with `-c`. */
+export function minifyShell(script: string): string {
+  return script.replace(/(-c '\n[^']*')|^ +/gm, "$1");
+}
+
+/** Indents by one space instead of four, and removes the annotations of one-line function signatures. */
+function minifyPython(source: string): string {
+  const annotation = /(?<=\w): \w+(\[[^\]]*\]+)?(?=[,)]| =)| -> .*(?=:$)/g;
+
+  return source
+    .replace(/^ *def .*:$/gm, (signature) => signature.replace(annotation, ""))
+    .replace(/^( {4})+/gm, (indentation) => " ".repeat(indentation.length / 4));
+}
+
+/** Removes comments. One on the first line stays, because units.ts uses it to restart the watchdog. */
+function minifyUnit(unit: string): string {
+  return unit.replace(/\n#.*/g, "");
+}

@@ -1,0 +1,83 @@
+// Names that the components give to resources, and that commands look for. Changing one replaces the resource.
+
+import { serverStatefulSetName } from "../pod/pod";
+
+/** The prefix of all resource names, unless the cluster is a `ConsulCluster` with a name of its own. */
+export const defaultClusterName = "consul";
+
+export function getTrustName(cluster = defaultClusterName): string {
+  return `${cluster}-trust`;
+}
+
+export function getAccessName(cluster = defaultClusterName): string {
+  return `${cluster}-access`;
+}
+
+/** Names the resource of one generation of a credential. */
+export type GenerationName = (generation: number) => string;
+
+/** @param trust from `getTrustName` */
+export function getTrustResourceNames(trust: string) {
+  return {
+    gossipKey: (generation: number) => `${trust}-gossip-key-${generation}`,
+    gossipTimestamp: (generation: number) => `${trust}-gossip-since-${generation}`,
+    caKey: (generation: number) => `${trust}-ca-key-${generation}`,
+    caCertificate: (generation: number) => `${trust}-ca-${generation}`,
+    agentToken: (generation: number) => `${trust}-agent-token-${generation}`,
+    managementToken: (generation: number) => appendGeneration(`${trust}-management-token`, generation),
+    managementOverlap: `${trust}-management-overlap`,
+    serverToken: (server: string, generation: number) => appendGeneration(`${trust}-${server}-token`, generation),
+    serverCertificate: (server: string) => `${trust}-${server}-cert`,
+  };
+}
+
+/** For resources that earlier releases named without a generation. */
+function appendGeneration(resourceName: string, generation: number): string {
+  return generation === 1 ? resourceName : `${resourceName}-v${generation}`;
+}
+
+/** @returns the generation at the end of a name, or undefined if the resource belongs to another credential */
+export function parseGeneration(resourceName: string, getName: GenerationName): number | undefined {
+  const generation = Number(/\d+$/.exec(resourceName)?.[0]);
+  return Number.isInteger(generation) && getName(generation) === resourceName ? generation : undefined;
+}
+
+/** @param access from `getAccessName` */
+export function getHolderTokenName(access: string, holder: string, generation: number): string {
+  return `${access}-${holder}-${generation}`;
+}
+
+/** The inverse of `getHolderTokenName`. Undefined for any other resource. */
+export function parseTokenHolder(access: string, resourceName: string): string | undefined {
+  return resourceName.startsWith(access) ? /^-(.+)-\d+$/.exec(resourceName.slice(access.length))?.[1] : undefined;
+}
+
+/** The Kubernetes Secret that holds an application's token. */
+export function getAppSecretName(app: string): string {
+  return `${app}-consul-token`;
+}
+
+export function getEcsResourceNames(cluster = defaultClusterName) {
+  return {
+    deploymentSet: `${cluster}-hosts`,
+    instance: (server: string) => `${cluster}-${server}`,
+    dataDisk: (server: string) => `${cluster}-${server}-data`,
+  };
+}
+
+/** The name of a server's data disk in ECS. */
+export function getDiskName(server: string): string {
+  return `${server}-data`;
+}
+
+/** The PersistentVolumeClaim of a server pod, unless the servers share `nfsClaimName`. */
+export function getClaimName(pod: string): string {
+  return `data-${pod}`;
+}
+
+export const nfsClaimName = `${serverStatefulSetName}-data`;
+
+/** The name of the resource that holds a cluster's ID in the Pulumi state. */
+export function getClusterIdResourceName(scopeName: string): string {
+  return `${scopeName}-cluster-id`;
+}

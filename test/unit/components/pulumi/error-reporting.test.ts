@@ -1,0 +1,38 @@
+import { equal } from "assert/strict";
+import { spawnSync } from "child_process";
+import { programDir } from "../../../../cli/project/paths";
+
+describe("error reporting", () => {
+  it("repairs Pulumi's paths in uncaught errors and their causes before earlier listeners see them", () => {
+    const script = `
+      const print = (error) => console.log(error.stack, error.cause.stack);
+      process.on("uncaughtException", print).on("unhandledRejection", print);
+      require("./components/pulumi/error-reporting").repairUncaughtStackTraces();
+
+      const create = (cause) => Object.assign(new Error(), { cause, stack: "/node_modules/@pulumi/output.ts:1:2" });
+      Promise.reject(create(create()));
+      setImmediate(() => { throw create(create()); });
+    `;
+    const args = ["--require", "./lib/typescript-loader.js", "--eval", script];
+    const { stdout, stderr } = spawnSync(process.execPath, args, { cwd: programDir, encoding: "utf8" });
+
+    const repaired = "/node_modules/@pulumi/pulumi/output.ts:1:2";
+    equal(stdout, `${repaired} ${repaired}\n`.repeat(2), stderr);
+  });
+
+  it("fails a running hook with a plain message on Ctrl-C, then exits", () => {
+    const script = `
+      const { exitWhenInterrupted, failOnInterrupt } = require("./components/pulumi/error-reporting");
+      exitWhenInterrupted();
+
+      const hook = () => new Promise((resolve) => setTimeout(resolve, 600_000));
+      failOnInterrupt(hook).catch((error) => console.log(error.message));
+      process.kill(process.pid, "SIGINT");
+    `;
+    const args = ["--require", "./lib/typescript-loader.js", "--eval", script];
+    const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd: programDir, encoding: "utf8" });
+
+    equal(stdout, "interrupted. Run `pulumi up` again to resume.\n", stderr);
+    equal(status, 32);
+  }).timeout("1m");
+});

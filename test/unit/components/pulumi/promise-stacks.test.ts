@@ -1,0 +1,31 @@
+import { deepEqual } from "assert/strict";
+import { spawnSync } from "child_process";
+import { programDir } from "../../../../cli/project/paths";
+
+const script = `
+  require("./components/pulumi/promise-stacks").skipPromiseStackTraces();
+
+  const promise = Promise.resolve();
+  require("@pulumi/pulumi/runtime/debuggable").debuggablePromise(promise, "test");
+  const fail = () => new TypeError("failed");
+  console.log(JSON.stringify({
+    promise: promise._debugStackTrace.includes("debuggable.js"),
+    error: fail().stack.startsWith("TypeError: failed\\n    at fail "),
+  }));
+`;
+
+function findStackTraces(debugLeaks: string): unknown {
+  const args = ["--require", "./lib/typescript-loader.js", "--eval", script];
+  const env = { ...process.env, PULUMI_DEBUG_PROMISE_LEAKS: debugLeaks };
+  return JSON.parse(spawnSync(process.execPath, args, { cwd: programDir, env, encoding: "utf8" }).stdout);
+}
+
+describe("stack traces of the SDK's promises", () => {
+  it("are skipped, while errors keep theirs", () => {
+    deepEqual(findStackTraces(""), { promise: false, error: true });
+  });
+
+  it("are kept for debugging leaks", () => {
+    deepEqual(findStackTraces("1"), { promise: true, error: true });
+  });
+});

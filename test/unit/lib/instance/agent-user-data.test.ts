@@ -1,0 +1,75 @@
+import { deepEqual, equal, match, ok, throws } from "assert/strict";
+import { spawnSync } from "child_process";
+import { renderAgentUserData } from "../../../../lib/instance/agent-user-data";
+import { decompressUserData, userDataLimit } from "../../../../lib/instance/boothook";
+import { pinnedVersion } from "../../../../lib/consul/versions/releases";
+
+const args: Parameters<typeof renderAgentUserData>[0] = {
+  config: {
+    datacenter: "dc1",
+    retryJoin: ["10.16.190.28", "10.16.190.40"],
+    logLevel: "info",
+    telemetryRetention: "360s",
+    leaveOnStop: false,
+    reconnectTimeout: "15m",
+    registerMember: true,
+    recursors: [],
+    extraConfig: {},
+  },
+  ca: "-----BEGIN CERTIFICATE-----\nca\n-----END CERTIFICATE-----\n",
+  secrets: {
+    gossipKeys: ["Z29zc2lwIGtleSBvZiB0aGlzIHRlc3QsIDMyIGJ5dGU="],
+    agentToken: "5eed0000-0000-4000-8000-0000000000a9",
+  },
+  version: pinnedVersion,
+  downloadMirror: "https://mirror.example.com/consul",
+  downloadSha256: "",
+  dns: true,
+};
+
+describe("renderAgentUserData", () => {
+  const text = renderAgentUserData(args);
+  const decompressed = decompressUserData(text);
+
+  it("renders a boothook that is a valid shell script and stays under half of the ECS size limit", () => {
+    match(text, /^#cloud-boothook\n#!\/bin\/sh\n/);
+    ok(Buffer.byteLength(text) < userDataLimit / 2);
+    for (const shell of [text, decompressed]) equal(spawnSync("sh", ["-n"], { input: shell }).status, 0);
+  });
+
+  it("is not specific to one instance: the agent's name and address are resolved at startup", () => {
+    match(
+      decompressed,
+      /^ExecStart=.* -node=\$\{NODE_NAME\} -bind=\$\{HOST_IP\} .* "-client=\$\{HOST_IP\} 127\.0\.0\.1"$/m,
+    );
+    match(
+      decompressed,
+      /^ExecStartPre=\+\/usr\/local\/lib\/consul\/identity\.sh 10\.16\.190\.28 \/opt\/consul\/data$/m,
+    );
+  });
+
+  it("keeps secrets in files that only the agent can read, and out of commands", () => {
+    const [files, rest] = decompressed.split("# The rest is compressed in the real user data.\n");
+    for (const secret of [args.secrets.agentToken, args.secrets.gossipKeys[0] ?? ""]) {
+      ok(files?.includes(secret));
+      ok(!rest?.includes(secret));
+    }
+    deepEqual(
+      [...(files ?? "").matchAll(/^put (\S+ \d+ \w+)/gm)].map(([, put]) => put),
+      ["/etc/consul.d/secrets.json 0640 consul", "/etc/consul.d/gossip.keyring 0640 consul"],
+    );
+  });
+
+  it("forwards DNS queries for .consul to the agent only if enabled", () => {
+    match(decompressed, /^DNS=127\.0\.0\.1:8600\nDomains=~consul$/m);
+    ok(!decompressUserData(renderAgentUserData({ ...args, dns: false })).includes("[Resolve]"));
+  });
+
+  it("rejects servers that have in-cluster DNS names", () => {
+    const retryJoin = ["consul-server-0.consul-server.consul.svc"];
+    throws(
+      () => renderAgentUserData({ ...args, config: { ...args.config, retryJoin } }),
+      /consul:machines: agents on VMs require servers with IP addresses, .* in-cluster DNS names: consul-server-0/,
+    );
+  });
+});

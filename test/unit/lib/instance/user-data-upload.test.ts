@@ -1,0 +1,83 @@
+import { deepEqual, equal, match, ok } from "assert/strict";
+import { createHash, randomBytes } from "crypto";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "fs";
+import { tmpdir } from "os";
+import { join } from "path";
+import { runAsAgent } from "../../../support/alicloud/assistant-agent";
+import { Invoke, runCommand } from "../../../../lib/alicloud/cloud-assistant";
+import { Command } from "../../../../lib/consul/commands";
+import { userDataLimit } from "../../../../lib/instance/boothook";
+import { applyUserData } from "../../../../lib/instance/user-data-upload";
+import { CommandResult } from "../../../../lib/transport/transport";
+
+// Runs the real scripts and OpenSSL in a temporary root directory that has no management token and no metadata service.
+describe("applyUserData", () => {
+  let root: string;
+  let scripts: string[];
+
+  beforeEach(() => {
+    root = mkdtempSync(join(tmpdir(), "user-data-upload-"));
+    mkdirSync(join(root, "run"));
+    scripts = [];
+  });
+  afterEach(() => rmSync(root, { recursive: true }));
+
+  const invoke: Invoke = async (_, script, seconds) => {
+    scripts.push(script);
+    const local = script.replace(/(?<=[ =])\/(?=run\b|etc\/|var\/|usr\/local\/)/g, `${root}/`);
+    return new Map([["i-1", await runAsAgent(local, seconds)]]);
+  };
+
+  async function run(command: Command): Promise<CommandResult> {
+    return (await runCommand(invoke, ["i-1"], command, 100)).get("i-1") ?? { problem: "no response" };
+  }
+
+  /** Creates user data that copies itself to the file `ran`. */
+  function createUserData(secret: string): { text: string; config: string } {
+    const text = `cp "$0" ${root}/ran\n# ${secret}\n`;
+    return { text, config: createHash("sha256").update(text).digest("hex").slice(0, 16) };
+  }
+
+  it("runs the user data after two commands, which do not reveal it", async () => {
+    const userData = createUserData("the management token");
+
+    deepEqual(await applyUserData(run, userData, "reload"), { output: "restarted\n" });
+
+    equal(readFileSync(join(root, "ran"), "utf8"), userData.text);
+    equal(scripts.length, 2);
+    ok(!scripts.join().includes("the management token"));
+    deepEqual(readdirSync(join(root, "run")), []);
+  });
+
+  it("takes three commands for the largest user data, even if it does not compress", async () => {
+    const userData = createUserData(randomBytes(userDataLimit).toString("base64").slice(0, userDataLimit));
+
+    deepEqual(await applyUserData(run, userData, "reload"), { output: "restarted\n" });
+
+    equal(readFileSync(join(root, "ran"), "utf8"), userData.text);
+    equal(scripts.length, 3);
+  });
+
+  it("runs nothing if the instance has lost the upload", async () => {
+    const runAfterReboot = (command: Command) => {
+      for (const name of readdirSync(join(root, "run"))) rmSync(join(root, "run", name), { recursive: true });
+      return run(command);
+    };
+
+    match(JSON.stringify(await applyUserData(runAfterReboot, createUserData(""), "reload")), /upload is incomplete/);
+    ok(!existsSync(join(root, "ran")));
+  });
+
+  it("runs nothing if the digest differs", async () => {
+    const userData = { ...createUserData(""), config: "0123456789abcdef" };
+
+    match(JSON.stringify(await applyUserData(run, userData, "reload")), /upload is incomplete/);
+    ok(!existsSync(join(root, "ran")));
+  });
+
+  it("sends no passphrase if the instance returns no public key", async () => {
+    const result = await applyUserData(() => Promise.resolve({ output: "what?" }), createUserData(""), "reload");
+
+    deepEqual(result, { problem: 'unexpected output from upload.sh: "what?"', ran: true });
+  });
+});

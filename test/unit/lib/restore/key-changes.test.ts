@@ -1,0 +1,38 @@
+import { deepEqual } from "assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "fs";
+import { tmpdir } from "os";
+import { join } from "path";
+import { listKeyChanges } from "../../../../lib/restore/key-changes";
+import { recordTypes } from "../../../../lib/snapshots/archive";
+import { buildSnapshot } from "../../../support/snapshot-file";
+
+describe("listKeyChanges", () => {
+  const directory = mkdtempSync(join(tmpdir(), "consul-key-changes-"));
+  after(() => rmSync(directory, { recursive: true }));
+
+  async function listActions(saved: Buffer, live: Buffer, prefix?: string): Promise<string[]> {
+    const [savedFile, liveFile] = [join(directory, "saved"), join(directory, "live")];
+    writeFileSync(savedFile, saved);
+    writeFileSync(liveFile, live);
+
+    const changes = listKeyChanges({ savedFile, liveFile, prefix, isOwn: true, managed: new Set(), owners: new Map() });
+    const actions: string[] = [];
+    for await (const { action, key } of changes) actions.push(`${action} ${key.toString()}`);
+    return actions;
+  }
+
+  it("deletes a newer key, unless only a prefix is restored", async () => {
+    const saved = buildSnapshot({ "app/a": "old", other: "old" });
+    const live = buildSnapshot({ "app/a": "new", "app/b": "new" });
+
+    deepEqual(await listActions(saved, live), ["overwrite app/a", "delete app/b", "create other"]);
+    deepEqual(await listActions(saved, live, "app/"), ["overwrite app/a", "not-deleted app/b"]);
+  });
+
+  it("leaves a key with its holder, although it had none when it was saved", async () => {
+    const held = { Key: "leader", Value: "pod-2", LockIndex: 1n, Session: "session-of-pod-2" };
+    const live = buildSnapshot({}, [[recordTypes.key, held]]);
+
+    deepEqual(await listActions(buildSnapshot({ leader: "pod-1" }), live), ["lock leader"]);
+  });
+});
