@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { spawnSync } from "child_process";
 import { defineCommand } from "../cli/framework/command";
 import { programDir } from "../cli/project/paths";
-import { listTrackedFiles } from "../test/support/project-files";
+import { listTrackedFiles } from "../test/support/project/project-files";
 import { installMissingTools } from "../test/support/system/rootfs";
 
 const description = `Run Pyflakes and mypy on the Python scripts that servers run. They are installed with apt-get if \

@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { spawnSync } from "child_process";
 import { defineCommand } from "../cli/framework/command";
 import { programDir } from "../cli/project/paths";
-import { listTrackedFiles, readProjectFile } from "../test/support/project-files";
+import { listTrackedFiles, readProjectFile } from "../test/support/project/project-files";
 import { installMissingTools } from "../test/support/system/rootfs";
 
 const description = "Run ShellCheck on every shell script. It is installed with apt-get if this runs as root.";

@@ -14,7 +14,7 @@ const { join } = require("path");
  *
  * @typedef {object} Entry
  * @property {Tier} tier
- * @property {readonly string[]} [needs] what to prepare before any test starts; see support/prepare-tools.ts
+ * @property {readonly string[]} [needs] what to prepare before any test starts; see support/runner/prepare-tools.ts
  * @property {readonly string[]} [fullNeeds] what only its tests of the full run need
  * @property {boolean} [alone] no other file runs meanwhile, because this one reports durations or fills the CPU
  * @property {boolean} [optional] it may skip all of its tests even in CI
@@ -35,7 +35,7 @@ const defaults = {
 
 /**
  * Files start in this order, before the unlisted ones. Keep the longest of each tier first, so that they do not finish
- * last. A file can also leave single tests to the full run, with support/scope.ts.
+ * last. A file can also leave single tests to the full run, with support/runner/scope.ts.
  * @type {Readonly<Record<string, Entry>>}
  */
 const table = {

@@ -23,7 +23,7 @@ const usage = `usage: node test/run.js [SUITE|FILE]... [--core|--full] [--shard 
 
 const root = join(__dirname, "..");
 const mocha = join(root, "node_modules/mocha/bin/mocha.js");
-const prepareTools = ["--require", "./lib/typescript-loader.js", "test/support/prepare-tools.ts"];
+const prepareTools = ["--require", "./lib/typescript-loader.js", "test/support/runner/prepare-tools.ts"];
 
 const interrupt = new AbortController();
 

@@ -5,7 +5,7 @@
  */
 import { randomBytes, randomUUID } from "crypto";
 import { ports } from "../../lib/consul/config/node-config";
-import { testedVersion } from "../../test/support/consul-binary";
+import { testedVersion } from "../../test/support/runner/consul-binary";
 import { imageRegistry, images } from "../../test/support/e2e/images";
 import { dataDiskMiB } from "../../test/support/e2e/region-api";
 import { consulNamespace, Deployment, Site } from "../../test/support/e2e/testbed";

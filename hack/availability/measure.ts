@@ -14,7 +14,7 @@ import {
   waitUntilCorrect,
 } from "../../test/support/e2e/testbed";
 import { deployTwoStacks } from "../../test/support/e2e/two-stacks";
-import { mochaGlobalSetup } from "../../test/support/mocha-hooks";
+import { mochaGlobalSetup } from "../../test/support/runner/mocha-hooks";
 import { runScenario } from "../../test/support/scenarios/runner";
 import { deployBaseline } from "./baseline";
 import { describeHost } from "./results";

@@ -4,7 +4,7 @@ import { availableParallelism, cpus } from "os";
 import { join } from "path";
 import { format, resolveConfig } from "prettier";
 import { programDir } from "../../cli/project/paths";
-import { testedVersion } from "../../test/support/consul-binary";
+import { testedVersion } from "../../test/support/runner/consul-binary";
 import { deploymentKeys, formatSummary, Row } from "./table";
 
 const dataFile = join(programDir, "docs/reference/availability.json");

@@ -7,7 +7,7 @@ import { Stacks } from "../support/e2e/stacks";
 import { consulNamespace, waitUntilCorrect } from "../support/e2e/testbed";
 import { expectVerified, listChecks } from "../support/e2e/verify";
 import { appNamespace, deployExample, deployWorkload, ordersConfig } from "../support/e2e/workload";
-import { isFullRun, itInFullRun } from "../support/scope";
+import { isFullRun, itInFullRun } from "../support/runner/scope";
 
 const [server, agent] = ["consul-server-0", "daemonset/consul-agent"];
 

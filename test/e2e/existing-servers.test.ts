@@ -3,8 +3,8 @@ import { mkdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { parse } from "yaml";
 import { programDir } from "../../cli/project/paths";
-import { useCleanups } from "../support/cleanup";
-import { resolveTestedConsul } from "../support/consul-binary";
+import { useCleanups } from "../support/runner/cleanup";
+import { resolveTestedConsul } from "../support/runner/consul-binary";
 import { Cluster, startCluster } from "../support/e2e/cluster";
 import { imageRegistry } from "../support/e2e/images";
 import { requireCluster } from "../support/e2e/prerequisites";
@@ -20,7 +20,7 @@ import {
   serverHcl,
   TlsOptions,
 } from "../support/local/manual-consul";
-import { itInFullRun } from "../support/scope";
+import { itInFullRun } from "../support/runner/scope";
 
 // For each kind of manually configured server: runs `adopt`, fills in only the secrets of the stack file that it
 // writes, and deploys it with a contents folder.
@@ -161,7 +161,7 @@ describe("the stack file that adopt writes for existing servers", function () {
       ${load("lib/typescript-loader.js")};
       const command = ${load("cli/commands/adopt/command")}.createAdoptCommand(
         ${JSON.stringify(manual.directory)}, { CONSUL_HTTP_TOKEN: "${managementToken}" });
-      ${load("test/support/run-command")}.runCommand(command, process.argv.slice(1), console.log, console.error);`;
+      ${load("test/support/cli/run-command")}.runCommand(command, process.argv.slice(1), console.log, console.error);`;
     return JSON.parse(await runInVpc(process.execPath, ["-e", script, address, "--json", ...args])) as AdoptResult;
   }
 

@@ -7,11 +7,11 @@ import type { DueResult } from "../../cli/commands/due/report";
 import { programDir } from "../../cli/project/paths";
 import { getPermission } from "../../lib/alicloud/actions";
 import { AckIdentities, createAckIdentities } from "../support/alicloud/ack-identities";
-import { useCleanups } from "../support/cleanup";
-import { FakeForge, startFakeForge } from "../support/fake-forge";
+import { useCleanups } from "../support/runner/cleanup";
+import { FakeForge, startFakeForge } from "../support/fakes/forge";
 import { eventually } from "../support/harness/health";
-import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
-import { extractCommands, extractSection } from "../support/documents";
+import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
+import { extractCommands, extractSection } from "../support/docs/documents";
 import { RunningCommand, startCommand } from "../support/docs/shell";
 import { Cluster, startCluster, waitForNode } from "../support/e2e/cluster";
 import { imageRegistry } from "../support/e2e/images";
@@ -27,7 +27,7 @@ import {
   parseReport,
   whileDropping,
 } from "../support/e2e/verify";
-import { isFullRun, itInFullRun } from "../support/scope";
+import { isFullRun, itInFullRun } from "../support/runner/scope";
 
 const stack = "prod";
 

@@ -1,8 +1,8 @@
 import assert from "assert/strict";
 import { readFileSync } from "fs";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { eventually } from "../support/harness/health";
-import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
+import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
 import { openPage, PageShell } from "../support/docs/page";
 import { region } from "../support/e2e/account";
 import { Cluster, serverPlacements, startCluster, vpcCidr, waitForNode } from "../support/e2e/cluster";

@@ -3,7 +3,7 @@ import { execFileSync } from "child_process";
 import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import type { State } from "../../cli/deployment/state";
-import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
+import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
 import { openPage } from "../support/docs/page";
 import { serverPlacements } from "../support/e2e/cluster";
 import { DevStack, serverPods, useDevStack } from "../support/e2e/dev-stack";

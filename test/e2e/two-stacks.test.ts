@@ -1,6 +1,6 @@
 import assert from "assert/strict";
 import { dirname } from "path";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { requireCluster } from "../support/e2e/prerequisites";
 import { scenarios } from "../support/scenarios/pods";
 import { callAgent, listRegistrations } from "../support/scenarios/pods/registrations";
@@ -9,7 +9,7 @@ import { consulNamespace, startTestbed, Testbed } from "../support/e2e/testbed";
 import { deployTwoStacks } from "../support/e2e/two-stacks";
 import { expectVerified, listChecks } from "../support/e2e/verify";
 import { runScenario } from "../support/scenarios/runner";
-import { itInFullRun } from "../support/scope";
+import { itInFullRun } from "../support/runner/scope";
 import { execute } from "../support/system/machine";
 
 describe("discovery from pods, with servers on ECS, and agents and the cache in a second stack", function () {

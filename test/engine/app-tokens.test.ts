@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { getLocalServers } from "../../cli/local-cluster/contents";
 import { programDir } from "../../cli/project/paths";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { Project, requirePulumi } from "../support/engine/project";
 import { useCluster } from "../support/local/cluster";
 

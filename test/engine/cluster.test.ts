@@ -2,13 +2,13 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { writeFileSync } from "fs";
 import { dirname, join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { findRealProvider } from "../support/engine/kubernetes-plugins";
 import { Project, requirePulumi } from "../support/engine/project";
 import { appendToPath } from "../support/engine/pulumi-cli";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { buildZonalVolumes } from "../support/system/kube-objects";
-import { findToolOrSkip } from "../support/tools";
+import { findToolOrSkip } from "../support/runner/tools";
 
 // Deploys the dev stack to a real API server with its controllers. kwok simulates the kubelets, so no container runs:
 // these tests cover what `up` does to the cluster and to the Pulumi state.

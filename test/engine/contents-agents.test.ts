@@ -5,10 +5,10 @@ import { stringify } from "yaml";
 import { parseState } from "../../cli/deployment/state";
 import { deriveAccessorId } from "../../lib/consul/acl/objects";
 import { formatTokenUuid } from "../../lib/consul/config/secrets";
-import { useCleanups } from "../support/cleanup";
-import { testedVersion } from "../support/consul-binary";
+import { useCleanups } from "../support/runner/cleanup";
+import { testedVersion } from "../support/runner/consul-binary";
 import { Project, requirePulumi } from "../support/engine/project";
-import { fakeAgentKubectl } from "../support/fake-kubectl";
+import { fakeAgentKubectl } from "../support/fakes/kubectl";
 import { useCluster } from "../support/local/cluster";
 
 // A stack of agents for existing servers: `up` writes to Consul through an agent pod. A fake kubectl runs the pod's

@@ -7,12 +7,12 @@ import { programDir } from "../../cli/project/paths";
 import { formatTokenUuid } from "../../lib/consul/config/secrets";
 import { formatReport } from "../../policy/check-preview";
 import { extractContentsDiff } from "../../policy/contents";
-import { testedVersion } from "../support/consul-binary";
-import { useContentsCluster } from "../support/contents-cluster";
+import { testedVersion } from "../support/runner/consul-binary";
+import { useContentsCluster } from "../support/local/contents-cluster";
 import { checkOutOrSkip, Project, requirePulumi } from "../support/engine/project";
-import { fakeAgentKubectl } from "../support/fake-kubectl";
-import { Files, writeFiles } from "../support/files";
-import { itInFullRun } from "../support/scope";
+import { fakeAgentKubectl } from "../support/fakes/kubectl";
+import { Files, writeFiles } from "../support/project/files";
+import { itInFullRun } from "../support/runner/scope";
 
 describe("contents with the real engine", function () {
   this.timeout(900_000);

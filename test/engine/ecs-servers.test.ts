@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { Project, requirePulumi } from "../support/engine/project";
 import { detachDisk, drainLog, readRegion, setInstanceStatus, updateRegion } from "../support/engine/region";
 import { eventually } from "../support/harness/health";
-import { describeInFullRun, itInFullRun } from "../support/scope";
+import { describeInFullRun, itInFullRun } from "../support/runner/scope";
 
 // Deploys prod-servers to a fake region. These tests cover the order in which the engine, the quorum gate's hooks and
 // the provider change servers, and recovery from a killed `up`.

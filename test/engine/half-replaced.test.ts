@@ -6,8 +6,8 @@ import { dirname, join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { checkOutOrSkip, Project, requirePulumi } from "../support/engine/project";
 import { expectRejection, exportResources, repairState } from "../support/engine/rejection";
-import { itInFullRun } from "../support/scope";
-import { applyChange, Change } from "../support/setting-changes";
+import { itInFullRun } from "../support/runner/scope";
+import { applyChange, Change } from "../support/program/setting-changes";
 
 const holdsData = /:(Namespace|PersistentVolumeClaim|EcsDisk|Instance)$/;
 

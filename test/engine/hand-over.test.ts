@@ -3,8 +3,8 @@ import { readFileSync, writeFileSync } from "fs";
 import { Project, requirePulumi } from "../support/engine/project";
 import { readRegion, setInstanceStatus, updateRegion } from "../support/engine/region";
 import { expectRejection, repairState } from "../support/engine/rejection";
-import { itInFullRun } from "../support/scope";
-import { applyChange, Change } from "../support/setting-changes";
+import { itInFullRun } from "../support/runner/scope";
+import { applyChange, Change } from "../support/program/setting-changes";
 
 /** A change, and its error. CI runs one of each kind of guard. */
 const rejections: Readonly<Record<string, readonly [change: Change, error: RegExp, scope?: "full"]>> = {

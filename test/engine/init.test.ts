@@ -5,13 +5,13 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "fs
 import { join } from "path";
 import { InitReport } from "../../cli/commands/init/report";
 import { findOnPath } from "../../cli/tools/consul-binary";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { elementAt } from "../support/harness/health";
 import { createAccount } from "../support/alicloud/account";
 import { FakeAlicloud, startFakeAlicloud } from "../support/alicloud/server";
 import { Project, requirePulumi } from "../support/engine/project";
-import { itInFullRun } from "../support/scope";
-import { skipFor } from "../support/tools";
+import { itInFullRun } from "../support/runner/scope";
+import { skipFor } from "../support/runner/tools";
 
 // Runs `init` in a copy of the repository, with the real Pulumi CLI and a fake account.
 

@@ -3,14 +3,14 @@ import { copyFileSync } from "fs";
 import { dirname, join } from "path";
 import { connectToApi } from "../../lib/kubernetes/api";
 import { renderKubeconfig } from "../support/alicloud/ack-identities";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { Kubectl } from "../support/e2e/kubectl";
 import { TestCluster, testClusterChanges } from "../support/engine/cluster-changes";
 import { findRealProvider, installKubectlProvider } from "../support/engine/kubernetes-plugins";
 import { Project, requirePulumi } from "../support/engine/project";
 import { previewOperations } from "../support/engine/steps";
 import { Kube, startControlPlane } from "../support/system/kube";
-import { findToolOrSkip } from "../support/tools";
+import { findToolOrSkip } from "../support/runner/tools";
 
 describe("Pulumi's Kubernetes provider, on a real API server", function () {
   this.timeout(900_000);

@@ -3,8 +3,8 @@ import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
 import { readFileSync } from "fs";
 import { createFakePodTransport } from "../../cli/offline/fake-cloud";
 import { ConsulCluster } from "../../stacks/component";
-import { useCleanups } from "../support/cleanup";
-import { readClusterArgs } from "../support/cluster-args";
+import { useCleanups } from "../support/runner/cleanup";
+import { readClusterArgs } from "../support/program/cluster-args";
 import { formatFakeTransports, Project, requirePulumi } from "../support/engine/project";
 import { drainLog, readRegion, RegionCloud, setInstanceStatus } from "../support/engine/region";
 

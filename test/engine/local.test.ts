@@ -6,10 +6,10 @@ import { readdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { secretOutputs } from "../../stacks/outputs";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { listDocumentedPulumiCommands, pulumiCommandGroups } from "../support/docs/tested-commands";
 import { Project, requireLanguageHost, requirePulumi } from "../support/engine/project";
-import { itInFullRun } from "../support/scope";
+import { itInFullRun } from "../support/runner/scope";
 
 /** Adds options to a shell command, before any input redirection. */
 function withOptions(command: string, ...options: readonly string[]): string {

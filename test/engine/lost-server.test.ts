@@ -1,5 +1,5 @@
 import { deepEqual, equal, match } from "assert/strict";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { Project, requirePulumi } from "../support/engine/project";
 import { drainLog, readRegion, updateRegion } from "../support/engine/region";
 

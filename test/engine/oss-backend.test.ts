@@ -3,10 +3,10 @@ import { writeFileSync } from "fs";
 import { join } from "path";
 import { listConnectCommands } from "../../cli/commands/init/pipelines/scripts";
 import { FakeOssS3, OssIdentity, startFakeOssS3 } from "../support/alicloud/oss-s3";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { Project, requirePulumi } from "../support/engine/project";
-import { plainProject } from "../support/pipelines";
-import { readProjectFile } from "../support/project-files";
+import { plainProject } from "../support/cli/pipelines";
+import { readProjectFile } from "../support/project/project-files";
 
 function createIdentity(policyFile: string): OssIdentity {
   const policy = JSON.parse(readProjectFile(policyFile).replaceAll("STATE_BUCKET", "state")) as OssIdentity["policy"];

@@ -2,7 +2,7 @@ import { deepEqual, doesNotMatch, match } from "assert/strict";
 import { writeFileSync } from "fs";
 import { join } from "path";
 import { parseState } from "../../cli/deployment/state";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { eventually } from "../support/harness/health";
 import type { ExportsEntry } from "../../lib/peering/exports";
 import { managedLabel } from "../../lib/peering/model";

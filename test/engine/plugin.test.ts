@@ -5,8 +5,8 @@ import { join, relative, sep } from "path";
 import { parse, stringify } from "yaml";
 import { programDir } from "../../cli/project/paths";
 import { findOnPath } from "../../cli/tools/consul-binary";
-import { useCleanups } from "../support/cleanup";
-import { readClusterArgs } from "../support/cluster-args";
+import { useCleanups } from "../support/runner/cleanup";
+import { readClusterArgs } from "../support/program/cluster-args";
 import { GitServer } from "../support/engine/git-server";
 import {
   formatFakeTransports,
@@ -16,7 +16,7 @@ import {
   requirePulumi,
 } from "../support/engine/project";
 import { readRegion, setInstanceStatus } from "../support/engine/region";
-import { skipFor } from "../support/tools";
+import { skipFor } from "../support/runner/tools";
 
 // ConsulCluster in Python and YAML programs. The engine fetches this repository as a plugin. The cloud is fake.
 

@@ -7,8 +7,8 @@ import { inspectBackend } from "../../cli/commands/init/pipelines/backend";
 import { editStackFile } from "../../cli/project/edit-stack-file";
 import { getStackFileName, listStackNames, readStackFile } from "../../cli/project/stack-file";
 import { requirePulumi } from "../support/engine/project";
-import { writeFiles } from "../support/files";
-import { findToolOrSkip } from "../support/tools";
+import { writeFiles } from "../support/project/files";
+import { findToolOrSkip } from "../support/runner/tools";
 
 /** How this program's commands treat each key of Pulumi.yaml. A key with a `*` stands for all keys below it. */
 const projectKeys: Readonly<Record<string, string>> = {

@@ -1,6 +1,6 @@
 import { deepEqual, doesNotMatch, equal, match } from "assert/strict";
-import { useCleanups } from "../support/cleanup";
-import { readClusterArgs } from "../support/cluster-args";
+import { useCleanups } from "../support/runner/cleanup";
+import { readClusterArgs } from "../support/program/cluster-args";
 import { Project, requirePulumi } from "../support/engine/project";
 
 interface Resource {

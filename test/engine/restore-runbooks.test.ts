@@ -9,11 +9,11 @@ import { loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor
 import { eventually } from "../support/harness/health";
 import { Prod, startProd } from "../support/docs/prod";
 import { requirePulumi } from "../support/engine/project";
-import { FakeBucket } from "../support/fake-bucket";
+import { FakeBucket } from "../support/fakes/bucket";
 import { reservePrefix } from "../support/local/addresses";
 import { LocalProject, superviseProject } from "../support/local/local-project";
-import { itInFullRun } from "../support/scope";
-import { runSnapshotAction } from "../support/snapshot-actions";
+import { itInFullRun } from "../support/runner/scope";
+import { runSnapshotAction } from "../support/cli/snapshot-actions";
 
 describe("the runbooks that restore snapshots", function () {
   this.timeout(1_800_000);

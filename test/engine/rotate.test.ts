@@ -2,14 +2,14 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { readFileSync, rmSync, writeFileSync } from "fs";
 import { join } from "path";
 import { parseDocument } from "yaml";
-import { useCleanups } from "../support/cleanup";
-import { resolveTestedConsul } from "../support/consul-binary";
+import { useCleanups } from "../support/runner/cleanup";
+import { resolveTestedConsul } from "../support/runner/consul-binary";
 import { Project, requirePulumi } from "../support/engine/project";
-import { fakeAgentKubectl } from "../support/fake-kubectl";
+import { fakeAgentKubectl } from "../support/fakes/kubectl";
 import { reservePrefix } from "../support/local/addresses";
 import { withDevAgent } from "../support/local/dev-agent";
 import { CliResult, RunningCli, startCli } from "../support/local/local-project";
-import { itInFullRun } from "../support/scope";
+import { itInFullRun } from "../support/runner/scope";
 
 const prefix = reservePrefix();
 

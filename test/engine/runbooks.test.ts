@@ -1,7 +1,7 @@
 import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { eventually } from "../support/harness/health";
 import { pinnedVersion } from "../../lib/consul/versions/releases";
 import { openPage, PageShell } from "../support/docs/page";

@@ -4,7 +4,7 @@ import { doesNotMatch, equal, match } from "assert/strict";
 import { writeFileSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { Project, requirePulumi } from "../support/engine/project";
 
 describe("the pipelines' commands, with the Pulumi CLI", function () {

@@ -3,13 +3,13 @@ import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { refundSubscriptions } from "../support/alicloud/instances";
 import { FakeAlicloud, startFakeAlicloud } from "../support/alicloud/server";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { openPage } from "../support/docs/page";
 import { enableCli, startInTerminal } from "../support/docs/shell";
 import { formatFakeTransports, Project, requirePulumi } from "../support/engine/project";
 import { drainLog, readRegion, setInstanceStatus, updateRegion } from "../support/engine/region";
 import { CliResult, killCliAt, startCli } from "../support/local/local-project";
-import { describeInFullRun, itInFullRun } from "../support/scope";
+import { describeInFullRun, itInFullRun } from "../support/runner/scope";
 
 // The real engine and Automation API, with protected resources in a fake region.
 

@@ -5,8 +5,8 @@ import { deepEqual, match, ok } from "assert/strict";
 import { cpSync, existsSync } from "fs";
 import { Project, requirePulumi } from "../support/engine/project";
 import { expectRejection } from "../support/engine/rejection";
-import { applyChange, Change, listHarmfulDeletions, Resource, turnOffs } from "../support/setting-changes";
-import { guardedChanges } from "../support/setting-classes";
+import { applyChange, Change, listHarmfulDeletions, Resource, turnOffs } from "../support/program/setting-changes";
+import { guardedChanges } from "../support/program/setting-classes";
 
 type Stack = "prod" | "dev";
 

@@ -6,7 +6,7 @@ import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { readStackFile } from "../../cli/project/stack-file";
 import { requirePulumi } from "../support/engine/project";
-import { invalidStackFiles, spellings } from "../support/yaml-spellings";
+import { invalidStackFiles, spellings } from "../support/fixtures/yaml-spellings";
 
 describe("stack file parsing, compared with the Pulumi CLI", function () {
   this.timeout("5m");

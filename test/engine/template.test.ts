@@ -4,7 +4,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { parse } from "yaml";
 import { programDir } from "../../cli/project/paths";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { GitServer } from "../support/engine/git-server";
 import { Project, requirePulumi } from "../support/engine/project";
 

@@ -1,5 +1,5 @@
 import { doesNotMatch, equal, match } from "assert/strict";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { eventually } from "../support/harness/health";
 import { Prod, startProd } from "../support/docs/prod";
 import { requirePulumi } from "../support/engine/project";

@@ -4,9 +4,9 @@ import { dirname, join } from "path";
 import { parse, stringify } from "yaml";
 import { programDir } from "../../cli/project/paths";
 import { recommendedVersion } from "../../lib/consul/versions/releases";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { Project, requireLanguageHost, requirePulumi } from "../support/engine/project";
-import { findToolOrSkip } from "../support/tools";
+import { findToolOrSkip } from "../support/runner/tools";
 
 // prod-servers and prod-agents share a backend, with the same passphrase or different ones.
 

@@ -5,7 +5,7 @@ import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { checkOutOrSkip, Project, requirePulumi } from "../support/engine/project";
 import { drainLog } from "../support/engine/region";
-import { describeInFullRun } from "../support/scope";
+import { describeInFullRun } from "../support/runner/scope";
 
 // A stack that an earlier release deployed upgrades with a single `pulumi up`. The earlier releases come from the git
 // history. They run with this checkout's node_modules, since they use the same Pulumi versions.

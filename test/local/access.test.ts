@@ -19,7 +19,7 @@ import {
 } from "../../lib/consul/acl/applications";
 import { ports } from "../../lib/consul/config/node-config";
 import { readApiScript } from "../../lib/consul/scripts";
-import { testedVersion } from "../support/consul-binary";
+import { testedVersion } from "../support/runner/consul-binary";
 import { useCluster } from "../support/local/cluster";
 
 const aclCacheSeconds = 10;

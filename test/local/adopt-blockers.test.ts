@@ -5,7 +5,7 @@ import { KeyObject } from "crypto";
 import { readdirSync, readFileSync, writeFileSync } from "fs";
 import { Api } from "../../cli/local-cluster/api";
 import { programDir } from "../../cli/project/paths";
-import { resolveTestedConsul } from "../support/consul-binary";
+import { resolveTestedConsul } from "../support/runner/consul-binary";
 import { eventually } from "../support/harness/health";
 import { reservePrefix } from "../support/local/addresses";
 import {

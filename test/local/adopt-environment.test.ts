@@ -5,7 +5,7 @@ import { copyFileSync, mkdirSync, writeFileSync } from "fs";
 import { createServer, request, Server } from "http";
 import { join } from "path";
 import { promisify } from "util";
-import { resolveTestedConsul } from "../support/consul-binary";
+import { resolveTestedConsul } from "../support/runner/consul-binary";
 import { eventually } from "../support/harness/health";
 import { reservePrefix } from "../support/local/addresses";
 import { aclHcl, AdoptResult, managementToken, ManualConsul, serverHcl } from "../support/local/manual-consul";

@@ -9,10 +9,10 @@ import type { Cluster } from "../../cli/commands/adopt/cluster";
 import { Api } from "../../cli/local-cluster/api";
 import { NodeProcess } from "../../cli/local-cluster/processes";
 import { stableJson } from "../../lib/consul/node";
-import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
+import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
 import { eventually } from "../support/harness/health";
 import { reservePrefix } from "../support/local/addresses";
-import { runCommand } from "../support/run-command";
+import { runCommand } from "../support/cli/run-command";
 
 // Runs `adopt` against manually configured servers (docs/contributing/test-coverage.md): one cluster with gossip encryption and ACLs, and
 // one without any security. Also covers servers that respond late, never respond, or are not Consul.

@@ -5,11 +5,11 @@ import { join } from "path";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import type { AlertConfig } from "../../lib/alerts/alerts";
 import { operationLockKey } from "../../lib/consul/lock/operation-lock";
-import { findPython, runAlertScript } from "../support/alert-script";
+import { findPython, runAlertScript } from "../support/local/alert-script";
 import { eventually } from "../support/harness/health";
-import { createCertificate } from "../support/legacy-pki";
+import { createCertificate } from "../support/fixtures/legacy-pki";
 import { reservePrefix } from "../support/local/addresses";
-import { WebhookReceiver } from "../support/webhook-receiver";
+import { WebhookReceiver } from "../support/fakes/webhook-receiver";
 
 const prefix = reservePrefix();
 

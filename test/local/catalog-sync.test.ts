@@ -13,7 +13,7 @@ import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applicati
 import { ports } from "../../lib/consul/config/node-config";
 import { readApiScript } from "../../lib/consul/scripts";
 import { apps } from "../../settings/apps";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { reservePrefix } from "../support/local/addresses";
 import { queryDns } from "../support/local/dns-client";
 

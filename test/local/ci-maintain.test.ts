@@ -9,7 +9,7 @@ import { stackConfig } from "../../cli/project/stack-file";
 import { listVersionWarnings } from "../../lib/consul/versions/advisories";
 import { pinnedVersion } from "../../lib/consul/versions/releases";
 import type { Expiry } from "../../stacks/outputs";
-import { fakePulumi } from "../support/fake-pulumi";
+import { fakePulumi } from "../support/fakes/pulumi";
 
 describe(".ci/maintain", function () {
   this.timeout("5m");

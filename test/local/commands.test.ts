@@ -6,11 +6,11 @@ import { formatOrphanedInstances } from "../../cli/health/orphaned-instances";
 import { programDir } from "../../cli/project/paths";
 import { eventually, waitUntilHealthy } from "../support/harness/health";
 import { supportsLeadershipTransfer } from "../../lib/consul/versions/releases";
-import { testedVersion } from "../support/consul-binary";
-import { documents } from "../support/documents";
+import { testedVersion } from "../support/runner/consul-binary";
+import { documents } from "../support/docs/documents";
 import { useCluster } from "../support/local/cluster";
 import { runInServerShell } from "../support/local/server-shell";
-import { findCommand, readRunbook, toScript } from "../support/runbook";
+import { findCommand, readRunbook, toScript } from "../support/docs/runbook";
 
 /** A documented command's setup, placeholder values and expected output. */
 interface Case {

@@ -7,8 +7,8 @@ import { promisify } from "util";
 import { parse } from "yaml";
 import { composeCommand } from "../../cli/commands/compose/command";
 import { pinnedVersion } from "../../lib/consul/versions/releases";
-import { runCommand } from "../support/run-command";
-import { findToolOrSkip } from "../support/tools";
+import { runCommand } from "../support/cli/run-command";
+import { findToolOrSkip } from "../support/runner/tools";
 
 interface Service {
   image: string;

@@ -8,9 +8,9 @@ import { createContentsCommand } from "../../cli/commands/contents/command";
 import { createContentsSteps } from "../../cli/local-cluster/contents";
 import { loadPlaintextConfig } from "../../cli/project/stack-file";
 import type { ConsulClient } from "../../lib/consul/api/client";
-import { useContentsCluster } from "../support/contents-cluster";
-import { Files, writeFiles } from "../support/files";
-import { runCommand } from "../support/run-command";
+import { useContentsCluster } from "../support/local/contents-cluster";
+import { Files, writeFiles } from "../support/project/files";
+import { runCommand } from "../support/cli/run-command";
 
 describe("contents, through npm start and npm run contents", () => {
   const test = useContentsCluster({ servers: 1 });

@@ -12,10 +12,10 @@ import { waitUntilHealthy } from "../support/harness/health";
 import { buildTool } from "../../hack/tools/build";
 import { buildExample, ToolchainMissingError } from "../../hack/tools/examples";
 import { readFolder } from "../../lib/contents/folder/read";
-import { resolveTestedConsul } from "../support/consul-binary";
+import { resolveTestedConsul } from "../support/runner/consul-binary";
 import { reservePrefix } from "../support/local/addresses";
 import { httpGet, Pod, resolvePodEnv } from "../support/local/app-pod";
-import { runCommand } from "../support/run-command";
+import { runCommand } from "../support/cli/run-command";
 
 const prefix = reservePrefix();
 const config = loopbackConfig(prefix, 3, 1);

@@ -4,9 +4,9 @@ import type { ConsulClient } from "../../lib/consul/api/client";
 import { PlanRejectedError } from "../../lib/contents/guards";
 import { isWrite } from "../../lib/contents/step";
 import { planSync, sync } from "../../lib/contents/sync";
-import { useContentsCluster } from "../support/contents-cluster";
-import { app, loadStack } from "../support/contents-project";
-import { writeFiles } from "../support/files";
+import { useContentsCluster } from "../support/local/contents-cluster";
+import { app, loadStack } from "../support/project/contents-project";
+import { writeFiles } from "../support/project/files";
 
 // Random histories of two stacks with three folders, against real Consul. MODEL_SEED and MODEL_RUNS explore further.
 

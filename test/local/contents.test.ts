@@ -12,9 +12,9 @@ import { digestOf } from "../../lib/consul/kinds/model";
 import { removeEmptyNodes } from "../../lib/contents/stores/services";
 import { sync, SyncOptions, SyncResult } from "../../lib/contents/sync";
 import { cloudAssistantLimits } from "../../lib/transport/encrypted-exchange";
-import { useContentsCluster } from "../support/contents-cluster";
-import { app, loadStack, StackSettings } from "../support/contents-project";
-import { Files, writeFiles } from "../support/files";
+import { useContentsCluster } from "../support/local/contents-cluster";
+import { app, loadStack, StackSettings } from "../support/project/contents-project";
+import { Files, writeFiles } from "../support/project/files";
 
 /** Text that does not compress. */
 const noise = (label: string, length: number): string =>

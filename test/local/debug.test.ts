@@ -8,7 +8,7 @@ import { join } from "path";
 import { createDebugCommand } from "../../cli/commands/debug/command";
 import { programDir } from "../../cli/project/paths";
 import { useCluster } from "../support/local/cluster";
-import { runCommand } from "../support/run-command";
+import { runCommand } from "../support/cli/run-command";
 
 describe("npm run debug against a local cluster", function () {
   this.timeout(600_000);

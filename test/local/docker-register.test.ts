@@ -5,7 +5,7 @@ import { delimiter, dirname, join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { programDir } from "../../cli/project/paths";
 import { ports } from "../../lib/consul/config/node-config";
-import { resolveTestedConsul } from "../support/consul-binary";
+import { resolveTestedConsul } from "../support/runner/consul-binary";
 import { reservePrefix } from "../support/local/addresses";
 import { Pod } from "../support/local/app-pod";
 import { Instance, Placement } from "../support/local/conformance/example";

@@ -9,7 +9,7 @@ import { programDir } from "../../cli/project/paths";
 import { eventually, waitUntilHealthy } from "../support/harness/health";
 import { LoadGenerator } from "../support/harness/load";
 import { useCluster } from "../support/local/cluster";
-import { itRunsConsulCommands, runConsul, runExec, runLogs, startLogs } from "../support/server-commands";
+import { itRunsConsulCommands, runConsul, runExec, runLogs, startLogs } from "../support/cli/server-commands";
 
 describe("exec and logs, on a local cluster under write load", function () {
   this.timeout(600_000);

@@ -13,10 +13,10 @@ import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/s
 import { buildValidationJob } from "../../lib/update/agents/validation-job";
 import { ports } from "../../lib/consul/config/node-config";
 import { oldestReleaseKeys } from "../../lib/consul/config/keys";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { reservePrefix } from "../support/local/addresses";
 import { queryDns } from "../support/local/dns-client";
-import { runCommand } from "../support/run-command";
+import { runCommand } from "../support/cli/run-command";
 
 type Tree = Record<string, unknown>;
 

@@ -7,7 +7,7 @@ import type { Member } from "../../cli/local-cluster/api";
 import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { SimulatedRollout } from "../support/harness/simulated-rollout";
 import type { ConsulNode } from "../../lib/consul/node";
-import { resolveTestedConsul } from "../support/consul-binary";
+import { resolveTestedConsul } from "../support/runner/consul-binary";
 import { reservePrefix } from "../support/local/addresses";
 
 /**

@@ -5,7 +5,7 @@ import { join } from "path";
 import { CellResult } from "../support/scenarios/matrix/cell";
 import { allCells, formatCellId, MatrixRunner } from "../../hack/matrix/runner";
 import { buildTool } from "../../hack/tools/build";
-import { resolveTestedConsul } from "../support/consul-binary";
+import { resolveTestedConsul } from "../support/runner/consul-binary";
 
 /** A sample of `npm run drill -- matrix` that covers each fault and each outcome, using cells that take seconds. */
 const expectedOutcomes: Readonly<Record<string, CellResult["outcome"] | "done or stopped">> = {

@@ -8,13 +8,13 @@ import { Api } from "../../cli/local-cluster/api";
 import { Command, renderPlainCommand } from "../../lib/consul/commands";
 import { listNodes, parseNodeInventory } from "../../lib/consul/migration/legacy-nodes";
 import { auditTokens, parseTokenAudit } from "../../lib/consul/acl/token-audit";
-import { useCleanups } from "../support/cleanup";
-import { resolveTestedConsul } from "../support/consul-binary";
+import { useCleanups } from "../support/runner/cleanup";
+import { resolveTestedConsul } from "../support/runner/consul-binary";
 import { eventually } from "../support/harness/health";
 import { reservePrefix } from "../support/local/addresses";
 import { LegacyCluster } from "../support/local/legacy-cluster";
 import { legacyTokens } from "../support/local/tls-migration";
-import { itInFullRun } from "../support/scope";
+import { itInFullRun } from "../support/runner/scope";
 
 const prefix = reservePrefix();
 const { management } = legacyTokens;

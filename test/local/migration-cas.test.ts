@@ -1,8 +1,8 @@
 import { appendFileSync, mkdtempSync, readFileSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { resolveTestedConsul } from "../support/consul-binary";
-import { createCertificate, KeyPair, readCertificate, readKey, toWindowsText } from "../support/legacy-pki";
+import { resolveTestedConsul } from "../support/runner/consul-binary";
+import { createCertificate, KeyPair, readCertificate, readKey, toWindowsText } from "../support/fixtures/legacy-pki";
 import { reservePrefix } from "../support/local/addresses";
 import { Migration } from "../support/local/migration";
 import { buildTlsConfig, runConsul } from "../support/local/tls-migration";

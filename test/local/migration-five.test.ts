@@ -1,5 +1,5 @@
 import { findPreviousConsul } from "../support/harness/previous-consul";
-import { testedVersion } from "../support/consul-binary";
+import { testedVersion } from "../support/runner/consul-binary";
 import { reservePrefix } from "../support/local/addresses";
 import { describeInsecureMigration } from "../support/local/insecure-migration";
 

@@ -1,15 +1,15 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { join } from "path";
 import { createAdoptCommand } from "../../cli/commands/adopt/command";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { eventually } from "../support/harness/health";
 import { LegacyCluster } from "../support/local/legacy-cluster";
 import { managementToken } from "../support/local/manual-consul";
 import { useSnapshotCluster } from "../support/local/snapshot-cluster";
-import { readProjectFile } from "../support/project-files";
-import { runCommand } from "../support/run-command";
-import { runSnapshotProcess } from "../support/snapshot-actions";
-import { findToolOrSkip } from "../support/tools";
+import { readProjectFile } from "../support/project/project-files";
+import { runCommand } from "../support/cli/run-command";
+import { runSnapshotProcess } from "../support/cli/snapshot-actions";
+import { findToolOrSkip } from "../support/runner/tools";
 
 const page = "docs/operations/migration.md";
 const appToken = "5eed0000-0000-4000-8000-000000000005";

@@ -4,9 +4,9 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { Api } from "../../cli/local-cluster/api";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { fetchServerCertificate } from "../support/harness/trust";
-import { resolveTestedConsul } from "../support/consul-binary";
+import { resolveTestedConsul } from "../support/runner/consul-binary";
 import { reservePrefix } from "../support/local/addresses";
 import { Migration } from "../support/local/migration";
 import {

@@ -11,7 +11,7 @@ import { LoadGenerator } from "../support/harness/load";
 import { SimulatedRollout } from "../support/harness/simulated-rollout";
 import { ports } from "../../lib/consul/config/node-config";
 import { supportsLeadershipTransfer } from "../../lib/consul/versions/releases";
-import { testedVersion } from "../support/consul-binary";
+import { testedVersion } from "../support/runner/consul-binary";
 import { reservePrefix } from "../support/local/addresses";
 import { Application } from "../support/local/application";
 import { resolveService } from "../support/local/dns-client";

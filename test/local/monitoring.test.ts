@@ -13,11 +13,11 @@ import { snapshotMetricsKey } from "../../lib/consul/acl/applications";
 import { ports } from "../../lib/consul/config/node-config";
 import { stableJson } from "../../lib/consul/node";
 import { supportsConfigKey } from "../../lib/consul/config/versioned-keys";
-import { extractSection } from "../support/documents";
+import { extractSection } from "../support/docs/documents";
 import { reservePrefix } from "../support/local/addresses";
 import { queryDns } from "../support/local/dns-client";
 import { takeSnapshot } from "../support/local/snapshots";
-import { describeInFullRun } from "../support/scope";
+import { describeInFullRun } from "../support/runner/scope";
 
 const monitoring = join(__dirname, "..", "..", "monitoring");
 const readMonitoringFile = (name: string) => readFileSync(join(monitoring, name), "utf8");

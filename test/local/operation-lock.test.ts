@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { ApiError } from "../../cli/local-cluster/api";
 import { connectToSupervisor, Supervisor } from "../../cli/local-cluster/control";
 import { createLocalRunner } from "../../cli/local-cluster/local-runner";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { eventually } from "../support/harness/health";
 import type { Send } from "../../lib/consul/api/client";
 import {
@@ -18,7 +18,7 @@ import {
   operationLockKey,
 } from "../../lib/consul/lock/operation-lock";
 import { createServerSend } from "../../lib/transport/server-requests";
-import { writeFiles } from "../support/files";
+import { writeFiles } from "../support/project/files";
 import { CliResult, LocalProject, RunningCli, startCli, startLocalProject } from "../support/local/local-project";
 
 const servers = ["server-1", "server-2", "server-3"];

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { fetchServerCertificate } from "../support/harness/trust";
 import { OperationsFixture } from "../support/local/operations";
 import { runInServerShell } from "../support/local/server-shell";
-import { findCommand } from "../support/runbook";
+import { findCommand } from "../support/docs/runbook";
 
 const servers = ["server-1", "server-2", "server-3"];
 const listPeers = "export CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token\nconsul operator raft list-peers";

@@ -1,5 +1,5 @@
 import { fail, ok } from "assert/strict";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { eventually } from "../support/harness/health";
 import { ModelCluster, startModelCluster } from "../support/local/operations-model/cluster";
 import { DataRule, keepsEveryWrite } from "../support/local/operations-model/data-rules";
@@ -7,7 +7,7 @@ import { checkData, listViolations, Model, settingKeys, startModel } from "../su
 import { runOperation } from "../support/local/operations-model/operations";
 import { readHealth } from "../support/local/operations-model/operator";
 import { disturbances, generateSequence, Kind, kinds, Operation } from "../support/local/operations-model/sequence";
-import { isFullRun } from "../support/scope";
+import { isFullRun } from "../support/runner/scope";
 
 // A random sequence of day-two commands against real Consul, while applications write, watch and hold a lock. The
 // default has each kind of operation once. MODEL_SEED and MODEL_LENGTH explore further, and MODEL_VERBOSE prints each

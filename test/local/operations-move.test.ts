@@ -2,7 +2,7 @@ import { deepEqual, equal, ok } from "assert/strict";
 import { eventually } from "../support/harness/health";
 import { OperationsFixture } from "../support/local/operations";
 import { runInServerShell } from "../support/local/server-shell";
-import { readRunbook, toScript } from "../support/runbook";
+import { readRunbook, toScript } from "../support/docs/runbook";
 
 /** Follows the runbook in docs/operations/servers.md, with local processes in place of instances. */
 describe("operations: moving a server", function () {

@@ -2,7 +2,7 @@ import { deepEqual, equal, ok, rejects } from "assert/strict";
 import { logToStderr } from "../../cli/tools/progress";
 import { findPreviousConsul } from "../support/harness/previous-consul";
 import { isNewer } from "../../lib/consul/versions/releases";
-import { resolveTestedConsul, testedVersion } from "../support/consul-binary";
+import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
 import { OperationsFixture } from "../support/local/operations";
 
 describe("operations: upgrades, configuration changes, and an unhealthy cluster", function () {

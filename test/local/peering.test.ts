@@ -14,7 +14,7 @@ import { reservePrefix } from "../support/local/addresses";
 import { httpGet, Pod, resolvePodEnv } from "../support/local/app-pod";
 import { startCli } from "../support/local/local-project";
 import { Region, Regions, serverNames, startRegions } from "../support/local/peers";
-import { itInFullRun } from "../support/scope";
+import { itInFullRun } from "../support/runner/scope";
 
 const localPrefix = reservePrefix();
 const remotePrefix = reservePrefix();

@@ -17,7 +17,7 @@ import {
 } from "../../lib/consul/acl/applications";
 import { buildLoginObjects, getAuthMethodName } from "../../lib/consul/acl/logins";
 import { supportsPolicyBinding } from "../../lib/consul/versions/releases";
-import { extractSection } from "../support/documents";
+import { extractSection } from "../support/docs/documents";
 import { reservePrefix } from "../support/local/addresses";
 
 const prefix = reservePrefix();

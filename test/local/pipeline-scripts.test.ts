@@ -20,10 +20,10 @@ import { listConnectCommands } from "../../cli/commands/init/pipelines/scripts";
 import { programDir } from "../../cli/project/paths";
 import { findOnPath } from "../../cli/tools/consul-binary";
 import { startCommand } from "../support/docs/shell";
-import { FakeForge, startFakeForge } from "../support/fake-forge";
-import { writeFiles } from "../support/files";
-import { plainProject, toGithubScript, toGitlabScript } from "../support/pipelines";
-import { readProjectFile } from "../support/project-files";
+import { FakeForge, startFakeForge } from "../support/fakes/forge";
+import { writeFiles } from "../support/project/files";
+import { plainProject, toGithubScript, toGitlabScript } from "../support/cli/pipelines";
+import { readProjectFile } from "../support/project/project-files";
 
 interface Step {
   readonly name?: string;

@@ -9,7 +9,7 @@ import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applicati
 import { SpringDiscovery } from "../../lib/apps/spring-environment";
 import { buildAppEnv, Hook, Pod, resolvePodEnv, runHook } from "../support/local/app-pod";
 import { useCluster } from "../support/local/cluster";
-import { describeInFullRun, itInFullRun } from "../support/scope";
+import { describeInFullRun, itInFullRun } from "../support/runner/scope";
 
 // The hooks against a real agent. A container is a mount namespace, and the tests register its instances as Spring would.
 // test/local/spring-settings.test.ts uses real Spring.

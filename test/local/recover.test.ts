@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "timers/promises";
 import type { Status } from "../../cli/health/evaluate";
 import { Api } from "../../cli/local-cluster/api";
 import { connectToSupervisor, Supervisor } from "../../cli/local-cluster/control";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { eventually } from "../support/harness/health";
 import { summarizeSnapshot } from "../../lib/snapshots/summary";
 import { LocalProject, startCli, startLocalProject } from "../support/local/local-project";

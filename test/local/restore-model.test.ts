@@ -9,13 +9,13 @@ import { toWrites, writeKeys } from "../../lib/restore/write-keys";
 import { writeObjects } from "../../lib/restore/write-objects";
 import { summarizeSnapshot } from "../../lib/snapshots/summary";
 import { Send } from "../../lib/consul/api/client";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { reservePrefix } from "../support/local/addresses";
 import { ManualConsul } from "../support/local/manual-consul";
 import { acceptsOwnEntries, changeState, Choose, createChooser } from "../support/local/restore-model/changes";
 import { ModelServer } from "../support/local/restore-model/server";
 import { readView, View } from "../support/local/restore-model/view";
-import { resolveTestedConsul } from "../support/consul-binary";
+import { resolveTestedConsul } from "../support/runner/consul-binary";
 
 const prefix = reservePrefix();
 

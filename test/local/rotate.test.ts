@@ -4,10 +4,10 @@ import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { Api } from "../../cli/local-cluster/api";
 import { connectToSupervisor } from "../../cli/local-cluster/control";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { eventually } from "../support/harness/health";
 import { LocalProject, startCli, startLocalProject, underWriteLoad } from "../support/local/local-project";
-import { itInFullRun } from "../support/scope";
+import { itInFullRun } from "../support/runner/scope";
 
 interface AutopilotHealth {
   readonly Servers: readonly { Name: string; Healthy: boolean; Voter: boolean; Leader: boolean }[];

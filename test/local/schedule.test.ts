@@ -2,8 +2,8 @@ import { deepEqual, doesNotMatch, equal, match } from "assert/strict";
 import fc from "fast-check";
 import { hasDeployJob } from "../../cli/commands/due/patches";
 import { programDir } from "../../cli/project/paths";
-import { DeployOptions, ScheduledStack, Source } from "../support/scheduled-stack";
-import { isFullRun } from "../support/scope";
+import { DeployOptions, ScheduledStack, Source } from "../support/cli/scheduled-stack";
+import { isFullRun } from "../support/runner/scope";
 
 const fromPipeline = { environment: { "ci.system": "GitHub", "ci.build.type": "push" } };
 

@@ -2,12 +2,12 @@ import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { readdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { readRunState } from "../../cli/local-cluster/cluster-directory";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { eventually } from "../support/harness/health";
 import { Prod, startProd } from "../support/docs/prod";
 import { reservePrefix } from "../support/local/addresses";
 import { CliResult, killCliAt, startCli, underWriteLoad } from "../support/local/local-project";
-import { describeInFullRun, itInFullRun } from "../support/scope";
+import { describeInFullRun, itInFullRun } from "../support/runner/scope";
 
 const prefix = reservePrefix();
 

@@ -18,8 +18,8 @@ import { mapConcurrently } from "../../lib/util/collections";
 import { Transport } from "../../lib/transport/transport";
 import { Token, useSnapshotCluster } from "../support/local/snapshot-cluster";
 import { takeSnapshot } from "../support/local/snapshots";
-import { itInFullRun } from "../support/scope";
-import { runSnapshotProcess } from "../support/snapshot-actions";
+import { itInFullRun } from "../support/runner/scope";
+import { runSnapshotProcess } from "../support/cli/snapshot-actions";
 
 const servers = ["server-1", "server-2", "server-3"];
 

@@ -12,11 +12,11 @@ import { KeyChange } from "../../lib/restore/key-changes";
 import { toWrite, writeKeys } from "../../lib/restore/write-keys";
 import { summarizeSnapshot } from "../../lib/snapshots/summary";
 import { Transport } from "../../lib/transport/transport";
-import { testedVersion } from "../support/consul-binary";
+import { testedVersion } from "../support/runner/consul-binary";
 import { ManualConsul, serverHcl } from "../support/local/manual-consul";
 import { KvEntry, Token, useSnapshotCluster } from "../support/local/snapshot-cluster";
-import { ActionResult, runSnapshotProcess } from "../support/snapshot-actions";
-import { findToolOrSkip } from "../support/tools";
+import { ActionResult, runSnapshotProcess } from "../support/cli/snapshot-actions";
+import { findToolOrSkip } from "../support/runner/tools";
 
 // What a restore of the cluster's own snapshot brings back, and what it leaves alone.
 

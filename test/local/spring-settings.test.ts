@@ -8,7 +8,7 @@ import { SpringDiscovery } from "../../lib/apps/spring-environment";
 import { buildAppEnv, httpGet, Pod, resolvePodEnv, runHook } from "../support/local/app-pod";
 import { useCluster } from "../support/local/cluster";
 import { buildSpringCommand, buildSpringJar } from "../support/local/spring";
-import { classifiedProperties, relevantProperty } from "../support/spring-properties";
+import { classifiedProperties, relevantProperty } from "../support/fixtures/spring-properties";
 
 // Real Spring with settings of its own. test/local/pod-hook.test.ts tests the hooks without a JVM.
 

@@ -8,9 +8,9 @@ import { createLocalClient, getLocalServers } from "../../cli/local-cluster/cont
 import { syncContents } from "../support/scenarios/local/region";
 import { eventually } from "../support/harness/health";
 import { syncPeers } from "../../lib/peering/sync";
-import { FakeBucket } from "../support/fake-bucket";
+import { FakeBucket } from "../support/fakes/bucket";
 import { KvEntry, SnapshotCluster, useSnapshotCluster } from "../support/local/snapshot-cluster";
-import { runSnapshotAction, runSnapshotProcess } from "../support/snapshot-actions";
+import { runSnapshotAction, runSnapshotProcess } from "../support/cli/snapshot-actions";
 
 // Restores between two clusters. region-drill.test.ts has a failover with many keys.
 

@@ -8,7 +8,7 @@ import { promisify } from "util";
 import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
 import { eventually } from "../support/harness/health";
-import { writeFiles } from "../support/files";
+import { writeFiles } from "../support/project/files";
 import { reservePrefix } from "../support/local/addresses";
 
 const prefix = reservePrefix();

@@ -10,9 +10,9 @@ import type { Status } from "../../cli/health/evaluate";
 import { queryRemovedNodes } from "../../cli/health/removed-nodes";
 import { programDir } from "../../cli/project/paths";
 import { waitUntilHealthy } from "../support/harness/health";
-import { testedVersion } from "../support/consul-binary";
+import { testedVersion } from "../support/runner/consul-binary";
 import { useCluster } from "../support/local/cluster";
-import { runCommand } from "../support/run-command";
+import { runCommand } from "../support/cli/run-command";
 
 describe("npm run status, on a local cluster", function () {
   this.timeout(600_000);

@@ -10,7 +10,7 @@ import { ports } from "../../lib/consul/config/node-config";
 import { eventually } from "../support/harness/health";
 import { coreDnsPort, startCoreDns, startNodeLocalCache } from "../support/local/coredns";
 import { queryDns, Reply } from "../support/local/dns-client";
-import { describeInFullRun } from "../support/scope";
+import { describeInFullRun } from "../support/runner/scope";
 
 const soa: Answer = { type: "SOA", name: "consul", ttl: 0, data: { mname: "ns.consul", rname: "hostmaster.consul" } };
 

@@ -7,7 +7,7 @@ import { openPage, PageShell } from "../support/docs/page";
 import { enableCli, RunningCommand, startCommand, startInTerminal } from "../support/docs/shell";
 import { Project } from "../support/engine/project";
 import { reservePrefix } from "../support/local/addresses";
-import { skipFor } from "../support/tools";
+import { skipFor } from "../support/runner/tools";
 
 /** The printed addresses may belong to a cluster that the developer is running, so the test uses its own. */
 const printedPrefix = /\b127\.\d+\.\d+/.exec(readFileSync(join(programDir, "Pulumi.local.yaml"), "utf8"))?.[0] ?? "";

@@ -12,7 +12,7 @@ import { findTunnels } from "../../cli/deployment/tunnels/find";
 import type { TunnelOptions } from "../../cli/deployment/tunnels/tunnel";
 import { programDir } from "../../cli/project/paths";
 import { useCluster } from "../support/local/cluster";
-import { runCommand } from "../support/run-command";
+import { runCommand } from "../support/cli/run-command";
 
 /** The part of the `ws` API that the fake Cloud Assistant uses. */
 interface SocketServer {

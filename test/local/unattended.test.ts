@@ -1,6 +1,6 @@
 import { equal, ok } from "assert/strict";
 import { certificateDefaults } from "../../cli/commands/init/defaults";
-import { resolveTestedConsul } from "../support/consul-binary";
+import { resolveTestedConsul } from "../support/runner/consul-binary";
 import { fetchServerCertificate } from "../support/harness/trust";
 import { OperationsFixture } from "../support/local/operations";
 

@@ -7,8 +7,8 @@ import { promisify } from "util";
 import { programDir } from "../../cli/project/paths";
 import { eventually } from "../support/harness/health";
 import { listLocations } from "../../cli/commands/snapshot/verify-backups";
-import { resolveTestedConsul } from "../support/consul-binary";
-import { FakeBucket } from "../support/fake-bucket";
+import { resolveTestedConsul } from "../support/runner/consul-binary";
+import { FakeBucket } from "../support/fakes/bucket";
 import { reservePrefix } from "../support/local/addresses";
 import { withDevAgent } from "../support/local/dev-agent";
 

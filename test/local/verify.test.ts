@@ -29,7 +29,7 @@ import { ConsulClient } from "../../lib/consul/api/client";
 import { KubernetesApi } from "../../lib/kubernetes/api";
 import { createShellClient } from "../../lib/transport/consul-client";
 import { execute } from "../../lib/transport/execute";
-import { resolveTestedConsul } from "../support/consul-binary";
+import { resolveTestedConsul } from "../support/runner/consul-binary";
 import { reservePrefix } from "../support/local/addresses";
 import { LegacyCluster } from "../support/local/legacy-cluster";
 

@@ -5,8 +5,8 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { renderGithubFiles } from "../../cli/commands/init/pipelines/github";
 import { programDir } from "../../cli/project/paths";
-import { plainProject } from "../support/pipelines";
-import { findToolOrSkip } from "../support/tools";
+import { plainProject } from "../support/cli/pipelines";
+import { findToolOrSkip } from "../support/runner/tools";
 
 /** actionlint checks the workflow syntax, expression contexts, and the inputs of each action. */
 describe("actionlint on the GitHub Actions workflows", function () {

@@ -15,8 +15,8 @@ import { buildPluginSchema } from "../../plugin/schema";
 import { findViolations, readStackSettings } from "../../policy/rules";
 import { parseSettings } from "../../settings";
 import { ConsulCluster } from "../../stacks/component";
-import { readClusterArgs } from "../support/cluster-args";
-import { getSettingsErrors } from "../support/settings-errors";
+import { readClusterArgs } from "../support/program/cluster-args";
+import { getSettingsErrors } from "../support/program/settings-errors";
 import { createMockProviders } from "../support/system/prod-servers";
 
 const hash = (text: string): string => createHash("sha256").update(text).digest("hex");

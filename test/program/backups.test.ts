@@ -6,8 +6,8 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { runFixture } from "../../cli/offline/fixtures";
 import { ProgramRun } from "../../cli/offline/run-program";
-import { faketimeEnvironment } from "../support/clock";
-import { FakeStorage, RamDocument } from "../support/fake-storage";
+import { faketimeEnvironment } from "../support/runner/clock";
+import { FakeStorage, RamDocument } from "../support/fakes/storage";
 import { getResource } from "../support/program/resources";
 
 /** The fields of the snapshot pod that define its identity and how it assumes a RAM role. */

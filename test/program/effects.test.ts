@@ -7,7 +7,7 @@ import { findStoppingInputs } from "../../components/ecs/instance-diff";
 import { getUpdateEffect, UpdateEffect } from "../../lib/instance/diff";
 import { Tags } from "../../lib/instance/tags";
 import { reloadableKeys } from "../../lib/consul/config/reload";
-import { extractCodeSpans, extractSection, parseTableRows } from "../support/documents";
+import { extractCodeSpans, extractSection, parseTableRows } from "../support/docs/documents";
 import { disableFeatures } from "../support/program/edit";
 
 type Config = Record<string, string>;

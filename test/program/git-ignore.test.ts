@@ -8,7 +8,7 @@ import { generateComposeProject } from "../../cli/commands/compose/generate";
 import { Cluster, loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
 import { reservePrefix } from "../support/local/addresses";
-import { runCommand } from "../support/run-command";
+import { runCommand } from "../support/cli/run-command";
 
 describe("generated secrets in a user's git repository", () => {
   let project: string;

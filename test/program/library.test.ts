@@ -13,9 +13,9 @@ import { stableJson } from "../../lib/consul/node";
 import { pinnedVersion } from "../../lib/consul/versions/releases";
 import { ConsulCluster } from "../../stacks/component";
 import { resolveCloudConfig } from "../../stacks/component/cloud-client";
-import { readClusterArgs } from "../support/cluster-args";
-import { runCommittedStack } from "../support/committed-run";
-import { createCertificate, readCertificate, readKey } from "../support/legacy-pki";
+import { readClusterArgs } from "../support/program/cluster-args";
+import { runCommittedStack } from "../support/program/committed-run";
+import { createCertificate, readCertificate, readKey } from "../support/fixtures/legacy-pki";
 
 const createCloud = () => new FakeCloud({ names: ["consul-1", "consul-2", "consul-3"], version: pinnedVersion });
 

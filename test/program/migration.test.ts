@@ -5,7 +5,7 @@ import { join } from "path";
 import { runFixture } from "../../cli/offline/fixtures";
 import { RegisteredResource } from "../../cli/offline/resource-recorder";
 import { requiredTagCount } from "../../lib/instance/tags";
-import { createCertificate, readCertificate, readKey } from "../support/legacy-pki";
+import { createCertificate, readCertificate, readKey } from "../support/fixtures/legacy-pki";
 import { editConfigBlock } from "../support/program/edit";
 
 describe("a stack that migrates a cluster with TLS", function () {

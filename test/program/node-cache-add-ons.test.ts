@@ -5,7 +5,7 @@ import { checkAgentPlacement, checkPodPrivileges } from "../../policy/pods";
 import { getPath, getPodSpec } from "../../policy/resources";
 import { loadSettings } from "../../settings/load";
 import { collectWarnings } from "../../settings/warnings";
-import { runCommittedStack } from "../support/committed-run";
+import { runCommittedStack } from "../support/program/committed-run";
 import { editConfigBlock } from "../support/program/edit";
 
 const getInputs = ({ resources }: FixtureRun, name: string) => resources.find((each) => each.name === name)?.inputs;

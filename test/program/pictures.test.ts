@@ -6,7 +6,7 @@ import { join } from "path";
 import { promisify } from "util";
 import { programDir } from "../../cli/project/paths";
 import { pictureDirectory, reproducibleImages } from "../../hack/pictures/command";
-import { documents } from "../support/documents";
+import { documents } from "../support/docs/documents";
 
 describe("the images in docs/pictures", () => {
   it("match what npm run pictures generates from the committed sources", async () => {

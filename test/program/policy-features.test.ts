@@ -3,7 +3,7 @@ import { toPolicyResource } from "../../cli/commands/preview/preview";
 import { environments, FixtureRun, runFixture } from "../../cli/offline/fixtures";
 import { getPath, isRecord, ResourceView, unknown } from "../../policy/resources";
 import { findViolations, readStackSettings } from "../../policy/rules";
-import { runCommittedStack } from "../support/committed-run";
+import { runCommittedStack } from "../support/program/committed-run";
 import { disableFeatures, editConfigBlock } from "../support/program/edit";
 
 type Config = Record<string, string>;

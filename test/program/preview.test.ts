@@ -11,9 +11,9 @@ import { preview } from "../../cli/commands/preview/preview";
 import { environments } from "../../cli/offline/fixtures";
 import { programDir } from "../../cli/project/paths";
 import { pinnedVersion } from "../../lib/consul/versions/releases";
-import { runCommittedStack } from "../support/committed-run";
-import { copyStackFiles, readProjectFile } from "../support/project-files";
-import { runCommand } from "../support/run-command";
+import { runCommittedStack } from "../support/program/committed-run";
+import { copyStackFiles, readProjectFile } from "../support/project/project-files";
+import { runCommand } from "../support/cli/run-command";
 
 /** Runs the command and returns its exit code, stdout and stderr. */
 async function runPreview(...args: string[]) {

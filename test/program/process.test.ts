@@ -11,7 +11,7 @@ import { programDir } from "../../cli/project/paths";
 import { stackConfig } from "../../cli/project/stack-file";
 import { createBaselineProgram } from "../../hack/bench/program";
 import { runProcess } from "../../hack/bench/program-process";
-import { itInFullRun } from "../support/scope";
+import { itInFullRun } from "../support/runner/scope";
 
 describe("the program in its own process, as the Pulumi CLI starts it", function () {
   this.timeout(300_000);

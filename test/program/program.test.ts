@@ -7,7 +7,7 @@ import { stackConfig } from "../../cli/project/stack-file";
 import { createPlacementGuard } from "../../components/ecs/placement-guard";
 import { EcsServersSettings } from "../../settings";
 import { secretOutputs } from "../../stacks/outputs";
-import { runCommittedStack } from "../support/committed-run";
+import { runCommittedStack } from "../support/program/committed-run";
 import { disableFeatures, editConfigBlock } from "../support/program/edit";
 
 const filterByType = (resources: readonly RegisteredResource[], type: string) =>

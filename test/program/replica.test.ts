@@ -6,8 +6,8 @@ import { FixtureProviders, runFixture } from "../../cli/offline/fixtures";
 import { ProgramRun, runProgram } from "../../cli/offline/run-program";
 import { pinnedVersion } from "../../lib/consul/versions/releases";
 import { ConsulCluster } from "../../stacks/component";
-import { readClusterArgs } from "../support/cluster-args";
-import { RamDocument } from "../support/fake-storage";
+import { readClusterArgs } from "../support/program/cluster-args";
+import { RamDocument } from "../support/fakes/storage";
 import { getResource } from "../support/program/resources";
 
 const replica = { region: "cn-shanghai", bucket: "second" };

@@ -12,9 +12,9 @@ import { listConflicts, listRecordEntries, mergeRecordWithState } from "../../se
 import { listSettings, Setting } from "../../settings/json-schema";
 import { readSettings } from "../../settings/load";
 import { jsonSchema, PlainSettings } from "../../settings/schema";
-import { runCommittedStack } from "../support/committed-run";
-import { applyToJson, Change } from "../support/setting-changes";
-import { guardedChanges, guardedElsewhere, listSafeChanges } from "../support/setting-classes";
+import { runCommittedStack } from "../support/program/committed-run";
+import { applyToJson, Change } from "../support/program/setting-changes";
+import { guardedChanges, guardedElsewhere, listSafeChanges } from "../support/program/setting-classes";
 
 /**
  * The resources that hold data, and the inputs whose change replaces them. From the providers' sources
@@ -94,7 +94,7 @@ describe("changing a setting of a deployed stack", () => {
     deepEqual(
       missing.map(formatSetting),
       [],
-      `add to test/support/setting-classes.ts: ${missing.map(formatSetting).join(", ")}`,
+      `add to test/support/program/setting-classes.ts: ${missing.map(formatSetting).join(", ")}`,
     );
 
     for (const [key, test] of Object.entries(guardedElsewhere)) {

@@ -2,8 +2,8 @@
 // test/engine/setting-changes.test.ts.
 import { deepEqual, notDeepEqual } from "assert/strict";
 import { runFixture } from "../../cli/offline/fixtures";
-import { runCommittedStack } from "../support/committed-run";
-import { applyToJson, listHarmfulDeletions, turnOffs } from "../support/setting-changes";
+import { runCommittedStack } from "../support/program/committed-run";
+import { applyToJson, listHarmfulDeletions, turnOffs } from "../support/program/setting-changes";
 
 describe("turning a feature off", () => {
   for (const stack of ["prod", "dev"] as const) {

@@ -4,7 +4,7 @@ import { runFixture } from "../../cli/offline/fixtures";
 import { stackConfig } from "../../cli/project/stack-file";
 import { userDataLimit } from "../../lib/instance/boothook";
 import { editConfigBlock } from "../support/program/edit";
-import { itInFullRun } from "../support/scope";
+import { itInFullRun } from "../support/runner/scope";
 import { createMockProviders, renderProd } from "../support/system/prod-servers";
 
 type Config = Record<string, string>;

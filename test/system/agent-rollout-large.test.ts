@@ -1,10 +1,10 @@
 import { deepEqual, equal, ok, rejects } from "assert/strict";
 import { chunk } from "../../lib/util/collections";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { pairNeighbors, SimulatedAgents } from "../support/system/agent-rollout";
 import { findKubeSkipReason, Kube, startKube } from "../support/system/kube";
 import { buildExtraNodes, missingImage, realNodes } from "../support/system/kube-objects";
-import { skipFor } from "../support/tools";
+import { skipFor } from "../support/runner/tools";
 
 const nodeCount = 1000;
 

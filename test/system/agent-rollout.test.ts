@@ -1,6 +1,6 @@
 import * as k8s from "@kubernetes/client-node";
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { pairNeighbors, readCacheHealth, rollOutCache, SimulatedAgents } from "../support/system/agent-rollout";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { missingImage, realNodes } from "../support/system/kube-objects";

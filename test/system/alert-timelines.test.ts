@@ -11,7 +11,7 @@ import type { RealHistory } from "../support/alert-model/real-cluster";
 import { listMessages, Scenario, scenarios } from "../support/alert-model/scenarios";
 import { installPromtool } from "../support/system/debian-packages";
 import { installMissingTools } from "../support/system/rootfs";
-import { skipFor } from "../support/tools";
+import { skipFor } from "../support/runner/tools";
 
 /** The process namespace ends the servers, however the test ends. */
 const unshareArgs = [

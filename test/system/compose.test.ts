@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { promisify } from "util";
 import { parse } from "yaml";
 import { generateComposeProject } from "../../cli/commands/compose/generate";
-import { readConfigWithTestedVersion, resolveTestedConsul } from "../support/consul-binary";
+import { readConfigWithTestedVersion, resolveTestedConsul } from "../support/runner/consul-binary";
 
 const run = promisify(execFile);
 

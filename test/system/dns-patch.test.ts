@@ -1,7 +1,7 @@
 import * as k8s from "@kubernetes/client-node";
 import { deepEqual, equal } from "assert/strict";
 import { renderStubDomain } from "../../components/kubernetes/stub-domain";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 
 const stub = renderStubDomain({ address: "10.96.0.53", port: 53 });

@@ -5,7 +5,7 @@ import { checkKubernetes, kubernetesCheckIds } from "../../cli/commands/doctor/k
 import { runFixture } from "../../cli/offline/fixtures";
 import { connectToApi } from "../../lib/kubernetes/api";
 import { loadSettings } from "../../settings";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { editConfigBlock } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { Manifest } from "../support/system/kube-objects";

@@ -4,7 +4,7 @@ import { readFileSync, rmSync } from "fs";
 import { join } from "path";
 import { parseAllDocuments } from "yaml";
 import { programDir } from "../../cli/project/paths";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { createExampleRepository, runExample } from "../support/program/example";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { Manifest } from "../support/system/kube-objects";

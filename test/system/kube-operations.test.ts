@@ -7,7 +7,7 @@ import { join } from "path";
 import { promisify } from "util";
 import { parse } from "yaml";
 import { runFixture } from "../../cli/offline/fixtures";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { disableFeatures } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { buildZonalVolumes, isKubernetesObject, Manifest } from "../support/system/kube-objects";

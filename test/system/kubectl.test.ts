@@ -1,7 +1,7 @@
 import { deepEqual, equal, ok } from "assert/strict";
 import { parseArgs } from "util";
 import { runFixture } from "../../cli/offline/fixtures";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { kubectlDeletes } from "../support/docs/tested-commands";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { buildZonalVolumes, isKubernetesObject, Manifest, realNodes } from "../support/system/kube-objects";

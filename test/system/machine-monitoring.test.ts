@@ -1,7 +1,7 @@
 import { BootedServers } from "../support/system/booted-servers";
 import { listenIn, mirrorAddress } from "../support/system/machine-services";
 import { requireMachines } from "../support/system/machines-available";
-import { signingSecret, WebhookReceiver } from "../support/webhook-receiver";
+import { signingSecret, WebhookReceiver } from "../support/fakes/webhook-receiver";
 import { defineAlertTests } from "./machine-monitoring/alerts";
 import { defineCertificateTests } from "./machine-monitoring/certificates";
 import { defineCommandTests } from "./machine-monitoring/commands";

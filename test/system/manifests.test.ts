@@ -1,7 +1,7 @@
 import * as k8s from "@kubernetes/client-node";
 import assert from "assert/strict";
 import { runFixture } from "../../cli/offline/fixtures";
-import { useCleanups } from "../support/cleanup";
+import { useCleanups } from "../support/runner/cleanup";
 import { disableFeatures, editConfigBlock } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { isKubernetesObject, Manifest, realNodes } from "../support/system/kube-objects";

@@ -11,7 +11,7 @@ import { ports } from "../../lib/consul/config/node-config";
 import { cachePort } from "../../lib/node-cache/config";
 import { eventually, listNodeNames } from "../support/harness/health";
 import { reservePrefix } from "../support/local/addresses";
-import { itInFullRun } from "../support/scope";
+import { itInFullRun } from "../support/runner/scope";
 import { compareWithAgent } from "../support/system/cache-differential";
 import { requireMachines } from "../support/system/machines-available";
 import { callCache, Reply, RunningCache, startCache } from "../support/system/node-cache";

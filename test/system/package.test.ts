@@ -25,14 +25,14 @@ import { runProcess } from "../../hack/bench/program-process";
 import { findEnglishSource } from "../../hack/site/translated-pages";
 import { createAccount } from "../support/alicloud/account";
 import { startFakeAlicloud } from "../support/alicloud/server";
-import { readClusterArgs } from "../support/cluster-args";
-import { runCommittedStack } from "../support/committed-run";
+import { readClusterArgs } from "../support/program/cluster-args";
+import { runCommittedStack } from "../support/program/committed-run";
 import { findDeadLinks } from "../support/docs/links";
 import { Project, requirePulumi } from "../support/engine/project";
-import { fakePulumi } from "../support/fake-pulumi";
-import { collectHints } from "../support/hints";
-import { itInFullRun } from "../support/scope";
-import { findToolOrSkip } from "../support/tools";
+import { fakePulumi } from "../support/fakes/pulumi";
+import { collectHints } from "../support/cli/hints";
+import { itInFullRun } from "../support/runner/scope";
+import { findToolOrSkip } from "../support/runner/tools";
 import { describeGeneratedJobs } from "./package/generated-jobs";
 
 // Tests the npm package as users install it: from a tarball and from a git URL. It runs on Node 24, with the

@@ -8,7 +8,7 @@ import { programDir } from "../../cli/project/paths";
 import { openBrowser } from "../../hack/pictures/browser";
 import { listSiteDocuments, siteOutputDir } from "../../hack/site/command";
 import { languages, resolveLink } from "../../hack/site/links";
-import { extractCodeSpans, parseTableRows } from "../support/documents";
+import { extractCodeSpans, parseTableRows } from "../support/docs/documents";
 
 const { isInstalled } = require("../../cli/setup.js") as { isInstalled: (directory: string) => boolean };
 

@@ -4,7 +4,7 @@ import { execFile } from "child_process";
 import { writeFileSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../../cli/project/paths";
-import { readProjectFile } from "../project-files";
+import { readProjectFile } from "../project/project-files";
 import type { RealHistory } from "./real-cluster";
 
 /** Returns the values of each series that the rules mention, in promtool's notation. */

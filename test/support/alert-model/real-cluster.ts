@@ -12,9 +12,9 @@ import { openDeployment } from "../../../cli/deployment/deployment";
 import { Api } from "../../../cli/local-cluster/api";
 import { Cluster, loopbackConfig, startCluster } from "../../../cli/local-cluster/supervisor";
 import { operationLockKey } from "../../../lib/consul/lock/operation-lock";
-import { findPython, runAlertScript } from "../alert-script";
-import { createCertificate } from "../legacy-pki";
-import { WebhookReceiver } from "../webhook-receiver";
+import { findPython, runAlertScript } from "../local/alert-script";
+import { createCertificate } from "../fixtures/legacy-pki";
+import { WebhookReceiver } from "../fakes/webhook-receiver";
 import { scenarios } from "./scenarios";
 import { Fault, History, isActive, isServerFault, Message, sampleSeconds, Timeline } from "./timeline";
 

@@ -1,6 +1,6 @@
 import { execFileSync } from "child_process";
 import { join } from "path";
-import { AlertRun, findPython, renderAlertScript } from "../alert-script";
+import { AlertRun, findPython, renderAlertScript } from "../local/alert-script";
 import { History, Timeline } from "./timeline";
 
 export const python = findPython();

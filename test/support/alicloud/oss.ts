@@ -3,7 +3,7 @@
 import { once } from "events";
 import { createServer, IncomingMessage } from "http";
 import { AddressInfo } from "net";
-import { formatOssError } from "../fake-bucket";
+import { formatOssError } from "../fakes/bucket";
 import { Account } from "./account";
 
 export async function startFakeOss(getAccount: () => Account): Promise<{ url: string; stop: () => void }> {

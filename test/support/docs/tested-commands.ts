@@ -1,7 +1,7 @@
 // The documented commands that the slow suites run. test/unit/docs/tested-commands.test.ts checks that these lists are
 // complete, so that `npm test` reports a new command in the manual that has no test.
 
-import { listDocumentedCommands } from "../documents";
+import { listDocumentedCommands } from "./documents";
 
 const documented = listDocumentedCommands();
 

@@ -8,7 +8,7 @@ import { eventually } from "../harness/health";
 import { buildTool } from "../../../hack/tools/build";
 import { buildExample } from "../../../hack/tools/examples";
 import { findTool } from "../../../hack/tools/find";
-import { resolveTestedConsul } from "../consul-binary";
+import { resolveTestedConsul } from "../runner/consul-binary";
 import { createNetwork, getGateway, Network } from "../system/machine";
 import { apiServerPort, clusterDnsAddress, startControlPlane } from "./control-plane";
 import { buildCoreDnsManifests } from "./coredns";

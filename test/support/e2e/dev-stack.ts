@@ -6,7 +6,7 @@ import { join } from "path";
 import { parse } from "yaml";
 import { programDir } from "../../../cli/project/paths";
 import { shellQuote } from "../../../lib/consul/commands";
-import { testedVersion } from "../consul-binary";
+import { testedVersion } from "../runner/consul-binary";
 import { eventually } from "../harness/health";
 import { Cluster, startCluster } from "./cluster";
 import { imageRegistry } from "./images";

@@ -7,7 +7,7 @@ import { join } from "path";
 import { pipeline } from "stream/promises";
 import { promisify } from "util";
 import { defaultCacheImage } from "../../../lib/node-cache/config";
-import { testedVersion } from "../consul-binary";
+import { testedVersion } from "../runner/consul-binary";
 import { buildRootfs } from "../system/rootfs";
 
 const run = promisify(execFile);

@@ -3,7 +3,7 @@ import { buildTool } from "../../../hack/tools/build";
 import { findTool, ToolMissingError } from "../../../hack/tools/find";
 import { checkMachineSupport } from "../system/machines-available";
 import { installMissingTools } from "../system/rootfs";
-import { skipFor } from "../tools";
+import { skipFor } from "../runner/tools";
 import { getImageRootfs, getNodeRootfs } from "./images";
 
 const tools = [

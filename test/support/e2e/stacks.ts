@@ -8,7 +8,7 @@ import { enableCli, RunningCommand, ShellResult, startCommand } from "../docs/sh
 import { findProviderRelease, findRealProvider, installKubectlProvider } from "../engine/kubernetes-plugins";
 import { Project } from "../engine/project";
 import { addPulumiToPath } from "../engine/pulumi-cli";
-import { packTrackedFiles } from "../package";
+import { packTrackedFiles } from "../project/package";
 import { Machine } from "../system/machine";
 import { createClusterAccount } from "./account";
 import { Cluster } from "./cluster";

@@ -3,7 +3,7 @@ import { readFileSync } from "fs";
 import { setTimeout as sleep } from "timers/promises";
 import { SpringDiscovery } from "../../../lib/apps/spring-environment";
 import { eventually } from "../harness/health";
-import { resolveTestedConsul, testedVersion } from "../consul-binary";
+import { resolveTestedConsul, testedVersion } from "../runner/consul-binary";
 import { Machine } from "../system/machine";
 import { Cluster, serverPlacements, startCluster } from "./cluster";
 import { isPodReady } from "./kubectl";

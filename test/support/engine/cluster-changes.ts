@@ -8,7 +8,7 @@ import { elementAt } from "../harness/health";
 import { ackClusterId } from "../alicloud/account";
 import { AckIdentities, createAckIdentities, renderKubeconfig } from "../alicloud/ack-identities";
 import { FakeAlicloud, startFakeAlicloud } from "../alicloud/server";
-import { itInFullRun } from "../scope";
+import { itInFullRun } from "../runner/scope";
 import { checkOutOrSkip, Project } from "./project";
 import { previewOperations } from "./steps";
 

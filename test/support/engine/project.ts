@@ -6,8 +6,8 @@ import { join, relative, sep } from "path";
 import { parse, stringify } from "yaml";
 import { programDir } from "../../../cli/project/paths";
 import { pinnedVersion } from "../../../lib/consul/versions/releases";
-import { copyStackFiles } from "../project-files";
-import { findToolOrSkip, skipFor } from "../tools";
+import { copyStackFiles } from "../project/project-files";
+import { findToolOrSkip, skipFor } from "../runner/tools";
 import { addPulumiToPath, formatFakeProviderScript, getPluginVersion, hasLanguageHost } from "./pulumi-cli";
 
 const currentFolders = ["cli", "components", "lib", "monitoring", "policy", "settings", "stacks"];

@@ -3,7 +3,7 @@ import { readFileSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../../cli/project/paths";
 import type { StoredResource } from "../../../lib/update/guards/state";
-import { isFullRun } from "../scope";
+import { isFullRun } from "../runner/scope";
 import { Project } from "./project";
 import { readRegion } from "./region";
 

@@ -1,4 +1,4 @@
-// The fixture for tests that need a real local cluster. ../mocha-hooks.ts prints its logs if a test fails.
+// The fixture for tests that need a real local cluster. ../runner/mocha-hooks.ts prints its logs if a test fails.
 
 import { execFile } from "child_process";
 import { randomUUID } from "crypto";
@@ -13,7 +13,7 @@ import { sendHttp } from "../../../lib/consul/api/http";
 import type { ConsulNode } from "../../../lib/consul/node";
 import { failOver, selectLastError, toError } from "../../../lib/util/failover";
 import { createShellClient } from "../../../lib/transport/consul-client";
-import { resolveTestedConsul } from "../consul-binary";
+import { resolveTestedConsul } from "../runner/consul-binary";
 import { reservePrefix } from "./addresses";
 
 export interface TestClusterOptions extends Pick<ClusterOptions, "binary" | "config" | "now" | "onCrash"> {

@@ -1,7 +1,7 @@
 import { deepEqual, equal, ok } from "assert/strict";
 import { setTimeout as sleep } from "timers/promises";
 import { supportsLeadershipTransfer } from "../../../lib/consul/versions/releases";
-import { testedVersion } from "../consul-binary";
+import { testedVersion } from "../runner/consul-binary";
 import { Migration, MigrationOptions } from "./migration";
 
 const acl = "none";

@@ -6,7 +6,7 @@ import { createAdoptCommand } from "../../../cli/commands/adopt/command";
 import type { Cluster } from "../../../cli/commands/adopt/cluster";
 import type { PlanWithStackFile } from "../../../cli/commands/adopt/report";
 import { NodeProcess } from "../../../cli/local-cluster/processes";
-import { runCommand } from "../run-command";
+import { runCommand } from "../cli/run-command";
 
 // Consul as people configure it: HCL written by hand, and certificates from `consul tls`. Nothing here uses the
 // program's own configuration.

@@ -12,7 +12,7 @@ import { Source } from "../../../cli/commands/snapshot/source";
 import { createDeployment, openDeployment } from "../../../cli/deployment/deployment";
 import { Stack } from "../../../cli/deployment/stack";
 import { chunk } from "../../../lib/util/collections";
-import { ActionResult, runSnapshotAction, SnapshotAction } from "../snapshot-actions";
+import { ActionResult, runSnapshotAction, SnapshotAction } from "../cli/snapshot-actions";
 import { TestCluster, TestClusterOptions, useCluster } from "./cluster";
 
 export interface Token {

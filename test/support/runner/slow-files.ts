@@ -1,7 +1,7 @@
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { isSkippingSuitesForbidden } from "../scope";
+import { isSkippingSuitesForbidden } from "./scope";
 import { scheduleFiles, TestFile } from "./schedule";
 
 /** Runs Mocha with its output sent to a file descriptor. @returns its exit code */

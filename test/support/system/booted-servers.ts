@@ -2,7 +2,7 @@ import { ok } from "assert/strict";
 import { readFileSync } from "fs";
 import { Tags } from "../../../lib/instance/tags";
 import { Transport } from "../../../lib/transport/transport";
-import { resolveTestedConsul, testedVersion } from "../consul-binary";
+import { resolveTestedConsul, testedVersion } from "../runner/consul-binary";
 import { createNetwork, Machine, Network } from "./machine";
 import { MachineCloud } from "./machine-cloud";
 import { mirrorAddress } from "./machine-services";

@@ -12,7 +12,7 @@ import { join } from "path";
 import { findTool, ToolName } from "../../../hack/tools/find";
 import { Pending, poll } from "../../../lib/util/poll";
 import { buildKwokConfig, Manifest, KubeletDelays, realNodes, virtualNodes } from "./kube-objects";
-import { skipFor } from "../tools";
+import { skipFor } from "../runner/tools";
 import { logToStderr } from "../../../cli/tools/progress";
 
 type Progress = (line: string) => void;

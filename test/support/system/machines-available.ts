@@ -1,6 +1,6 @@
 /** Checks whether this host can run test machines, by booting one. The check runs once per test run. */
 import { logToStderr } from "../../../cli/tools/progress";
-import { skipFor } from "../tools";
+import { skipFor } from "../runner/tools";
 import { createNetwork, Network } from "./machine";
 import { getRootfs, installMissingTools, Progress } from "./rootfs";
 

@@ -15,7 +15,7 @@ import {
   cacheProbeSocket,
 } from "../../../lib/node-cache/config";
 import { getImageRootfs } from "../e2e/images";
-import { writeFiles } from "../files";
+import { writeFiles } from "../project/files";
 import { eventually } from "../harness/health";
 
 export interface RunningCache {

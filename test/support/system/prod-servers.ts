@@ -19,7 +19,7 @@ import { UserData } from "../../../lib/instance/user-data";
 import { applyUserData } from "../../../lib/instance/user-data-upload";
 import { CommandResult } from "../../../lib/transport/transport";
 import { loadSettings, Settings } from "../../../settings";
-import { testedVersion } from "../consul-binary";
+import { testedVersion } from "../runner/consul-binary";
 import { readMinimalProdConfig } from "../program/edit";
 import { Machine } from "./machine";
 import { MachineCloud } from "./machine-cloud";

@@ -5,7 +5,7 @@ import { stringify } from "yaml";
 import { createAccount } from "../../support/alicloud/account";
 import { ErrorResponse } from "../../support/alicloud/handler";
 import { FakeAlicloud, startFakeAlicloud } from "../../support/alicloud/server";
-import { resolveTestedConsul, testedVersion } from "../../support/consul-binary";
+import { resolveTestedConsul, testedVersion } from "../../support/runner/consul-binary";
 import { region } from "../../support/e2e/account";
 import { serverPlacements } from "../../support/e2e/cluster";
 import { RegionApi } from "../../support/e2e/region-api";

@@ -4,7 +4,7 @@ import { Transport } from "../../../lib/transport/transport";
 import { eventually } from "../../support/harness/health";
 import { BootedServers } from "../../support/system/booted-servers";
 import { withManagementToken } from "../../support/system/prod-servers";
-import { WebhookReceiver } from "../../support/webhook-receiver";
+import { WebhookReceiver } from "../../support/fakes/webhook-receiver";
 
 /** The real timer, sandbox and thresholds, on the real clock. Starts right after the first boot, and turns alerts off. */
 export function defineAlertTests(servers: BootedServers, receiver: WebhookReceiver): void {

@@ -1,7 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { equal, match, ok } from "assert/strict";
 import { setTimeout as sleep } from "timers/promises";
-import { findCommand } from "../../support/runbook";
+import { findCommand } from "../../support/docs/runbook";
 import { BootedServers } from "../../support/system/booted-servers";
 
 /** Follows docs/runbooks/certificate-expired.md on machines until the cluster is healthy again. */

@@ -9,11 +9,11 @@ import { createStatusCommand } from "../../../cli/commands/status/command";
 import type { Status } from "../../../cli/health/evaluate";
 import { Command, renderInstanceCommand } from "../../../lib/consul/commands";
 import { CommandResult } from "../../../lib/transport/transport";
-import { testedVersion } from "../../support/consul-binary";
-import { fakePulumi } from "../../support/fake-pulumi";
+import { testedVersion } from "../../support/runner/consul-binary";
+import { fakePulumi } from "../../support/fakes/pulumi";
 import { eventually } from "../../support/harness/health";
-import { runCommand } from "../../support/run-command";
-import { itRunsConsulCommands, runConsul, runExec, runLogs, startLogs } from "../../support/server-commands";
+import { runCommand } from "../../support/cli/run-command";
+import { itRunsConsulCommands, runConsul, runExec, runLogs, startLogs } from "../../support/cli/server-commands";
 import { BootedServers } from "../../support/system/booted-servers";
 import { MachineCloud } from "../../support/system/machine-cloud";
 

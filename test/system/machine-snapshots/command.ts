@@ -21,10 +21,10 @@ import { takeUpgradeSnapshot } from "../../../lib/update/changes/upgrade-snapsho
 import { readCluster } from "../../../lib/snapshots/cluster";
 import { serverSnapshotDirs } from "../../../lib/snapshots/snapshots";
 import { loadSettings } from "../../../settings";
-import { resolveTestedConsul } from "../../support/consul-binary";
-import { FakeBucket } from "../../support/fake-bucket";
+import { resolveTestedConsul } from "../../support/runner/consul-binary";
+import { FakeBucket } from "../../support/fakes/bucket";
 import { saveOtherCluster } from "../../support/local/snapshot-cluster";
-import { runSnapshotAction, SnapshotAction } from "../../support/snapshot-actions";
+import { runSnapshotAction, SnapshotAction } from "../../support/cli/snapshot-actions";
 import { BootedServers } from "../../support/system/booted-servers";
 import { Machine } from "../../support/system/machine";
 import { MachineCloud } from "../../support/system/machine-cloud";

@@ -1,12 +1,12 @@
 import { equal, match } from "assert/strict";
 import { mkdirSync, readFileSync, writeFileSync } from "fs";
 import { basename, delimiter, dirname, join } from "path";
-import { useCleanups } from "../../support/cleanup";
+import { useCleanups } from "../../support/runner/cleanup";
 import { Project, requirePulumi } from "../../support/engine/project";
-import { FakeForge, startFakeForge } from "../../support/fake-forge";
-import { Files, writeFiles } from "../../support/files";
-import { toGithubScript, toGitlabScript } from "../../support/pipelines";
-import { isFullRun, itInFullRun } from "../../support/scope";
+import { FakeForge, startFakeForge } from "../../support/fakes/forge";
+import { Files, writeFiles } from "../../support/project/files";
+import { toGithubScript, toGitlabScript } from "../../support/cli/pipelines";
+import { isFullRun, itInFullRun } from "../../support/runner/scope";
 
 // A part of package.test.ts. Runs the jobs that `init --pipelines` writes, with the real package managers and Pulumi CLI.
 

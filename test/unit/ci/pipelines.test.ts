@@ -8,7 +8,7 @@ import { pulumiVersion } from "../../../cli/commands/init/pipelines/model";
 import { environments } from "../../../cli/offline/fixtures";
 import { programDir } from "../../../cli/project/paths";
 import { recommendedVersion } from "../../../lib/consul/versions/releases";
-import { readProjectFile } from "../../support/project-files";
+import { readProjectFile } from "../../support/project/project-files";
 
 interface GithubStep {
   name?: string;

@@ -5,8 +5,8 @@ import { join } from "path";
 import { parse } from "yaml";
 import { programDir } from "../../../cli/project/paths";
 import { findOnPath } from "../../../cli/tools/consul-binary";
-import { withFakeCommands } from "../../support/fake-commands";
-import { readProjectFile } from "../../support/project-files";
+import { withFakeCommands } from "../../support/fakes/commands";
+import { readProjectFile } from "../../support/project/project-files";
 
 interface GitlabJob {
   readonly extends?: string;

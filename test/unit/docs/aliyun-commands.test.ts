@@ -1,7 +1,7 @@
 import { deepEqual, ok } from "assert/strict";
 import { Action } from "../../../lib/alicloud/actions";
 import { validateRequest } from "../../support/alicloud/metadata";
-import { listDocumentedCommands, splitWords } from "../../support/documents";
+import { listDocumentedCommands, splitWords } from "../../support/docs/documents";
 
 /** Checks `aliyun ecs ACTION --Parameter VALUE…` against the request model in Alibaba Cloud's SDK. */
 function validateCommand(command: string): string[] {

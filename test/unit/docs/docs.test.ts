@@ -18,8 +18,8 @@ import {
   extractCommands,
   listDocumentedCommands,
   parseTableRows,
-} from "../../support/documents";
-import { readProjectFile as read } from "../../support/project-files";
+} from "../../support/docs/documents";
+import { readProjectFile as read } from "../../support/project/project-files";
 
 /** Every English document and source file. */
 function listProseFiles(): string[] {

@@ -5,7 +5,7 @@ import { programDir } from "../../../cli/project/paths";
 import { Action, actions, getPermission } from "../../../lib/alicloud/actions";
 import { requiredPermissions } from "../../../lib/alicloud/ecs-client";
 import { listVendorActions } from "../../support/alicloud/metadata";
-import { extractCodeSpans, extractSection, parseTableRows } from "../../support/documents";
+import { extractCodeSpans, extractSection, parseTableRows } from "../../support/docs/documents";
 
 const read = (path: string) => readFileSync(join(programDir, path), "utf8");
 

@@ -13,8 +13,8 @@ import {
   listDocumentedCommands,
   parseTableRows,
   splitWords,
-} from "../../support/documents";
-import { listTrackedFiles } from "../../support/project-files";
+} from "../../support/docs/documents";
+import { listTrackedFiles } from "../../support/project/project-files";
 
 const read = (path: string): string => readFileSync(join(programDir, path), "utf8");
 const listFiles = (pattern: RegExp): string[] =>

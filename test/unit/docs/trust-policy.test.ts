@@ -1,7 +1,7 @@
 import { deepEqual } from "assert/strict";
 import { execFileSync } from "child_process";
 import { programDir } from "../../../cli/project/paths";
-import { readProjectFile } from "../../support/project-files";
+import { readProjectFile } from "../../support/project/project-files";
 
 const account = "1234567890123456";
 const environments = ["preview-prod", "prod", "maintain-prod"];

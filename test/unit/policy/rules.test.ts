@@ -3,7 +3,7 @@ import { toPolicyResource } from "../../../cli/commands/preview/preview";
 import { environments } from "../../../cli/offline/fixtures";
 import type { ResourceView } from "../../../policy/resources";
 import { findViolations, readStackSettings, rules, StackSettings } from "../../../policy/rules";
-import { runCommittedStack } from "../../support/committed-run";
+import { runCommittedStack } from "../../support/program/committed-run";
 
 type MutableResource = Omit<ResourceView, "props" | "protect" | "type"> & {
   type: string;

@@ -4,7 +4,7 @@ import { buildAgentRules } from "../../../lib/consul/acl/objects";
 import { buildAgentOverrides } from "../../../lib/consul/config/existing-servers";
 import { pinnedVersion } from "../../../lib/consul/versions/releases";
 import { parseSettings, SettingsError } from "../../../settings";
-import { getSettingsErrors } from "../../support/settings-errors";
+import { getSettingsErrors } from "../../support/program/settings-errors";
 
 type Block = Readonly<Record<string, unknown>>;
 

@@ -4,8 +4,8 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { loopbackConfig } from "../../../cli/local-cluster/supervisor";
 import { configuredFolders, loadDesiredState } from "../../../lib/contents/desired";
-import { writeFiles } from "../../support/files";
-import { getSettingsErrors } from "../../support/settings-errors";
+import { writeFiles } from "../../support/project/files";
+import { getSettingsErrors } from "../../support/program/settings-errors";
 
 describe("consul:peers", () => {
   const local = {

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { basename, join } from "path";
 import { findRelatedContentsFolders } from "../../../settings/related-stacks";
-import { writeFiles } from "../../support/files";
+import { writeFiles } from "../../support/project/files";
 
 describe("findRelatedContentsFolders", () => {
   const project = mkdtempSync(join(tmpdir(), "related-stacks-"));

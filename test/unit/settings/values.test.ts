@@ -1,6 +1,6 @@
 import { deepEqual, equal, match } from "assert/strict";
 import { parseSettings } from "../../../settings";
-import { getSettingsErrors } from "../../support/settings-errors";
+import { getSettingsErrors } from "../../support/program/settings-errors";
 
 type Block = Record<string, unknown>;
 

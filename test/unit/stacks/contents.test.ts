@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { findContentsRoot } from "../../../stacks/contents";
-import { writeFiles } from "../../support/files";
+import { writeFiles } from "../../support/project/files";
 
 describe("the contents folders of a project whose `main` is in a subdirectory", () => {
   it("are relative to Pulumi.yaml, unless they are beside the program", () => {

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { Machine } from "../../system/machine";
 import { findLeader, runConsul, Testbed, waitUntilCorrect } from "../../e2e/testbed";
 import { appNamespace } from "../../e2e/workload";
-import { isFullRun } from "../../scope";
+import { isFullRun } from "../../runner/scope";
 import { cutPower, findAgentPid, listAgentPods, pinAgentsTo, restorePower } from "./faults";
 import { ClusterEvent, expectDiscoverable, expectNoImpact, timeUntil } from "./scenario";
 

@@ -11,8 +11,8 @@ import { escapeLine, formatAdoptionReport } from "../../../../cli/commands/adopt
 import { planUpgrade } from "../../../../cli/commands/adopt/upgrade-path";
 import { parseGoYaml } from "../../../../cli/project/go-yaml";
 import { formatEscapedJson } from "../../../../cli/report/define-report";
-import { cluster, member, nodeConfig } from "../../../support/adopt-fixtures";
-import { getSettingsErrors } from "../../../support/settings-errors";
+import { cluster, member, nodeConfig } from "../../../support/fixtures/adopt-fixtures";
+import { getSettingsErrors } from "../../../support/program/settings-errors";
 
 function findPlan(existing: Cluster, way: AdoptionPlan["way"]): AdoptionPlan {
   const plan = planAdoption(existing, "prod").find((candidate) => candidate.way === way);

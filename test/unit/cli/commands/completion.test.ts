@@ -5,7 +5,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { createCompletionCommand } from "../../../../cli/commands/completion/command";
 import { subcommands } from "../../../../cli/main";
-import { runCommand } from "../../../support/run-command";
+import { runCommand } from "../../../support/cli/run-command";
 
 // Runs the generated scripts in the real shells.
 

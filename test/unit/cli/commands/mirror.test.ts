@@ -12,7 +12,7 @@ import { mirror } from "../../../../cli/commands/mirror/mirror";
 import { hashicorpKey, SigningKey, verifySignature } from "../../../../cli/commands/mirror/signature";
 import { UsageError } from "../../../../cli/framework/command";
 import { pinnedVersion } from "../../../../lib/consul/versions/releases";
-import { FakeBucket } from "../../../support/fake-bucket";
+import { FakeBucket } from "../../../support/fakes/bucket";
 
 const version = pinnedVersion;
 const zipName = `consul_${version}_linux_amd64.zip`;

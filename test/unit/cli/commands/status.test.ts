@@ -25,10 +25,10 @@ import { stackConfig } from "../../../../cli/project/stack-file";
 import { Command, probeQuorum } from "../../../../lib/consul/commands";
 import type { CommandResult } from "../../../../lib/transport/transport";
 import { loadSettings } from "../../../../settings";
-import { FakeBucket } from "../../../support/fake-bucket";
-import { fakePulumi } from "../../../support/fake-pulumi";
-import { createProbedServers, serverNames, serverVersion } from "../../../support/quorum-samples";
-import { runCommand } from "../../../support/run-command";
+import { FakeBucket } from "../../../support/fakes/bucket";
+import { fakePulumi } from "../../../support/fakes/pulumi";
+import { createProbedServers, serverNames, serverVersion } from "../../../support/fixtures/quorum-samples";
+import { runCommand } from "../../../support/cli/run-command";
 
 const now = new Date("2026-11-29T12:00:00Z");
 const inDays = (days: number, hours = 0) => new Date(now.getTime() + (days * 24 + hours) * 3_600_000);

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { Bucket } from "../../../../cli/deployment/bucket";
-import { FakeBucket } from "../../../support/fake-bucket";
+import { FakeBucket } from "../../../support/fakes/bucket";
 
 describe("the backup bucket", () => {
   const cloud = { region: "cn-hangzhou", accessKey: "test-id", secretKey: "test-secret" };

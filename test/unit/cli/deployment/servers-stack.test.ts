@@ -3,7 +3,7 @@ import { readServersStack } from "../../../../cli/deployment/servers-stack";
 import { readStack } from "../../../../cli/deployment/stack";
 import { stackConfig } from "../../../../cli/project/stack-file";
 import { decodeSettings } from "../../../../settings/load";
-import { withFakeCommands } from "../../../support/fake-commands";
+import { withFakeCommands } from "../../../support/fakes/commands";
 
 /** The state of a stack with these ConsulClusters, or with the plain program if there are none. */
 function formatState(stack: string, components: readonly string[]): string {

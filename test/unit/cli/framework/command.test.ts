@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { equal, ok } from "assert/strict";
 import { tmpdir } from "os";
 import { defineCommand } from "../../../../cli/framework/command";
-import { runCommand } from "../../../support/run-command";
+import { runCommand } from "../../../support/cli/run-command";
 
 describe("a command that fails", () => {
   it("says where it writes if a disk is full", async () => {

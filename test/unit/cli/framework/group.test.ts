@@ -4,7 +4,7 @@ import { defineCommand, Invocation } from "../../../../cli/framework/command";
 import { withPlanOptions } from "../../../../cli/framework/confirm";
 import { defineGroup } from "../../../../cli/framework/group";
 import { withDeploymentOptions } from "../../../../cli/framework/options";
-import { runCommand } from "../../../support/run-command";
+import { runCommand } from "../../../support/cli/run-command";
 
 function echo({ args, options, write }: Invocation<unknown, unknown>): Promise<number> {
   write(JSON.stringify({ args, options }));

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { applyNodeArgs, getProgramDirectory } from "../../../../cli/project/node-args";
-import { writeFiles } from "../../../support/files";
+import { writeFiles } from "../../../support/project/files";
 
 describe("runtime.options.nodeargs in an offline preview", () => {
   let project: string;

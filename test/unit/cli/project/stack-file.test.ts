@@ -6,7 +6,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { listStackNames, parseConfigValue, readStackFile, stackConfig } from "../../../../cli/project/stack-file";
 import { loadSettings } from "../../../../settings";
-import { invalidStackFiles, spellings } from "../../../support/yaml-spellings";
+import { invalidStackFiles, spellings } from "../../../support/fixtures/yaml-spellings";
 
 type Value = string | number | boolean | null | Value[] | { [key: string]: Value };
 

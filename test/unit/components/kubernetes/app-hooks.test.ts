@@ -2,7 +2,7 @@ import { deepEqual, doesNotMatch } from "assert/strict";
 import { parse } from "yaml";
 import { ContainerHooks, InitContainer } from "../../../../components/kubernetes/app-access";
 import { buildHookVariables, buildInitContainer, containerHooks } from "../../../../components/kubernetes/app-hooks";
-import { readProjectFile } from "../../../support/project-files";
+import { readProjectFile } from "../../../support/project/project-files";
 
 /** Parses the manual's YAML block that starts with a key. */
 function readManifest(key: string): unknown {

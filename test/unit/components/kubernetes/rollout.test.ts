@@ -14,7 +14,7 @@ import { describeMissingPod } from "../../../../lib/kubernetes/pod-transport";
 import { CommandResult, Host, Transport } from "../../../../lib/transport/transport";
 import { reloadServerPods } from "../../../../lib/update/changes/server-pods";
 import { prepareSecretUpdate, prepareStatefulSetUpdate } from "../../../../lib/update/platforms/pods";
-import { formatCertificateDates } from "../../../support/quorum-samples";
+import { formatCertificateDates } from "../../../support/fixtures/quorum-samples";
 
 const aclObjects = [buildPolicy("agents", "Agents", aclOwners.cluster, ['node "" {}'])];
 

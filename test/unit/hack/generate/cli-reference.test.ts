@@ -1,8 +1,8 @@
 import { equal, ok } from "assert/strict";
 import { subcommands } from "../../../../cli/main";
 import { cliReferenceFile, generateCliReference } from "../../../../hack/generate/cli-reference";
-import { extractSection } from "../../../support/documents";
-import { readProjectFile } from "../../../support/project-files";
+import { extractSection } from "../../../support/docs/documents";
+import { readProjectFile } from "../../../support/project/project-files";
 
 describe("the CLI reference", () => {
   it("is current", async () => {

@@ -17,9 +17,9 @@ import {
 } from "../../../../hack/generate/settings-codegen";
 import { jsonSchema, loadSettings, parseSettings } from "../../../../settings";
 import { JsonSchema, listSettings } from "../../../../settings/json-schema";
-import { extractCodeSpans, parseTableRows } from "../../../support/documents";
-import { listTrackedFiles, readProjectFile as read } from "../../../support/project-files";
-import { getSettingsErrors } from "../../../support/settings-errors";
+import { extractCodeSpans, parseTableRows } from "../../../support/docs/documents";
+import { listTrackedFiles, readProjectFile as read } from "../../../support/project/project-files";
+import { getSettingsErrors } from "../../../support/program/settings-errors";
 
 type Block = Record<string, unknown>;
 type Servers = Block & { nodes: Block[] };

@@ -1,7 +1,7 @@
 import { equal, ok } from "assert/strict";
 import { generateUpdateSteps, updateStepsFile } from "../../../../hack/generate/update-steps";
 import { steps } from "../../../../lib/update/steps";
-import { readProjectFile } from "../../../support/project-files";
+import { readProjectFile } from "../../../support/project/project-files";
 
 describe("the manual's table of update steps", () => {
   it("is current and complete", async () => {

@@ -13,8 +13,8 @@ import { movedPages } from "../../../../hack/site/moved-pages";
 import { isSearchable } from "../../../../hack/site/search";
 import { stampRevision } from "../../../../hack/site/translations";
 import { uiStrings } from "../../../../hack/site/ui-strings";
-import { readProjectFile } from "../../../support/project-files";
-import { runCommand } from "../../../support/run-command";
+import { readProjectFile } from "../../../support/project/project-files";
+import { runCommand } from "../../../support/cli/run-command";
 
 // These tests do not need the site's npm packages. test/system/site.test.ts tests the built site.
 describe("the documentation site", () => {

@@ -8,7 +8,7 @@ import {
   listTranslations,
   stampRevision,
 } from "../../../../hack/site/translations";
-import { runCommand } from "../../../support/run-command";
+import { runCommand } from "../../../support/cli/run-command";
 
 // Whether the committed translations are current is checked for a release, by `npm run translations`.
 describe("checking translations", () => {

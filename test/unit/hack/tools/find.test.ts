@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs"
 import { tmpdir } from "os";
 import { join } from "path";
 import { findTool, ToolMissingError } from "../../../../hack/tools/find";
-import { readProjectFile } from "../../../support/project-files";
+import { readProjectFile } from "../../../support/project/project-files";
 
 describe("findTool", () => {
   const originalEnv = { ...process.env };

@@ -9,8 +9,8 @@ import { listMessages, scenarios } from "../../../support/alert-model/scenarios"
 import { Deployments, python, simulate, SimulatedHistory } from "../../../support/alert-model/simulate";
 import { Fault, forever, generateTimelines, Timeline } from "../../../support/alert-model/timeline";
 import { checkOutOrSkip } from "../../../support/engine/project";
-import { isFullRun } from "../../../support/scope";
-import { skipFor } from "../../../support/tools";
+import { isFullRun } from "../../../support/runner/scope";
+import { skipFor } from "../../../support/runner/tools";
 
 const seed = Number(process.env.ALERT_SEED ?? 1);
 

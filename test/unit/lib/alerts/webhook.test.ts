@@ -7,8 +7,8 @@ import { tmpdir } from "os";
 import { join } from "path";
 import type { AlertConfig } from "../../../../lib/alerts/alerts";
 import { getWebhookFormat, WebhookFormat, webhookFormats } from "../../../../lib/alerts/formats";
-import { findPython, runAlertScript } from "../../../support/alert-script";
-import { signingSecret, WebhookReceiver } from "../../../support/webhook-receiver";
+import { findPython, runAlertScript } from "../../../support/local/alert-script";
+import { signingSecret, WebhookReceiver } from "../../../support/fakes/webhook-receiver";
 
 describe("sending a message to a webhook", () => {
   const python = findPython();

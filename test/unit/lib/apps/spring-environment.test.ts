@@ -6,7 +6,7 @@ import {
   detectedProperties,
   followedProperties,
   setProperties,
-} from "../../../support/spring-properties";
+} from "../../../support/fixtures/spring-properties";
 
 describe("the Spring properties that an application may have set", () => {
   const variables = [...buildAppEnv("orders", "heartbeat"), ...buildAppEnv("orders", "http-check")];

@@ -8,8 +8,8 @@ import { readFolder } from "../../../../lib/contents/folder/read";
 import { writeFolder } from "../../../../lib/contents/folder/write";
 import { checkDeletions } from "../../../../lib/contents/guards";
 import { Item, Json, toKeyValue, Value } from "../../../../lib/consul/kinds/model";
-import { loadStack } from "../../../support/contents-project";
-import { Files, writeFiles } from "../../../support/files";
+import { loadStack } from "../../../support/project/contents-project";
+import { Files, writeFiles } from "../../../support/project/files";
 
 function withEnvironment(variables: NodeJS.ProcessEnv, run: () => void): void {
   const original = process.env;

@@ -5,8 +5,8 @@ import { join } from "path";
 import { configuredFolders, DesiredState, loadDesiredState } from "../../../../lib/contents/desired";
 import { formatChanges } from "../../../../lib/contents/format";
 import { previewChanges } from "../../../../lib/contents/preview";
-import { app } from "../../../support/contents-project";
-import { Files, writeFiles } from "../../../support/files";
+import { app } from "../../../support/project/contents-project";
+import { Files, writeFiles } from "../../../support/project/files";
 
 describe("previewChanges", () => {
   const project = mkdtempSync(join(tmpdir(), "contents-preview-"));

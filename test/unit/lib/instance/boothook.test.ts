@@ -4,7 +4,7 @@ import { createHash } from "crypto";
 import { existsSync } from "fs";
 import { decompressUserData, renderBoothookBody } from "../../../../lib/instance/boothook";
 import { secretFile } from "../../../../lib/consul/node";
-import { withFakeCommands } from "../../../support/fake-commands";
+import { withFakeCommands } from "../../../support/fakes/commands";
 
 describe("a boothook in the dense encoding", () => {
   const content = `${createHash("shake256", { outputLength: 300 }).digest("hex")} 杭州\n`.repeat(60);

@@ -2,7 +2,7 @@ import { equal, ok, rejects } from "assert/strict";
 import { existsSync } from "fs";
 import { relative } from "path";
 import { getTable, readConsulLog } from "../../../../lib/kubernetes/kubectl";
-import { FakeCommands, withFakeCommands } from "../../../support/fake-commands";
+import { FakeCommands, withFakeCommands } from "../../../support/fakes/commands";
 
 describe("kubectl", () => {
   const contents = "apiVersion: v1\nkind: Config\n";

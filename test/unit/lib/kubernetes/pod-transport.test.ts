@@ -1,7 +1,7 @@
 import { deepEqual, rejects } from "assert/strict";
 import { createPodTransport } from "../../../../lib/kubernetes/pod-transport";
 import { NonRetryableError } from "../../../../lib/transport/transport";
-import { withFakeCommands } from "../../../support/fake-commands";
+import { withFakeCommands } from "../../../support/fakes/commands";
 
 /** Runs `action` with a fake kubectl that executes this shell script. */
 function withFakeKubectl<T>(script: string, action: () => Promise<T>): Promise<T> {

@@ -4,7 +4,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { listKeyChanges } from "../../../../lib/restore/key-changes";
 import { recordTypes } from "../../../../lib/snapshots/archive";
-import { buildSnapshot } from "../../../support/snapshot-file";
+import { buildSnapshot } from "../../../support/fixtures/snapshot-file";
 
 describe("listKeyChanges", () => {
   const directory = mkdtempSync(join(tmpdir(), "consul-key-changes-"));

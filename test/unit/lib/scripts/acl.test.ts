@@ -3,7 +3,7 @@ import { spawnSync } from "child_process";
 import { existsSync, mkdirSync, readFileSync } from "fs";
 import { join } from "path";
 import { readApiScript } from "../../../../lib/consul/scripts";
-import { withFakeCommands } from "../../../support/fake-commands";
+import { withFakeCommands } from "../../../support/fakes/commands";
 
 // acl.sh against a fake curl. For real servers, see test/local/access.test.ts.
 

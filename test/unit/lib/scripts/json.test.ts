@@ -14,7 +14,7 @@ function locate(command: string): string {
 }
 
 const parsers = {
-  // The system's own jq may be older than the one that the other tests use; see support/fast-jq.ts.
+  // The system's own jq may be older than the one that the other tests use; see support/runner/fast-jq.ts.
   jq: locate("command -pv jq || command -v jq"),
   // `python3` may be a version manager's shim, which does not work with the empty PATH of these tests.
   python3: locate("python3 -c 'import sys; print(sys.executable)'"),

@@ -4,7 +4,7 @@ import { createHash } from "crypto";
 import { existsSync, readFileSync } from "fs";
 import { dirname, join } from "path";
 import { readApiScript } from "../../../../lib/consul/scripts";
-import { withFakeCommands } from "../../../support/fake-commands";
+import { withFakeCommands } from "../../../support/fakes/commands";
 
 // keyring.sh against a fake curl. For a real cluster, see test/local/gossip.test.ts.
 

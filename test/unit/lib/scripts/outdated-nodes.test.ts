@@ -1,7 +1,7 @@
 import { deepEqual } from "assert/strict";
 import { spawnSync } from "child_process";
 import { readApiScript } from "../../../../lib/consul/scripts";
-import { withFakeCommands } from "../../../support/fake-commands";
+import { withFakeCommands } from "../../../support/fakes/commands";
 
 // outdated-nodes.sh against a fake curl. For real servers, see test/local/operations-gossip and catalog-sync.
 

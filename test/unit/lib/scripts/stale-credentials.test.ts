@@ -3,7 +3,7 @@ import { spawnSync } from "child_process";
 import { aclOwners, appendOwner, deriveAccessorId } from "../../../../lib/consul/acl/objects";
 import { findStaleCredentials } from "../../../../lib/consul/commands";
 import { readApiScript } from "../../../../lib/consul/scripts";
-import { withFakeCommands } from "../../../support/fake-commands";
+import { withFakeCommands } from "../../../support/fakes/commands";
 
 // stale-credentials.sh against a fake curl. For real servers, see test/local/operations-gossip and operations-tokens.
 

@@ -2,7 +2,7 @@ import { deepEqual, equal } from "assert/strict";
 import { spawnSync } from "child_process";
 import { join } from "path";
 import { readScript } from "../../../../lib/consul/scripts";
-import { withFakeCommands } from "../../../support/fake-commands";
+import { withFakeCommands } from "../../../support/fakes/commands";
 
 // The tested Consul has no WAL, so this replays what Raft logged with raft-wal 0.4.1 on a full disk.
 const sealedEntry = {

@@ -7,7 +7,7 @@ import { gunzipSync, gzipSync } from "zlib";
 import { CorruptSnapshotError } from "../../../../lib/snapshots/archive";
 import { diffKeys } from "../../../../lib/snapshots/keys";
 import { summarizeSnapshot } from "../../../../lib/snapshots/summary";
-import { buildSnapshot } from "../../../support/snapshot-file";
+import { buildSnapshot } from "../../../support/fixtures/snapshot-file";
 
 // test/local/snapshot-command.test.ts checks the format against Consul.
 

@@ -1,7 +1,7 @@
 import { deepEqual, equal, ok, throws } from "assert/strict";
 import fc from "fast-check";
 import { decode, findValueEnd, readStringField, toMap, toText } from "../../../../lib/snapshots/msgpack";
-import { encodeMap } from "../../../support/snapshot-file";
+import { encodeMap } from "../../../support/fixtures/snapshot-file";
 
 const hex = (text: string) => Buffer.from(text.replaceAll(" ", ""), "hex");
 

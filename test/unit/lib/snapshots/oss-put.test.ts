@@ -6,9 +6,9 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { buildRrsaTrustStatement } from "../../../../components/snapshots/bucket";
 import { readScript } from "../../../../lib/consul/scripts";
-import { faketimeEnvironment } from "../../../support/clock";
-import { signOssRequest } from "../../../support/fake-bucket";
-import { FakeStorage } from "../../../support/fake-storage";
+import { faketimeEnvironment } from "../../../support/runner/clock";
+import { signOssRequest } from "../../../support/fakes/bucket";
+import { FakeStorage } from "../../../support/fakes/storage";
 
 const providerArn = "acs:ram::1234567890123456:oidc-provider/ack-rrsa-c1111111111111111111111111111111";
 const issuerUrl = "https://oidc-ack-cn-hangzhou.oss-cn-hangzhou.aliyuncs.com/c1111111111111111111111111111111";

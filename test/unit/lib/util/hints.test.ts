@@ -5,7 +5,7 @@ import { subcommands } from "../../../../cli/main";
 import { programDir } from "../../../../cli/project/paths";
 import { slugifyHeading } from "../../../../hack/site/links";
 import { formatCommand, formatDocsPath } from "../../../../lib/util/hints";
-import { collectHints, unknownText } from "../../../support/hints";
+import { collectHints, unknownText } from "../../../support/cli/hints";
 
 /** Whether the CLI has this command, with this action and these options. */
 function isKnownCommand(name: string, args: string): boolean {

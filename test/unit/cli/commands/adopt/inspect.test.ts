@@ -4,7 +4,7 @@ import { createServer, IncomingMessage, Server } from "http";
 import { setImmediate } from "timers/promises";
 import { withConnectionPool } from "../../../../../cli/commands/adopt/http-client";
 import { inspectCluster } from "../../../../../cli/commands/adopt/inspect";
-import { buildLegacySelf } from "../../../../support/adopt-fixtures";
+import { buildLegacySelf } from "../../../../support/fixtures/adopt-fixtures";
 
 // 1,000 real agents do not fit on a test machine, so each member is an HTTP server on its own loopback address.
 

@@ -1,7 +1,7 @@
 import { deepEqual, equal } from "assert/strict";
 import fc from "fast-check";
 import { nodeConfigSchema } from "../../../../../cli/commands/adopt/node-config";
-import { buildLegacySelf } from "../../../../support/adopt-fixtures";
+import { buildLegacySelf } from "../../../../support/fixtures/adopt-fixtures";
 
 // The current layout of DebugConfig is tested against real Consul in test/local/adopt-*.test.ts.
 

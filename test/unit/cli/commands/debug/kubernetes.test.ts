@@ -3,7 +3,7 @@ import { BundleBuilder } from "../../../../../cli/commands/debug/bundle-builder"
 import { collectFromKubernetes } from "../../../../../cli/commands/debug/kubernetes";
 import { createDeployment } from "../../../../../cli/deployment/deployment";
 import type { Stack } from "../../../../../cli/deployment/stack";
-import { withFakeCommands } from "../../../../support/fake-commands";
+import { withFakeCommands } from "../../../../support/fakes/commands";
 
 const kubectl = `#!/bin/sh
 case "$*" in

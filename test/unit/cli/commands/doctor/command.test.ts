@@ -6,7 +6,7 @@ import { listVersionWarnings } from "../../../../../lib/consul/versions/advisori
 import { pinnedVersion } from "../../../../../lib/consul/versions/releases";
 import { createAccount } from "../../../../support/alicloud/account";
 import { useFakeAlicloud } from "../../../../support/alicloud/hooks";
-import { runCommand } from "../../../../support/run-command";
+import { runCommand } from "../../../../support/cli/run-command";
 
 // These use the committed stack files, whose IDs are examples.
 describe("the doctor command", function () {

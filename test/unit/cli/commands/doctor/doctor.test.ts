@@ -19,8 +19,8 @@ import {
   renderStackFile,
   StackSettings,
 } from "../../../../support/alicloud/stack";
-import { FakeBucket } from "../../../../support/fake-bucket";
-import { readProjectFile } from "../../../../support/project-files";
+import { FakeBucket } from "../../../../support/fakes/bucket";
+import { readProjectFile } from "../../../../support/project/project-files";
 
 // The checks that use the API server are tested against a real one, in test/system.
 describe("doctor", function () {

@@ -20,7 +20,7 @@ import {
   renderStackFile,
   StackSettings,
 } from "../../../../support/alicloud/stack";
-import { fakePulumi } from "../../../../support/fake-pulumi";
+import { fakePulumi } from "../../../../support/fakes/pulumi";
 
 describe("the settings that doctor checks", function () {
   this.timeout(180_000);

@@ -14,8 +14,8 @@ import { recommendedVersion } from "../../../../../lib/consul/versions/releases"
 import { elementAt } from "../../../../support/harness/health";
 import { Account, ackClusterId, createAccount, createImage, imageId } from "../../../../support/alicloud/account";
 import { useFakeAlicloud } from "../../../../support/alicloud/hooks";
-import { readProjectFile } from "../../../../support/project-files";
-import { runCommand } from "../../../../support/run-command";
+import { readProjectFile } from "../../../../support/project/project-files";
+import { runCommand } from "../../../../support/cli/run-command";
 
 // Covers discovery with --dry-run. test/engine/init.test.ts covers the files, the stacks and the prompts.
 

@@ -17,8 +17,8 @@ import {
   warnAboutInstallation,
   warnAboutUnlistedStack,
 } from "../../../../../cli/commands/init/pipelines/plan";
-import { toGithubScript } from "../../../../support/pipelines";
-import { readProjectFile } from "../../../../support/project-files";
+import { toGithubScript } from "../../../../support/cli/pipelines";
+import { readProjectFile } from "../../../../support/project/project-files";
 
 // test/local/pipeline-scripts.test.ts runs the jobs' scripts, and test/local/workflows.test.ts runs actionlint.
 

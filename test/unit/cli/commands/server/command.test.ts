@@ -1,7 +1,7 @@
 import { deepEqual, equal, match } from "assert/strict";
 import { createServerCommand } from "../../../../../cli/commands/server/command";
 import { parsePlacement } from "../../../../../cli/commands/server/placement";
-import { runCommand } from "../../../../support/run-command";
+import { runCommand } from "../../../../support/cli/run-command";
 
 describe("the arguments of server", () => {
   it("treats replace with an address as a move", () => {

@@ -5,7 +5,7 @@ import { join } from "path";
 import { formatKeyWarnings } from "../../../../../cli/commands/snapshot/notices";
 import { planKeys } from "../../../../../cli/commands/snapshot/plan";
 import { summarizeSnapshot } from "../../../../../lib/snapshots/summary";
-import { buildSnapshot } from "../../../../support/snapshot-file";
+import { buildSnapshot } from "../../../../support/fixtures/snapshot-file";
 
 describe("planKeys", () => {
   let directory: string;

@@ -4,8 +4,8 @@ import { mock } from "node:test";
 import { fetchFromSource, openSource, parseBucketLocation } from "../../../../../cli/commands/snapshot/source";
 import { Workspace } from "../../../../../cli/snapshots/workspace";
 import { recordTypes } from "../../../../../lib/snapshots/archive";
-import { FakeBucket } from "../../../../support/fake-bucket";
-import { buildSnapshot } from "../../../../support/snapshot-file";
+import { FakeBucket } from "../../../../support/fakes/bucket";
+import { buildSnapshot } from "../../../../support/fixtures/snapshot-file";
 
 describe("parseBucketLocation", () => {
   it("reads a bucket, a prefix or one snapshot", () => {

@@ -1,7 +1,7 @@
 import { deepEqual, match } from "assert/strict";
 import { Consistency, queryConsistency } from "../../../../../cli/health/consistency";
 import type { Transport } from "../../../../../lib/transport/transport";
-import { createProbedServers, SampleModifier } from "../../../../support/quorum-samples";
+import { createProbedServers, SampleModifier } from "../../../../support/fixtures/quorum-samples";
 
 /** What consistency.sh prints, by server. */
 type Round = Readonly<Record<string, string>>;

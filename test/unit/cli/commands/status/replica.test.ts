@@ -11,8 +11,8 @@ import {
 } from "../../../../../cli/health/replica";
 import { FakeCloud } from "../../../../../cli/offline/fake-cloud";
 import { parseSettings } from "../../../../../settings";
-import { readClusterArgs } from "../../../../support/cluster-args";
-import { FakeBucket } from "../../../../support/fake-bucket";
+import { readClusterArgs } from "../../../../support/program/cluster-args";
+import { FakeBucket } from "../../../../support/fakes/bucket";
 
 const now = new Date("2027-06-02T00:00:00Z");
 const location = { url: "oss://second/prod/", region: "cn-shanghai" };

@@ -1,10 +1,10 @@
 import { mkdirSync, mkdtempSync, rmSync } from "fs";
 import { join } from "path";
-import { programDir } from "../../cli/project/paths";
-import { useCleanups } from "./cleanup";
+import { programDir } from "../../../cli/project/paths";
+import { useCleanups } from "../runner/cleanup";
 import { ConsulHttp } from "./consul-http";
-import { waitUntilHealthy } from "./harness/health";
-import { TestCluster, useCluster } from "./local/cluster";
+import { waitUntilHealthy } from "../harness/health";
+import { TestCluster, useCluster } from "./cluster";
 
 export interface ContentsCluster {
   cluster: TestCluster;

@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { runCli, Streams, Subcommand } from "../../cli/framework/command";
+import { runCli, Streams, Subcommand } from "../../../cli/framework/command";
 
 /** Runs one subcommand in this process, as `consul-alicloud NAME ARGS...` would. @returns its exit code */
 export function runCommand(

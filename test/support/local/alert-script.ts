@@ -3,7 +3,7 @@
 import { execFile, spawnSync } from "child_process";
 import { mkdirSync, writeFileSync } from "fs";
 import { join } from "path";
-import { AlertConfig, buildAlertFiles } from "../../lib/alerts/alerts";
+import { AlertConfig, buildAlertFiles } from "../../../lib/alerts/alerts";
 
 /** The interpreter itself, because a version manager's wrapper is slow. Empty if Python is not installed. */
 export function findPython(): string {

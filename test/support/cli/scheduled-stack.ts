@@ -2,11 +2,11 @@ import { execFileSync } from "child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { delimiter, dirname, join } from "path";
-import { applyDue } from "../../cli/commands/due/apply";
-import { reportDue } from "../../cli/commands/due/report";
-import type { StackOutputs } from "../../cli/deployment/stack";
-import { stackConfig } from "../../cli/project/stack-file";
-import { readSettings } from "../../settings";
+import { applyDue } from "../../../cli/commands/due/apply";
+import { reportDue } from "../../../cli/commands/due/report";
+import type { StackOutputs } from "../../../cli/deployment/stack";
+import { stackConfig } from "../../../cli/project/stack-file";
+import { readSettings } from "../../../settings";
 
 /** What a checkout deploys. */
 export interface Source {

@@ -1,8 +1,8 @@
 import { spawnSync } from "child_process";
 import { delimiter } from "path";
-import { findOnPath } from "../../cli/tools/consul-binary";
-import { logToStderr } from "../../cli/tools/progress";
-import { installCondaPackage } from "../../hack/tools/conda";
+import { findOnPath } from "../../../cli/tools/consul-binary";
+import { logToStderr } from "../../../cli/tools/progress";
+import { installCondaPackage } from "../../../hack/tools/conda";
 
 /**
  * If PATH has jq 1.6, as on Debian 12 and Ubuntu 22.04, puts a later release before it. Version 1.6 takes many times

@@ -3,7 +3,7 @@ import { cpSync, existsSync, mkdtempSync, rmSync, symlinkSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { promisify } from "util";
-import { programDir } from "../../cli/project/paths";
+import { programDir } from "../../../cli/project/paths";
 import { listTrackedFiles } from "./project-files";
 
 /** Writes the package's tarball to a directory. It is built in a copy, because another test may be building dist/. */

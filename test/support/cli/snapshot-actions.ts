@@ -3,16 +3,16 @@ import { spawn } from "child_process";
 import { once } from "events";
 import { mock } from "node:test";
 import { dirname, join } from "path";
-import { createSnapshotContext, SnapshotContext } from "../../cli/snapshots/context";
-import { SnapshotResult } from "../../cli/commands/snapshot/result";
-import { Workspace } from "../../cli/snapshots/workspace";
-import { createDeployment, DeploymentOptions } from "../../cli/deployment/deployment";
-import { Stack } from "../../cli/deployment/stack";
-import { PlanOptions } from "../../cli/framework/confirm";
-import { Cluster } from "../../cli/local-cluster/supervisor";
-import { Operation, runOperation } from "../../cli/operation/runner";
-import { OperationReport, Plan } from "../../cli/operation/steps";
-import { programDir } from "../../cli/project/paths";
+import { createSnapshotContext, SnapshotContext } from "../../../cli/snapshots/context";
+import { SnapshotResult } from "../../../cli/commands/snapshot/result";
+import { Workspace } from "../../../cli/snapshots/workspace";
+import { createDeployment, DeploymentOptions } from "../../../cli/deployment/deployment";
+import { Stack } from "../../../cli/deployment/stack";
+import { PlanOptions } from "../../../cli/framework/confirm";
+import { Cluster } from "../../../cli/local-cluster/supervisor";
+import { Operation, runOperation } from "../../../cli/operation/runner";
+import { OperationReport, Plan } from "../../../cli/operation/steps";
+import { programDir } from "../../../cli/project/paths";
 
 export type SnapshotAction = (context: SnapshotContext) => Promise<SnapshotResult | Operation>;
 

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from "fs";
 import { join } from "path";
-import { programDir } from "../../cli/project/paths";
-import { findEnglishSource } from "../../hack/site/translated-pages";
-import { isUserPath } from "../../hack/user-folders";
+import { programDir } from "../../../cli/project/paths";
+import { findEnglishSource } from "../../../hack/site/translated-pages";
+import { isUserPath } from "../../../hack/user-folders";
 
 /** The English documents that contain instructions to run. `npm run translations` checks their translations. */
 export const documents = [

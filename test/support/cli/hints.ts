@@ -3,8 +3,8 @@
 import { readFileSync } from "fs";
 import { join } from "path";
 import ts from "typescript";
-import { programDir } from "../../cli/project/paths";
-import { listTrackedFiles } from "./project-files";
+import { programDir } from "../../../cli/project/paths";
+import { listTrackedFiles } from "../project/project-files";
 
 /** Stands for a part of a string that is known only at run time. */
 export const unknownText = "…";

@@ -1,5 +1,5 @@
 import { ok } from "assert/strict";
-import { eventually } from "./harness/health";
+import { eventually } from "../harness/health";
 
 /** Direct access to Consul's HTTP API, which shares no code with the client under test. */
 export class ConsulHttp {

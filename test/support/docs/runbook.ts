@@ -1,8 +1,8 @@
 import { ok } from "assert/strict";
 import { readFileSync } from "fs";
 import { join } from "path";
-import { programDir } from "../../cli/project/paths";
-import { slugifyHeading } from "../../hack/site/links";
+import { programDir } from "../../../cli/project/paths";
+import { slugifyHeading } from "../../../hack/site/links";
 import { extractCommands } from "./documents";
 
 /** A command from the docs, with the credentials that a reader has set up by that point. */

@@ -2,9 +2,9 @@ import { execFileSync } from "child_process";
 import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { isMap, isSeq, parseDocument } from "yaml";
-import { programDir } from "../../cli/project/paths";
-import { contentsSettings, listStackNames } from "../../cli/project/stack-file";
-import { isUserPath } from "../../hack/user-folders";
+import { programDir } from "../../../cli/project/paths";
+import { contentsSettings, listStackNames } from "../../../cli/project/stack-file";
+import { isUserPath } from "../../../hack/user-folders";
 
 // The project's files as tests see them: without a user's folders and the settings that belong to those.
 

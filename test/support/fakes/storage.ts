@@ -3,8 +3,8 @@ import { IncomingMessage, ServerResponse } from "http";
 import { createServer, Server } from "https";
 import { AddressInfo } from "net";
 import { buffer } from "stream/consumers";
-import { createCertificate } from "./alicloud/certificate";
-import { FakeBucket, formatOssError } from "./fake-bucket";
+import { createCertificate } from "../alicloud/certificate";
+import { FakeBucket, formatOssError } from "./bucket";
 
 /** A RAM policy document: either a role's trust policy or its permissions. */
 export interface RamDocument {

@@ -1,8 +1,8 @@
 import { execFileSync } from "child_process";
 import { resolve } from "path";
-import { stackConfig } from "../../cli/project/stack-file";
-import { logToStderr } from "../../cli/tools/progress";
-import { buildTool, readToolVersion } from "../../hack/tools/build";
+import { stackConfig } from "../../../cli/project/stack-file";
+import { logToStderr } from "../../../cli/tools/progress";
+import { buildTool, readToolVersion } from "../../../hack/tools/build";
 
 // The real Consul binary that tests run. It is CONSUL_BIN, which `npm test` sets once for all tests, or else a build
 // of the version pinned in cli/tools/consul.

@@ -7,10 +7,10 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { PassThrough, Readable } from "stream";
 import { buffer } from "stream/consumers";
-import { createExecCommand } from "../../cli/commands/exec/command";
-import { createLogsCommand } from "../../cli/commands/logs/command";
-import type { DeploymentOptions } from "../../cli/deployment/deployment";
-import { eventually } from "./harness/health";
+import { createExecCommand } from "../../../cli/commands/exec/command";
+import { createLogsCommand } from "../../../cli/commands/logs/command";
+import type { DeploymentOptions } from "../../../cli/deployment/deployment";
+import { eventually } from "../harness/health";
 import { runCommand } from "./run-command";
 
 /** How the commands reach a deployment. */

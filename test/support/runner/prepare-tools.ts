@@ -1,9 +1,9 @@
-import { logToStderr } from "../../cli/tools/progress";
-import { buildTool, isGoTool } from "../../hack/tools/build";
-import { buildExample, Example, examples } from "../../hack/tools/examples";
-import { findTool, ToolName } from "../../hack/tools/find";
+import { logToStderr } from "../../../cli/tools/progress";
+import { buildTool, isGoTool } from "../../../hack/tools/build";
+import { buildExample, Example, examples } from "../../../hack/tools/examples";
+import { findTool, ToolName } from "../../../hack/tools/find";
 import { resolveTestedConsul } from "./consul-binary";
-import { installChromium, installDig, installNginx, installPromtool } from "./system/debian-packages";
+import { installChromium, installDig, installNginx, installPromtool } from "../system/debian-packages";
 
 // Usage: prepare-tools.ts [NEED…]
 //
@@ -13,9 +13,9 @@ import { installChromium, installDig, installNginx, installPromtool } from "./sy
 
 /** Needs that are more than one tool or example. Each returns why it is unavailable, or undefined. */
 const environments: Readonly<Record<string, () => Promise<string | undefined>>> = {
-  machines: async () => (await import("./system/machines-available")).checkMachineSupport(),
-  kubernetes: async () => (await import("./system/kube")).findKubeSkipReason(),
-  nodes: async () => (await import("./e2e/prerequisites")).findClusterSkipReason(),
+  machines: async () => (await import("../system/machines-available")).checkMachineSupport(),
+  kubernetes: async () => (await import("../system/kube")).findKubeSkipReason(),
+  nodes: async () => (await import("../e2e/prerequisites")).findClusterSkipReason(),
   chromium: installChromium,
   dig: installDig,
   nginx: installNginx,

@@ -1,8 +1,8 @@
-import { logToStderr } from "../../cli/tools/progress";
-import { findTool, ToolMissingError, ToolName } from "../../hack/tools/find";
+import { logToStderr } from "../../../cli/tools/progress";
+import { findTool, ToolMissingError, ToolName } from "../../../hack/tools/find";
 import { isSkippingSuitesForbidden } from "./scope";
 
-const { isOptional } = require("../plan") as { isOptional: (path: string | undefined) => boolean };
+const { isOptional } = require("../../plan") as { isOptional: (path: string | undefined) => boolean };
 
 /**
  * Skips the test or suite because of a missing prerequisite, and prints which.

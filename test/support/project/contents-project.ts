@@ -4,9 +4,9 @@ import {
   DesiredState,
   loadDesiredState,
   resolveSecrets,
-} from "../../lib/contents/desired";
-import { ownerOf } from "../../lib/contents/ledger";
-import { findRelatedContentsFolders } from "../../settings/related-stacks";
+} from "../../../lib/contents/desired";
+import { ownerOf } from "../../../lib/contents/ledger";
+import { findRelatedContentsFolders } from "../../../settings/related-stacks";
 
 export type StackSettings = ContentsSettings<string> & { readonly serversStack?: string };
 

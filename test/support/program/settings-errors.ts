@@ -1,4 +1,4 @@
-import { parseSettings, SettingsError } from "../../settings";
+import { parseSettings, SettingsError } from "../../../settings";
 
 /** Validates settings and returns one `key: message` line per issue. Empty if the settings are valid. */
 export function getSettingsErrors(input: Readonly<Record<string, unknown>>): string {

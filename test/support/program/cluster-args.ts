@@ -1,5 +1,5 @@
-import { parseConfigValue, readStackFile, withoutContents } from "../../cli/project/stack-file";
-import { ConsulClusterArgs } from "../../stacks/component";
+import { parseConfigValue, readStackFile, withoutContents } from "../../../cli/project/stack-file";
+import { ConsulClusterArgs } from "../../../stacks/component";
 
 type StackArgs = ConsulClusterArgs & { servers: { platform: "ecs"; nodes: { name: string }[] } };
 

@@ -1,5 +1,5 @@
 import { parse } from "yaml";
-import { PipelineArgs } from "../../cli/commands/init/pipelines/model";
+import { PipelineArgs } from "../../../cli/commands/init/pipelines/model";
 
 /** A project at the root of its repository, installed with npm. */
 export const plainProject: PipelineArgs = {

@@ -4,7 +4,7 @@
 import { mkdtempSync, rmSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
-import { createCertificate, readCertificate, readKey } from "./legacy-pki";
+import { createCertificate, readCertificate, readKey } from "../fixtures/legacy-pki";
 import type { Change } from "./setting-changes";
 
 /** Changes that could delete data or cut nodes off, each with the error that rejects it. */

@@ -10,7 +10,7 @@ const { Script } = require("vm");
 
 /** A smaller module compiles in less time than it takes to read its cache. */
 const minSourceLength = 2000;
-const packages = join(__dirname, "../../node_modules/");
+const packages = join(__dirname, "../../../node_modules/");
 const directory = join(packages, ".cache", `v8-${cachedDataVersionTag()}`);
 
 /** @type {Map<string, Script>} by cache file */

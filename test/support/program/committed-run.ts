@@ -1,4 +1,4 @@
-import { FixtureRun, runFixture } from "../../cli/offline/fixtures";
+import { FixtureRun, runFixture } from "../../../cli/offline/fixtures";
 
 const cachedRuns = new Map<string, Promise<FixtureRun>>();
 
