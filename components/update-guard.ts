@@ -11,7 +11,7 @@ import { createHook, unlessPreview } from "./lifecycle";
 import { isMocked } from "./pulumi/mocks";
 import { resolveIfKnown } from "./pulumi/resolve-output";
 import { Scope } from "./scope";
-import { exportStack } from "./stack-state";
+import { exportStack } from "./pulumi/stack-state";
 
 /** A check of the settings against the state, before the first change. */
 export interface Preflight {

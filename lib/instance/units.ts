@@ -3,7 +3,15 @@ import { aclOwners } from "../consul/acl/objects";
 import { buildKeyringInstallCommand } from "../consul/config/gossip";
 import { ConsulFile, ConsulNode } from "../consul/node";
 import { buildWatchdogArgs, watchdogDir, watchdogMarker } from "../consul/config/watchdog";
-import { aclDir, dataMount, etcDir, getInstanceLayout, leftMarker, scriptDir, unitFile } from "../consul/config/instance-layout";
+import {
+  aclDir,
+  dataMount,
+  etcDir,
+  getInstanceLayout,
+  leftMarker,
+  scriptDir,
+  unitFile,
+} from "../consul/config/instance-layout";
 
 // Comments inside the unit texts are part of the user data. Editing those in consul.service restarts every server.
 

@@ -3,7 +3,12 @@
 import { Command, findStaleCredentials } from "../../../lib/consul/commands";
 import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
 import { Pending, poll } from "../../../lib/util/poll";
-import { GenerationName, getTrustName, parseGeneration, getTrustResourceNames } from "../../../lib/update/resource-names";
+import {
+  GenerationName,
+  getTrustName,
+  parseGeneration,
+  getTrustResourceNames,
+} from "../../../lib/update/resource-names";
 import { runOnAnyHost } from "../../../lib/transport/transport";
 import { Deployment, openDeployment } from "../../deployment/deployment";
 import { StackOutputs } from "../../deployment/stack";

@@ -6,12 +6,7 @@ import { Request } from "../../../lib/consul/api/client";
 import { OperationLock } from "../../../lib/consul/lock/operation-lock";
 import { applySelection, listAdded } from "../../../lib/restore/acl-selection";
 import { listAdminTokens, reconcileAcls, reconcileCluster } from "../../../lib/restore/reconcile";
-import {
-  parsePendingRestore,
-  PendingRestore,
-  putAdditions,
-  putPendingRestore,
-} from "../../../lib/restore/records";
+import { parsePendingRestore, PendingRestore, putAdditions, putPendingRestore } from "../../../lib/restore/records";
 import { pendingRestoreKey } from "../../../lib/snapshots/cluster";
 import { createSnapshotId, snapshotTimeoutSeconds } from "../../../lib/snapshots/files";
 import { retryTransient } from "../../../lib/consul/api/retry";

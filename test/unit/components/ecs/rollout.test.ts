@@ -15,7 +15,12 @@ import { getConfigTags } from "../../../../lib/instance/tags";
 import { checkQuorum, Sample, sampling } from "../../../../lib/consul/quorum";
 import { createEcsTransport } from "../../../../lib/alicloud/ecs-transport";
 import { CommandResult, Host, NonRetryableError } from "../../../../lib/transport/transport";
-import { createFakeServers, createSamples, formatCertificateDates, serverNames } from "../../../support/fixtures/quorum-samples";
+import {
+  createFakeServers,
+  createSamples,
+  formatCertificateDates,
+  serverNames,
+} from "../../../support/fixtures/quorum-samples";
 
 const assistantOffline = { problem: assistantOfflineMessage };
 

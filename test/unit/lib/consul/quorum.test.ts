@@ -9,7 +9,12 @@ import {
   sampling,
   Server,
 } from "../../../../lib/consul/quorum";
-import { createProbedServers, getRaftAddress, SampleModifier, serverNames } from "../../../support/fixtures/quorum-samples";
+import {
+  createProbedServers,
+  getRaftAddress,
+  SampleModifier,
+  serverNames,
+} from "../../../support/fixtures/quorum-samples";
 
 /** Runs the check and returns its blockers with their hints, one per line. */
 function listBlockers(servers: readonly Server[], query?: QuorumQuery): string {

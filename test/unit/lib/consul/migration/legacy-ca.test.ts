@@ -10,7 +10,13 @@ import {
   parseCertificates,
   parsePrivateKey,
 } from "../../../../../lib/consul/migration/legacy-ca";
-import { createCertificate, KeyPair, readCertificate, readKey, toWindowsText } from "../../../../support/fixtures/legacy-pki";
+import {
+  createCertificate,
+  KeyPair,
+  readCertificate,
+  readKey,
+  toWindowsText,
+} from "../../../../support/fixtures/legacy-pki";
 
 describe("the CA of a legacy cluster", function () {
   this.timeout(60_000);

@@ -2,7 +2,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { execFile } from "child_process";
 import { promisify } from "util";
-import type { StoredResource } from "../lib/update/guards/state";
+import type { StoredResource } from "../../lib/update/guards/state";
 
 const timeoutMs = 120_000;
 
