@@ -114,7 +114,7 @@ const table = {
   "local/migration-tls": { tier: "ci" },
   "local/recover": { tier: "ci" },
   "local/alerts": { tier: "ci" },
-  "unit/lib/consul/alerts/model": { tier: "ci" },
+  "unit/lib/alerts/model": { tier: "ci" },
   "local/operation-lock": { tier: "ci" },
   "local/rotate-revert": { tier: "ci" },
   "local/snapshot-command": { tier: "ci" },

@@ -30,7 +30,9 @@ let providerHost: Promise<void> | undefined;
 /** Starts provider-host.ts, which ends with this process. */
 async function startProviderHost(): Promise<void> {
   const args = ["--require", require.resolve("../../../lib/typescript-loader"), join(__dirname, "provider-host.ts")];
-  const host = spawn(process.execPath, args, { stdio: ["pipe", "pipe", "inherit"] });
+  // With the run's ID, ../runner/mocha-hooks.ts would report it as orphaned.
+  const env = { ...process.env, CONSUL_TEST_RUN: undefined };
+  const host = spawn(process.execPath, args, { env, stdio: ["pipe", "pipe", "inherit"] });
 
   const failed = once(host, "exit").then(() => Promise.reject(new Error("the host of the fake providers has exited")));
   const [port] = (await Promise.race([once(host.stdout, "data"), failed])) as [Buffer];
