@@ -77,6 +77,8 @@ export function createUpdateGuard(settings: Settings, scope: Scope): UpdateGuard
     });
   }
 
+  // Mocks run no hook, so there is nothing to wait for.
+  if (isMocked()) return { scope, addPreflights };
   return { scope: delayScope(scope, waitForApproval()), addPreflights };
 }
 
