@@ -44,8 +44,10 @@ export function findLockfile(project: string): Lockfile | undefined {
   );
   if (lockfiles.length < 2) return lockfiles[0];
 
+  // A Yarn or Bun project that also has npm's lockfile is installed with that.
   const { packageManager } = readProject(project);
-  return lockfiles.find(({ manager }) => manager === packageManager) ?? lockfiles[0];
+  const isPreferred = ({ manager }: Lockfile): boolean => manager === packageManager && /^p?npm$/.test(manager);
+  return lockfiles.find(isPreferred) ?? lockfiles[0];
 }
 
 /** Returns where an npm or pnpm lockfile takes this package from, such as `file:a.tgz`, relative to the lockfile. */
