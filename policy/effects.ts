@@ -1,7 +1,14 @@
 // What an update does to the running servers and agents. A reviewer cannot tell that from the changed properties.
 
 import { isDeepStrictEqual } from "util";
-import type { Change } from "./check-preview";
+
+/** A resource that the preview changes. */
+interface Change {
+  readonly urn: string;
+  readonly type: string;
+  readonly name: string;
+  readonly op: string;
+}
 
 /** The fields of `pulumi preview --json` that are used here. */
 interface PreviewDigest {

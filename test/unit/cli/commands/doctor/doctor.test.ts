@@ -228,7 +228,7 @@ describe("doctor", function () {
         equal(problems.filter((line) => expected.test(line)).length, 1, `${expected} in:\n${problems.join("\n")}`);
       }
       equal(problems.length, defects.length, problems.join("\n"));
-      deepEqual(listIds(report, "unknown"), ["backup-names", "dry-run", "cost"]);
+      deepEqual(listIds(report, "unknown"), ["backup-names", "bucket", "dry-run", "cost"]);
       equal(getExitCode(toReport(report)), 1);
     });
 
