@@ -127,7 +127,8 @@ describe("alerts on a simulated cluster", function () {
     before(function () {
       const checkout = checkOutOrSkip(this, "5c2ef59b", directory);
       symlinkSync(join(programDir, "node_modules"), join(checkout, "node_modules"));
-      release = (require(join(checkout, "lib/alerts/alerts")) as { buildAlertFiles: typeof release }).buildAlertFiles;
+      release = (require(join(checkout, "lib/consul/alerts/alerts")) as { buildAlertFiles: typeof release })
+        .buildAlertFiles;
     });
 
     after(() => rmSync(directory, { recursive: true, force: true }));
