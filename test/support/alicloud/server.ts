@@ -19,6 +19,7 @@ import { createCertificate } from "./certificate";
 import { ecsHandlers } from "./ecs";
 import { ErrorResponse, Handlers, Identity, Params } from "./handler";
 import { getOperation, omitCommonParams, throwIfAny, validateRequest, validateResponse } from "./metadata";
+import { startFakeOss } from "./oss";
 import { vpcHandlers } from "./vpc";
 
 export interface FakeAlicloud {
@@ -84,14 +85,15 @@ export async function startFakeAlicloud(
   await once(server.listen(0, "127.0.0.1"), "listening");
   const endpoint = `127.0.0.1:${(server.address() as AddressInfo).port}`;
 
-  // The fake does not serve OSS, but requests for it must not reach the real service.
-  const products = ["ECS", "VPC", "STS", "CS", "BSSOPENAPI", "RAM", "OSS"];
+  const oss = await startFakeOss(() => fake.account);
+  const products = ["ECS", "VPC", "STS", "CS", "BSSOPENAPI", "RAM"];
   const fake: FakeAlicloud = {
     account,
     identities: new Map(),
     calls: [],
     env: {
       ...Object.fromEntries(products.map((product) => [`ALIBABA_CLOUD_ENDPOINT_${product}`, endpoint])),
+      ALIBABA_CLOUD_ENDPOINT_OSS: oss.url,
       SSL_CERT_FILE: join(directory, "ca.pem"),
       ALICLOUD_ACCESS_KEY: accessKey,
       ALICLOUD_SECRET_KEY: secretKey,
@@ -107,6 +109,7 @@ export async function startFakeAlicloud(
     stop() {
       server.closeAllConnections();
       server.close();
+      oss.stop();
       rmSync(directory, { recursive: true, force: true });
       if (violations.length > 0) throw new Error(`violations of the API metadata:\n${violations.join("\n")}`);
     },
