@@ -38,17 +38,20 @@ export function diffConfig(olds: ProviderConfig, news: ProviderConfig): { diffs:
 }
 
 /** Whether the kubeconfig yields no token, or one that ../alicloud/ack-identities.ts has revoked. */
-export function isUnauthorized(config: ProviderConfig, env: NodeJS.ProcessEnv): boolean {
+export function isUnauthorized(config: ProviderConfig, env: NodeJS.ProcessEnv, stderr: NodeJS.WritableStream): boolean {
   const revokedFile = env.ACK_REVOKED_FILE;
   const user = readKubeconfig(config).users?.[0]?.user;
   if (revokedFile === undefined || user === undefined) return false;
 
   try {
     const output =
-      user.exec && execFileSync(user.exec.command, user.exec.args, { encoding: "utf8", env, cwd: env.PWD });
+      user.exec &&
+      execFileSync(user.exec.command, user.exec.args, { encoding: "utf8", env, cwd: env.PWD, stdio: "pipe" });
     const { token } = output === undefined ? user : (JSON.parse(output) as { status: { token?: string } }).status;
     return token !== undefined && readFileSync(revokedFile, "utf8").includes(token);
-  } catch {
+  } catch (error) {
+    // The real provider passes on what a credential plugin prints.
+    stderr.write((error as { stderr?: string }).stderr ?? "");
     return true;
   }
 }

@@ -1,7 +1,6 @@
 // Runs all fake providers of a test process. Every Pulumi command starts several, and a Node.js process for each would
 // take longer to load than to do its work. launcher/connect-provider is the plugin that the engine sees.
 
-import { once } from "events";
 import { AddressInfo, createServer, Socket } from "net";
 import { FakeProvider } from "./provider";
 import { serveProvider } from "./provider-service";
@@ -25,10 +24,11 @@ function readEnvironment(socket: Socket): Promise<NodeJS.ProcessEnv> {
 /** Serves a new provider for as long as its plugin stays connected. */
 async function servePlugin(socket: Socket): Promise<void> {
   // The engine kills its plugins, which may reset the connection.
-  const closed = once(socket, "close").catch(() => undefined);
+  socket.on("error", () => undefined);
+  const closed = new Promise((resolve) => socket.once("close", resolve));
 
   const env = await readEnvironment(socket);
-  const { port, stop } = await serveProvider(new FakeProvider(env.FAKE_PLUGIN ?? "", env));
+  const { port, stop } = await serveProvider(new FakeProvider(env.FAKE_PLUGIN ?? "", env), socket);
   socket.write(`${port}\n`);
 
   await closed;

@@ -51,13 +51,13 @@ function diffKubernetesConfig(request: proto.DiffRequest): proto.DiffResponse {
 }
 
 /** Other methods fail with UNIMPLEMENTED. */
-function createHandlers(provider: Provider): Partial<IResourceProviderServer> {
+function createHandlers(provider: Provider, stderr: NodeJS.WritableStream): Partial<IResourceProviderServer> {
   const isKubernetes = provider.name === "kubernetes";
   let config: ProviderConfig = {};
   let isUnreachable: boolean | undefined;
 
   function requireAccess(): void {
-    isUnreachable ??= isKubernetes && isUnauthorized(config, provider.env);
+    isUnreachable ??= isKubernetes && isUnauthorized(config, provider.env, stderr);
     if (isUnreachable) throw new Error("configured Kubernetes cluster is unreachable");
   }
 
@@ -124,9 +124,12 @@ function createHandlers(provider: Provider): Partial<IResourceProviderServer> {
 }
 
 /** Serves a provider on a free loopback port. */
-export async function serveProvider(provider: Provider): Promise<{ port: number; stop: () => void }> {
+export async function serveProvider(
+  provider: Provider,
+  stderr: NodeJS.WritableStream = process.stderr,
+): Promise<{ port: number; stop: () => void }> {
   const server = new grpc.Server({ "grpc.max_receive_message_length": 400 * 1024 * 1024 });
-  server.addService(ResourceProviderService, createHandlers(provider) as grpc.UntypedServiceImplementation);
+  server.addService(ResourceProviderService, createHandlers(provider, stderr) as grpc.UntypedServiceImplementation);
 
   const port = await promisify(server.bindAsync.bind(server))("127.0.0.1:0", grpc.ServerCredentials.createInsecure());
   return { port, stop: () => server.forceShutdown() };
