@@ -27,7 +27,10 @@ describe("discovery from pods, with servers on ECS, and agents and the cache in 
   });
 
   for (const stack of ["servers", "agents"]) {
-    it(`passes verify, including cluster DNS, when given the stack of the ${stack}`, async () => {
+    // The servers' stack leads to the agents' one, so it also covers that.
+    const defineTest = stack === "servers" ? it : itInFullRun;
+
+    defineTest(`passes verify, including cluster DNS, when given the stack of the ${stack}`, async () => {
       const { cli } = testbed.deployment;
       assert.ok(cli);
       const report = await expectVerified({ cli }, stack);

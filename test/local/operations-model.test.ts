@@ -17,8 +17,10 @@ const { MODEL_SEED, MODEL_LENGTH, MODEL_VERBOSE } = process.env;
 /** The default saves, revokes credentials, kills a restore while it writes, recovers, and only then undoes it. */
 const seed = MODEL_SEED ?? "15185";
 const length = Number(MODEL_LENGTH ?? kinds.length);
-/** CI leaves these slow ones to rotate.test.ts, rotate-revert.test.ts and server.test.ts. */
-const skippedKinds: readonly Kind[] = isFullRun ? [] : ["rotate gossip", "revert stack file", "replace"];
+/** CI leaves these slow ones to rotate.test.ts, rotate-revert.test.ts, recover.test.ts and server.test.ts. */
+const skippedKinds: readonly Kind[] = isFullRun
+  ? []
+  : ["rotate gossip", "rotate agent-token", "revert stack file", "replace"];
 
 /** Changes settings and may pass the lock on, so that every snapshot differs from the present. */
 async function useCluster(model: Model, { choose }: Operation): Promise<void> {
