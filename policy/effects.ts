@@ -7,7 +7,7 @@ interface Change {
   readonly urn: string;
   readonly type: string;
   readonly name: string;
-  readonly op: string;
+  readonly op: "create" | "update" | "replace" | "delete" | "unknown";
 }
 
 /** The fields of `pulumi preview --json` that are used here. */
