@@ -1,4 +1,4 @@
-import { equal, match, ok } from "assert/strict";
+import { equal, match, notDeepEqual, ok } from "assert/strict";
 import { setTimeout as sleep } from "timers/promises";
 import { useCluster } from "../support/local/cluster";
 
@@ -19,7 +19,12 @@ describe("an agent that starts while most servers are unreachable", function () 
   it("still joins if its list of servers is mostly outdated", async () => {
     await cluster.stopNode("agent-1");
     const node = cluster.node("agent-1");
-    const files = node.files.map((file) => ({ ...file, content: file.content.replace(/\.0\.1([23])"/g, '.0.9$1"') }));
+    const { prefix } = cluster;
+    const files = node.files.map((file) => ({
+      ...file,
+      content: file.content.replace(`"${prefix}.12"`, `"${prefix}.92"`).replace(`"${prefix}.13"`, `"${prefix}.93"`),
+    }));
+    notDeepEqual(files, node.files);
 
     const readLog = startAgent({ ...node, files });
 
