@@ -49,7 +49,7 @@ def run_checks(reporter: Reporter, saved: dict, is_heartbeat_due: bool) -> bool:
 
     reporter.report(local, check_disk(config))
 
-    # While all is well, one write a minute is enough, and keeps the Raft log small.
+    # While the cluster is healthy, one write a minute is enough, and keeps the Raft log small.
     leader = find_leader(config)
     shared, works = open_shared_store(reporter, is_heartbeat_due or bool(failed_runs)) if leader else (None, False)
     if leader:

@@ -62,7 +62,9 @@ export function renderBoothookBody(
   const body = [...preamble, ...secretFileLines, ...renderGzipArchive([...publicFileLines, scriptText])];
   if (Buffer.byteLength(body.join("\n")) <= maxBodySize) return body;
 
-  const minifiedFileLines = files.map(minifyFile).flatMap(renderStagedFile);
+  // Similar files compress better next to each other.
+  const sortedFiles = files.toSorted((a, b) => (a.path < b.path ? -1 : 1));
+  const minifiedFileLines = sortedFiles.map(minifyFile).flatMap(renderStagedFile);
   const setupText = stripComments(`${preamble.join("\n")}\n`);
   return renderDenseArchive([minifyShell(setupText), ...minifiedFileLines, minifyShell(scriptText)]);
 }

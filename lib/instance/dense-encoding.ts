@@ -7,8 +7,8 @@ interface Lzma {
   decompress(bytes: Uint8Array): string | number[];
 }
 
-/** Higher levels take twice as long, and save about 20 bytes. */
-const compressionLevel = 1;
+/** The lowest level whose dictionary holds the whole script. Higher ones are slower, and save next to nothing. */
+const compressionLevel = 2;
 
 /** Where the header of the .lzma format holds the uncompressed size. */
 const sizeField = { start: 5, end: 13 };
@@ -21,11 +21,11 @@ const blockBytes = 9;
 const blockDigits = 11;
 
 /** Decodes one line from stdin, as `decodeDense` does. Runs on Python 3.6 and later, and has no single quotes. */
-export const pythonDecoder = `import lzma, sys
-text = input().encode()
-blocks = [text[i:i+11] for i in range(0, len(text), 11)]
-data = [sum((c-33) * 94**i for i, c in enumerate(b)).to_bytes(len(b)*9//11, "little") for b in blocks]
-sys.stdout.buffer.write(lzma.decompress(b"".join(data)))`;
+export const pythonDecoder = `import lzma, re, sys
+data = b""
+for block in re.findall(b".{1,11}", input().encode()):
+ data += sum((c-33) * 94**i for i, c in enumerate(block)).to_bytes(len(block)*9//11, "little")
+sys.stdout.buffer.write(lzma.decompress(data))`;
 
 export function encodeDense(text: string): string {
   const compressed = Buffer.from(loadLzma().compress(Buffer.from(text), compressionLevel));

@@ -19,16 +19,22 @@ export function minifyShell(script: string): string {
   return script.replace(/(-c '\n[^']*')|^ +/gm, "$1");
 }
 
-/** Indents by one space instead of four, and removes the annotations of one-line function signatures. */
+/** Indents by one space. Removes annotations of one-line signatures, repeated imports and spaces around punctuation. */
 function minifyPython(source: string): string {
   const annotation = /(?<=\w): \w+(\[[^\]]*\]+)?(?=[,)]| =)| -> .*(?=:$)/g;
+  const stringOrSpace = /("(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*')|(?<=[^\w\s]) +|(?<=\S) +(?=[^\w\s"'])/g;
 
   return source
     .replace(/^ *def .*:$/gm, (signature) => signature.replace(annotation, ""))
+    .replace(/^from typing import .*/gm, "from typing import *")
+    .replace(/^(import|from) .*\n/gm, (line, _, offset: number, text: string) =>
+      text.indexOf(line) < offset ? "" : line,
+    )
+    .replace(stringOrSpace, "$1")
     .replace(/^( {4})+/gm, (indentation) => " ".repeat(indentation.length / 4));
 }
 
-/** Removes comments. One on the first line stays, because units.ts uses it to restart the watchdog. */
+/** Removes blank lines and comments. One on the first line stays: units.ts uses it to restart the watchdog. */
 function minifyUnit(unit: string): string {
-  return unit.replace(/\n#.*/g, "");
+  return unit.replace(/\n(#.*|(?=\n))/g, "");
 }

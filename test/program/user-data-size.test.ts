@@ -26,14 +26,14 @@ function createConfig(length: number): Config {
 }
 
 /** Five servers with a bucket and alerts. */
-function createLargestConfig(): Config {
+function createLargestConfig(base = stackConfig("prod-servers")): Config {
   const alerts = {
     webhookUrl: `https://oapi.dingtalk.com/robot/send?access_token=${hash("token")}`,
     signingSecret: `SEC${hash("secret")}`,
     heartbeatUrl: `https://heartbeat.example/${hash("check")}`,
     manualUrl: "https://wiki.example.com/platform/consul",
   };
-  const config = { ...stackConfig("prod-servers"), "consul:alerts": JSON.stringify(alerts) };
+  const config = { ...base, "consul:alerts": JSON.stringify(alerts) };
 
   editConfigBlock(config, "servers", (block) => {
     const nodes = block.nodes as { address: string }[];
@@ -63,6 +63,13 @@ describe("the size of the servers' user data", () => {
       ok(userData.length <= 28 * 1024, `${userData.length} bytes`);
       ok(Object.values(tags).every(({ length }) => length <= 128));
     }
+  });
+
+  it("has room in that case for 4 KB of extraConfig that does not compress", async () => {
+    const config = { ...createLargestConfig(createConfig(4096)), ...rotation };
+    const { servers } = await renderProd(config, createMockProviders());
+
+    equal(servers.filter(({ userData }) => userData.length <= userDataLimit).length, 5);
   });
 
   it("is checked for a rotation in an offline preview, before one starts", async () => {

@@ -15,14 +15,14 @@ function parseShell(script: string): string {
   return execFileSync("bash", [], { input: `parsed() {\n${script}\n}\ndeclare -f parsed`, encoding: "utf8" });
 }
 
-/** Returns the syntax tree without the annotations of functions. */
+/** Returns the syntax tree without the annotations of functions, their imports, and repeated statements at the top. */
 function parsePython(source: string): string {
   const program = `import ast, sys
 tree = ast.parse(sys.stdin.buffer.read())
 for node in ast.walk(tree):
     if isinstance(node, ast.arg): node.annotation = None
     if isinstance(node, ast.FunctionDef): node.returns = None
-print(ast.dump(tree))`;
+print(*dict.fromkeys(ast.dump(node) for node in tree.body if getattr(node, "module", "") != "typing"))`;
   return execFileSync("python3", ["-Ic", program], { input: source, encoding: "utf8" });
 }
 
@@ -59,7 +59,7 @@ describe("minifyFile", () => {
 
     const { content } = minifyFile(script);
     equal(parsePython(content), parsePython(script.content));
-    ok(!/^ *def .* -> /m.test(content));
+    ok(!/^ *def .*->/m.test(content));
   });
 
   it("keeps the values of JSON", () => {
