@@ -1,5 +1,6 @@
 import { readFileSync, writeFileSync } from "fs";
 import { parseArgs } from "util";
+import { Change, Operation, operationsBySeverity, StatefulKind } from "./change";
 import { countDeletions, extractContentsDiff } from "./contents";
 import { Effect, listEffects } from "./effects";
 
@@ -24,24 +25,6 @@ interface Step {
   readonly urn: string;
   readonly diffReasons?: readonly string[] | null;
   readonly replaceReasons?: readonly string[] | null;
-}
-
-/** Least to most severe. An unrecognized operation, such as one from a newer CLI, counts as the most severe. */
-const operationsBySeverity = ["create", "update", "delete", "replace", "unknown"] as const;
-
-type Operation = (typeof operationsBySeverity)[number];
-type StatefulKind = "server" | "disk" | "key" | "backup";
-
-/** The planned change to one resource. */
-export interface Change {
-  readonly urn: string;
-  readonly type: string;
-  readonly name: string;
-  readonly op: Operation;
-  /** Names of the properties that cause the change. Values are omitted because they may be secret. */
-  readonly changedProperties: readonly string[];
-  /** The kind of stateful resource that the change destroys, if any. */
-  readonly destroys?: StatefulKind;
 }
 
 /** Resource types whose data or identity is lost if they are recreated. */

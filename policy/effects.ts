@@ -1,14 +1,7 @@
 // What an update does to the running servers and agents. A reviewer cannot tell that from the changed properties.
 
 import { isDeepStrictEqual } from "util";
-
-/** A resource that the preview changes. */
-interface Change {
-  readonly urn: string;
-  readonly type: string;
-  readonly name: string;
-  readonly op: "create" | "update" | "replace" | "delete" | "unknown";
-}
+import type { Change } from "./change";
 
 /** The fields of `pulumi preview --json` that are used here. */
 interface PreviewDigest {

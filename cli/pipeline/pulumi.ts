@@ -1,5 +1,6 @@
 import { join, relative } from "path";
-import { Change, parseChanges } from "../../policy/check-preview";
+import type { Change } from "../../policy/change";
+import { parseChanges } from "../../policy/check-preview";
 import { extractContentsDiff } from "../../policy/contents";
 import { Effect, listEffects } from "../../policy/effects";
 import { rules } from "../../policy/rules";

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from "util";
 import { packaged } from "../../../lib/util/hints";
-import { Change, formatReport } from "../../../policy/check-preview";
+import type { Change } from "../../../policy/change";
+import { formatReport } from "../../../policy/check-preview";
 import { showProgress } from "../../framework/output";
 import { Job, runJob, runTool, ToolResult } from "../../pipeline/job";
 import { listPulumiOptions, LivePreview, runLivePreview } from "../../pipeline/pulumi";
