@@ -5,10 +5,12 @@
 agent_host=${CONFIG_SERVICE_HOST:?} agent_port=${CONFIG_SERVICE_PORT:?}
 started_at=$(date +%s)
 discovery=spring.cloud.consul.discovery
+expiry_field="\"DeregisterCriticalServiceAfter\":\"${SPRING_CLOUD_CONSUL_DISCOVERY_HEALTHCHECKCRITICALTIMEOUT:-72h}\""
 
 # A pod's containers share /dev/shm, which is always writable and outlasts their restarts. Empty files there record:
 #   owned.PORT  a container has registered this port and listened on it itself
 #   http.PORT   the port has responded to HTTP
+#   warned.PORT the startup probe has reported a risky registration
 markers=${CONSUL_POD_HOOK_STATE:-/dev/shm}/consul-hook.${POD_IP:-}
 
 fail() {
@@ -230,7 +232,9 @@ resume_instance() {
   health=$response
 
   case $health in *_service_maintenance*) request PUT "agent/service/maintenance/$id?enable=false" ;; esac
-  case $health in *"unresponsive:$id"*) request PUT "agent/check/deregister/unresponsive:$id" ;; esac
+  for check_id in "unresponsive:$id" "listening:$id"; do
+    case $health in *"$check_id"*) request PUT "agent/check/deregister/$check_id" ;; esac
+  done
   [ "$response" = "$health" ] || request GET "agent/health/service/id/$id" || return
   response_has '^HTTP/1.. 200'
 }
@@ -248,8 +252,7 @@ repair_check_url() {
   url="${url%%://*}://$(printf %s "${url#*://}" | tr -s /)"
   health=$response
   request PUT agent/check/register "$(printf '{"ID":"service:%s","ServiceID":"%s","Name":"%s","HTTP":"%s",%s,%s}' \
-    "$id" "$id" "Service '$name' check" "$url" '"TLSSkipVerify":true,"Interval":"2s"' \
-    "\"DeregisterCriticalServiceAfter\":\"${SPRING_CLOUD_CONSUL_DISCOVERY_HEALTHCHECKCRITICALTIMEOUT:-72h}\"")"
+    "$id" "$id" "Service '$name' check" "$url" '"TLSSkipVerify":true,"Interval":"2s"' "$expiry_field")"
   response=$health
 }
 
@@ -270,18 +273,55 @@ has_unique_id() {
   ! response_has '"Node"'
 }
 
-# Prints what is wrong with a passing Spring instance, whose health is in response.
-print_registration_problem() {
+# Succeeds, and prints the property to remove, if the checks in response would pass after the pod is gone.
+print_missing_check_cause() {
   url=$(print_check_url)
-  if ! response_has '"CheckID"'; then
-    echo "$id has no health check, so it would pass after the pod is gone. Remove $discovery.register-health-check"
-  elif [ "$url" ] && ! names_pod "$url" && ! is_on_node "$url"; then
-    echo "the check of $id queries another host, so it would pass after the pod is gone." \
-      "Remove $discovery.health-check-url"
-  elif ! has_unique_id; then
-    echo "every pod registers as $id, so one replaces another." \
-      "Remove $discovery.instance-id, which is probably set in KV"
+  if ! print_field CheckID | grep -qv '^listening:'; then
+    echo register-health-check
+  else
+    [ "$url" ] && ! names_pod "$url" && ! is_on_node "$url" && echo health-check-url
   fi
+}
+
+# The token cannot change the instance of another application that had this address. The subshell keeps response.
+may_change_instance() (
+  request PUT "agent/service/maintenance/$id?enable=false"
+)
+
+add_port_check() {
+  request PUT agent/check/register "$(printf '{"ID":"listening:%s","ServiceID":"%s","TCP":"%s",%s,%s}' \
+    "$id" "$id" "$POD_IP:$port" '"Name":"The port is open","Interval":"1s","Status":"passing"' "$expiry_field")"
+}
+
+# Adds to warnings what may later go wrong with a passing Spring instance, whose health is in response.
+review_registration() {
+  found=''
+  if property=$(print_missing_check_cause); then
+    add_port_check
+    found="$id does not check the health of this pod, so only its port is checked. Remove $discovery.$property. "
+  fi
+  if ! has_unique_id; then
+    found="${found}Every pod registers as $id, so pods on one node replace each other."
+    found="$found Remove $discovery.instance-id, which is probably set in KV. "
+  fi
+  if [ -z "$found" ] || ! may_change_instance; then return; fi
+
+  warnings=$warnings$found
+  if [ ! -e "$markers.warned.$port" ] && touch "$markers.warned.$port" 2>/dev/null; then has_new_warning=yes; fi
+}
+
+# Callers do find such a pod, so it must start. But the kubelet shows a probe's output only if it fails, so it fails once.
+report_warnings() {
+  [ "$warnings" ] || return 0
+  echo "warning: $warnings" >&2
+  [ "$has_new_warning" ] || return 0
+
+  # The kubelet limits the rate of a pod's events, so this also goes to the container's log.
+  # shellcheck disable=SC3013
+  if [ "${KUBERNETES_SERVICE_HOST:-}" ] && [ /proc/1/ns/mnt -ef /proc/self/ns/mnt ]; then
+    echo "consul-pod-hook: warning: $warnings" 2>/dev/null >>/proc/1/fd/2
+  fi
+  exit 1
 }
 
 # Whether a URL may be that of a host port.
@@ -310,16 +350,17 @@ print_missing_problem() {
     echo "the application has registered the address '$(print_field Address | head -n 1)'." \
       "Remove $discovery.ip-address, $discovery.prefer-ip-address and $discovery.prefer-agent-address"
   else
-    echo "check the application's log and token. With Spring, remove a host from spring.config.import, and check" \
-      "spring.cloud.consul.scheme, spring.cloud.consul.path, $discovery.acl-token, $discovery.service-name," \
-      "$discovery.register, and any property that has enabled: false"
+    echo "if the application has started, check its log and token. With Spring, remove a host from" \
+      "spring.config.import, and check spring.cloud.consul.scheme, spring.cloud.consul.path, $discovery.acl-token," \
+      "$discovery.service-name, $discovery.register, and any property that has enabled: false"
   fi
 }
 
 # Maintenance mode and a passing TTL check outlast a container, so a restarted one must listen before either counts.
 check_startup() {
   list_instances || fail "cannot query the Consul agent at $agent_host:$agent_port"
-  dashed_ip=$(printf %s "$POD_IP" | tr .: --) closed='' problem='' passing='' listed=$instances instances=''
+  dashed_ip=$(printf %s "$POD_IP" | tr .: --) listed=$instances instances=''
+  closed='' problem='' passing='' warnings='' has_new_warning=''
 
   for instance in $listed; do
     parse_instance "$instance"
@@ -346,6 +387,7 @@ check_startup() {
   done
 
   [ "$passing" ] || fail "Consul has no passing instance at $POD_IP: ${problem:-$closed$(print_missing_problem)}"
+  report_warnings
 }
 
 # Sets passing or problem. One instance is enough, because the others may be from the address's previous owner.
@@ -358,14 +400,10 @@ check_instance() {
     return
   fi
 
-  if [ "$client" = spring ]; then
-    found=$(print_registration_problem)
-    [ "$found" ] && problem=$found && return
-  fi
-  # The token cannot change another application's instance.
-  if [ -z "$own_ids" ] && ! request PUT "agent/service/maintenance/$id?enable=false"; then return; fi
+  if [ -z "$own_ids" ] && ! may_change_instance; then return; fi
 
   passing=yes
+  if [ "$client" = spring ]; then review_registration; fi
   if has_spring_heartbeat && ! is_http_port; then
     ping_instance 3
     if [ "$reply" ]; then touch "$markers.http.$port" 2>/dev/null; fi

@@ -29,7 +29,7 @@ interface Container {
 
 describe("the hooks of an application's pod", function () {
   this.timeout("10m");
-  const cluster = useCluster();
+  const cluster = useCluster({ servers: 1 });
   const { prefix, tempDir: dir } = cluster;
   const processes: Pod[] = [];
   const namespaces: ChildProcess[] = [];
@@ -97,6 +97,9 @@ describe("the hooks of an application's pod", function () {
     };
     return (await Promise.all(["billing", "orders"].map(find))).flat();
   }
+
+  const waitForDiscoverable = (expected: readonly string[]) =>
+    cluster.waitFor("discovery is outdated", async () => deepEqual(await listDiscoverable(), expected));
 
   /** Starts a container that has passed its startup probe. */
   async function startService(name: string, port: number, path?: string): Promise<[Container, Pod]> {
@@ -269,8 +272,6 @@ describe("the hooks of an application's pod", function () {
     }
 
     const rejected = {
-      "discovery.register-health-check": { Check: undefined },
-      "discovery.instance-id": { ID: "orders-8080" },
       "discovery.prefer-agent-address": { Address: "" },
       "springDiscovery: http-check": { Check: { TTL: "1h" } },
     };
@@ -282,22 +283,53 @@ describe("the hooks of an application's pod", function () {
       await rejects((await createContainer()).run("startupProbe"), hasMessage("spring.config.import"));
     });
 
-    it("names the instance-id if a pod on another node has the same", async () => {
+    /** Asserts that the probe names a property, and then lets the pod start. @returns the application's process */
+    async function expectWarning(property: string, overrides: object): Promise<Pod> {
+      const container = await createContainer("http-check");
+      const server = await container.listen(8080);
+      await register("orders", 8080, overrides);
+      await waitForDiscoverable(["orders"]);
+
+      await rejects(container.run("startupProbe"), hasMessage(`Remove spring.cloud.consul.discovery.${property}`));
+      await container.run("startupProbe");
+
+      deepEqual(await listDiscoverable(), ["orders"]);
+      return server;
+    }
+
+    it("warns about a constant instance-id", () => expectWarning("instance-id", { ID: "orders-8080" }));
+
+    it("warns about an instance-id that a pod on another node has too", async () => {
       const other = { ID: "orders-01", Name: "orders", Address: `${prefix}.99`, Port: 8080 };
       await cluster.api("server-1").put("agent/service/register", other);
 
-      await rejects(probe({ ID: other.ID }), hasMessage("discovery.instance-id"));
+      await expectWarning("instance-id", { ID: other.ID });
     });
 
-    it("names the health-check-url if it is another host's", async () => {
-      const container = await createContainer("http-check");
-      await container.listen(8080);
-      const url = `http://${cluster.node("server-1").address}:8500/v1/status/leader`;
-      await register("orders", 8080, { Check: { HTTP: url, Interval: "1s" } });
+    it("checks the port of an instance that has no check", async () => {
+      const server = await expectWarning("register-health-check", { Check: undefined });
 
-      await cluster.waitFor("it is not named", () =>
-        rejects(container.run("startupProbe"), hasMessage("another host")),
-      );
+      await server.stop("SIGKILL");
+      await waitForDiscoverable([]);
+    });
+
+    it("checks the port of an instance whose check queries another host", async () => {
+      const url = `http://${cluster.node("server-1").address}:8500/v1/status/leader`;
+      const server = await expectWarning("health-check-url", { Check: { HTTP: url, Interval: "1s" } });
+
+      await server.stop("SIGKILL");
+      await waitForDiscoverable([]);
+    });
+
+    it("replaces the port check of a dead pod that had the same ID", async () => {
+      const overrides = { ID: "orders-only", Check: undefined };
+      await (await expectWarning("register-health-check", overrides)).stop("SIGKILL");
+      await waitForDiscoverable([]);
+
+      address = `${prefix}.${++lastOctet}`;
+      await rejects(probe(overrides), hasMessage("warning: "));
+
+      deepEqual(await listDiscoverable(), ["orders"]);
     });
 
     it("accepts a random ID", () => probe({ ID: "orders-5f0c2a9be1d34c77" }));
@@ -372,7 +404,7 @@ describe("the hooks of an application's pod", function () {
     // Last, because the servers stay down.
     it("lets the application start while the servers are down", async () => {
       const env = { CONFIG_SERVICE_HOST: cluster.node("agent-1").address, CONFIG_SERVICE_PORT: "8500" };
-      for (const name of ["server-1", "server-2", "server-3"]) await cluster.kill(name);
+      await cluster.kill("server-1");
 
       const start = Date.now();
       await runHook("initContainer", env);

@@ -74,7 +74,7 @@ describe("Spring's property metadata", function () {
 
 describe("a Spring service with settings of its own", function () {
   this.timeout(1_800_000);
-  const cluster = useCluster();
+  const cluster = useCluster({ servers: 1 });
   const { prefix, tempDir: dir } = cluster;
   let pod: Pod | undefined;
   let address: string;
@@ -196,10 +196,13 @@ describe("a Spring service with settings of its own", function () {
     ok(await isDiscoverable());
   });
 
-  it("is told to remove an instance-id in KV that every pod would share", async function () {
+  it("is told to remove an instance-id in KV that every pod would share, and still starts", async function () {
     await cluster.api("server-1").put("kv/config/application/data", `${discovery}.instance-id: orders\n`);
 
-    await waitForRejection(await start(this, "5.0", "heartbeat", []), `${discovery}.instance-id`);
+    const env = await start(this, "5.0", "heartbeat", []);
+
+    await waitForRejection(env, `${discovery}.instance-id`);
+    await waitForStartup(env);
   });
 
   it("is accepted with a random instance-id in KV", async function () {
