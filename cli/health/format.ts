@@ -104,11 +104,13 @@ function formatVoters({ voters, servers }: Status): string {
 
   const ownVoters = servers.filter(({ role }) => role === "leader" || role === "voter");
   const down = ownVoters.filter((server) => !isRunning(server)).length;
+  const silent = ownVoters.filter((server) => isRunning(server) && !server.responds).length;
   // Legacy servers, unmanaged peers, and lost servers whose name the leader does not know.
   const others = voters - ownVoters.length;
 
   let text = `${ownVoters.length} of ${servers.length}`;
   if (down > 0) text += ` (${down} down)`;
+  if (silent > 0) text += ` (${silent} not responding)`;
   if (others > 0) text += `, and ${others} ${others === 1 ? "other" : "others"}`;
   return text;
 }

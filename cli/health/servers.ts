@@ -15,6 +15,8 @@ export interface ServerStatus {
   /** ID of the instance, pod or process. */
   readonly id: string;
   readonly state: string;
+  /** Whether Consul has responded on that host. */
+  readonly responds: boolean;
   /** "unknown" if no server reports this one as a Raft peer. */
   readonly role: "leader" | "voter" | "non-voter" | "unknown";
   readonly version: string | undefined;
@@ -42,8 +44,9 @@ export interface ServersReport {
   readonly problems: readonly Finding[];
 }
 
-export function evaluateServers(stack: Stack, queried: readonly QueriedServer[], now: Date): ServersReport {
+export function evaluateServers(stack: Stack, found: readonly QueriedServer[], now: Date): ServersReport {
   const { settings } = stack;
+  const queried = found.map((server) => preferRestartToReboot(server, stack));
   const samples = getLatestSamples(queried);
   const servers = queried.map((server) =>
     buildServerStatus(server, samples.at(-1), checkSafeToStop(server.name, queried, settings), now),
@@ -66,6 +69,14 @@ export function evaluateServers(stack: Stack, queried: readonly QueriedServer[],
       ...withRunbook(formatDocsPath("runbooks/server-down.md"), findStaleSkips(queried, stack)),
     ],
   };
+}
+
+/** An instance that still runs commands needs no reboot, which would also bypass the quorum gate. */
+function preferRestartToReboot(server: QueriedServer, stack: Stack): QueriedServer {
+  if (stack.settings.servers?.platform !== "ecs" || getSamples(server.view).length === 0) return server;
+
+  const restartCommand = formatCommand("server", `restart ${server.name} ${formatStackOptions(stack)}`);
+  return { ...server, host: { ...server.host, restartCommand } };
 }
 
 /** Returns the latest sample of each server that can reach a leader. The leader's own sample comes last. */
@@ -104,7 +115,7 @@ function formatWithFix(reason: Blocker): string {
 }
 
 function buildServerStatus(
-  { name, host, facts }: QueriedServer,
+  { name, host, view, facts }: QueriedServer,
   sample: Sample | undefined,
   safeToStop: ServerStatus["mayGoDown"],
   now: Date,
@@ -115,6 +126,7 @@ function buildServerStatus(
     // The released JSON has the reason in this field.
     id: host.missingReason ?? host.id,
     state: host.status,
+    responds: getSamples(view).some(({ leader }) => leader !== null),
     role: getRaftRole(name, sample),
     version: facts?.version ?? sample?.health?.Servers.find(({ Name }) => Name === name)?.Version,
     certificate: certificateExpires && toExpiration(`certificate of ${name}`, certificateExpires, now),

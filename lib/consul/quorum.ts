@@ -314,7 +314,7 @@ function checkSelfReport({ name, view }: Server, servers: readonly Server[]): Bl
   for (const sample of getSamples(view)) {
     const state = sample.self?.state ?? "";
     if (state !== "Leader" && state !== "Follower") {
-      problems.push({ server: name, message: `is in Raft state ${state}` });
+      problems.push({ server: name, message: `is in Raft state ${state || "unknown"}` });
     }
 
     if (lagsBehindLeader(sample)) {

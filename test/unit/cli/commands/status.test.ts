@@ -382,6 +382,16 @@ describe("evaluating the status of a deployment", () => {
     );
   });
 
+  it("counts a voter whose Consul has stopped, and suggests a restart instead of a reboot", () => {
+    const sample: Overrides["sample"] = (sample, name) => {
+      if (name === "consul-2") Object.assign(sample, { leader: null, health: null, raft: null, self: null });
+    };
+    const text = formatStatus(evaluateHealth(stack, buildResults({ sample }), now).status);
+
+    match(text, /^Voters +3 of 3 \(1 not responding\)$/m);
+    match(text, /^- consul-2 .* restart it: `npm run server -- restart consul-2 --stack prod`$/m);
+  });
+
   it("names a leader that its followers cannot reach, and does not blame them", () => {
     const evaluate = (...followers: string[]) => {
       const sample: Overrides["sample"] = (sample, name) => {
