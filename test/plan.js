@@ -46,7 +46,6 @@ const table = {
   "e2e/runbooks": { tier: "full" },
   "e2e/dev-stack": { tier: "ci" },
   "e2e/existing-servers": { tier: "ci" },
-  "e2e/agent-pods": { tier: "ci" },
 
   "system/agent-rollout-large": { tier: "full", needs: ["kubernetes"], alone: true },
   "system/machine-day-two": { tier: "full", needs: ["machines", "pulumi"] },

@@ -8,6 +8,7 @@ import { consulNamespace, waitUntilCorrect } from "../support/e2e/testbed";
 import { expectVerified, listChecks } from "../support/e2e/verify";
 import { appNamespace, deployExample, deployWorkload, ordersConfig } from "../support/e2e/workload";
 import { isFullRun, itInFullRun } from "../support/runner/scope";
+import { defineAgentPodTests } from "./dev-stack/agent-pods";
 
 const [server, agent] = ["consul-server-0", "daemonset/consul-agent"];
 
@@ -23,16 +24,18 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
   const listFiles = async (pod: string, pattern: string): Promise<string[]> =>
     (await dev.exec(pod, "sh", "-c", `cd /consul && stat -L -c '%n %a %g' ${pattern}`)).trim().split("\n");
 
+  const removeWorkload = () => cluster.kubectl.run(["delete", "daemonsets,deployments", "--all", "-n", appNamespace]);
+
   it("deploys in one update, after which pods on every node find each other", async () => {
-    await stacks.up("dev");
+    await dev.up({ "consul:logLevel": "info" });
 
     await dev.consul("kv", "put", ordersConfig.key, ordersConfig.value);
     await cluster.kubectl.restart("kube-system", "deployment/coredns");
     await Promise.all([deployWorkload(cluster.kubectl), deployExample(cluster.kubectl)]);
     await waitUntilCorrect(cluster);
 
-    // The probes use much CPU, and only the full run needs them again.
-    if (!isFullRun) await cluster.kubectl.run(["delete", "daemonset/probe", "-n", appNamespace, "--wait=false"]);
+    // It uses much CPU, and only the full run needs it again.
+    if (!isFullRun) await removeWorkload();
   });
 
   it("has no changes in the next preview", async () => {
@@ -172,5 +175,11 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     await cluster.kubectl.waitForRollout(consulNamespace, "statefulset/consul-server");
     const value = await dev.consul("kv", "get", "before-power-loss");
     assert.equal(value, "kept\n");
+  });
+
+  // Last, because it leaves two nodes without their agent.
+  describe("an agent's pod", () => {
+    before(removeWorkload);
+    defineAgentPodTests(() => dev);
   });
 });

@@ -1,31 +1,31 @@
 import type { V1DaemonSet, V1Pod } from "@kubernetes/client-node";
 import { doesNotMatch, equal, match, ok, rejects } from "assert/strict";
 import { execFileSync } from "child_process";
-import { deriveAgentNodeId } from "../../lib/consul/config/node-config";
-import { formatKeyring } from "../../lib/consul/config/gossip";
-import { withTimeout } from "../../lib/util/poll";
-import { DevStack, useDevStack } from "../support/e2e/dev-stack";
-import { isPodReady } from "../support/e2e/kubectl";
-import { KubeNode } from "../support/e2e/node";
-import { consulNamespace } from "../support/e2e/testbed";
-import { eventually } from "../support/harness/health";
+import { deriveAgentNodeId } from "../../../lib/consul/config/node-config";
+import { formatKeyring } from "../../../lib/consul/config/gossip";
+import { withTimeout } from "../../../lib/util/poll";
+import { DevStack } from "../../support/e2e/dev-stack";
+import { isPodReady } from "../../support/e2e/kubectl";
+import { KubeNode } from "../../support/e2e/node";
+import { consulNamespace } from "../../support/e2e/testbed";
+import { eventually } from "../../support/harness/health";
 
-// An agent's probes and its data directory. Each test continues from the state that the previous one left.
+// A part of dev-stack.test.ts: an agent's probes and its data directory. Each test continues from the state that the
+// previous one left.
 
 const dataDir = "/var/lib/consul-agent";
 
 const countRestarts = ({ status }: V1Pod): number => status?.containerStatuses?.[0]?.restartCount ?? 0;
 
-describe("an agent's pod", () => {
+export function defineAgentPodTests(getStack: () => DevStack): void {
   let dev: DevStack;
   let node: KubeNode;
   let otherNode: KubeNode;
   let token: string;
 
-  useDevStack(async (created) => {
-    dev = created;
+  before(async () => {
+    dev = getStack();
     [, otherNode, node] = dev.cluster.nodes;
-    await dev.up({ "consul:apps": undefined, "consul:logLevel": "info" });
     token = await dev.readOutput("managementToken");
   });
 
@@ -62,9 +62,9 @@ describe("an agent's pod", () => {
       600,
     );
 
-  const waitForCatalog = (hasOrders: boolean) =>
+  const waitForCatalog = (hasLedger: boolean) =>
     eventually("the catalog is outdated", async () =>
-      equal(/^orders$/m.test(await dev.consul("catalog", "services")), hasOrders),
+      equal(/^ledger$/m.test(await dev.consul("catalog", "services")), hasLedger),
     );
 
   /** The DaemonSet avoids virtual nodes. */
@@ -94,7 +94,7 @@ describe("an agent's pod", () => {
   }
 
   it("stops without leaving, and restarts as the same node with its services", async () => {
-    await put("agent/service/register", { Name: "orders" });
+    await put("agent/service/register", { Name: "ledger" });
     await waitForCatalog(true);
 
     await restartAgent(async () => {
@@ -103,7 +103,7 @@ describe("an agent's pod", () => {
     });
 
     equal(await sh("cat /consul/data/node-id"), deriveAgentNodeId(node.name));
-    match(await get("agent/services"), /"consul-members".*"orders"/);
+    match(await get("agent/services"), /"consul-members".*"ledger"/);
     await waitForMember("alive");
   });
 
@@ -128,7 +128,7 @@ describe("an agent's pod", () => {
     await restartAgent(copyData, otherNode);
 
     equal(await sh("cat /consul/data/node-id", otherNode), deriveAgentNodeId(otherNode.name));
-    doesNotMatch(await get("agent/services", otherNode), /orders/);
+    doesNotMatch(await get("agent/services", otherNode), /ledger/);
   });
 
   it("keeps its node ID and is not locked out after a restart without its data", async () => {
@@ -254,4 +254,4 @@ describe("an agent's pod", () => {
       });
     });
   });
-});
+}
