@@ -44,6 +44,8 @@ export interface Figures {
   readonly emptySeconds: number;
   /** Seconds in which a lookup returned an address that does not respond. */
   readonly deadSeconds: number;
+  /** The same without DNS, whose answers are cached. */
+  readonly deadHttpSeconds: number;
 }
 
 /** Returns a node's samples that started at or after `since`, in order. */
@@ -68,8 +70,8 @@ export function summarize(samples: readonly Sample[]): Figures {
   const missing = new Set([...listMissing(samples, "dns"), ...listMissing(samples, "http")]);
 
   const isEmpty = ({ dns, http }: Sample) => dns.error === "ENOTFOUND" || http.addresses?.length === 0;
-  const hasDead = ({ dns, http, instances }: Sample) =>
-    [...(dns.addresses ?? []), ...(http.addresses ?? [])].some((address) => instances[address] === null);
+  const hasDead = (sample: Sample, kind: "dns" | "http") =>
+    (sample[kind].addresses ?? []).some((address) => sample.instances[address] === null);
 
   return {
     samples: samples.length,
@@ -82,7 +84,8 @@ export function summarize(samples: readonly Sample[]): Figures {
     failedStarts: count(({ start }) => start?.error !== undefined),
     missingSeconds: missing.size * secondsPerSample,
     emptySeconds: count(isEmpty) * secondsPerSample,
-    deadSeconds: count(hasDead) * secondsPerSample,
+    deadSeconds: count((sample) => hasDead(sample, "dns") || hasDead(sample, "http")) * secondsPerSample,
+    deadHttpSeconds: count((sample) => hasDead(sample, "http")) * secondsPerSample,
   };
 }
 
@@ -128,6 +131,7 @@ export function combine(all: readonly Figures[]): Figures {
     missingSeconds: max("missingSeconds"),
     emptySeconds: max("emptySeconds"),
     deadSeconds: max("deadSeconds"),
+    deadHttpSeconds: max("deadHttpSeconds"),
   };
 }
 

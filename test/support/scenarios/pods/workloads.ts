@@ -4,7 +4,7 @@ import { images } from "../../e2e/images";
 import { KubeNode } from "../../e2e/node";
 import { deploySpringJar, findJavaHome } from "../../e2e/spring-jar";
 import { findLeader, runConsul, Testbed } from "../../e2e/testbed";
-import { appNamespace, buildPendingPod, buildStockContainer, deployStock } from "../../e2e/workload";
+import { appNamespace, buildPendingPod, buildStockContainer, deployStock, StockContainer } from "../../e2e/workload";
 import { callAgent, deregister, killStock, listRegistrations } from "./registrations";
 import { ClusterEvent, expectDiscoverable, expectNoImpact, timeUntil } from "./scenario";
 
@@ -12,6 +12,12 @@ import { ClusterEvent, expectDiscoverable, expectNoImpact, timeUntil } from "./s
 async function findStockNode({ kubectl, nodes: [, second, third] }: Testbed): Promise<KubeNode> {
   const pods = await kubectl.listPods(appNamespace, "app=stock");
   return pods.some(({ spec }) => spec?.nodeName === third.name) ? third : second;
+}
+
+/** Not a rolling update, which loses the registrations if the pods have Spring's defaults. */
+async function recreateStock({ kubectl, deployment }: Testbed, changes: Partial<StockContainer> = {}): Promise<void> {
+  await kubectl.run(["delete", "deployment/stock", "-n", appNamespace, "--cascade=foreground"]);
+  await deployStock(kubectl, { ...buildStockContainer(deployment), ...changes });
 }
 
 export const nodePowerFailure: ClusterEvent = {
@@ -68,7 +74,7 @@ export const springJarRollout: ClusterEvent = {
   core: false,
   appliesTo: ({ deployment }) => deployment.springDiscovery !== "none" && findJavaHome() !== undefined,
   prepare: deploySpringJar,
-  cleanUp: ({ kubectl, deployment }) => deployStock(kubectl, buildStockContainer(deployment)),
+  cleanUp: recreateStock,
 };
 
 /** Removes a node's pod without letting it reach its agent. Its replacement starts elsewhere. @returns its address */
@@ -105,10 +111,14 @@ async function countContainerRestarts({ kubectl }: Testbed, selector: string): P
   return statuses.reduce((sum, { restartCount }) => sum + restartCount, 0);
 }
 
+/** Like a JVM, it needs a while to open its port again. Otherwise it would be back before any check could notice. */
+const restartSlowly = "mkdir /dev/shm/started || sleep 25; exec node /workload/stock.js";
+
 export const crashedContainer: ClusterEvent = {
   name: "A container crashes, and restarts",
-  // The kubelet delays a container's second restart.
-  prepare: ({ kubectl }) => kubectl.restart(appNamespace, "deployment/stock"),
+  // New pods, because the kubelet delays a container's second restart.
+  prepare: (testbed) => recreateStock(testbed, { command: ["sh", "-c", restartSlowly] }),
+  cleanUp: recreateStock,
   async inject(testbed) {
     await killStock(await findStockNode(testbed));
 
@@ -116,7 +126,10 @@ export const crashedContainer: ClusterEvent = {
     return { targets: { "the container restarts": seconds !== undefined } };
   },
   targets: expectDiscoverable,
-  limits: ({ deadSeconds }) => [["seconds for which the dead instance is served", deadSeconds, 5]],
+  limits: ({ deadSeconds, deadHttpSeconds }) => [
+    ["seconds for which Consul serves the dead instance", deadHttpSeconds, 5],
+    ["the same with the 5 s for which DNS answers are cached", deadSeconds, 10],
+  ],
 };
 
 export const hungService: ClusterEvent = {
