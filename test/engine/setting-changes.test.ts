@@ -2,11 +2,12 @@
 // live cluster is followed where its error is tested: gate.skip in ecs-servers and lost-server, the namespace in
 // cluster-changes, the cache in node-cache, and tokens, migration and contents in the local suite.
 import { deepEqual, match, ok } from "assert/strict";
-import { cpSync, existsSync } from "fs";
+import { cpSync, existsSync, writeFileSync } from "fs";
 import { Project, requirePulumi } from "../support/engine/project";
 import { expectRejection } from "../support/engine/rejection";
 import { applyChange, Change, listHarmfulDeletions, Resource, turnOffs } from "../support/program/setting-changes";
 import { guardedChanges } from "../support/program/setting-classes";
+import { useCleanups } from "../support/runner/cleanup";
 
 type Stack = "prod" | "dev";
 
@@ -65,10 +66,18 @@ const procedures: Readonly<Record<string, readonly Step[]>> = {
   ],
 };
 
+/** The guard of server pods tells clusters apart by their kubeconfig. The fake provider connects to neither. */
+const kubeconfig = JSON.stringify({
+  clusters: ["test", "other"].map((name, i) => ({ name, cluster: { server: `https://127.0.0.1:${i + 1}` } })),
+  contexts: ["test", "other"].map((name) => ({ name, context: { cluster: name, user: "admin" } })),
+  users: [{ name: "admin", user: {} }],
+});
+
 for (const stack of ["prod", "dev"] as const) {
   describe(`changing the settings of the deployed ${stack} stack`, function () {
     this.timeout(900_000);
     let project: Project;
+    const defer = useCleanups();
 
     const listStatePaths = (): string[] => [project.backend, project.regionFile, project.stackFile].filter(existsSync);
 
@@ -104,7 +113,9 @@ for (const stack of ["prod", "dev"] as const) {
     before(async function () {
       await requirePulumi(this);
       project = new Project(stack);
+      defer(() => project.remove());
       project.useFakeServers();
+      if (stack === "dev") writeFileSync(project.envVars.KUBECONFIG ?? "", kubeconfig);
       project.editConfig((config) => applyChange(config, { environment: "staging", cluster: { context: "test" } }));
 
       await project.expectSuccess(`pulumi stack init ${stack} && ${project.up}`);
@@ -115,8 +126,6 @@ for (const stack of ["prod", "dev"] as const) {
     afterEach(() => {
       for (const path of listStatePaths()) cpSync(`${path}.deployed`, path, { recursive: true });
     });
-
-    after(() => (project as Project | undefined)?.remove());
 
     for (const change of turnOffs[stack]) {
       it(`deletes nothing that is needed to turn off ${Object.keys(change).join(", ")}`, () => runStep([change]));
