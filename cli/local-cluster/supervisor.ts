@@ -64,11 +64,10 @@ export function loopbackConfig(prefix: string, servers = 3, agents = 3): Record<
  * others.
  * @throws if the cluster fails to start; no process is left running
  */
-export async function startCluster(options: ClusterOptions, progress: Progress = () => undefined): Promise<Cluster> {
+export async function startCluster(options: ClusterOptions, progress?: Progress): Promise<Cluster> {
   const cluster = new Cluster(options);
   try {
-    for (const step of cluster.steps()) await step.run(progress);
-    await cluster.waitForGossip();
+    await cluster.boot(progress);
     return cluster;
   } catch (error) {
     await cluster.stop();
@@ -112,6 +111,12 @@ export class Cluster {
       { title: "Start the agents", run: () => this.startAgents() },
       { title: "Wait for the agents to sync with the catalog", run: () => this.waitForCatalogSync().then(() => "") },
     ];
+  }
+
+  /** Runs all steps, and waits until every node sees all the others. */
+  async boot(progress: Progress = () => undefined): Promise<void> {
+    for (const step of this.steps()) await step.run(progress);
+    await this.waitForGossip();
   }
 
   /** The nodes declared by the latest run of the program: servers first, then agents. */

@@ -2,17 +2,18 @@ import { doesNotMatch, equal, match } from "assert/strict";
 import { findClusterId, parseState } from "../../cli/deployment/state";
 import { Project, requirePulumi } from "../support/engine/project";
 import { updateRegion } from "../support/engine/region";
+import { useCleanups } from "../support/runner/cleanup";
 
 describe("servers that have lost all their disks", function () {
   this.timeout(900_000);
   let project: Project;
+  const defer = useCleanups();
 
   before(async function () {
     await requirePulumi(this);
     project = new Project("prod-servers");
+    defer(() => project.remove());
   });
-
-  after(() => (project as Project | undefined)?.remove());
 
   it("are reported by every update until the data is back", async () => {
     const region = project.useFakeServers();

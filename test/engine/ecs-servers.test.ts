@@ -4,6 +4,7 @@ import { Project, requirePulumi } from "../support/engine/project";
 import { detachDisk, drainLog, readRegion, setInstanceStatus, updateRegion } from "../support/engine/region";
 import { eventually } from "../support/harness/health";
 import { describeInFullRun, itInFullRun } from "../support/runner/scope";
+import { useCleanups } from "../support/runner/cleanup";
 
 // Deploys prod-servers to a fake region. These tests cover the order in which the engine, the quorum gate's hooks and
 // the provider change servers, and recovery from a killed `up`.
@@ -14,18 +15,18 @@ const servers = ["consul-1", "consul-2", "consul-3"];
 describe("the prod-servers stack on ECS", function () {
   this.timeout(1_800_000); // mostly for the tests that kill and resume `up`
   let project: Project;
+  const defer = useCleanups();
   let region: string;
   let upDurationMs = 0;
 
   before(async function () {
     await requirePulumi(this);
     project = new Project("prod-servers");
+    defer(() => project.remove());
     region = project.useFakeServers();
     project.editConfig((config) => (config["consul:gate"] = { waitMinutes: 1 }));
     await project.expectSuccess("pulumi stack init prod-servers");
   });
-
-  after(() => (project as Project | undefined)?.remove());
 
   const setConfig = (path: string, value: string) =>
     project.expectSuccess(`pulumi config set -s prod-servers --path '${path}' ${value}`);

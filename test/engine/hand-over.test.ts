@@ -5,6 +5,7 @@ import { readRegion, setInstanceStatus, updateRegion } from "../support/engine/r
 import { expectRejection, repairState } from "../support/engine/rejection";
 import { itInFullRun } from "../support/runner/scope";
 import { applyChange, Change } from "../support/program/setting-changes";
+import { useCleanups } from "../support/runner/cleanup";
 
 /** A change, and its error. CI runs one of each kind of guard. */
 const rejections: Readonly<Record<string, readonly [change: Change, error: RegExp, scope?: "full"]>> = {
@@ -55,6 +56,7 @@ const rejections: Readonly<Record<string, readonly [change: Change, error: RegEx
 describe("a change that would delete an object in use", function () {
   this.timeout(900_000);
   let project: Project;
+  const defer = useCleanups();
   let deployed: Buffer;
 
   const configure = (settings: object): void => project.editConfig((config) => Object.assign(config, settings));
@@ -64,6 +66,7 @@ describe("a change that would delete an object in use", function () {
   before(async function () {
     await requirePulumi(this);
     project = new Project("prod-servers");
+    defer(() => project.remove());
     project.useFakeServers();
     configure({
       "consul:environment": "staging",
@@ -80,7 +83,6 @@ describe("a change that would delete an object in use", function () {
   });
 
   afterEach(() => writeFileSync(project.stackFile, deployed));
-  after(() => (project as Project | undefined)?.remove());
 
   for (const [name, [change, error, scope]] of Object.entries(rejections)) {
     (scope === "full" ? itInFullRun : it)(`is rejected before anything changes: ${name}`, async () => {

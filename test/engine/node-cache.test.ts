@@ -1,9 +1,11 @@
 import { doesNotMatch, match } from "assert/strict";
 import { Project, requirePulumi } from "../support/engine/project";
+import { useCleanups } from "../support/runner/cleanup";
 
 describe("removing the node-local cache", function () {
   const cacheUrn = /DaemonSet::consul-cache/;
   let project: Project;
+  const defer = useCleanups();
 
   const readState = (): Promise<string> => project.expectSuccess("pulumi stack export");
   const setCache = (cache: object | undefined): void =>
@@ -12,12 +14,11 @@ describe("removing the node-local cache", function () {
   before(async function () {
     await requirePulumi(this);
     project = new Project("dev");
+    defer(() => project.remove());
     project.useFakeServers();
     setCache({ enabled: true });
     await project.expectSuccess(`pulumi stack init dev && ${project.up}`);
   });
-
-  after(() => (project as Project | undefined)?.remove());
 
   it("fails the preview and the update while the cache is advertised", async () => {
     const error = /would remove the node-local cache .* advertise: false/;

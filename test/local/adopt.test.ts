@@ -13,6 +13,7 @@ import { resolveTestedConsul, testedVersion } from "../support/runner/consul-bin
 import { eventually } from "../support/harness/health";
 import { reservePrefix } from "../support/local/addresses";
 import { runCommand } from "../support/cli/run-command";
+import { useCleanups } from "../support/runner/cleanup";
 
 // Runs `adopt` against manually configured servers (docs/contributing/test-coverage.md): one cluster with gossip encryption and ACLs, and
 // one without any security. Also covers servers that respond late, never respond, or are not Consul.
@@ -28,7 +29,7 @@ const insecure = [1, 2, 3].map((n) => `${insecurePrefix}.${n}`);
 describe("npm run adopt", function () {
   this.timeout(300_000);
   let directory: string;
-  const cleanups: (() => unknown)[] = [];
+  const defer = useCleanups();
 
   /** Runs the command in this process and captures its output. */
   async function adopt(args: readonly string[], environment: Record<string, string> = {}) {
@@ -55,7 +56,7 @@ describe("npm run adopt", function () {
 
   before(async () => {
     directory = mkdtempSync(join(tmpdir(), "consul-adopt-"));
-    cleanups.push(() => rmSync(directory, { recursive: true, force: true }));
+    defer(() => rmSync(directory, { recursive: true, force: true }));
     const consul = await resolveTestedConsul();
 
     const startServer = (address: string, peers: readonly string[], overrides: object) => {
@@ -79,7 +80,7 @@ describe("npm run adopt", function () {
         dataDirectory,
         join(dataDirectory, "log"),
       );
-      cleanups.push(() => node.terminate("SIGKILL"));
+      defer(() => node.terminate("SIGKILL"));
     };
 
     const acl = { enabled: true, default_policy: "deny", tokens: { initial_management: managementToken } };
@@ -102,9 +103,6 @@ describe("npm run adopt", function () {
     const api = new Api(`http://${secured[0] ?? ""}:8500`, managementToken);
     await api.put("acl/policy", { Name: "open", Rules: 'service "orders" { policy = "write" }' });
     await api.put("acl/token/00000000-0000-0000-0000-000000000002", { Policies: [{ Name: "open" }] });
-  });
-  after(async () => {
-    for (const step of cleanups.reverse()) await step();
   });
 
   it("reports an insecure cluster, and writes stack files without overwriting them", async () => {
@@ -169,7 +167,7 @@ describe("npm run adopt", function () {
   /** Starts an HTTP server that is not Consul. @returns its address */
   async function serve(listener: RequestListener): Promise<string> {
     const server = createServer(listener).listen(0, "127.0.0.1");
-    cleanups.push(() => (server.closeAllConnections(), server.close()));
+    defer(() => (server.closeAllConnections(), server.close()));
     await new Promise((listening) => server.once("listening", listening));
     return `127.0.0.1:${(server.address() as AddressInfo).port}`;
   }

@@ -1,17 +1,13 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { rmSync, writeFileSync } from "fs";
 import { join } from "path";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import type { AlertConfig } from "../../lib/alerts/alerts";
 import { operationLockKey } from "../../lib/consul/lock/operation-lock";
 import { findPython, runAlertScript } from "../support/local/alert-script";
 import { eventually } from "../support/harness/health";
 import { createCertificate } from "../support/fixtures/legacy-pki";
-import { reservePrefix } from "../support/local/addresses";
 import { WebhookReceiver } from "../support/fakes/webhook-receiver";
-
-const prefix = reservePrefix();
+import { useCluster } from "../support/local/cluster";
 
 const day = 86_400;
 
@@ -19,13 +15,14 @@ const day = 86_400;
 describe("alerts from the servers", function () {
   this.timeout(600_000);
   const python = findPython();
-  const directory = mkdtempSync(join(tmpdir(), "consul-alerts-"));
+  // The clock jumps, so an election or a late contact on a busy host would count as lasting for minutes.
+  const cluster = useCluster({ config: { "consul:raftMultiplier": "5" } });
+  const { prefix, tempDir: directory } = cluster;
   const names = ["server-1", "server-2", "server-3"];
   const receiver = new WebhookReceiver();
   const layout = { tokenFile: join(directory, "token"), certificateFile: "", caFile: "" };
   const percentFree: Record<string, number> = {};
   const clockErrors: Record<string, number> = { "server-1": -45, "server-3": -90 };
-  let cluster: Cluster;
   let now = Math.round(Date.now() / 1000);
   let getSettings: (server: string) => Partial<AlertConfig>;
   let failedUnits: string[];
@@ -74,16 +71,12 @@ describe("alerts from the servers", function () {
   }
 
   before(async function () {
-    this.timeout(3_600_000); // the first run builds Consul
     if (python === "") {
       console.error("skipped: python3 is not on PATH");
       this.skip();
     }
 
     await receiver.listen();
-    // The clock jumps, so an election or a late contact on a busy host would count as lasting for minutes.
-    const config = { ...loopbackConfig(prefix, 3, 1), "consul:raftMultiplier": "5" };
-    cluster = await startCluster({ dir: join(directory, "cluster"), config });
     const autopilot = await cluster.api("server-3").get<object>("operator/autopilot/configuration");
     await cluster
       .api("server-3")
@@ -99,11 +92,7 @@ describe("alerts from the servers", function () {
     receiver.heartbeats = 0;
   });
 
-  after(async () => {
-    receiver.close();
-    await (cluster as Cluster | undefined)?.stop();
-    rmSync(directory, { recursive: true, force: true });
-  });
+  after(() => receiver.close());
 
   it("sends only heartbeats from a healthy cluster, each after a write that changes no data", async () => {
     const api = cluster.api("server-3");

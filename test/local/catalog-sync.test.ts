@@ -1,29 +1,24 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { execFile } from "child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
+import { readFileSync, writeFileSync } from "fs";
 import { connect, IncomingHttpHeaders } from "http2";
-import { tmpdir } from "os";
 import { join } from "path";
 import { promisify } from "util";
 import { parse, parseAllDocuments } from "yaml";
 import { Api, ApiError } from "../../cli/local-cluster/api";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
 import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applications";
 import { ports } from "../../lib/consul/config/node-config";
 import { readApiScript } from "../../lib/consul/scripts";
 import { apps } from "../../settings/apps";
-import { useCleanups } from "../support/runner/cleanup";
-import { reservePrefix } from "../support/local/addresses";
 import { queryDns } from "../support/local/dns-client";
+import { useCluster } from "../support/local/cluster";
 
 // Replays the API calls of HashiCorp's catalog sync, taken from the consul-k8s 1.9.11 source, against a real cluster
 // with the token from examples/catalog-sync. The sync itself does not run: the Go module proxy does not serve its
 // module.
 
-const prefix = reservePrefix();
 const token = "0de50000-0000-4000-8000-0000000000e1";
-const addresses = [11, 12, 13].map((last) => `${prefix}.${last}`);
 const read = (file: string) => readFileSync(join(programDir, "examples/catalog-sync", file), "utf8");
 
 /** Reads the example's consul:apps entry from its README. */
@@ -89,32 +84,25 @@ const watch = "serverdiscovery.ServerDiscoveryService/WatchServers";
 
 describe("the API calls of HashiCorp's catalog sync", function () {
   this.timeout(120_000);
-  const dir = mkdtempSync(join(tmpdir(), "consul-catalog-sync-"));
   const { env, flags } = readContainer();
   const node = flags["consul-node-name"] ?? "";
-  let cluster: Cluster;
+  const cluster = useCluster({
+    config: { "consul:datacenter": env.CONSUL_DATACENTER ?? "" },
+    serverSettings: { grpc: true },
+  });
+  const { prefix, tempDir: dir } = cluster;
+  const addresses = [11, 12, 13].map((last) => `${prefix}.${last}`);
   let ca = "";
   /** A server's API with the sync's token. The real sync uses HTTPS; the test uses the server's loopback address. */
   let sync: Api;
-  const defer = useCleanups();
 
   before(async () => {
-    const config = loopbackConfig(prefix, 3, 1);
-    config["consul:datacenter"] = env.CONSUL_DATACENTER ?? "";
-    const servers = JSON.parse(config["consul:servers"] ?? "") as object;
-    config["consul:servers"] = JSON.stringify({ ...servers, grpc: true });
-    cluster = await startCluster({ dir: join(dir, "cluster"), config });
-    defer(() => cluster.stop());
     ca = cluster.node("server-1").files.find(({ path }) => path.endsWith("/ca.pem"))?.content ?? "";
 
     const grant = { name: "catalog-sync", rules: buildAppRules(readAppEntry()), secrets: [token] };
     await cluster.applyAcl(buildGrantObjects({ project: "consul", stack: "test" }, [grant]));
     sync = cluster.api("server-1", token);
     await cluster.waitFor("the token has not propagated", () => sync.get("acl/token/self"));
-  });
-
-  after(() => {
-    rmSync(dir, { recursive: true, force: true });
   });
 
   /** Builds the catalog registration that the sync sends for an endpoint of a Kubernetes Service. */

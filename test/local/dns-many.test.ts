@@ -13,7 +13,6 @@ describe("DNS for a service with 200 instances", function () {
   const all = Array.from({ length: 200 }, (_, i) => `10.0.1.${i + 1}`).sort();
   const agent = { address: `${prefix}.21`, port: ports.dns };
   const coreDns = { address: `${prefix}.53`, port: coreDnsPort };
-  const cleanups: (() => unknown)[] = [];
 
   before(async function () {
     this.timeout(1_800_000); // may build CoreDNS and Consul
@@ -27,9 +26,6 @@ describe("DNS for a service with 200 instances", function () {
     await cluster.waitFor("not all instances resolve", async () =>
       deepEqual(addresses(await queryDns(agent, name, "A", "tcp")), all),
     );
-  });
-  after(async () => {
-    for (const step of cleanups.reverse()) await step();
   });
 
   const addresses = ({ answers }: Reply) =>

@@ -8,6 +8,7 @@ import { ports } from "../../lib/consul/config/node-config";
 import { useCluster } from "../support/local/cluster";
 import { coreDnsPort, startCoreDns } from "../support/local/coredns";
 import { queryDns, Reply } from "../support/local/dns-client";
+import { useCleanups } from "../support/runner/cleanup";
 
 /** Runs a real CoreDNS with the stub domain in front of a real agent. */
 describe("DNS for pods", function () {
@@ -22,7 +23,7 @@ describe("DNS for pods", function () {
 
     // A fake upstream resolver, which CoreDNS uses for all other names.
     const upstream = createSocket("udp4");
-    cleanups.push(() => upstream.close());
+    defer(() => upstream.close());
     upstream.on("message", (message, from) => {
       const { id, questions } = decode(message);
       const name = questions?.[0]?.name ?? "";
@@ -33,15 +34,11 @@ describe("DNS for pods", function () {
     upstream.bind(15_354, `${prefix}.54`);
     await once(upstream, "listening");
 
-    cleanups.push(await startCoreDns(cluster.tempDir, resolver.address, `${prefix}.21`, `${prefix}.54:15354`));
+    defer(await startCoreDns(cluster.tempDir, resolver.address, `${prefix}.21`, `${prefix}.54:15354`));
     await cluster.waitFor("CoreDNS is not responding", async () => void (await queryDns(resolver, "www.example.com")));
   });
 
-  // Each setup step registers its own cleanup, so a failed setup leaves nothing behind.
-  const cleanups: (() => unknown)[] = [];
-  after(async () => {
-    for (const step of cleanups.reverse()) await step();
-  });
+  const defer = useCleanups();
 
   const register = (name: string) =>
     cluster.api("agent-1").put("agent/service/register", { Name: name, Port: 8080, Address: "10.0.0.9" });

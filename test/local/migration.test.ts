@@ -17,6 +17,7 @@ import { Application } from "../support/local/application";
 import { resolveService } from "../support/local/dns-client";
 import { eventually } from "../support/harness/health";
 import { LegacyCluster } from "../support/local/legacy-cluster";
+import { useCleanups } from "../support/runner/cleanup";
 
 const prefix = reservePrefix();
 const legacyServers = [1, 2, 3].map((n) => ({ name: `aly-consul-0${n}`, address: `${prefix}.${n}` }));
@@ -57,7 +58,7 @@ describe("migrating a legacy cluster with ACLs and gossip encryption", function 
   let directory: string;
   let cluster: Cluster;
   let legacy: LegacyCluster;
-  const cleanups: (() => unknown)[] = [];
+  const defer = useCleanups();
 
   /** The node whose agent is being replaced. Only lookups on this node may fail. */
   let replacing: string | undefined;
@@ -70,7 +71,7 @@ describe("migrating a legacy cluster with ACLs and gossip encryption", function 
   before(async function () {
     this.timeout(1_800_000);
     directory = mkdtempSync(join(tmpdir(), "consul-migration-"));
-    cleanups.push(() => rmSync(directory, { recursive: true, force: true }));
+    defer(() => rmSync(directory, { recursive: true, force: true }));
     cluster = new Cluster({
       dir: join(directory, "new"),
       config: {
@@ -80,7 +81,7 @@ describe("migrating a legacy cluster with ACLs and gossip encryption", function 
         "consul:migration": JSON.stringify({ servers: legacyServers.map(({ address }) => address) }),
       },
     });
-    cleanups.push(() => cluster.stop());
+    defer(() => cluster.stop());
     // The first two steps run the program and find the Consul binary. They start no nodes.
     for (const step of cluster.steps().slice(0, 2)) await step.run(logToStderr);
 
@@ -97,7 +98,7 @@ describe("migrating a legacy cluster with ACLs and gossip encryption", function 
       },
       client: { ...legacyConfig, acl: buildAclConfig({ agent: legacyAgentToken }) },
     });
-    cleanups.push(() => legacy.stop());
+    defer(() => legacy.stop());
     for (const { name } of legacyServers) legacy.start(name);
     const api = legacyApi();
     await cluster.waitFor("the legacy servers have no leader", async () => match(await api.get("status/leader"), /:/));
@@ -137,10 +138,6 @@ describe("migrating a legacy cluster with ACLs and gossip encryption", function 
     ]);
   });
 
-  after(async () => {
-    for (const step of cleanups.reverse()) await step();
-  });
-
   const anonymousApi = (address: string) => new Api(`http://${address}:${ports.http}`);
   const listInstances = (service: string) =>
     cluster.api("server-1").get<{ ServiceID: string }[]>(`catalog/service/${service}`);
@@ -173,7 +170,7 @@ describe("migrating a legacy cluster with ACLs and gossip encryption", function 
         }
       };
       const load = new LoadGenerator(100, lookUp, { clients: 1 });
-      cleanups.push(() => load.stop());
+      defer(() => load.stop());
     }
   }
 

@@ -5,7 +5,6 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { promisify } from "util";
 import { parse } from "yaml";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { findOnPath } from "../../cli/tools/consul-binary";
 import { logToStderr } from "../../cli/tools/progress";
 import { buildTool } from "../../hack/tools/build";
@@ -14,10 +13,10 @@ import { ports } from "../../lib/consul/config/node-config";
 import { stableJson } from "../../lib/consul/node";
 import { supportsConfigKey } from "../../lib/consul/config/versioned-keys";
 import { extractSection } from "../support/docs/documents";
-import { reservePrefix } from "../support/local/addresses";
 import { queryDns } from "../support/local/dns-client";
 import { takeSnapshot } from "../support/local/snapshots";
 import { describeInFullRun } from "../support/runner/scope";
+import { useCluster } from "../support/local/cluster";
 
 const monitoring = join(__dirname, "..", "..", "monitoring");
 const readMonitoringFile = (name: string) => readFileSync(join(monitoring, name), "utf8");
@@ -86,24 +85,10 @@ describe("alerting rules and dashboard", function () {
 
 describeInFullRun("metrics of a real cluster", function () {
   this.timeout(600_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-metrics-"));
-  let cluster: Cluster;
-
-  before(async function () {
-    this.timeout(3_600_000); // the first run builds Consul
-    const config = loopbackConfig(reservePrefix(), 3, 2);
-    // Local servers do not get the file from lib/consul/config/host-metrics.ts. Versions without the key omit it.
-    const servers = JSON.parse(config["consul:servers"] ?? "") as object;
-    const extraConfig = { telemetry: { enable_host_metrics: true } };
-    config["consul:servers"] = JSON.stringify({ ...servers, extraConfig });
-
-    cluster = await startCluster({ dir: join(directory, "cluster"), config });
-  });
-
-  after(async () => {
-    await cluster.stop();
-    rmSync(directory, { recursive: true, force: true });
-  });
+  // Local servers do not get the file from lib/consul/config/host-metrics.ts. Versions without the key omit it.
+  const extraConfig = { telemetry: { enable_host_metrics: true } };
+  const cluster = useCluster({ agents: 2, serverSettings: { extraConfig } });
+  const directory = cluster.tempDir;
 
   /** Returns the value of each series, keyed by its name and labels. */
   async function scrape(node: string, path = "agent/metrics?format=prometheus"): Promise<Map<string, number>> {

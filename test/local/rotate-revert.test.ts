@@ -8,12 +8,14 @@ import { runOnHost } from "../../lib/transport/transport";
 import { Project } from "../support/engine/project";
 import { reservePrefix } from "../support/local/addresses";
 import { CliResult, LocalProject, readStackFileAt, startCli, superviseProject } from "../support/local/local-project";
+import { useCleanups } from "../support/runner/cleanup";
 
 const prefix = reservePrefix();
 
 describe("rotate, followed by a reverted stack file or a restart", function () {
   this.timeout(900_000);
   let local: LocalProject;
+  const defer = useCleanups();
   /** The stack file before the first rotation. */
   let original: string;
 
@@ -22,8 +24,8 @@ describe("rotate, followed by a reverted stack file or a restart", function () {
     original = readStackFileAt(project, prefix).replace(/^.*agent-[23].*\n/gm, "");
     writeFileSync(project.stackFile, original);
     local = await superviseProject(project, "local");
+    defer(() => local.stop());
   });
-  after(() => (local as LocalProject | undefined)?.stop());
 
   const run = (...args: string[]): Promise<CliResult> => startCli(local.project, ...args, "--stack", "local").result;
   const rotate = (...args: string[]): Promise<string> => local.run("rotate", ...args, "--stack", "local");

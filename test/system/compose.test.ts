@@ -9,6 +9,7 @@ import { promisify } from "util";
 import { parse } from "yaml";
 import { generateComposeProject } from "../../cli/commands/compose/generate";
 import { readConfigWithTestedVersion, resolveTestedConsul } from "../support/runner/consul-binary";
+import { useCleanups } from "../support/runner/cleanup";
 
 const run = promisify(execFile);
 
@@ -65,19 +66,15 @@ describe("the Compose project", function () {
   let directory: string;
   let project: Project;
   let token: string;
-  const cleanups: (() => unknown)[] = [];
+  const defer = useCleanups();
 
   before(async function () {
     this.timeout(1_800_000);
     directory = mkdtempSync(join(tmpdir(), "consul-compose-"));
-    cleanups.push(() => rmSync(directory, { recursive: true, force: true }));
+    defer(() => rmSync(directory, { recursive: true, force: true }));
     await generateComposeProject(join(directory, "project"), "172.28.5", readConfigWithTestedVersion("local"));
     project = parse(readFileSync(join(directory, "project/compose.yaml"), "utf8").replaceAll("$$", "$")) as Project;
     token = readFileSync(join(directory, "project/secrets/acl-management-token"), "utf8").trim();
-  });
-
-  after(async () => {
-    for (const cleanup of cleanups.reverse()) await cleanup();
   });
 
   describe("in simulated containers", () => {
@@ -99,7 +96,7 @@ describe("the Compose project", function () {
       consul = await resolveTestedConsul();
       writeFileSync(join(directory, "container.sh"), containerScript);
       network = spawn("unshare", ["--net", "sleep", "infinity"], { stdio: "ignore" });
-      cleanups.push(() => network.kill("SIGKILL"));
+      defer(() => network.kill("SIGKILL"));
       const readNetworkNamespace = (pid: number | string) => readlinkSync(`/proc/${pid}/ns/net`);
       while (readNetworkNamespace(network.pid ?? 0) === readNetworkNamespace("self")) await sleep(20);
       await runInNetwork("ip", "link", "set", "lo", "up");
@@ -264,7 +261,7 @@ describe("the Compose project", function () {
         this.skip();
       }
 
-      cleanups.push(() => compose("down", "--volumes"));
+      defer(() => compose("down", "--volumes"));
       await compose("up", "--wait");
       const leader = await fetch("http://127.0.0.1:8500/v1/status/leader").then((response) => response.text());
       match(leader, /172\.28\.5\.1\d:8300/);

@@ -28,6 +28,7 @@ import {
   withManagementToken,
 } from "../support/system/prod-servers";
 import { patchVersion, pickNewerVersion } from "../support/system/versions";
+import { useCleanups } from "../support/runner/cleanup";
 
 // In-place updates of the servers of Pulumi.prod.yaml. The rollout of `pulumi up` probes and updates machines that were
 // booted by cloud-init, as it does through Cloud Assistant.
@@ -82,6 +83,7 @@ describe("in-place updates of running servers", function () {
   const settings = { "consul:downloadMirror": `http://${mirrorAddress}/consul` };
   const providers = createMockProviders();
   let network: Network;
+  const defer = useCleanups();
   let machines: Machine[];
   let server1: Machine;
   let server2: Machine;
@@ -169,6 +171,7 @@ describe("in-place updates of running servers", function () {
 
     const consul = readFileSync(await resolveTestedConsul());
     network = await createNetwork({ vswitches: getProdVswitches() });
+    defer(() => network.destroy());
     checksums[version] = network.mirror.publish(version, consul);
     checksums[newer] = network.mirror.publish(newer, patchVersion(consul, version, newer));
 
@@ -193,9 +196,8 @@ describe("in-place updates of running servers", function () {
     cloud.metadataUpdate = "at once";
     warnings.length = 0;
   });
-  after(async () => {
+  after(() => {
     Object.assign(pulumi.log, { info, warn });
-    await (network as Network | undefined)?.destroy();
   });
 
   it("only probes the servers if nothing changed", async () => {

@@ -24,6 +24,7 @@ import {
   renderProd,
   withManagementToken,
 } from "../support/system/prod-servers";
+import { useCleanups } from "../support/runner/cleanup";
 
 // Runs the runbooks' procedures for lost instances and disks. The commands are read from the pages, and each is simulated
 // on test machines as the cloud, Pulumi or a server's shell would run it. An unrecognized command fails the test.
@@ -45,6 +46,7 @@ describe("the runbooks for lost instances and disks", function () {
   this.timeout("10m");
   const version = testedVersion;
   let network: Network;
+  const defer = useCleanups();
   let sha256 = "";
   const machines: Machine[] = [];
   let cloud: MachineCloud;
@@ -160,6 +162,7 @@ describe("the runbooks for lost instances and disks", function () {
     Object.assign(pulumi.log, { info: ignore, warn: ignore });
 
     network = await createNetwork({ vswitches: getProdVswitches() });
+    defer(() => network.destroy());
     const consul = await resolveTestedConsul();
     sha256 = network.mirror.publish(version, readFileSync(consul));
     for (const { name, address } of (await render()).servers) {
@@ -171,9 +174,8 @@ describe("the runbooks for lost instances and disks", function () {
     await up();
     await putKey("old");
   });
-  after(async () => {
+  after(() => {
     Object.assign(pulumi.log, { info, warn });
-    await (network as Network | undefined)?.destroy();
   });
 
   it("recreates a deleted instance with its existing disk", async () => {

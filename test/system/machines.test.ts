@@ -22,6 +22,7 @@ import {
   withManagementToken,
 } from "../support/system/prod-servers";
 import { patchVersion, pickNewerVersion } from "../support/system/versions";
+import { useCleanups } from "../support/runner/cleanup";
 
 // Boots the servers of Pulumi.prod.yaml from exactly the user data that the program renders, with keys, certificates
 // and tokens generated as the real providers would. The tests share one cluster and depend on their order.
@@ -54,6 +55,7 @@ describe("servers booted from the program's user data", function () {
   // This suite verifies downloads against the mirror's SHA256SUMS. The other machine suites set consul:downloadSha256.
   const settings = { "consul:downloadMirror": `https://${mirrorAddress}/consul`, "consul:downloadSha256": "" };
   let network: Network;
+  const defer = useCleanups();
   let servers: RenderedServer[];
   let machines: Machine[];
   let disks: Disk[];
@@ -84,6 +86,7 @@ describe("servers booted from the program's user data", function () {
 
     const consul = readFileSync(await resolveTestedConsul());
     network = await createNetwork({ vswitches: getProdVswitches() });
+    defer(() => network.destroy());
     network.mirror.publish(version, consul);
     network.mirror.publish(newer, patchVersion(consul, version, newer));
 
@@ -92,10 +95,6 @@ describe("servers booted from the program's user data", function () {
     machines = [];
     for (const server of servers) machines.push(await network.createMachine(server));
     [server1, server2, server3] = machines as [Machine, Machine, Machine];
-  });
-
-  after(async function () {
-    await (network as Network | undefined)?.destroy();
   });
 
   it("forms a cluster unattended, with disks attached after boot as on ECS", async () => {

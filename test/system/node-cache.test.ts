@@ -1,22 +1,17 @@
 import assert from "assert/strict";
 import { spawn } from "child_process";
 import { once } from "events";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { gunzipSync } from "zlib";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { ports } from "../../lib/consul/config/node-config";
 import { cachePort } from "../../lib/node-cache/config";
 import { eventually, listNodeNames } from "../support/harness/health";
-import { reservePrefix } from "../support/local/addresses";
 import { itInFullRun } from "../support/runner/scope";
 import { compareWithAgent } from "../support/system/cache-differential";
 import { requireMachines } from "../support/system/machines-available";
 import { callCache, Reply, RunningCache, startCache } from "../support/system/node-cache";
-
-const prefix = reservePrefix();
+import { useCleanups } from "../support/runner/cleanup";
+import { useCluster } from "../support/local/cluster";
 
 const lookups = [
   "health/service/consul?passing",
@@ -28,8 +23,9 @@ const lookups = [
 const key = "kv/config/orders/data";
 
 describe("the node-local cache, in front of Consul", function () {
-  let directory: string | undefined;
-  let cluster: Cluster;
+  const cluster = useCluster({ agents: 2 });
+  const { prefix } = cluster;
+  const defer = useCleanups();
   let cache: RunningCache;
 
   function call(path: string, token = cluster.managementToken, options = {}): Promise<Reply> {
@@ -62,10 +58,9 @@ describe("the node-local cache, in front of Consul", function () {
 
   before(async function () {
     await requireMachines(this);
-    directory = mkdtempSync(join(tmpdir(), "consul-node-cache-"));
-    cluster = await startCluster({ dir: directory, config: loopbackConfig(prefix, 3, 2) });
     const config = { anyAgentIp: cluster.node("agent-2").address, maxAgeSeconds: 3600, keyPrefixes: ["config/"] };
     cache = await startCache(cluster.node("agent-1").address, config);
+    defer(() => cache.stop());
 
     await cluster.api("server-1").put(key, "one");
     await call("query", undefined, {
@@ -73,13 +68,6 @@ describe("the node-local cache, in front of Consul", function () {
       body: '{ "Name": "servers", "Service": { "Service": "consul" } }',
     });
     await cluster.api("server-1").put("acl/policy", { Name: "reader", Rules: 'key_prefix "" { policy = "read" }' });
-  });
-  after(async () => {
-    if (directory === undefined) return;
-
-    await cluster.stop();
-    await cache.stop();
-    rmSync(directory, { recursive: true, force: true });
   });
 
   it("applies the agent's connection limit to each client, and wakes their blocking queries", async () => {

@@ -65,13 +65,10 @@ export class TestCluster extends Cluster {
     return super.nodes.filter(({ name, role }) => !this.hasOneServer || role === "agent" || name === "server-1");
   }
 
-  /** Like `startCluster`. */
-  async boot(): Promise<void> {
+  override async boot(): Promise<void> {
     mkdirSync(this.tempDir, { recursive: true });
     this.consul ||= await resolveTestedConsul();
-
-    for (const step of this.steps()) await step.run(() => undefined);
-    await this.waitForGossip();
+    await super.boot();
   }
 
   /** Passes what the stack's settings do not allow as flags, which outrank the configuration files. */
