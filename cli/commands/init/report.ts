@@ -132,7 +132,8 @@ export function describePipelines({ files, stacks, offlinePreview }: Pipelines):
     offlinePreview
       ? "Pull requests get an offline preview. On GitHub Free, any branch of a private repository can still read secrets."
       : "A pull request's preview can read the management token, so a person must approve it. In a private repository,\n" +
-        "that needs GitHub Enterprise or GitLab Premium. On another plan, write the pipelines with --offline-preview.",
+        "that needs GitHub Enterprise or GitLab Premium. On another plan, delete these files and write them with " +
+        "--offline-preview.",
     `Give the jobs their credentials before you push: ${formatDocsPath("operations/pipelines.md")}`,
   ].join("\n");
 }
