@@ -477,6 +477,8 @@ enable_maintenance() {
 }
 
 drain() {
+  # On a saturated node, every attempt would end before the response.
+  request_seconds=8
   until enable_maintenance; do
     has_elapsed 10 && fail "cannot drain: the Consul agent at $agent_host:$agent_port is unavailable"
     sleep 1

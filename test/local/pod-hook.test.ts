@@ -3,7 +3,9 @@ import { ChildProcess, execFileSync, spawn, spawnSync } from "child_process";
 import { once } from "events";
 import { mkdirSync, mkdtempSync, symlinkSync, writeFileSync } from "fs";
 import { createServer } from "http";
+import { connect, createServer as createTcpServer } from "net";
 import { join } from "path";
+import { pipeline } from "stream";
 import { setTimeout as sleep } from "timers/promises";
 import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applications";
 import { SpringDiscovery } from "../../lib/apps/spring-environment";
@@ -211,6 +213,20 @@ describe("the hooks of an application's pod", function () {
     await cluster.api("agent-1").put(`agent/service/maintenance/${getId("orders", 8080)}?enable=true`);
 
     await container.run("livenessProbe");
+
+    deepEqual(await listDiscoverable(), []);
+  });
+
+  it("drains a service although every response of its agent is slow", async () => {
+    const [container] = await startService("orders", 8080);
+    const slowAgent = createTcpServer((socket) => {
+      const forward = () => pipeline(socket, connect(8500, cluster.node("agent-1").address), socket, () => undefined);
+      setTimeout(forward, 3500);
+    }).listen(8500, address);
+
+    await container
+      .run("preStop", { ...withoutSleep(), CONFIG_SERVICE_HOST: address })
+      .finally(() => slowAgent.close());
 
     deepEqual(await listDiscoverable(), []);
   });
