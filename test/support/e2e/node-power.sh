@@ -16,6 +16,10 @@ for group in $groups; do
   mkdir -p "$group"
   # A v1 cpuset accepts no process until it has CPUs and memory nodes.
   case $group in /sys/fs/cgroup/cpuset/*) for file in cpuset.cpus cpuset.mems; do cat "$group/../$file" >"$group/$file"; done ;; esac
+
+  # With the default weight, all pods of a node together get as much CPU as one Consul process of another test.
+  if [ -e "$group/cpu.shares" ]; then echo 4096 >"$group/cpu.shares"; fi
+  if [ -e "$group/cpu.weight" ]; then echo 400 >"$group/cpu.weight"; fi
 done
 
 # The test process, which reads this script's output, may be gone by the time the node stops.
