@@ -1,7 +1,6 @@
 import { deepEqual, equal, match, ok, throws } from "assert/strict";
 import { execFileSync, spawnSync } from "child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "fs";
-import { tmpdir } from "os";
+import { mkdirSync, readFileSync } from "fs";
 import { join } from "path";
 import { inspectBackend } from "../../cli/commands/init/pipelines/backend";
 import { editStackFile } from "../../cli/project/edit-stack-file";
@@ -9,6 +8,7 @@ import { getStackFileName, listStackNames, readStackFile } from "../../cli/proje
 import { requirePulumi } from "../support/engine/project";
 import { writeFiles } from "../support/project/files";
 import { findToolOrSkip } from "../support/runner/tools";
+import { createTempDir } from "../support/runner/temp-dir";
 
 /** How this program's commands treat each key of Pulumi.yaml. A key with a `*` stands for all keys below it. */
 const projectKeys: Readonly<Record<string, string>> = {
@@ -69,7 +69,7 @@ describe("Pulumi.yaml", function () {
     return requirePulumi(this);
   });
   beforeEach(() => {
-    root = mkdtempSync(join(tmpdir(), "project-file-"));
+    root = createTempDir();
     project = join(root, "project");
     mkdirSync(join(root, "stacks"));
     env = {
@@ -80,7 +80,6 @@ describe("Pulumi.yaml", function () {
       PULUMI_SKIP_UPDATE_CHECK: "true",
     };
   });
-  afterEach(() => rmSync(root, { recursive: true }));
 
   it("has no key in Pulumi's schema that nobody has classified", async function () {
     const keys = listKeys(readProjectSchema(await findToolOrSkip(this, "pulumi")));

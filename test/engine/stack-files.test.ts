@@ -1,16 +1,16 @@
 import { deepEqual, equal, notEqual } from "assert/strict";
 import { spawnSync } from "child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { readStackFile } from "../../cli/project/stack-file";
 import { requirePulumi } from "../support/engine/project";
 import { invalidStackFiles, spellings } from "../support/fixtures/yaml-spellings";
+import { useTempDir } from "../support/runner/temp-dir";
 
 describe("stack file parsing, compared with the Pulumi CLI", function () {
   this.timeout("5m");
-  let directory: string;
+  const directory = useTempDir();
   const pulumi = (...args: string[]) =>
     spawnSync("pulumi", [...args, "--stack", "mine", "--non-interactive"], {
       cwd: directory,
@@ -26,7 +26,6 @@ describe("stack file parsing, compared with the Pulumi CLI", function () {
 
   before(async function () {
     await requirePulumi(this);
-    directory = mkdtempSync(join(tmpdir(), "engine-stack-"));
     for (const name of ["backend", "node_modules/@pulumi"]) mkdirSync(join(directory, name), { recursive: true });
     // Links only the SDK. With the provider packages, the engine would look for their plugins.
     const sdk = "node_modules/@pulumi/pulumi";
@@ -46,9 +45,6 @@ config:
     );
     const { status, stderr } = pulumi("stack", "init");
     equal(status, 0, stderr);
-  });
-  after(() => {
-    if (directory as string | undefined) rmSync(directory, { recursive: true, force: true });
   });
 
   /** Returns the config that the engine passes to a program. */

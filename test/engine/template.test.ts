@@ -1,16 +1,16 @@
 import { deepEqual, equal, match } from "assert/strict";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { parse } from "yaml";
 import { programDir } from "../../cli/project/paths";
 import { useCleanups } from "../support/runner/cleanup";
 import { GitServer } from "../support/engine/git-server";
 import { Project, requirePulumi } from "../support/engine/project";
+import { useTempDir } from "../support/runner/temp-dir";
 
 describe("`pulumi new` with the project template", function () {
   this.timeout(300_000);
-  const directory = mkdtempSync(join(tmpdir(), "template-"));
+  const directory = useTempDir();
   const files = [".gitignore", "Pulumi.yaml", "index.ts", "package.json", "tsconfig.json"];
   let project: Project;
   let gitServer: GitServer;
@@ -22,10 +22,6 @@ describe("`pulumi new` with the project template", function () {
     defer(() => project.remove());
     gitServer = await GitServer.start(directory, "v9.9.9");
     defer(() => gitServer.stop());
-  });
-
-  after(() => {
-    rmSync(directory, { recursive: true });
   });
 
   const createProject = async (name: string, template: string, options = "") => {

@@ -1,11 +1,9 @@
 import { deepEqual, ok } from "assert/strict";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { checkOutOrSkip, Project, requirePulumi } from "../support/engine/project";
 import { drainLog } from "../support/engine/region";
 import { describeInFullRun } from "../support/runner/scope";
+import { useTempDir } from "../support/runner/temp-dir";
 
 // A stack that an earlier release deployed upgrades with a single `pulumi up`. The earlier releases come from the git
 // history. They run with this checkout's node_modules, since they use the same Pulumi versions.
@@ -39,15 +37,10 @@ interface State {
 
 describe("upgrading a stack from an earlier release", function () {
   this.timeout(900_000);
-  let directory: string;
+  const directory = useTempDir();
 
   before(async function () {
     await requirePulumi(this);
-    directory = mkdtempSync(join(tmpdir(), "earlier-"));
-  });
-
-  after(() => {
-    if (directory as string | undefined) rmSync(directory, { recursive: true, force: true });
   });
 
   /** Returns the ID of each stateful resource by URN, and its value, since random resources have no unique ID. */

@@ -1,8 +1,7 @@
 import { deepEqual, doesNotMatch, equal, match } from "assert/strict";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "fs";
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "fs";
 import { createServer, RequestListener } from "http";
 import { AddressInfo } from "net";
-import { tmpdir } from "os";
 import { join } from "path";
 import { createAdoptCommand } from "../../cli/commands/adopt/command";
 import type { Cluster } from "../../cli/commands/adopt/cluster";
@@ -14,6 +13,7 @@ import { eventually } from "../support/harness/health";
 import { reservePrefix } from "../support/local/addresses";
 import { runCommand } from "../support/cli/run-command";
 import { useCleanups } from "../support/runner/cleanup";
+import { useTempDir } from "../support/runner/temp-dir";
 
 // Runs `adopt` against manually configured servers (docs/contributing/test-coverage.md): one cluster with gossip encryption and ACLs, and
 // one without any security. Also covers servers that respond late, never respond, or are not Consul.
@@ -28,7 +28,7 @@ const insecure = [1, 2, 3].map((n) => `${insecurePrefix}.${n}`);
 
 describe("npm run adopt", function () {
   this.timeout(300_000);
-  let directory: string;
+  const directory = useTempDir();
   const defer = useCleanups();
 
   /** Runs the command in this process and captures its output. */
@@ -55,8 +55,6 @@ describe("npm run adopt", function () {
   };
 
   before(async () => {
-    directory = mkdtempSync(join(tmpdir(), "consul-adopt-"));
-    defer(() => rmSync(directory, { recursive: true, force: true }));
     const consul = await resolveTestedConsul();
 
     const startServer = (address: string, peers: readonly string[], overrides: object) => {

@@ -1,7 +1,6 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { execFileSync, spawnSync } from "child_process";
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
 import { delimiter, join } from "path";
 import { scheduledUpdateMessage, versionKeys } from "../../cli/commands/due/history";
 import { programDir } from "../../cli/project/paths";
@@ -10,10 +9,11 @@ import { listVersionWarnings } from "../../lib/consul/versions/advisories";
 import { pinnedVersion } from "../../lib/consul/versions/releases";
 import type { Expiry } from "../../stacks/outputs";
 import { fakePulumi } from "../support/fakes/pulumi";
+import { useTempDir } from "../support/runner/temp-dir";
 
 describe(".ci/maintain", function () {
   this.timeout("5m");
-  let directory: string;
+  const directory = useTempDir();
   let commit: string;
   const git = (...args: string[]) =>
     execFileSync("git", ["-c", "user.name=t", "-c", "user.email=t@example.com", ...args], {
@@ -22,7 +22,6 @@ describe(".ci/maintain", function () {
     }).trim();
 
   before(() => {
-    directory = mkdtempSync(join(tmpdir(), "consul-maintain-"));
     const program = join(directory, "program");
     mkdirSync(join(program, ".ci"), { recursive: true });
     // The CLI is copied, because it takes its own location for the project.
@@ -47,7 +46,6 @@ describe(".ci/maintain", function () {
     commit = git("rev-parse", "HEAD");
     git("commit", "--quiet", "--allow-empty", "-m", "merged since");
   });
-  after(() => rmSync(directory, { recursive: true }));
 
   interface Scenario {
     readonly at?: string;

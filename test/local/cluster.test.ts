@@ -2,10 +2,9 @@ import { deepEqual, equal, match, notDeepEqual, notEqual, ok, rejects, throws } 
 import { execFile, spawnSync } from "child_process";
 import { X509Certificate } from "crypto";
 import { once } from "events";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "fs";
+import { existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "fs";
 import { Agent, get } from "https";
 import { connect } from "net";
-import { tmpdir } from "os";
 import { join } from "path";
 import { connect as tlsConnect } from "tls";
 import { promisify } from "util";
@@ -22,6 +21,7 @@ import { ports } from "../../lib/consul/config/node-config";
 import { readApiScript } from "../../lib/consul/scripts";
 import { eventually } from "../support/harness/health";
 import { reservePrefix } from "../support/local/addresses";
+import { createTempDir, useTempDir } from "../support/runner/temp-dir";
 
 const otherPrefix = reservePrefix();
 
@@ -31,19 +31,17 @@ const isForbidden = (error: unknown) => error instanceof ApiError && error.statu
 
 describe("a local cluster created by the program", function () {
   this.timeout(600_000);
-  let dir: string;
+  const dir = useTempDir();
   let cluster: Cluster;
   const crashes: string[] = [];
 
   before(async function () {
     this.timeout(1_800_000); // may build Consul
-    dir = mkdtempSync(join(tmpdir(), "cluster-"));
     const options = { dir: join(dir, "run"), config, onCrash: (reason: string) => void crashes.push(reason) };
     cluster = await startCluster(options, logToStderr);
   });
   after(async () => {
     await cluster.stop();
-    rmSync(dir, { recursive: true });
     deepEqual(crashes, [], "nodes exited unexpectedly");
   });
 
@@ -396,12 +394,11 @@ describe("consecutive starts in one directory", function () {
   let dir: string;
   let started: Cluster[];
   beforeEach(() => {
-    dir = mkdtempSync(join(tmpdir(), "starts-"));
+    dir = createTempDir();
     started = [];
   });
   afterEach(async () => {
     for (const cluster of started) await cluster.stop();
-    rmSync(dir, { recursive: true, force: true });
   });
   const start = async (directory: string, settings = config, reset = false) => {
     const cluster = await startCluster({ dir: directory, config: settings, reset });

@@ -1,7 +1,6 @@
 import { deepEqual, equal, match, notDeepEqual, ok, rejects } from "assert/strict";
 import { execFile } from "child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { readdirSync, readFileSync, statSync, writeFileSync } from "fs";
 import { join } from "path";
 import { promisify } from "util";
 import { parse } from "yaml";
@@ -9,6 +8,7 @@ import { composeCommand } from "../../cli/commands/compose/command";
 import { pinnedVersion } from "../../lib/consul/versions/releases";
 import { runCommand } from "../support/cli/run-command";
 import { findToolOrSkip } from "../support/runner/tools";
+import { useTempDir } from "../support/runner/temp-dir";
 
 interface Service {
   image: string;
@@ -25,9 +25,7 @@ interface Service {
 
 describe("npm run compose", function () {
   this.timeout(600_000);
-  let directory: string;
-  before(() => (directory = mkdtempSync(join(tmpdir(), "consul-compose-"))));
-  after(() => rmSync(directory, { recursive: true, force: true }));
+  const directory = useTempDir();
 
   const dir = () => join(directory, "project");
   async function runCompose(...args: string[]): Promise<string> {

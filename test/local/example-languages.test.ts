@@ -1,13 +1,14 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { spawnSync } from "child_process";
 import { createHash } from "crypto";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
-import { homedir, tmpdir } from "os";
+import { existsSync, readFileSync, writeFileSync } from "fs";
+import { homedir } from "os";
 import { join } from "path";
 import { parse } from "yaml";
 import { runFixture } from "../../cli/offline/fixtures";
 import { programDir } from "../../cli/project/paths";
 import { exampleOutputs } from "../support/program/example";
+import { useTempDir } from "../support/runner/temp-dir";
 
 // How application stacks in other languages, and plain manifests, consume the Consul stack's outputs.
 
@@ -70,7 +71,7 @@ const config = {
 describe("an application stack in Python", function () {
   this.timeout("5m");
   let python: string;
-  let directory: string;
+  const directory = useTempDir();
 
   before(function () {
     const requirements = read("stack-python/requirements.txt");
@@ -78,7 +79,6 @@ describe("an application stack in Python", function () {
     const cache = process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache");
     const venv = join(cache, "consul-alicloud", `python-${digest}`);
     python = join(venv, "bin/python");
-    directory = mkdtempSync(join(tmpdir(), "consul-python-"));
     if (existsSync(join(venv, "complete"))) return;
 
     const requirementsFile = join(examples, "stack-python/requirements.txt");
@@ -94,7 +94,6 @@ describe("an application stack in Python", function () {
     }
     writeFileSync(join(venv, "complete"), "");
   });
-  after(() => rmSync(directory, { recursive: true, force: true }));
 
   function run(outputs: object) {
     const runner = join(directory, "run.py");

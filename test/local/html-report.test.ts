@@ -1,7 +1,6 @@
 import { deepEqual, equal, ok } from "assert/strict";
 import { execFile } from "child_process";
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "fs";
-import { tmpdir } from "os";
+import { existsSync, readFileSync, rmSync } from "fs";
 import { join } from "path";
 import type { Browser } from "playwright-core";
 import { promisify } from "util";
@@ -17,6 +16,7 @@ import {
   plotServicePropagation,
   plotWriteGaps,
 } from "../../hack/pictures/plots";
+import { useTempDir } from "../support/runner/temp-dir";
 
 const read = (file: string) => readFileSync(join(programDir, file), "utf8");
 
@@ -37,20 +37,16 @@ async function renderAllPlots(): Promise<Chart[]> {
 
 describe("the HTML report, in a real browser", function () {
   this.timeout(300_000);
-  let directory: string;
+  const directory = useTempDir();
   let browser: Browser | undefined;
 
   before(async function () {
-    directory = mkdtempSync(join(tmpdir(), "report-"));
     browser = await openBrowser();
     if (browser) return;
     console.log("      skipped: chromium is not on PATH (Debian: apt-get install chromium)");
     this.skip();
   });
-  after(async () => {
-    await browser?.close();
-    rmSync(directory, { recursive: true, force: true });
-  });
+  after(() => browser?.close());
 
   /** Opens a page. @returns its errors and external requests, measurements of its figures, and its background colour */
   async function inspectPage(file: string, colorScheme: "light" | "dark") {

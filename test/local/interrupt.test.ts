@@ -1,13 +1,13 @@
 import { equal, match, ok } from "assert/strict";
 import { ChildProcess, spawn } from "child_process";
 import { once } from "events";
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from "fs";
-import { tmpdir } from "os";
+import { readdirSync, readFileSync } from "fs";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
 import { reservePrefix } from "../support/local/addresses";
+import { createTempDir } from "../support/runner/temp-dir";
 
 const prefix = reservePrefix();
 
@@ -17,8 +17,7 @@ const exitTimeoutSeconds = 60;
 describe("Ctrl-C", function () {
   this.timeout(600_000);
   let directory: string;
-  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), "interrupt-"))));
-  afterEach(() => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
+  beforeEach(() => (directory = createTempDir()));
 
   /** Starts an npm script. INTERRUPT_TEST in its environment identifies every process that it spawns. */
   function startScript(npmCommand: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {

@@ -1,11 +1,9 @@
 import { equal, ok } from "assert/strict";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
 import { CellResult } from "../support/scenarios/matrix/cell";
 import { allCells, formatCellId, MatrixRunner } from "../../hack/matrix/runner";
 import { buildTool } from "../../hack/tools/build";
 import { resolveTestedConsul } from "../support/runner/consul-binary";
+import { useTempDir } from "../support/runner/temp-dir";
 
 /** A sample of `npm run drill -- matrix` that covers each fault and each outcome, using cells that take seconds. */
 const expectedOutcomes: Readonly<Record<string, CellResult["outcome"] | "done or stopped">> = {
@@ -25,7 +23,7 @@ const expectedOutcomes: Readonly<Record<string, CellResult["outcome"] | "done or
 
 describe("the fault matrix", function () {
   this.timeout("30m");
-  const directory = mkdtempSync(join(tmpdir(), "matrix-"));
+  const directory = useTempDir();
   const matrix = new MatrixRunner(directory, "127.91", () => undefined);
   let cells: ReadonlyMap<string, CellResult>;
 
@@ -39,10 +37,7 @@ describe("the fault matrix", function () {
     cells = new Map(results.map((cell) => [formatCellId(cell), cell]));
   });
 
-  after(async () => {
-    await matrix.stop();
-    rmSync(directory, { recursive: true, force: true });
-  });
+  after(() => matrix.stop());
 
   for (const [name, outcome] of Object.entries(expectedOutcomes)) {
     it(`${name}: ${outcome}`, function () {

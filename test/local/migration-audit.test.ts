@@ -1,7 +1,6 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { execFile } from "child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { writeFileSync } from "fs";
 import { join } from "path";
 import { promisify } from "util";
 import { Api } from "../../cli/local-cluster/api";
@@ -15,6 +14,7 @@ import { reservePrefix } from "../support/local/addresses";
 import { LegacyCluster } from "../support/local/legacy-cluster";
 import { legacyTokens } from "../support/local/tls-migration";
 import { itInFullRun } from "../support/runner/scope";
+import { useTempDir } from "../support/runner/temp-dir";
 
 const prefix = reservePrefix();
 const { management } = legacyTokens;
@@ -22,7 +22,7 @@ const { management } = legacyTokens;
 /** The scripts that inspect a cluster during a migration, against one server with `default_policy = allow`. */
 describe("auditing a cluster that allows by default", function () {
   this.timeout(600_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-migration-audit-"));
+  const directory = useTempDir();
   let legacy: LegacyCluster;
   let api: Api;
   const defer = useCleanups();
@@ -71,10 +71,6 @@ describe("auditing a cluster that allows by default", function () {
 
     await eventually("the server accepts writes", () => register("billing"));
     for (const service of ["orders", "shop-cart", "shop-search", 'say "hi"', "back\\slash"]) await register(service);
-  });
-
-  after(() => {
-    rmSync(directory, { recursive: true, force: true });
   });
 
   it("lists the services that a token may write only because of the default policy", async () => {

@@ -1,11 +1,11 @@
-import { appendFileSync, mkdtempSync, readFileSync, rmSync } from "fs";
-import { tmpdir } from "os";
+import { appendFileSync, mkdtempSync, readFileSync } from "fs";
 import { join } from "path";
 import { resolveTestedConsul } from "../support/runner/consul-binary";
 import { createCertificate, KeyPair, readCertificate, readKey, toWindowsText } from "../support/fixtures/legacy-pki";
 import { reservePrefix } from "../support/local/addresses";
 import { Migration } from "../support/local/migration";
 import { buildTlsConfig, runConsul } from "../support/local/tls-migration";
+import { createTempDir } from "../support/runner/temp-dir";
 
 type Config = Readonly<Record<string, unknown>>;
 
@@ -105,12 +105,11 @@ describe("migrating a cluster with TLS", function () {
   let migration: Migration | undefined;
 
   beforeEach(() => {
-    pki = mkdtempSync(join(tmpdir(), "consul-legacy-pki-"));
+    pki = createTempDir();
   });
 
   afterEach(async () => {
     await migration?.stop();
-    rmSync(pki, { recursive: true, force: true });
   });
 
   for (const [title, createVariant] of Object.entries(variants)) {

@@ -1,7 +1,6 @@
 import { deepEqual, equal, ok, rejects } from "assert/strict";
 import { X509Certificate } from "crypto";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { Api } from "../../cli/local-cluster/api";
 import { useCleanups } from "../support/runner/cleanup";
@@ -16,6 +15,7 @@ import {
   legacyTokens,
   runConsul,
 } from "../support/local/tls-migration";
+import { useTempDir } from "../support/runner/temp-dir";
 
 const prefix = reservePrefix();
 const servers = ["old-1", "old-2", "old-3"];
@@ -26,7 +26,7 @@ const { management, app } = legacyTokens;
 /** Follows docs/operations/migration.md for a cluster from HashiCorp's deployment guide. The tests run in order. */
 describe("migrating a cluster with TLS, gossip encryption and ACLs", function () {
   this.timeout(900_000);
-  const pki = mkdtempSync(join(tmpdir(), "consul-legacy-pki-"));
+  const pki = useTempDir();
   let migration: Migration;
   let legacyTls: { caBundle: string; caKey: string };
   const defer = useCleanups();
@@ -106,10 +106,6 @@ describe("migrating a cluster with TLS, gossip encryption and ACLs", function ()
 
     migration.startApplications("orders", [`${prefix}.21`, `${prefix}.22`], app);
     await migration.assertWritable();
-  });
-
-  after(() => {
-    rmSync(pki, { recursive: true, force: true });
   });
 
   it("1. the new servers join with certificates from the legacy CA, and no legacy node changes", async () => {

@@ -1,6 +1,5 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
-import { mkdirSync, mkdtempSync, renameSync, rmSync } from "fs";
-import { tmpdir } from "os";
+import { mkdirSync, renameSync } from "fs";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { createSmokeTests } from "../../cli/commands/start/smoke-tests";
@@ -18,6 +17,7 @@ import { resolveService } from "../support/local/dns-client";
 import { eventually } from "../support/harness/health";
 import { LegacyCluster } from "../support/local/legacy-cluster";
 import { useCleanups } from "../support/runner/cleanup";
+import { useTempDir } from "../support/runner/temp-dir";
 
 const prefix = reservePrefix();
 const legacyServers = [1, 2, 3].map((n) => ({ name: `aly-consul-0${n}`, address: `${prefix}.${n}` }));
@@ -55,7 +55,7 @@ const intruder = { name: "intruder", address: `${prefix}.31` };
 /** Follows docs/operations/migration.md on a real cluster. The tests run in order. */
 describe("migrating a legacy cluster with ACLs and gossip encryption", function () {
   this.timeout(900_000);
-  let directory: string;
+  const directory = useTempDir();
   let cluster: Cluster;
   let legacy: LegacyCluster;
   const defer = useCleanups();
@@ -70,8 +70,6 @@ describe("migrating a legacy cluster with ACLs and gossip encryption", function 
 
   before(async function () {
     this.timeout(1_800_000);
-    directory = mkdtempSync(join(tmpdir(), "consul-migration-"));
-    defer(() => rmSync(directory, { recursive: true, force: true }));
     cluster = new Cluster({
       dir: join(directory, "new"),
       config: {

@@ -1,8 +1,7 @@
 import { deepEqual, equal, match, rejects } from "assert/strict";
 import { ChildProcessByStdio, execFile, execFileSync, spawn } from "child_process";
 import { once } from "events";
-import { mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { writeFileSync } from "fs";
 import { join } from "path";
 import { createInterface } from "readline";
 import { Readable } from "stream";
@@ -11,18 +10,18 @@ import { mirror } from "../../cli/commands/mirror/mirror";
 import { logToStderr } from "../../cli/tools/progress";
 import { buildTool } from "../../hack/tools/build";
 import { pinnedVersion } from "../../lib/consul/versions/releases";
+import { useTempDir } from "../support/runner/temp-dir";
 
 describe("npm run mirror -- --image", function () {
   this.timeout("10m");
   let crane: string;
-  let directory: string;
+  const directory = useTempDir();
   let registry: ChildProcessByStdio<null, null, Readable>;
   let address: string;
   const runCrane = async (...args: string[]) => (await promisify(execFile)(crane, args)).stdout.trim();
 
   before(async () => {
     crane = await buildTool("crane", logToStderr);
-    directory = mkdtempSync(join(tmpdir(), "mirror-image-"));
     registry = spawn(crane, ["registry", "serve", "--address", "127.0.0.1:0"], { stdio: ["ignore", "ignore", "pipe"] });
     for await (const line of createInterface(registry.stderr)) {
       const port = /serving on port (\d+)/.exec(line)?.[1] ?? /127\.0\.0\.1:(\d+)/.exec(line)?.[1];
@@ -38,7 +37,6 @@ describe("npm run mirror -- --image", function () {
 
   after(async () => {
     if (registry.exitCode === null && registry.kill()) await once(registry, "exit");
-    rmSync(directory, { recursive: true, force: true });
   });
 
   it("copies the image to another registry and returns the registry and digest settings", async () => {

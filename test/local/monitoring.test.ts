@@ -1,7 +1,6 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { execFile, spawnSync } from "child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { promisify } from "util";
 import { parse } from "yaml";
@@ -17,6 +16,7 @@ import { queryDns } from "../support/local/dns-client";
 import { takeSnapshot } from "../support/local/snapshots";
 import { describeInFullRun } from "../support/runner/scope";
 import { useCluster } from "../support/local/cluster";
+import { useTempDir } from "../support/runner/temp-dir";
 
 const monitoring = join(__dirname, "..", "..", "monitoring");
 const readMonitoringFile = (name: string) => readFileSync(join(monitoring, name), "utf8");
@@ -39,15 +39,13 @@ const queries = [
 
 describe("alerting rules and dashboard", function () {
   this.timeout(600_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-monitoring-"));
+  const directory = useTempDir();
   let promtool: string;
 
   before(async function () {
     this.timeout(3_600_000); // promtool may have to be built
     promtool = findOnPath("promtool") ?? (await buildTool("promtool", logToStderr));
   });
-
-  after(() => rmSync(directory, { recursive: true, force: true }));
 
   const runPromtool = (...args: string[]) => promisify(execFile)(promtool, args, { cwd: monitoring });
 

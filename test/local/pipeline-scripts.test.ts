@@ -3,7 +3,6 @@ import {
   chmodSync,
   existsSync,
   mkdirSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
   rmSync,
@@ -11,7 +10,6 @@ import {
   symlinkSync,
   writeFileSync,
 } from "fs";
-import { tmpdir } from "os";
 import { join } from "path";
 import { parse } from "yaml";
 import { renderGithubFiles } from "../../cli/commands/init/pipelines/github";
@@ -24,6 +22,7 @@ import { FakeForge, startFakeForge } from "../support/fakes/forge";
 import { writeFiles } from "../support/project/files";
 import { plainProject, toGithubScript, toGitlabScript } from "../support/cli/pipelines";
 import { readProjectFile } from "../support/project/project-files";
+import { useTempDir } from "../support/runner/temp-dir";
 
 interface Step {
   readonly name?: string;
@@ -48,13 +47,12 @@ const gitlab = readYaml(".gitlab-ci.yml") as Readonly<Record<string, { readonly 
 /** Runs the GitHub and GitLab job scripts. `preview --live` is real, and gets its preview from a fake `pulumi`. */
 describe("CI pipeline scripts", function () {
   this.timeout("5m");
-  let directory: string;
+  const directory = useTempDir();
   let forge: FakeForge;
   const urn = "urn:pulumi:prod::consul::alicloud:ecs/ecsDisk:EcsDisk::data";
 
   before(async () => {
     forge = await startFakeForge();
-    directory = mkdtempSync(join(tmpdir(), "consul-ci-"));
 
     const writeFakeCommand = (name: string, text: string) => {
       writeFileSync(join(directory, name), `#!/bin/sh\n${text}\n`);
@@ -73,7 +71,6 @@ describe("CI pipeline scripts", function () {
   beforeEach(() => Object.assign(forge, { labels: ["not-allow-replacement"], merged: false, comments: [] }));
   after(() => {
     forge.stop();
-    rmSync(directory, { recursive: true });
   });
 
   /** Runs a script against a preview in which `op` is applied to a data disk. */

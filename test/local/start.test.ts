@@ -1,8 +1,7 @@
 import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { ChildProcess, exec, spawn } from "child_process";
 import { once } from "events";
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "fs";
-import { tmpdir } from "os";
+import { existsSync, readdirSync, readFileSync } from "fs";
 import { join } from "path";
 import { promisify } from "util";
 import { loopbackConfig } from "../../cli/local-cluster/supervisor";
@@ -10,6 +9,7 @@ import { programDir } from "../../cli/project/paths";
 import { eventually } from "../support/harness/health";
 import { writeFiles } from "../support/project/files";
 import { reservePrefix } from "../support/local/addresses";
+import { createTempDir } from "../support/runner/temp-dir";
 
 const prefix = reservePrefix();
 
@@ -24,7 +24,7 @@ describe("npm start", function () {
   let dir: string;
   let children: ChildProcess[];
   beforeEach(() => {
-    dir = mkdtempSync(join(tmpdir(), "npm-start-"));
+    dir = createTempDir();
     children = [];
   });
   afterEach(async () => {
@@ -32,7 +32,6 @@ describe("npm start", function () {
       child.kill("SIGTERM");
       if (child.exitCode === null && child.signalCode === null) await once(child, "exit");
     }
-    rmSync(dir, { recursive: true, force: true });
   });
 
   const config = Object.entries(loopbackConfig(prefix)).flatMap(([key, value]) => ["--config", `${key}=${value}`]);

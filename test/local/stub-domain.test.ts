@@ -2,15 +2,13 @@ import { deepEqual, equal, ok } from "assert/strict";
 import { createSocket } from "dgram";
 import { Answer, decode, encode, Packet } from "dns-packet";
 import { once } from "events";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { ports } from "../../lib/consul/config/node-config";
 import { eventually } from "../support/harness/health";
 import { coreDnsPort, startCoreDns, startNodeLocalCache } from "../support/local/coredns";
 import { queryDns, Reply } from "../support/local/dns-client";
 import { describeInFullRun } from "../support/runner/scope";
+import { useTempDir } from "../support/runner/temp-dir";
 
 const soa: Answer = { type: "SOA", name: "consul", ttl: 0, data: { mname: "ns.consul", rname: "hostmaster.consul" } };
 
@@ -48,11 +46,10 @@ for (const [i, tool] of (["coredns-oldest", "coredns"] as const).entries()) {
       await once(agent, "listening");
     });
 
-    const directory = mkdtempSync(join(tmpdir(), "consul-stub-domain-"));
+    const directory = useTempDir();
     after(async () => {
       await stopCoreDns?.();
       agent.close();
-      rmSync(directory, { recursive: true, force: true });
     });
 
     const getAddresses = ({ answers }: Reply) =>

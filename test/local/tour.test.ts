@@ -1,19 +1,17 @@
 import { equal, match, ok } from "assert/strict";
 import { ChildProcess, spawn } from "child_process";
 import { once } from "events";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "fs";
-import { tmpdir } from "os";
+import { readdirSync, readFileSync, statSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { reservePrefix } from "../support/local/addresses";
+import { useTempDir } from "../support/runner/temp-dir";
 
 const prefix = reservePrefix();
 
 describe("npm run tour", function () {
   this.timeout(600_000);
-  let directory: string;
-  before(() => (directory = mkdtempSync(join(tmpdir(), "consul-tour-"))));
-  after(() => rmSync(directory, { recursive: true, force: true }));
+  const directory = useTempDir();
 
   function startTour(...args: string[]): { child: ChildProcess; getOutput: () => string } {
     let output = "";

@@ -1,8 +1,6 @@
 import { deepEqual, doesNotMatch, equal, match, throws } from "assert/strict";
 import { execFile, spawnSync } from "child_process";
-import { mkdtempSync, readdirSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
+import { readdirSync } from "fs";
 import { promisify } from "util";
 import { programDir } from "../../cli/project/paths";
 import { eventually } from "../support/harness/health";
@@ -11,6 +9,7 @@ import { resolveTestedConsul } from "../support/runner/consul-binary";
 import { FakeBucket } from "../support/fakes/bucket";
 import { reservePrefix } from "../support/local/addresses";
 import { withDevAgent } from "../support/local/dev-agent";
+import { createTempDir } from "../support/runner/temp-dir";
 
 const prefix = reservePrefix();
 
@@ -52,7 +51,7 @@ describe("snapshot verify --backups, through hack/verify-snapshots.ts", function
       return bucket;
     });
     const [BUCKET_ENDPOINT, REPLICA_ENDPOINT] = await Promise.all(buckets.map((bucket) => bucket.listen()));
-    const TMPDIR = mkdtempSync(join(tmpdir(), "verify-"));
+    const TMPDIR = createTempDir();
     const credentials = { ALICLOUD_ACCESS_KEY: "key", ALICLOUD_SECRET_KEY: "secret", ALICLOUD_PROFILE: "" };
     const env = { ...process.env, ...credentials, BUCKET_ENDPOINT, REPLICA_ENDPOINT, TMPDIR, CONSUL_BIN: consul };
 
@@ -72,7 +71,6 @@ describe("snapshot verify --backups, through hack/verify-snapshots.ts", function
       return { code, output: stdout + stderr };
     } finally {
       for (const bucket of buckets) bucket.stop();
-      rmSync(TMPDIR, { recursive: true });
     }
   }
 

@@ -4,9 +4,8 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { randomBytes, randomUUID } from "crypto";
 import { once } from "events";
-import { mkdtempSync, rmSync } from "fs";
+import { mkdtempSync } from "fs";
 import { createConnection, createServer } from "net";
-import { tmpdir } from "os";
 import { join } from "path";
 import { pipeline } from "stream";
 import {
@@ -32,6 +31,7 @@ import { execute } from "../../lib/transport/execute";
 import { resolveTestedConsul } from "../support/runner/consul-binary";
 import { reservePrefix } from "../support/local/addresses";
 import { LegacyCluster } from "../support/local/legacy-cluster";
+import { useTempDir } from "../support/runner/temp-dir";
 
 const prefix = reservePrefix();
 
@@ -80,7 +80,7 @@ async function withService<T>(agents: readonly { address: string }[], test: () =
 for (const { title, gossipKey, managementToken } of variants) {
   describe(`verify, for an existing server ${title}`, () => {
     const aclsEnabled = managementToken !== "";
-    let directory: string;
+    const directory = useTempDir();
     let cluster: LegacyCluster;
     let context: Context;
 
@@ -96,7 +96,6 @@ for (const { title, gossipKey, managementToken } of variants) {
     const get = async (path: string): Promise<string> => (await sendOne(context.admin, { method: "GET", path })).text;
 
     before(async () => {
-      directory = mkdtempSync(join(tmpdir(), "consul-verify-"));
       const acl = {
         enabled: true,
         default_policy: "deny",
@@ -150,10 +149,7 @@ for (const { title, gossipKey, managementToken } of variants) {
       });
     });
 
-    after(async () => {
-      await cluster.stop();
-      rmSync(directory, { recursive: true });
-    });
+    after(() => cluster.stop());
 
     it("finds the server's own ports, and gets an answer to a gossip ping there only", async () => {
       const { servers } = await surveyServers(context);

@@ -1,12 +1,12 @@
 import { equal, match, notEqual } from "assert/strict";
 import { spawnSync } from "child_process";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { renderGithubFiles } from "../../cli/commands/init/pipelines/github";
 import { programDir } from "../../cli/project/paths";
 import { plainProject } from "../support/cli/pipelines";
 import { findToolOrSkip } from "../support/runner/tools";
+import { createTempDir } from "../support/runner/temp-dir";
 
 /** actionlint checks the workflow syntax, expression contexts, and the inputs of each action. */
 describe("actionlint on the GitHub Actions workflows", function () {
@@ -35,25 +35,21 @@ describe("actionlint on the GitHub Actions workflows", function () {
 
   for (const offlinePreview of [false, true]) {
     it(`finds no problem in the workflows that init writes, with ${offlinePreview ? "an offline" : "a live"} preview`, () => {
-      const repository = mkdtempSync(join(tmpdir(), "workflows-"));
+      const repository = createTempDir();
       const files = renderGithubFiles({
         ...plainProject,
         stacks: ["1e3", "no", "acme/prod.sh"],
         directory: "infra/con sul",
         offlinePreview,
       });
-      try {
-        for (const folder of [".git", ".github/workflows"]) mkdirSync(join(repository, folder), { recursive: true });
-        for (const [path, text] of Object.entries(files)) writeFileSync(join(repository, path), text);
+      for (const folder of [".git", ".github/workflows"]) mkdirSync(join(repository, folder), { recursive: true });
+      for (const [path, text] of Object.entries(files)) writeFileSync(join(repository, path), text);
 
-        const { status, stdout } = spawnSync(actionlint, ["-shellcheck=", "-pyflakes="], {
-          cwd: repository,
-          encoding: "utf8",
-        });
-        equal(status, 0, stdout);
-      } finally {
-        rmSync(repository, { recursive: true });
-      }
+      const { status, stdout } = spawnSync(actionlint, ["-shellcheck=", "-pyflakes="], {
+        cwd: repository,
+        encoding: "utf8",
+      });
+      equal(status, 0, stdout);
     });
   }
 

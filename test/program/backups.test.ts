@@ -1,14 +1,14 @@
 import { deepEqual, equal, ok } from "assert/strict";
 import { execFile } from "child_process";
 import { generateKeyPairSync, KeyObject, sign } from "crypto";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { mkdirSync, writeFileSync } from "fs";
 import { join } from "path";
 import { runFixture } from "../../cli/offline/fixtures";
 import { ProgramRun } from "../../cli/offline/run-program";
 import { faketimeEnvironment } from "../support/runner/clock";
 import { FakeStorage, RamDocument } from "../support/fakes/storage";
 import { getResource } from "../support/program/resources";
+import { createTempDir } from "../support/runner/temp-dir";
 
 /** The fields of the snapshot pod that define its identity and how it assumes a RAM role. */
 interface SnapshotPod {
@@ -105,7 +105,7 @@ describe("snapshot uploads for servers on Kubernetes", () => {
   });
 
   it("succeed with only the pod's scripts, environment and service account token", async () => {
-    const directory = mkdtempSync(join(tmpdir(), "backups-"));
+    const directory = createTempDir();
     const key = generateKeyPairSync("rsa", { modulusLength: 2048 });
     const cloud = await FakeStorage.start({
       role: {
@@ -181,7 +181,6 @@ esac
       equal(content.toString(), "a snapshot\n");
     } finally {
       cloud.stop();
-      rmSync(directory, { recursive: true });
     }
   });
 

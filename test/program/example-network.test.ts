@@ -1,7 +1,6 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { execFileSync } from "child_process";
-import { copyFileSync, mkdtempSync, readFileSync, rmSync } from "fs";
-import { tmpdir } from "os";
+import { copyFileSync, readFileSync } from "fs";
 import { join } from "path";
 import { parse } from "yaml";
 import { FixtureProviders } from "../../cli/offline/fixtures";
@@ -10,6 +9,7 @@ import { programDir } from "../../cli/project/paths";
 import { stackConfig } from "../../cli/project/stack-file";
 import { parseSettings } from "../../settings";
 import { listResources } from "../support/program/resources";
+import { createTempDir } from "../support/runner/temp-dir";
 
 const example = join(programDir, "examples/network");
 const zones = ["cn-hangzhou-h", "cn-hangzhou-i", "cn-hangzhou-j"];
@@ -134,70 +134,62 @@ describe("the network and ACK cluster example", () => {
   it("exports settings that into.js merges into a valid stack file", async () => {
     const { outputs } = await runNetworkExample();
     const exported = outputs.settings?.value as Record<string, object>;
-    const directory = mkdtempSync(join(tmpdir(), "consul-network-"));
+    const directory = createTempDir();
 
-    try {
-      for (const file of ["Pulumi.yaml", "Pulumi.staging.yaml"]) {
-        copyFileSync(join(programDir, file), join(directory, file));
-      }
-      const file = join(directory, "Pulumi.staging.yaml");
-      const before = readFileSync(file, "utf8");
-
-      execFileSync(process.execPath, [join(example, "into.js"), file], { input: JSON.stringify(exported) });
-
-      const after = readFileSync(file, "utf8");
-      match(after, /^# Staging counterpart of prod/m);
-      ok(!/vsw-bp1example|vpc-bp1example/.test(after));
-      deepEqual(readApps(after), readApps(before));
-
-      const { servers, dns } = readSettings("staging", directory);
-      ok(servers?.platform === "ecs");
-      deepEqual(
-        servers.nodes.map(({ address }) => address),
-        ["10.17.255.10", "10.17.255.42", "10.17.255.74"],
-      );
-      equal(servers.instanceType, "ecs.c7.large", "other settings are preserved");
-      equal(servers.nodeSecurityGroupId, "sg-bp1example00000000sn");
-      equal(dns.clusterIp, "172.21.10.53");
-    } finally {
-      rmSync(directory, { recursive: true, force: true });
+    for (const file of ["Pulumi.yaml", "Pulumi.staging.yaml"]) {
+      copyFileSync(join(programDir, file), join(directory, file));
     }
+    const file = join(directory, "Pulumi.staging.yaml");
+    const before = readFileSync(file, "utf8");
+
+    execFileSync(process.execPath, [join(example, "into.js"), file], { input: JSON.stringify(exported) });
+
+    const after = readFileSync(file, "utf8");
+    match(after, /^# Staging counterpart of prod/m);
+    ok(!/vsw-bp1example|vpc-bp1example/.test(after));
+    deepEqual(readApps(after), readApps(before));
+
+    const { servers, dns } = readSettings("staging", directory);
+    ok(servers?.platform === "ecs");
+    deepEqual(
+      servers.nodes.map(({ address }) => address),
+      ["10.17.255.10", "10.17.255.42", "10.17.255.74"],
+    );
+    equal(servers.instanceType, "ecs.c7.large", "other settings are preserved");
+    equal(servers.nodeSecurityGroupId, "sg-bp1example00000000sn");
+    equal(dns.clusterIp, "172.21.10.53");
   });
 
   it("splits the settings between a servers stack and an agents stack", async () => {
     const { outputs } = await runNetworkExample();
     const exported = outputs.settings?.value as Record<string, object>;
-    const directory = mkdtempSync(join(tmpdir(), "consul-network-"));
+    const directory = createTempDir();
     const stacks = ["staging-servers", "staging-agents"];
 
-    try {
-      const files = stacks.map((stack) => join(directory, `Pulumi.${stack}.yaml`));
-      for (const file of ["Pulumi.yaml", ...stacks.map((stack) => `Pulumi.${stack}.yaml`)]) {
-        copyFileSync(join(programDir, file), join(directory, file));
-      }
-
-      const command = [join(example, "into.js"), ...files];
-      const output = execFileSync(process.execPath, command, {
-        input: JSON.stringify({ ...exported, "consul:new": {} }),
-      });
-
-      match(output.toString(), /^no file has consul:new: left out$/m);
-
-      const [servers, agents] = stacks.map((stack) => readSettings(stack, directory));
-      ok(servers?.servers?.platform === "ecs");
-      equal(servers.servers.nodeSecurityGroupId, "sg-bp1example00000000sn");
-      deepEqual([servers.cluster, agents?.servers], [undefined, undefined]);
-      deepEqual(
-        agents?.cluster?.ackClusterId,
-        exported["consul:cluster"] && Object.values(exported["consul:cluster"])[0],
-      );
-
-      // The ACL Job runs on the Kubernetes nodes and must reach the servers' API.
-      const { api, nodes } = servers.servers.allowedCidrs;
-      for (const cidr of nodes) ok(containsCidr(api[0] ?? "", cidr), cidr);
-    } finally {
-      rmSync(directory, { recursive: true, force: true });
+    const files = stacks.map((stack) => join(directory, `Pulumi.${stack}.yaml`));
+    for (const file of ["Pulumi.yaml", ...stacks.map((stack) => `Pulumi.${stack}.yaml`)]) {
+      copyFileSync(join(programDir, file), join(directory, file));
     }
+
+    const command = [join(example, "into.js"), ...files];
+    const output = execFileSync(process.execPath, command, {
+      input: JSON.stringify({ ...exported, "consul:new": {} }),
+    });
+
+    match(output.toString(), /^no file has consul:new: left out$/m);
+
+    const [servers, agents] = stacks.map((stack) => readSettings(stack, directory));
+    ok(servers?.servers?.platform === "ecs");
+    equal(servers.servers.nodeSecurityGroupId, "sg-bp1example00000000sn");
+    deepEqual([servers.cluster, agents?.servers], [undefined, undefined]);
+    deepEqual(
+      agents?.cluster?.ackClusterId,
+      exported["consul:cluster"] && Object.values(exported["consul:cluster"])[0],
+    );
+
+    // The ACL Job runs on the Kubernetes nodes and must reach the servers' API.
+    const { api, nodes } = servers.servers.allowedCidrs;
+    for (const cidr of nodes) ok(containsCidr(api[0] ?? "", cidr), cidr);
   });
 
   it("rejects invalid zones and networks, with a hint", async () => {

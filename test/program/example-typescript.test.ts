@@ -1,5 +1,5 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
-import { readdirSync, readFileSync, rmSync, writeFileSync } from "fs";
+import { readdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import ts from "typescript";
 import { toPolicyResource } from "../../cli/commands/preview/preview";
@@ -47,8 +47,6 @@ describe("the TypeScript example, in a separate repository with the outputs pack
     repository = join(directory, "stack-typescript");
     writeFileSync(join(repository, "tsconfig.json"), renderTsconfig("node10", "commonjs"));
   });
-
-  after(() => rmSync(directory, { recursive: true, force: true }));
 
   function renderTsconfig(moduleResolution: string, module: string): string {
     const types = { types: ["node"], typeRoots: [join(directory, "node_modules/@types")] };

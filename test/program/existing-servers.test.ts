@@ -1,6 +1,5 @@
 import { deepEqual, equal, match, notDeepEqual, ok, rejects } from "assert/strict";
-import { cpSync, mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { cpSync, writeFileSync } from "fs";
 import { join } from "path";
 import { formatPreview } from "../../cli/commands/preview/format";
 import { preview } from "../../cli/commands/preview/preview";
@@ -8,6 +7,7 @@ import { FixtureProviders, FixtureRun, prodServersOutputs, runFixture } from "..
 import { programDir } from "../../cli/project/paths";
 import { deriveAccessorId } from "../../lib/consul/acl/objects";
 import { getResource, listResources, readSecretData } from "../support/program/resources";
+import { useTempDir } from "../support/runner/temp-dir";
 
 type Tree = Readonly<Record<string, unknown>>;
 
@@ -168,14 +168,11 @@ describe("a stack with existing servers", () => {
   });
 
   describe("in a preview", () => {
-    let directory: string;
+    const directory = useTempDir();
 
     before(() => {
-      directory = mkdtempSync(join(tmpdir(), "consul-preview-"));
       cpSync(join(programDir, "Pulumi.yaml"), join(directory, "Pulumi.yaml"));
     });
-
-    after(() => rmSync(directory, { recursive: true }));
 
     const renderPreview = async (extraFields: string) => {
       const servers = `{ platform: existing, addresses: [10.16.190.28]${extraFields} }`;

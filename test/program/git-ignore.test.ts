@@ -1,7 +1,7 @@
 import { deepEqual, equal } from "assert/strict";
 import { execFileSync } from "child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
-import { devNull, tmpdir } from "os";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "fs";
+import { devNull } from "os";
 import { dirname, join } from "path";
 import { composeCommand } from "../../cli/commands/compose/command";
 import { generateComposeProject } from "../../cli/commands/compose/generate";
@@ -9,16 +9,14 @@ import { Cluster, loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
 import { reservePrefix } from "../support/local/addresses";
 import { runCommand } from "../support/cli/run-command";
+import { useTempDirPerTest } from "../support/runner/temp-dir";
 
 describe("generated secrets in a user's git repository", () => {
-  let project: string;
+  const project = useTempDirPerTest();
 
   beforeEach(() => {
-    project = mkdtempSync(join(tmpdir(), "consul-git-"));
     execFileSync("git", ["init", "--quiet"], { cwd: project });
   });
-
-  afterEach(() => rmSync(project, { recursive: true }));
 
   function listUntrackedFiles(): string[] {
     const args = ["-c", `core.excludesFile=${devNull}`, "ls-files", "--others", "--exclude-standard"];

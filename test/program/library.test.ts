@@ -1,9 +1,6 @@
 import { Provider } from "@pulumi/alicloud/provider";
 import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
 import { createFakePodTransport, FakeCloud } from "../../cli/offline/fake-cloud";
 import { FixtureProviders, prodOutputs } from "../../cli/offline/fixtures";
 import { RegisteredResource } from "../../cli/offline/resource-recorder";
@@ -16,6 +13,7 @@ import { resolveCloudConfig } from "../../stacks/component/cloud-client";
 import { readClusterArgs } from "../support/program/cluster-args";
 import { runCommittedStack } from "../support/program/committed-run";
 import { createCertificate, readCertificate, readKey } from "../support/fixtures/legacy-pki";
+import { createTempDir } from "../support/runner/temp-dir";
 
 const createCloud = () => new FakeCloud({ names: ["consul-1", "consul-2", "consul-3"], version: pinnedVersion });
 
@@ -101,10 +99,9 @@ describe("the ConsulCluster component", function () {
   });
 
   it("accepts a secret output as the legacy CA's key, and validates it once it resolves", async () => {
-    const directory = mkdtempSync(join(tmpdir(), "legacy-ca-"));
+    const directory = createTempDir();
     const [ca, otherCa] = [createCertificate(directory, "ca"), createCertificate(directory, "other")];
     const [caBundle, key, otherKey] = [readCertificate(ca), readKey(ca), readKey(otherCa)];
-    rmSync(directory, { recursive: true });
 
     const { environment, servers } = readClusterArgs("prod");
     const deploy = (caKey: string) =>

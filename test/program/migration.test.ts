@@ -1,16 +1,14 @@
 import { deepEqual, doesNotMatch, equal, match, ok, rejects } from "assert/strict";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
 import { runFixture } from "../../cli/offline/fixtures";
 import { RegisteredResource } from "../../cli/offline/resource-recorder";
 import { requiredTagCount } from "../../lib/instance/tags";
 import { createCertificate, readCertificate, readKey } from "../support/fixtures/legacy-pki";
 import { editConfigBlock } from "../support/program/edit";
+import { useTempDir } from "../support/runner/temp-dir";
 
 describe("a stack that migrates a cluster with TLS", function () {
   this.timeout(120_000);
-  let directory: string;
+  const directory = useTempDir();
   let legacyTls: { caBundle: string; caKey: string };
 
   function createCa(name: string, days: number): typeof legacyTls {
@@ -32,11 +30,8 @@ describe("a stack that migrates a cluster with TLS", function () {
     filterByType(resources, ":LocallySignedCert").map(({ inputs }) => inputs.caCertPem === legacyTls.caBundle);
 
   before(() => {
-    directory = mkdtempSync(join(tmpdir(), "consul-legacy-ca-"));
     legacyTls = createCa("legacy", 365);
   });
-
-  after(() => rmSync(directory, { recursive: true, force: true }));
 
   it("gives the legacy CA's key to the certificate provider only", async () => {
     const resources = await run({ legacyTls });

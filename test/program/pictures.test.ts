@@ -1,30 +1,26 @@
 import { deepEqual, equal, ok } from "assert/strict";
 import { execFile } from "child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from "fs";
-import { tmpdir } from "os";
+import { readdirSync, readFileSync } from "fs";
 import { join } from "path";
 import { promisify } from "util";
 import { programDir } from "../../cli/project/paths";
 import { pictureDirectory, reproducibleImages } from "../../hack/pictures/command";
 import { documents } from "../support/docs/documents";
+import { createTempDir } from "../support/runner/temp-dir";
 
 describe("the images in docs/pictures", () => {
   it("match what npm run pictures generates from the committed sources", async () => {
-    const directory = mkdtempSync(join(tmpdir(), "pictures-"));
-    try {
-      // Use a child process: Observable Plot computes different subpixel offsets when it runs inside a test.
-      const args = ["hack/run.js", "pictures", "--dir", directory, ...Object.keys(reproducibleImages)];
-      await promisify(execFile)(process.execPath, args, { cwd: programDir });
+    const directory = createTempDir();
+    // Use a child process: Observable Plot computes different subpixel offsets when it runs inside a test.
+    const args = ["hack/run.js", "pictures", "--dir", directory, ...Object.keys(reproducibleImages)];
+    await promisify(execFile)(process.execPath, args, { cwd: programDir });
 
-      const generated = readdirSync(directory);
-      ok(generated.length >= Object.keys(reproducibleImages).length);
-      for (const file of generated) {
-        // Not equal(): the diff of two images would be thousands of lines.
-        const isUpToDate = readFileSync(join(directory, file)).equals(readFileSync(join(pictureDirectory, file)));
-        ok(isUpToDate, `docs/pictures/${file} is out of date: run npm run pictures`);
-      }
-    } finally {
-      rmSync(directory, { recursive: true });
+    const generated = readdirSync(directory);
+    ok(generated.length >= Object.keys(reproducibleImages).length);
+    for (const file of generated) {
+      // Not equal(): the diff of two images would be thousands of lines.
+      const isUpToDate = readFileSync(join(directory, file)).equals(readFileSync(join(pictureDirectory, file)));
+      ok(isUpToDate, `docs/pictures/${file} is out of date: run npm run pictures`);
     }
   });
 

@@ -1,7 +1,6 @@
 import { deepEqual, doesNotMatch, equal, match, ok, rejects } from "assert/strict";
 import { execFile } from "child_process";
-import { cpSync, mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { cpSync, writeFileSync } from "fs";
 import { join } from "path";
 import { promisify } from "util";
 import { previewCommand } from "../../cli/commands/preview/command";
@@ -14,6 +13,7 @@ import { pinnedVersion } from "../../lib/consul/versions/releases";
 import { runCommittedStack } from "../support/program/committed-run";
 import { copyStackFiles, readProjectFile } from "../support/project/project-files";
 import { runCommand } from "../support/cli/run-command";
+import { useTempDir } from "../support/runner/temp-dir";
 
 /** Runs the command and returns its exit code, stdout and stderr. */
 async function runPreview(...args: string[]) {
@@ -31,17 +31,15 @@ async function runPreview(...args: string[]) {
 describe("npm run preview", () => {
   // The command reads the project's stack files. Point it at copies that do not name a user's folders.
   const projectModule = require.resolve("../../cli/project/paths");
-  let projectDir: string;
+  const projectDir = useTempDir();
 
   before(() => {
-    projectDir = mkdtempSync(join(tmpdir(), "consul-stacks-"));
     copyStackFiles(projectDir);
     Object.assign(require(projectModule) as object, { projectDir });
   });
 
   after(() => {
     Object.assign(require(projectModule) as object, { projectDir: programDir });
-    rmSync(projectDir, { recursive: true });
   });
 
   for (const environment of environments) {
@@ -164,7 +162,7 @@ describe("npm run preview", () => {
   });
 
   describe("of a stack with encrypted settings", () => {
-    let directory: string;
+    const directory = useTempDir();
 
     const previewWith = (extraConfig: string, change = (text: string) => text) => {
       const file = change(readProjectFile("Pulumi.prod.yaml"));
@@ -173,11 +171,8 @@ describe("npm run preview", () => {
     };
 
     before(() => {
-      directory = mkdtempSync(join(tmpdir(), "consul-preview-"));
       cpSync(join(programDir, "Pulumi.yaml"), join(directory, "Pulumi.yaml"));
     });
-
-    after(() => rmSync(directory, { recursive: true }));
 
     it("shows every resource and lists the unresolved settings", async () => {
       const result = await previewWith(

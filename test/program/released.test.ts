@@ -1,11 +1,11 @@
 import { deepEqual, ok } from "assert/strict";
-import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "fs";
-import { tmpdir } from "os";
+import { existsSync, readFileSync, symlinkSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { checkOutOrSkip } from "../support/engine/project";
 import { compareParsers, listSettings } from "../support/released/settings";
 import { readSourceSurface, SourceSurface } from "../support/released/source";
+import { useTempDir } from "../support/runner/temp-dir";
 
 // Whatever a release offered, this checkout still offers. The releases come from the git history.
 //
@@ -99,16 +99,13 @@ function assertKept(released: readonly string[], current: readonly string[]): vo
 }
 
 describe("the public surface", () => {
-  let parent: string;
+  const parent = useTempDir();
   let current: SourceSurface;
 
   before(() => {
-    parent = mkdtempSync(join(tmpdir(), "released-"));
     symlinkSync(join(programDir, "node_modules"), join(parent, "node_modules"));
     current = readSourceSurface(programDir);
   });
-
-  after(() => rmSync(parent, { recursive: true, force: true }));
 
   for (const commit of releases) {
     describe(`of ${commit}`, () => {

@@ -1,11 +1,11 @@
 import { deepEqual, equal, ok } from "assert/strict";
 import { spawnSync } from "child_process";
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "fs";
 import { dirname, join } from "path";
 import { stringify } from "yaml";
 import { programDir } from "../../cli/project/paths";
 import { stackConfig } from "../../cli/project/stack-file";
+import { useTempDir } from "../support/runner/temp-dir";
 
 const folders: readonly string[] = ["contents/unused", "src/prod", "src/orders [eu] (1)"];
 
@@ -35,7 +35,7 @@ const values: Readonly<Record<string, string>> = {
 };
 
 describe("a user's contents folders", () => {
-  let project: string;
+  const project = useTempDir();
 
   const stackFile = stringify(
     {
@@ -77,8 +77,6 @@ describe("a user's contents folders", () => {
 
   // The real scripts and configuration, with one source file.
   before(() => {
-    project = mkdtempSync(join(tmpdir(), "consul-user-folders-"));
-
     for (const name of linkedFolders) symlinkSync(join(programDir, name), join(project, name));
     for (const name of copiedFiles) cpSync(join(programDir, name), join(project, name));
     writeManifest();
@@ -96,8 +94,6 @@ describe("a user's contents folders", () => {
       for (const [name, value] of Object.entries(values)) write(`${folder}/kv/${name}`, value);
     }
   });
-
-  after(() => rmSync(project, { recursive: true }));
 
   it("are left alone by npm run format and npm run check", () => {
     runScript("format");

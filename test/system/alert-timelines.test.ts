@@ -1,7 +1,6 @@
 import { deepEqual, match, ok } from "assert/strict";
 import { execFile } from "child_process";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
+import { mkdtempSync } from "fs";
 import { join } from "path";
 import { promisify } from "util";
 import { programDir } from "../../cli/project/paths";
@@ -12,6 +11,7 @@ import { listMessages, Scenario, scenarios } from "../support/alert-model/scenar
 import { installPromtool } from "../support/system/debian-packages";
 import { installMissingTools } from "../support/system/rootfs";
 import { skipFor } from "../support/runner/tools";
+import { useTempDir } from "../support/runner/temp-dir";
 
 /** The process namespace ends the servers, however the test ends. */
 const unshareArgs = [
@@ -29,7 +29,7 @@ const unshareArgs = [
 // test/unit/lib/alerts/model.test.ts expects the same messages from the simulated cluster.
 describe("alerts on real servers and the real clock", function () {
   this.timeout("20m");
-  const directory = mkdtempSync(join(tmpdir(), "consul-timelines-"));
+  const directory = useTempDir();
 
   async function play(name: keyof typeof scenarios): Promise<RealHistory> {
     const script = join(__dirname, "../support/alert-model/real-cluster.ts");
@@ -66,8 +66,6 @@ describe("alerts on real servers and the real clock", function () {
     const missing = (await installMissingTools({ nft: "nftables", ip: "iproute2" })) ?? (await installPromtool());
     if (missing !== undefined) skipFor(this, missing);
   });
-
-  after(() => rmSync(directory, { recursive: true, force: true }));
 
   it("reports a dead server while a second one keeps crashing", async () => {
     const history = await play("a dead server and a second one that keeps crashing");

@@ -1,8 +1,7 @@
 import { equal, match, ok } from "assert/strict";
 import { ChildProcess, execFile, spawn, spawnSync } from "child_process";
 import { once } from "events";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, readlinkSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { existsSync, mkdirSync, readFileSync, readlinkSync, writeFileSync } from "fs";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { promisify } from "util";
@@ -10,6 +9,7 @@ import { parse } from "yaml";
 import { generateComposeProject } from "../../cli/commands/compose/generate";
 import { readConfigWithTestedVersion, resolveTestedConsul } from "../support/runner/consul-binary";
 import { useCleanups } from "../support/runner/cleanup";
+import { useTempDir } from "../support/runner/temp-dir";
 
 const run = promisify(execFile);
 
@@ -63,15 +63,13 @@ exec chroot "$merged" setpriv --reuid "\${user%:*}" --regid "\${user#*:}" --clea
 
 describe("the Compose project", function () {
   this.timeout(300_000);
-  let directory: string;
+  const directory = useTempDir();
   let project: Project;
   let token: string;
   const defer = useCleanups();
 
   before(async function () {
     this.timeout(1_800_000);
-    directory = mkdtempSync(join(tmpdir(), "consul-compose-"));
-    defer(() => rmSync(directory, { recursive: true, force: true }));
     await generateComposeProject(join(directory, "project"), "172.28.5", readConfigWithTestedVersion("local"));
     project = parse(readFileSync(join(directory, "project/compose.yaml"), "utf8").replaceAll("$$", "$")) as Project;
     token = readFileSync(join(directory, "project/secrets/acl-management-token"), "utf8").trim();

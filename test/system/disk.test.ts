@@ -1,21 +1,11 @@
 import { equal, match, notEqual } from "assert/strict";
 import { execFileSync, spawnSync } from "child_process";
 import { createHash } from "crypto";
-import {
-  closeSync,
-  copyFileSync,
-  mkdirSync,
-  mkdtempSync,
-  openSync,
-  readSync,
-  rmSync,
-  truncateSync,
-  writeFileSync,
-} from "fs";
-import { tmpdir } from "os";
+import { closeSync, copyFileSync, mkdirSync, openSync, readSync, rmSync, truncateSync, writeFileSync } from "fs";
 import { join } from "path";
 import { readScript } from "../../lib/consul/scripts";
 import { installMissingTools } from "../support/system/rootfs";
+import { useTempDir } from "../support/runner/temp-dir";
 
 // Runs lib/instance/disk.sh against loop devices, each run in its own mount namespace, to check which disks it
 // formats and which it refuses to touch. machines.test.ts covers the script on booted machines.
@@ -33,7 +23,7 @@ const [mib, gib] = [2 ** 20, 2 ** 30];
 
 describe("disk.sh", function () {
   this.timeout("2m");
-  const directory = mkdtempSync(join(tmpdir(), "consul-disk-"));
+  const directory = useTempDir();
   /** Mounted at /var/lib, to simulate the system disk. */
   const systemDisk = join(directory, "lib");
   let [disk, device] = ["", ""];
@@ -54,7 +44,6 @@ describe("disk.sh", function () {
     writeFileSync(join(directory, "group"), "consul:x:990:\n", { flag: "a" });
   });
   afterEach(detach);
-  after(() => rmSync(directory, { recursive: true, force: true }));
 
   const shell = (command: string, ...args: string[]) =>
     execFileSync("sh", ["-euc", command, "sh", ...args], { encoding: "utf8", stdio: ["ignore", "pipe", "pipe"] });

@@ -1,6 +1,6 @@
 import * as k8s from "@kubernetes/client-node";
 import { deepEqual, equal } from "assert/strict";
-import { readFileSync, rmSync } from "fs";
+import { readFileSync } from "fs";
 import { join } from "path";
 import { parseAllDocuments } from "yaml";
 import { programDir } from "../../cli/project/paths";
@@ -20,10 +20,6 @@ describe("the examples on Kubernetes", function () {
     kube = await startKubeOrSkip(this);
     defer(() => kube.stop());
     directory = createExampleRepository();
-  });
-
-  after(() => {
-    if (directory !== "") rmSync(directory, { recursive: true, force: true });
   });
 
   it("applies the app stack without warnings, completes its config Job and spreads its pods across nodes", async () => {

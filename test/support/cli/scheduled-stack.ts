@@ -1,12 +1,12 @@
 import { execFileSync } from "child_process";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { delimiter, dirname, join } from "path";
 import { applyDue } from "../../../cli/commands/due/apply";
 import { reportDue } from "../../../cli/commands/due/report";
 import type { StackOutputs } from "../../../cli/deployment/stack";
 import { stackConfig } from "../../../cli/project/stack-file";
 import { readSettings } from "../../../settings";
+import { createTempDir } from "../runner/temp-dir";
 
 /** What a checkout deploys. */
 export interface Source {
@@ -73,7 +73,7 @@ const fakeNpm = '#!/bin/sh\n[ "$1" = ci ]\n';
 
 /** A stack in a real Git repository, with a fake Pulumi backend. */
 export class ScheduledStack {
-  private readonly directory = mkdtempSync(join(tmpdir(), "consul-schedule-"));
+  private readonly directory = createTempDir();
   readonly repository = join(this.directory, "repository");
   private readonly sources = new Map<string, Source>();
   private readonly history: HistoryEntry[] = [];

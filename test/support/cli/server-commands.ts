@@ -2,9 +2,7 @@
 
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { randomBytes } from "crypto";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
+import { readdirSync, readFileSync, statSync, writeFileSync } from "fs";
 import { PassThrough, Readable } from "stream";
 import { buffer } from "stream/consumers";
 import { createExecCommand } from "../../../cli/commands/exec/command";
@@ -12,6 +10,7 @@ import { createLogsCommand } from "../../../cli/commands/logs/command";
 import type { DeploymentOptions } from "../../../cli/deployment/deployment";
 import { eventually } from "../harness/health";
 import { runCommand } from "./run-command";
+import { createTempDir } from "../runner/temp-dir";
 
 /** How the commands reach a deployment. */
 export interface Target {
@@ -117,8 +116,7 @@ export function itRunsConsulCommands(getTarget: () => Target): void {
 
   it("exec copies files to the server and back", async () => {
     const originalDirectory = process.cwd();
-    const directory = mkdtempSync(join(tmpdir(), "exec-files-"));
-    process.chdir(directory);
+    process.chdir(createTempDir());
 
     try {
       writeFileSync("it's.json", JSON.stringify([{ key: "exec/imported", flags: 0, value: "eA==" }]));
@@ -134,7 +132,6 @@ export function itRunsConsulCommands(getTarget: () => Target): void {
       match(inspected.stdout, /KVS/, inspected.stderr);
     } finally {
       process.chdir(originalDirectory);
-      rmSync(directory, { recursive: true });
     }
   });
 }

@@ -1,15 +1,13 @@
 import { ChildProcess, execFile, spawn } from "child_process";
 import { once } from "events";
-import { mkdtempSync, rmSync } from "fs";
 import { request } from "http";
-import { tmpdir } from "os";
-import { join } from "path";
 import { promisify } from "util";
 import { EnvVar } from "../../../components/kubernetes/app-access";
 import { buildAppAccess } from "../../../components/kubernetes/app-environment";
 import { buildHookVariables, buildInitContainer, containerHooks } from "../../../components/kubernetes/app-hooks";
 import { SpringDiscovery } from "../../../lib/apps/spring-environment";
 import { agentEndpoint } from "../../../lib/apps/endpoint";
+import { createTempDir } from "../runner/temp-dir";
 
 // Simulates application pods with local processes. Each has a node and its own address, and is restarted if it exits.
 
@@ -51,11 +49,7 @@ let sharedMemory: string | undefined;
 
 /** Stands for the pods' /dev/shm. The hooks' files there have the pod's address in their names. */
 function getSharedMemory(): string {
-  if (sharedMemory !== undefined) return sharedMemory;
-
-  const directory = mkdtempSync(join(tmpdir(), "consul-pod-shm-"));
-  process.once("exit", () => rmSync(directory, { recursive: true, force: true }));
-  return (sharedMemory = directory);
+  return (sharedMemory ??= createTempDir());
 }
 
 /**

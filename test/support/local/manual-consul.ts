@@ -1,12 +1,12 @@
 import { execFileSync } from "child_process";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
 import { join } from "path";
 import { createAdoptCommand } from "../../../cli/commands/adopt/command";
 import type { Cluster } from "../../../cli/commands/adopt/cluster";
 import type { PlanWithStackFile } from "../../../cli/commands/adopt/report";
 import { NodeProcess } from "../../../cli/local-cluster/processes";
 import { runCommand } from "../cli/run-command";
+import { createTempDir } from "../runner/temp-dir";
 
 // Consul as people configure it: HCL written by hand, and certificates from `consul tls`. Nothing here uses the
 // program's own configuration.
@@ -45,7 +45,7 @@ export interface AdoptResult {
 
 /** A temporary directory with a CA, and the nodes that were started from it. */
 export class ManualConsul {
-  readonly directory = mkdtempSync(join(tmpdir(), "consul-manual-"));
+  readonly directory = createTempDir();
   private readonly processes: NodeProcess[] = [];
   private ca: string | undefined;
 

@@ -1,7 +1,6 @@
 import { deepEqual, equal, ok, rejects } from "assert/strict";
 import { execFileSync } from "child_process";
-import { mkdirSync, mkdtempSync, renameSync, rmSync } from "fs";
-import { tmpdir } from "os";
+import { mkdirSync, renameSync, rmSync } from "fs";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { Api } from "../../../cli/local-cluster/api";
@@ -12,6 +11,7 @@ import { deriveAgentNodeId, ports } from "../../../lib/consul/config/node-config
 import { readScript } from "../../../lib/consul/scripts";
 import { Application } from "./application";
 import { LegacyCluster, LegacyNode } from "./legacy-cluster";
+import { createTempDir } from "../runner/temp-dir";
 
 const newServers = ["server-1", "server-2", "server-3"];
 
@@ -38,7 +38,7 @@ export interface MigrationOptions {
 
 /** The steps of docs/operations/migration.md, with `SimulatedRollout` in place of `pulumi up`. */
 export class Migration {
-  readonly directory = mkdtempSync(join(tmpdir(), "consul-migration-"));
+  readonly directory = createTempDir();
   readonly cluster: Cluster;
   readonly applications: Application[] = [];
   /** Set once the applications can no longer renew their checks, because none has a valid token. */

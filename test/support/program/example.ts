@@ -1,6 +1,5 @@
 import { execFileSync } from "child_process";
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync } from "fs";
-import { tmpdir } from "os";
+import { cpSync, mkdirSync, readFileSync, symlinkSync } from "fs";
 import { join } from "path";
 import { parse } from "yaml";
 import { FixtureProviders, prodOutputs } from "../../../cli/offline/fixtures";
@@ -8,6 +7,7 @@ import { ProgramRun, runProgram } from "../../../cli/offline/run-program";
 import { programDir } from "../../../cli/project/paths";
 import { stackConfig } from "../../../cli/project/stack-file";
 import { buildAppAccess } from "../../../components/kubernetes/app-environment";
+import { createTempDir } from "../runner/temp-dir";
 
 function buildExampleAccess(app: string) {
   return buildAppAccess({
@@ -30,10 +30,10 @@ export const exampleOutputs: Readonly<Record<string, unknown>> = {
 /**
  * Copies the example to a temporary directory and installs consul-alicloud-outputs next to it, as a user's repository
  * would. The example is in stack-typescript/ and the packages are in node_modules/.
- * @returns the directory, which the caller must remove
+ * @returns the directory
  */
 export function createExampleRepository(): string {
-  const directory = mkdtempSync(join(tmpdir(), "consul-example-"));
+  const directory = createTempDir();
   cpSync(join(programDir, "examples/stack-typescript"), join(directory, "stack-typescript"), {
     recursive: true,
     filter: (path) => !path.includes("node_modules"),

@@ -1,11 +1,10 @@
 // Every setting must appear in one of these two tables, with a value that differs from the committed stack's.
 // test/program/setting-classes.test.ts checks that, and proves the safe changes. test/engine/setting-changes.test.ts
 // proves the guarded ones.
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
+import { rmSync } from "fs";
 import { createCertificate, readCertificate, readKey } from "../fixtures/legacy-pki";
 import type { Change } from "./setting-changes";
+import { createTempDir } from "../runner/temp-dir";
 
 /** Changes that could delete data or cut nodes off, each with the error that rejects it. */
 export const guardedChanges: Readonly<Record<"prod" | "dev", readonly (readonly [Change, RegExp])[]>> = {
@@ -224,7 +223,7 @@ const kubernetesStack: Change = {
 };
 
 function createLegacyCa(): { caBundle: string; caKey: string } {
-  const directory = mkdtempSync(join(tmpdir(), "legacy-ca-"));
+  const directory = createTempDir();
   try {
     const ca = createCertificate(directory, "ca");
     return { caBundle: readCertificate(ca), caKey: readKey(ca) };

@@ -1,7 +1,6 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { spawnSync } from "child_process";
-import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { copyFileSync, mkdirSync, readdirSync, writeFileSync } from "fs";
 import { join } from "path";
 import { parse } from "yaml";
 import { pulumiVersion } from "../../../cli/commands/init/pipelines/model";
@@ -9,6 +8,7 @@ import { environments } from "../../../cli/offline/fixtures";
 import { programDir } from "../../../cli/project/paths";
 import { recommendedVersion } from "../../../lib/consul/versions/releases";
 import { readProjectFile } from "../../support/project/project-files";
+import { useTempDir } from "../../support/runner/temp-dir";
 
 interface GithubStep {
   name?: string;
@@ -373,15 +373,13 @@ describe(".ci/release-notes", () => {
 - before
 `;
 
-  let directory: string;
+  const directory = useTempDir();
   before(() => {
-    directory = mkdtempSync(join(tmpdir(), "consul-release-"));
     mkdirSync(join(directory, ".ci"));
     for (const file of [".ci/release-notes", "package.json"]) {
       copyFileSync(join(programDir, file), join(directory, file));
     }
   });
-  after(() => rmSync(directory, { recursive: true }));
 
   function runReleaseNotes(tag: string, changelogText: string) {
     writeFileSync(join(directory, "CHANGELOG.md"), changelogText);

@@ -1,8 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { spawnSync } from "child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { writeFileSync } from "fs";
 import { delimiter, join } from "path";
 import { parseOperands } from "../../../cli/commands/contents/run";
 import { defineCommand, runCli, Subcommand } from "../../../cli/framework/command";
@@ -10,6 +9,7 @@ import { createProgram, subcommands } from "../../../cli/main";
 import { programDir } from "../../../cli/project/paths";
 import { devCommands } from "../../../hack/main";
 import { scripts, version } from "../../../package.json";
+import { createTempDir } from "../../support/runner/temp-dir";
 
 /** The options that were released for each command. None of them may be removed. */
 const releasedOptions: Readonly<Record<string, string>> = {
@@ -153,17 +153,13 @@ describe("consul-alicloud", () => {
 describe("the stack that a command acts on", () => {
   /** Runs `preview` with a fake Pulumi CLI. No stack here has a file, so the error shows which one was chosen. */
   function previewWith(pulumiScript: string, ...args: string[]): string {
-    const bin = mkdtempSync(join(tmpdir(), "selected-stack-"));
-    try {
-      writeFileSync(join(bin, "pulumi"), `#!/bin/sh\n${pulumiScript}\n`, { mode: 0o755 });
-      const env = { ...process.env, PATH: `${bin}${delimiter}${process.env.PATH ?? ""}` };
-      const result = spawnSync(process.execPath, ["cli/bin.js", "preview", ...args], { cwd: programDir, env });
+    const bin = createTempDir();
+    writeFileSync(join(bin, "pulumi"), `#!/bin/sh\n${pulumiScript}\n`, { mode: 0o755 });
+    const env = { ...process.env, PATH: `${bin}${delimiter}${process.env.PATH ?? ""}` };
+    const result = spawnSync(process.execPath, ["cli/bin.js", "preview", ...args], { cwd: programDir, env });
 
-      equal(result.status, 2);
-      return result.stderr.toString();
-    } finally {
-      rmSync(bin, { recursive: true });
-    }
+    equal(result.status, 2);
+    return result.stderr.toString();
   }
 
   it("is the selected Pulumi stack by default", () => {

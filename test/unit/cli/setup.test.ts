@@ -1,16 +1,14 @@
 import { equal, ok } from "assert/strict";
 import { execFile, spawnSync } from "child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
 import { join } from "path";
 import { promisify } from "util";
+import { useTempDirPerTest } from "../../support/runner/temp-dir";
 // cli/setup.js is plain JavaScript and has no types.
 const { isInstalled } = require("../../../cli/setup.js") as { isInstalled: (directory?: string) => boolean };
 
 describe("cli/setup.js", () => {
-  let dir: string;
-  beforeEach(() => (dir = mkdtempSync(join(tmpdir(), "setup-"))));
-  afterEach(() => rmSync(dir, { recursive: true }));
+  const dir = useTempDirPerTest();
 
   it("finds the installation outdated only if a required package is missing or has another version", () => {
     const writeLockfile = (file: string, packages: object) =>

@@ -1,7 +1,7 @@
 import { deepEqual, equal, match } from "assert/strict";
-import { mkdtempSync, readdirSync, rmSync, truncateSync } from "fs";
-import { tmpdir } from "os";
+import { readdirSync, truncateSync } from "fs";
 import { join } from "path";
+import { createTempDir } from "../../support/runner/temp-dir";
 
 type Transpile = (code: string, file: string) => string;
 
@@ -12,8 +12,7 @@ const { withDiskCache } = require("../../../lib/typescript-loader.js") as {
 
 describe("the cache of the TypeScript loader", () => {
   let directory: string;
-  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), "consul-typescript-"))));
-  afterEach(() => rmSync(directory, { recursive: true }));
+  beforeEach(() => (directory = createTempDir()));
 
   it("transpiles each version of a file once across processes and copies of the program", () => {
     const transpiled: string[] = [];

@@ -1,14 +1,14 @@
 import { deepEqual, equal, match, ok, rejects, throws } from "assert/strict";
 import { spawnSync } from "child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
+import { readFileSync, writeFileSync } from "fs";
 import { createServer } from "http";
 import { AddressInfo } from "net";
-import { tmpdir } from "os";
 import { join } from "path";
 import { text as readText } from "stream/consumers";
 import { programDir } from "../../../cli/project/paths";
 import { formatMarker, formatReport, main, parseChanges } from "../../../policy/check-preview";
 import { detectCommentApi, upsertComment } from "../../../policy/comment";
+import { useTempDir } from "../../support/runner/temp-dir";
 
 const createUrn = (type: string, name: string) => `urn:pulumi:prod::consul::consul:index:EcsServers$${type}::${name}`;
 
@@ -140,9 +140,7 @@ describe("policy/check-preview.ts", () => {
     ),
   );
 
-  let directory: string;
-  before(() => (directory = mkdtempSync(join(tmpdir(), "consul-check-preview-"))));
-  after(() => rmSync(directory, { recursive: true }));
+  const directory = useTempDir();
 
   function writePreview(preview: string): string {
     const file = join(directory, "preview.json");

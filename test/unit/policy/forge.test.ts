@@ -1,21 +1,21 @@
 import { deepEqual, rejects } from "assert/strict";
 import { once } from "events";
-import { mkdtempSync, rmSync, writeFileSync } from "fs";
+import { writeFileSync } from "fs";
 import { createServer as createProxy, IncomingMessage, Server } from "http";
 import { createServer } from "https";
 import { AddressInfo, connect, Socket } from "net";
-import { tmpdir } from "os";
 import { join } from "path";
 import { pipeline } from "stream";
 import { text } from "stream/consumers";
 import { fetchJson } from "../../../policy/forge";
 import { createCertificate } from "../../support/alicloud/certificate";
+import { useTempDir } from "../../support/runner/temp-dir";
 
 describe("a request to the forge, behind HTTPS_PROXY", () => {
   const originalEnv = { ...process.env };
   const variables = ["HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy", "SSL_CERT_FILE"];
   const servers: Server[] = [];
-  let directory: string;
+  const directory = useTempDir();
   let host: string;
   let tunnels: string[];
 
@@ -27,7 +27,6 @@ describe("a request to the forge, behind HTTPS_PROXY", () => {
 
   before(async () => {
     const certificate = await createCertificate(["localhost"]);
-    directory = mkdtempSync(join(tmpdir(), "forge-"));
     writeFileSync(join(directory, "ca.pem"), certificate.cert);
 
     const forge = createServer(certificate, (request, response) => {
@@ -53,7 +52,6 @@ describe("a request to the forge, behind HTTPS_PROXY", () => {
     for (const name of variables) Reflect.deleteProperty(process.env, name);
     Object.assign(process.env, originalEnv);
     for (const server of servers) server.close();
-    rmSync(directory, { recursive: true });
   });
 
   it("goes through the proxy, with its method, headers and body", async () => {

@@ -1,11 +1,9 @@
 import { equal, match, throws } from "assert/strict";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
 import { loopbackConfig } from "../../../cli/local-cluster/supervisor";
 import { configuredFolders, loadDesiredState } from "../../../lib/contents/desired";
 import { writeFiles } from "../../support/project/files";
 import { getSettingsErrors } from "../../support/program/settings-errors";
+import { useTempDirPerTest } from "../../support/runner/temp-dir";
 
 describe("consul:peers", () => {
   const local = {
@@ -38,9 +36,7 @@ describe("consul:peers", () => {
   });
 
   describe("with a contents folder", () => {
-    let directory: string;
-    beforeEach(() => (directory = mkdtempSync(join(tmpdir(), "consul-peers-"))));
-    afterEach(() => rmSync(directory, { recursive: true }));
+    const directory = useTempDirPerTest();
 
     function load(exportedServices: string[]): number {
       const settings = { contents: "data", peers: [{ name: "a", exportedServices, failover: true }] };

@@ -1,13 +1,11 @@
 import { deepEqual } from "assert/strict";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
 import { basename, join } from "path";
 import { findRelatedContentsFolders } from "../../../settings/related-stacks";
 import { writeFiles } from "../../support/project/files";
+import { useTempDir } from "../../support/runner/temp-dir";
 
 describe("findRelatedContentsFolders", () => {
-  const project = mkdtempSync(join(tmpdir(), "related-stacks-"));
-  after(() => rmSync(project, { recursive: true }));
+  const project = useTempDir();
 
   it("finds only the folders of other stacks that use the same servers", () => {
     const agentsStack = (folder: string): string =>

@@ -1,11 +1,11 @@
 import { equal, ok } from "assert/strict";
-import { mkdirSync, mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
+import { mkdirSync, rmSync } from "fs";
 import { join } from "path";
 import { Cluster, loopbackConfig, startCluster } from "../../../../cli/local-cluster/supervisor";
 import { buildAppRules, buildGrantObjects } from "../../../../lib/consul/acl/applications";
 import { httpGet } from "../app-pod";
 import { Capability, ConformingExample, Instance, Launcher } from "./example";
+import { createTempDir } from "../../runner/temp-dir";
 
 export const service = "orders";
 export const initialGreeting = "hello from the configuration";
@@ -63,7 +63,7 @@ export class Fixture {
 
   async setUp(): Promise<void> {
     const launch = await this.example.prepare();
-    this.directory = mkdtempSync(join(tmpdir(), "consul-conformance-"));
+    this.directory = createTempDir();
     const config = loopbackConfig(this.example.prefix, servers.length, 2);
     this.running = { launch, cluster: await startCluster({ dir: join(this.directory, "cluster"), config }) };
 

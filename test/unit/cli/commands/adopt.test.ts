@@ -1,6 +1,5 @@
 import { deepEqual, equal, match, ok, throws } from "assert/strict";
-import { mkdtempSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { writeFileSync } from "fs";
 import { join } from "path";
 import type { Cluster } from "../../../../cli/commands/adopt/cluster";
 import { findConfigDifferences } from "../../../../cli/commands/adopt/config-differences";
@@ -13,6 +12,7 @@ import { parseGoYaml } from "../../../../cli/project/go-yaml";
 import { formatEscapedJson } from "../../../../cli/report/define-report";
 import { cluster, member, nodeConfig } from "../../../support/fixtures/adopt-fixtures";
 import { getSettingsErrors } from "../../../support/program/settings-errors";
+import { createTempDir } from "../../../support/runner/temp-dir";
 
 function findPlan(existing: Cluster, way: AdoptionPlan["way"]): AdoptionPlan {
   const plan = planAdoption(existing, "prod").find((candidate) => candidate.way === way);
@@ -309,7 +309,7 @@ describe("the connection options of adopt", () => {
   });
 
   it("find the token as the consul CLI does", () => {
-    const file = join(mkdtempSync(join(tmpdir(), "adopt-")), "token");
+    const file = join(createTempDir(), "token");
     writeFileSync(file, "\ufefffrom-file\r\n");
     const environment = { CONSUL_HTTP_TOKEN: "from-variable", CONSUL_HTTP_TOKEN_FILE: file };
     equal(readToken(undefined, environment), "from-file");

@@ -1,18 +1,17 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { spawnSync } from "child_process";
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { existsSync, writeFileSync } from "fs";
 import { join } from "path";
 import { createCompletionCommand } from "../../../../cli/commands/completion/command";
 import { subcommands } from "../../../../cli/main";
 import { runCommand } from "../../../support/cli/run-command";
+import { useTempDir } from "../../../support/runner/temp-dir";
 
 // Runs the generated scripts in the real shells.
 
 describe("completion of consul-alicloud", function () {
   this.timeout(60_000);
-  const directory = mkdtempSync(join(tmpdir(), "completion-"));
-  after(() => rmSync(directory, { recursive: true }));
+  const directory = useTempDir();
 
   /** Writes the completion script for a shell. @returns its path */
   async function script(shell: string): Promise<string> {

@@ -1,7 +1,6 @@
 import { deepEqual, equal, match, ok, throws } from "assert/strict";
 import { spawnSync } from "child_process";
-import { chmodSync, cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { chmodSync, cpSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { delimiter, join } from "path";
 import { parse } from "yaml";
 import { listDueItems, MaintenanceOutputs } from "../../../../cli/commands/due/due-items";
@@ -18,6 +17,7 @@ import { stackConfig } from "../../../../cli/project/stack-file";
 import { MaintenanceSettings, parseSettings, Settings } from "../../../../settings";
 import { maintenance } from "../../../../settings/maintenance";
 import type { Expiry } from "../../../../stacks/outputs";
+import { createTempDir } from "../../../support/runner/temp-dir";
 
 const day = 86_400_000;
 const at = (text: string) => new Date(text);
@@ -151,41 +151,37 @@ describe("listDueItems", () => {
 
   it("keeps certificates valid through fifteen unattended months", async function () {
     this.timeout("1m");
-    const directory = mkdtempSync(join(tmpdir(), "consul-months-"));
-    try {
-      let clock = at("2026-11-29T12:00:00Z");
-      const config = { ...stackConfig("local"), ...loopbackConfig("127.58.0") };
-      /** Simulates `pulumi up`, in which the tls provider renews certificates that are due. */
-      const up = async (): Promise<MaintenanceOutputs> => {
-        const providers = new LocalProviders(join(directory, "state.json"), () => clock);
-        const { outputs } = await runProgram("local", config, providers);
-        providers.save();
-        return { expiry: outputs.expiry?.value as Expiry, consulVersion: String(outputs.consulVersion?.value) };
-      };
-      const local = parseSettings({ ...readRawSettings("local"), maintenance: {} });
-      let state = await up();
-      const firstExpiry = state.expiry.serverCertificate;
-      const updateTimes: string[] = [];
-      let minRemainingMs = Infinity;
+    const directory = createTempDir();
+    let clock = at("2026-11-29T12:00:00Z");
+    const config = { ...stackConfig("local"), ...loopbackConfig("127.58.0") };
+    /** Simulates `pulumi up`, in which the tls provider renews certificates that are due. */
+    const up = async (): Promise<MaintenanceOutputs> => {
+      const providers = new LocalProviders(join(directory, "state.json"), () => clock);
+      const { outputs } = await runProgram("local", config, providers);
+      providers.save();
+      return { expiry: outputs.expiry?.value as Expiry, consulVersion: String(outputs.consulVersion?.value) };
+    };
+    const local = parseSettings({ ...readRawSettings("local"), maintenance: {} });
+    let state = await up();
+    const firstExpiry = state.expiry.serverCertificate;
+    const updateTimes: string[] = [];
+    let minRemainingMs = Infinity;
 
-      // Like the pipeline, checks once an hour and updates only in the window.
-      const end = new Date(clock.getTime() + 456 * day);
-      for (; clock < end; clock = new Date(clock.getTime() + 3_600_000)) {
-        minRemainingMs = Math.min(minRemainingMs, Date.parse(state.expiry.serverCertificate) - clock.getTime());
-        ok(minRemainingMs > 0, `a certificate expired on ${state.expiry.serverCertificate}`);
-        if (!local.maintenance || !isWindowOpen(local.maintenance, clock)) continue;
-        if (!listDueItems(local, state, clock).some(({ by }) => by === "up")) continue;
-        updateTimes.push(clock.toISOString());
-        state = await up();
-      }
-
-      ok(Date.parse(firstExpiry) < clock.getTime(), "without an `up` it would have expired");
-      // One renewal: it was due on Thursday the 30th at 12:00, and the window opened on Tuesday.
-      deepEqual(updateTimes, ["2027-10-05T02:00:00.000Z"]);
-      ok(minRemainingMs > 55 * day, `${minRemainingMs / day} days were left`);
-    } finally {
-      rmSync(directory, { recursive: true });
+    // Like the pipeline, checks once an hour and updates only in the window.
+    const end = new Date(clock.getTime() + 456 * day);
+    for (; clock < end; clock = new Date(clock.getTime() + 3_600_000)) {
+      minRemainingMs = Math.min(minRemainingMs, Date.parse(state.expiry.serverCertificate) - clock.getTime());
+      ok(minRemainingMs > 0, `a certificate expired on ${state.expiry.serverCertificate}`);
+      if (!local.maintenance || !isWindowOpen(local.maintenance, clock)) continue;
+      if (!listDueItems(local, state, clock).some(({ by }) => by === "up")) continue;
+      updateTimes.push(clock.toISOString());
+      state = await up();
     }
+
+    ok(Date.parse(firstExpiry) < clock.getTime(), "without an `up` it would have expired");
+    // One renewal: it was due on Thursday the 30th at 12:00, and the window opened on Tuesday.
+    deepEqual(updateTimes, ["2027-10-05T02:00:00.000Z"]);
+    ok(minRemainingMs > 55 * day, `${minRemainingMs / day} days were left`);
   });
 });
 
@@ -209,49 +205,41 @@ describe("the scheduled pipeline", () => {
   });
 
   it("finds the stacks with an open window from their stack files", () => {
-    const directory = mkdtempSync(join(tmpdir(), "consul-open-"));
-    try {
-      cpSync(join(programDir, "Pulumi.yaml"), join(directory, "Pulumi.yaml"));
-      const writeStack = (name: string, text: string) => writeFileSync(join(directory, `Pulumi.${name}.yaml`), text);
-      writeStack("a", "config:\n  consul:maintenance: { days: [tue] }\n");
-      writeStack("b", "config:\n  consul:maintenance: {}\n");
-      writeStack("c", "config: {}\n");
-      const findOpen = (time: string) => findStacksWithOpenWindow(at(time), directory);
+    const directory = createTempDir();
+    cpSync(join(programDir, "Pulumi.yaml"), join(directory, "Pulumi.yaml"));
+    const writeStack = (name: string, text: string) => writeFileSync(join(directory, `Pulumi.${name}.yaml`), text);
+    writeStack("a", "config:\n  consul:maintenance: { days: [tue] }\n");
+    writeStack("b", "config:\n  consul:maintenance: {}\n");
+    writeStack("c", "config: {}\n");
+    const findOpen = (time: string) => findStacksWithOpenWindow(at(time), directory);
 
-      deepEqual(findOpen("2026-12-01T03:00:00Z"), { stacks: ["a", "b"], errors: [] });
-      deepEqual(findOpen("2026-12-02T03:00:00Z"), { stacks: ["b"], errors: [] });
-      deepEqual(findOpen("2026-12-02T06:00:00Z"), { stacks: [], errors: [] });
-    } finally {
-      rmSync(directory, { recursive: true });
-    }
+    deepEqual(findOpen("2026-12-01T03:00:00Z"), { stacks: ["a", "b"], errors: [] });
+    deepEqual(findOpen("2026-12-02T03:00:00Z"), { stacks: ["b"], errors: [] });
+    deepEqual(findOpen("2026-12-02T06:00:00Z"), { stacks: [], errors: [] });
   });
 
   it("reports invalid stack files, and still finds the other stacks", () => {
-    const directory = mkdtempSync(join(tmpdir(), "consul-open-"));
-    try {
-      cpSync(join(programDir, "Pulumi.yaml"), join(directory, "Pulumi.yaml"));
-      const writeStack = (name: string, text: string) => writeFileSync(join(directory, `Pulumi.${name}.yaml`), text);
-      writeStack("day", "config:\n  consul:maintenance: { days: [tuesday] }\n");
-      writeStack("empty", "");
-      writeStack("good", "config:\n  consul:maintenance: {}\n  consul:gossip: { existingKey: { secure: v1:x } }\n");
-      writeStack("hidden", "config:\n  consul:maintenance: { secure: v1:x }\n");
-      writeStack("nothing", "config:\n  consul:maintenance:\n");
-      writeStack("tab", "config:\n\tconsul:maintenance: {}\n");
+    const directory = createTempDir();
+    cpSync(join(programDir, "Pulumi.yaml"), join(directory, "Pulumi.yaml"));
+    const writeStack = (name: string, text: string) => writeFileSync(join(directory, `Pulumi.${name}.yaml`), text);
+    writeStack("day", "config:\n  consul:maintenance: { days: [tuesday] }\n");
+    writeStack("empty", "");
+    writeStack("good", "config:\n  consul:maintenance: {}\n  consul:gossip: { existingKey: { secure: v1:x } }\n");
+    writeStack("hidden", "config:\n  consul:maintenance: { secure: v1:x }\n");
+    writeStack("nothing", "config:\n  consul:maintenance:\n");
+    writeStack("tab", "config:\n\tconsul:maintenance: {}\n");
 
-      const { stacks, errors } = findStacksWithOpenWindow(at("2026-12-01T03:00:00Z"), directory);
+    const { stacks, errors } = findStacksWithOpenWindow(at("2026-12-01T03:00:00Z"), directory);
 
-      deepEqual(stacks, ["good"]);
-      deepEqual(
-        errors.map((error) => error.split(": ")[0]),
-        ["Pulumi.day.yaml", "Pulumi.hidden.yaml", "Pulumi.nothing.yaml", "Pulumi.tab.yaml"],
-      );
-      equal(
-        errors[0],
-        'Pulumi.day.yaml: consul:maintenance.days[0]: "tuesday" - must be one of sun, mon, tue, wed, thu, fri, sat',
-      );
-    } finally {
-      rmSync(directory, { recursive: true });
-    }
+    deepEqual(stacks, ["good"]);
+    deepEqual(
+      errors.map((error) => error.split(": ")[0]),
+      ["Pulumi.day.yaml", "Pulumi.hidden.yaml", "Pulumi.nothing.yaml", "Pulumi.tab.yaml"],
+    );
+    equal(
+      errors[0],
+      'Pulumi.day.yaml: consul:maintenance.days[0]: "tuesday" - must be one of sun, mon, tue, wed, thu, fri, sat',
+    );
   });
 
   it("updates every deployed stack, one at a time, on GitHub and GitLab", () => {
@@ -297,34 +285,30 @@ describe("the scheduled pipeline", () => {
       jobs: Record<string, { if?: string; steps: { id?: string; run?: string }[] }>;
     };
     const script = workflow.jobs.window?.steps.find(({ id }) => id === "open")?.run ?? "";
-    const directory = mkdtempSync(join(tmpdir(), "consul-window-"));
-    try {
-      const writeCommand = (name: string, text: string) => {
-        writeFileSync(join(directory, name), `#!/bin/sh\n${text}\n`);
-        chmodSync(join(directory, name), 0o755);
+    const directory = createTempDir();
+    const writeCommand = (name: string, text: string) => {
+      writeFileSync(join(directory, name), `#!/bin/sh\n${text}\n`);
+      chmodSync(join(directory, name), 0o755);
+    };
+    writeCommand("gh", 'echo "$RUNNING"');
+    writeCommand("npm", `echo '["prod"]'; exit "\${EXIT_CODE:-0}"`);
+    const runStep = (RUNNING: string, EXIT_CODE = "0") => {
+      const output = join(directory, "output");
+      rmSync(output, { force: true });
+      const env = {
+        PATH: `${directory}${delimiter}${process.env.PATH ?? ""}`,
+        RUNNING,
+        EXIT_CODE,
+        GITHUB_OUTPUT: output,
       };
-      writeCommand("gh", 'echo "$RUNNING"');
-      writeCommand("npm", `echo '["prod"]'; exit "\${EXIT_CODE:-0}"`);
-      const runStep = (RUNNING: string, EXIT_CODE = "0") => {
-        const output = join(directory, "output");
-        rmSync(output, { force: true });
-        const env = {
-          PATH: `${directory}${delimiter}${process.env.PATH ?? ""}`,
-          RUNNING,
-          EXIT_CODE,
-          GITHUB_OUTPUT: output,
-        };
-        equal(spawnSync("bash", ["-e", "-o", "pipefail", "-c", script], { env }).status, Number(EXIT_CODE));
-        return readFileSync(output, "utf8");
-      };
+      equal(spawnSync("bash", ["-e", "-o", "pipefail", "-c", script], { env }).status, Number(EXIT_CODE));
+      return readFileSync(output, "utf8");
+    };
 
-      deepEqual([runStep("0"), runStep("1")], ['stacks=["prod"]\n', "stacks=[]\n"]);
-      // An unreadable stack file fails this job, but the other stacks are still maintained.
-      equal(runStep("0", "2"), 'stacks=["prod"]\n');
-      match(workflow.jobs.maintain?.if ?? "", /!cancelled\(\) && needs\.window\.outputs\.stacks &&/);
-    } finally {
-      rmSync(directory, { recursive: true });
-    }
+    deepEqual([runStep("0"), runStep("1")], ['stacks=["prod"]\n', "stacks=[]\n"]);
+    // An unreadable stack file fails this job, but the other stacks are still maintained.
+    equal(runStep("0", "2"), 'stacks=["prod"]\n');
+    match(workflow.jobs.maintain?.if ?? "", /!cancelled\(\) && needs\.window\.outputs\.stacks &&/);
   });
 });
 

@@ -1,11 +1,10 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { createHash } from "crypto";
 import { zipSync } from "fflate";
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "fs";
+import { existsSync, readdirSync, readFileSync } from "fs";
 import { createServer, Server } from "http";
 import { AddressInfo } from "net";
 import { createMessage, generateKey, readKey, readPrivateKey, reformatKey, sign } from "openpgp";
-import { tmpdir } from "os";
 import { join } from "path";
 import { parseOssUrl } from "../../../../cli/commands/mirror/bucket";
 import { mirror } from "../../../../cli/commands/mirror/mirror";
@@ -13,6 +12,7 @@ import { hashicorpKey, SigningKey, verifySignature } from "../../../../cli/comma
 import { UsageError } from "../../../../cli/framework/command";
 import { pinnedVersion } from "../../../../lib/consul/versions/releases";
 import { FakeBucket } from "../../../support/fakes/bucket";
+import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
 const version = pinnedVersion;
 const zipName = `consul_${version}_linux_amd64.zip`;
@@ -43,7 +43,7 @@ async function createSigner(): Promise<Signer> {
 describe("the mirror command", function () {
   this.timeout(60_000);
   let publisher: Signer;
-  let directory: string;
+  const directory = useTempDirPerTest();
   let servers: Server[];
   let messages: string[];
   const zip = zipSync({ consul: Buffer.from("not really"), "LICENSE.txt": Buffer.from("words") });
@@ -52,13 +52,11 @@ describe("the mirror command", function () {
 
   before(async () => (publisher = await createSigner()));
   beforeEach(() => {
-    directory = mkdtempSync(join(tmpdir(), "mirror-"));
     servers = [];
     messages = [];
   });
   afterEach(() => {
     for (const server of servers) server.close().closeAllConnections();
-    rmSync(directory, { recursive: true });
   });
 
   async function listen(server: Server): Promise<string> {

@@ -2,8 +2,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, doesNotMatch, equal, match, ok, rejects, throws } from "assert/strict";
 import { spawnSync } from "child_process";
 import { EventEmitter, once } from "events";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { mkdirSync, writeFileSync } from "fs";
 import { basename, delimiter, join } from "path";
 import { createStatusCommand } from "../../../../cli/commands/status/command";
 import { evaluateHealth } from "../../../../cli/health/evaluate";
@@ -29,6 +28,7 @@ import { FakeBucket } from "../../../support/fakes/bucket";
 import { fakePulumi } from "../../../support/fakes/pulumi";
 import { createProbedServers, serverNames, serverVersion } from "../../../support/fixtures/quorum-samples";
 import { runCommand } from "../../../support/cli/run-command";
+import { useTempDir } from "../../../support/runner/temp-dir";
 
 const now = new Date("2026-11-29T12:00:00Z");
 const inDays = (days: number, hours = 0) => new Date(now.getTime() + (days * 24 + hours) * 3_600_000);
@@ -661,7 +661,7 @@ class CloudAfterElection extends StatusCloud {
 describe("the status command", () => {
   const originalPath = process.env.PATH;
   const fakeServers = { names: serverNames, version: serverVersion };
-  let directory: string;
+  const directory = useTempDir();
   let outputs: Record<string, unknown>;
 
   async function runStatus(args: string[], cloud = new StatusCloud(fakeServers)) {
@@ -676,7 +676,6 @@ describe("the status command", () => {
   }
 
   before(async () => {
-    directory = mkdtempSync(join(tmpdir(), "consul-status-"));
     outputs = {
       outputsVersion: 1,
       caCertificate: await createCa(1, 0),
@@ -692,7 +691,6 @@ describe("the status command", () => {
   });
   after(() => {
     process.env.PATH = originalPath;
-    rmSync(directory, { recursive: true });
     pulumi.runtime.setAllConfig({});
   });
 

@@ -1,18 +1,17 @@
 import { deepEqual, equal, match, rejects } from "assert/strict";
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { readFileSync, statSync, writeFileSync } from "fs";
 import { join } from "path";
 import { Bucket } from "../../../../cli/deployment/bucket";
 import { FakeBucket } from "../../../support/fakes/bucket";
+import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
 describe("the backup bucket", () => {
   const cloud = { region: "cn-hangzhou", accessKey: "test-id", secretKey: "test-secret" };
-  let directory: string;
+  const directory = useTempDirPerTest();
   let fake: FakeBucket;
   let bucket: Bucket;
 
   beforeEach(async () => {
-    directory = mkdtempSync(join(tmpdir(), "consul-bucket-"));
     fake = new FakeBucket();
     const endpoint = await fake.listen();
     bucket = new Bucket({ name: "backups", prefix: "prod/", cloud, endpoint, serverEndpoint: undefined });
@@ -20,7 +19,6 @@ describe("the backup bucket", () => {
 
   afterEach(() => {
     fake.stop();
-    rmSync(directory, { recursive: true });
   });
 
   it("lists every page of its prefix, or nothing", async () => {

@@ -1,20 +1,16 @@
 import { deepEqual, equal } from "assert/strict";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
 import { join } from "path";
 import { findCredentials } from "../../../../cli/deployment/credentials";
 import { buildClusterSpec } from "../../../../cli/local-cluster/cluster-spec";
 import { LocalProviders } from "../../../../cli/local-cluster/providers";
 import { loadPlaintextConfig } from "../../../../cli/project/stack-file";
 import type { MockProviders } from "../../../../cli/offline/run-program";
+import { useTempDir } from "../../../support/runner/temp-dir";
 
 describe("the deployed credentials of a stack", function () {
   this.timeout(120_000);
   const serverNames = ["server-1", "server-2", "server-3"];
-  let directory: string;
-
-  before(() => (directory = mkdtempSync(join(tmpdir(), "credentials-"))));
-  after(() => rmSync(directory, { recursive: true }));
+  const directory = useTempDir();
 
   /** Runs the program, and records its resources as Pulumi's state does. */
   async function deploy(tokens: object) {

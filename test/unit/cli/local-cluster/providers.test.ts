@@ -1,10 +1,10 @@
 import { deepEqual, equal, match, notEqual, ok, rejects, throws } from "assert/strict";
 import { createPrivateKey, createPublicKey, X509Certificate } from "crypto";
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { readFileSync, statSync, writeFileSync } from "fs";
 import { join } from "path";
 import { LocalProviders } from "../../../../cli/local-cluster/providers";
 import { parseUuid7Time } from "../../../../lib/consul/config/secrets";
+import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
 const types = {
   password: "random:index/randomPassword:RandomPassword",
@@ -18,13 +18,8 @@ const p256 = { algorithm: "ECDSA", ecdsaCurve: "P256" };
 const day = 24 * 3600 * 1000;
 
 describe("local providers", () => {
-  let dir: string;
-  let file: string;
-  beforeEach(() => {
-    dir = mkdtempSync(join(tmpdir(), "providers-"));
-    file = join(dir, "state.json");
-  });
-  afterEach(() => rmSync(dir, { recursive: true }));
+  const dir = useTempDirPerTest();
+  const file = join(dir, "state.json");
 
   const create = async (providers: LocalProviders, type: string, name: string, inputs: Record<string, unknown>) =>
     (await providers.resource({ type, name, inputs })).state as Record<string, string>;

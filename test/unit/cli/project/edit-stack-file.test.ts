@@ -1,10 +1,10 @@
 import assert from "assert/strict";
 import fc from "fast-check";
-import { lstatSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { lstatSync, readFileSync, statSync, symlinkSync, writeFileSync } from "fs";
 import { join } from "path";
 import { parse, stringify } from "yaml";
 import { Edit, editStackFile } from "../../../../cli/project/edit-stack-file";
+import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
 const lines = (...texts: string[]): string => `${texts.join("\n")}\n`;
 
@@ -13,15 +13,12 @@ const promote: Edit = { path: ["gossip", "generation"], value: 2 };
 const retire: Edit = { path: ["gossip", "alsoAccepted"], value: undefined };
 
 describe("editing a stack file", () => {
-  let directory: string;
-  let file: string;
+  const directory = useTempDirPerTest();
+  const file = join(directory, "Pulumi.test.yaml");
 
   beforeEach(() => {
-    directory = mkdtempSync(join(tmpdir(), "edit-"));
-    file = join(directory, "Pulumi.test.yaml");
     writeFileSync(join(directory, "Pulumi.yaml"), "name: consul\n");
   });
-  afterEach(() => rmSync(directory, { recursive: true }));
 
   function edit(text: string | Buffer, ...edits: Edit[]): string {
     writeFileSync(file, text);

@@ -1,14 +1,12 @@
 import { deepEqual, match } from "assert/strict";
-import { mkdtempSync, readFileSync, rmSync } from "fs";
-import { tmpdir } from "os";
+import { readFileSync } from "fs";
 import { join } from "path";
 import { applyNodeArgs, getProgramDirectory } from "../../../../cli/project/node-args";
 import { writeFiles } from "../../../support/project/files";
+import { useTempDir } from "../../../support/runner/temp-dir";
 
 describe("runtime.options.nodeargs in an offline preview", () => {
-  let project: string;
-  before(() => (project = mkdtempSync(join(tmpdir(), "node-args-"))));
-  after(() => rmSync(project, { recursive: true }));
+  const project = useTempDir();
 
   it("preloads modules from the program's directory, and names the options that it cannot apply", () => {
     const record = (name: string) => `require("fs").appendFileSync(__dirname + "/loaded", "${name}");`;

@@ -1,12 +1,12 @@
 import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, match, throws } from "assert/strict";
 import fc from "fast-check";
-import { mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { writeFileSync } from "fs";
 import { join } from "path";
 import { listStackNames, parseConfigValue, readStackFile, stackConfig } from "../../../../cli/project/stack-file";
 import { loadSettings } from "../../../../settings";
 import { invalidStackFiles, spellings } from "../../../support/fixtures/yaml-spellings";
+import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
 type Value = string | number | boolean | null | Value[] | { [key: string]: Value };
 
@@ -50,7 +50,7 @@ function renderYaml(value: Value, indent: string, styles: Iterator<YamlStyle>): 
 }
 
 describe("reading a stack file", () => {
-  let directory: string;
+  const directory = useTempDirPerTest();
   const writeProject = (extra = "") =>
     writeFileSync(join(directory, "Pulumi.yaml"), `name: consul\nruntime: nodejs\n${extra}`);
   const read = (file: string | Buffer) => {
@@ -58,10 +58,8 @@ describe("reading a stack file", () => {
     return readStackFile("mine", directory);
   };
   beforeEach(() => {
-    directory = mkdtempSync(join(tmpdir(), "consul-stack-"));
     writeProject();
   });
-  afterEach(() => rmSync(directory, { recursive: true }));
 
   for (const [yaml, expected] of spellings) {
     it(`passes ${JSON.stringify(yaml)} to the program as ${JSON.stringify(expected)}`, () => {

@@ -1,19 +1,19 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { createHash } from "crypto";
 import { zipSync } from "fflate";
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
+import { existsSync, mkdirSync, writeFileSync } from "fs";
 import { createServer, Server } from "http";
 import { AddressInfo } from "net";
-import { tmpdir } from "os";
 import { join } from "path";
 import { findConsul, FindConsulOptions, getBinaryVersion } from "../../../../cli/tools/consul-binary";
 import { readToolVersion } from "../../../../hack/tools/build";
 import { pinnedVersion } from "../../../../lib/consul/versions/releases";
+import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
 const version = "1.22.6";
 
 describe("findConsul", () => {
-  let dir: string;
+  const dir = useTempDirPerTest();
   let server: Server | undefined;
   /** The fake mirror's response bodies by path. */
   let mirror: Record<string, Uint8Array | string>;
@@ -21,7 +21,6 @@ describe("findConsul", () => {
   let messages: string[];
 
   beforeEach(() => {
-    dir = mkdtempSync(join(tmpdir(), "find-consul-"));
     mirror = {};
     requests = [];
     messages = [];
@@ -30,7 +29,6 @@ describe("findConsul", () => {
     server?.closeAllConnections();
     server?.close();
     server = undefined;
-    rmSync(dir, { recursive: true });
   });
 
   const renderScript = (output: string) => `#!/bin/sh\necho "${output}"\n`;

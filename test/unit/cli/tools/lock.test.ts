@@ -1,25 +1,18 @@
 import { equal, rejects } from "assert/strict";
 import { EventEmitter, once } from "events";
-import { mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from "fs";
+import { readFileSync, utimesSync, writeFileSync } from "fs";
 import { writeFile } from "fs/promises";
-import { tmpdir } from "os";
 import { join } from "path";
 import { createOnce } from "../../../../cli/tools/lock";
+import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
 describe("createOnce", () => {
   const events = new EventEmitter();
-  let directory: string;
-  let lockFile: string;
-  let path: string;
+  const directory = useTempDirPerTest();
+  const lockFile = join(directory, "lock");
+  const path = join(directory, "tool");
 
   const create = (work: () => Promise<void>) => createOnce(path, { lockFile, onWait: () => events.emit("wait") }, work);
-
-  beforeEach(() => {
-    directory = mkdtempSync(join(tmpdir(), "consul-lock-"));
-    lockFile = join(directory, "lock");
-    path = join(directory, "tool");
-  });
-  afterEach(() => rmSync(directory, { recursive: true }));
 
   it("excludes other callers in the same process, even after the process was suspended", async () => {
     let second = Promise.resolve();

@@ -1,7 +1,6 @@
 import assert from "assert/strict";
 import { spawnSync } from "child_process";
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../../../cli/project/paths";
 import {
@@ -13,6 +12,7 @@ import {
 } from "../../../../cli/tools/go-build";
 import { buildTool, readToolVersion } from "../../../../hack/tools/build";
 import { getSeriesIndex, isNewer, oldestSupportedVersion } from "../../../../lib/consul/versions/releases";
+import { createTempDir } from "../../../support/runner/temp-dir";
 
 const goMod = `module consul-tools
 
@@ -123,7 +123,7 @@ describe("building Go tools", () => {
 
   it("aborts a stalled download and suggests a fix", async function () {
     this.timeout("1m");
-    const directory = mkdtempSync(join(tmpdir(), "consul-build-"));
+    const directory = createTempDir();
     const { PATH, XDG_CACHE_HOME } = process.env;
     const fakeGo = `#!/bin/sh
 case $1 in
@@ -142,7 +142,6 @@ esac
     } finally {
       Object.assign(process.env, { PATH, XDG_CACHE_HOME });
       if (XDG_CACHE_HOME === undefined) delete process.env.XDG_CACHE_HOME;
-      rmSync(directory, { recursive: true });
     }
   });
 

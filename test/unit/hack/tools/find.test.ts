@@ -1,13 +1,13 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { mkdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { findTool, ToolMissingError } from "../../../../hack/tools/find";
 import { readProjectFile } from "../../../support/project/project-files";
+import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
 describe("findTool", () => {
   const originalEnv = { ...process.env };
-  let directory: string;
+  const directory = useTempDirPerTest();
 
   const install = (name: string, script = "") =>
     writeFileSync(join(directory, "bin", name), `#!/bin/sh\nPATH=/usr/bin:/bin\n${script}\n`, { mode: 0o755 });
@@ -17,7 +17,6 @@ describe("findTool", () => {
   const workingMicromamba = 'echo "$*" >>"$XDG_CACHE_HOME/calls"; mkdir -p "$7/bin"';
 
   beforeEach(() => {
-    directory = mkdtempSync(join(tmpdir(), "find-tool-"));
     mkdirSync(join(directory, "bin"));
     Object.assign(process.env, { PATH: join(directory, "bin"), XDG_CACHE_HOME: directory, PULUMI_HOME: directory });
   });
@@ -26,7 +25,6 @@ describe("findTool", () => {
     delete process.env.XDG_CACHE_HOME;
     delete process.env.PULUMI_HOME;
     Object.assign(process.env, originalEnv);
-    rmSync(directory, { recursive: true });
   });
 
   it("prefers PATH", async () => {

@@ -1,6 +1,5 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
-import { mkdtempSync, rmSync, symlinkSync } from "fs";
-import { tmpdir } from "os";
+import { symlinkSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../../../cli/project/paths";
 import type { buildAlertFiles } from "../../../../lib/alerts/alerts";
@@ -11,6 +10,7 @@ import { Fault, forever, generateTimelines, Timeline } from "../../../support/al
 import { checkOutOrSkip } from "../../../support/engine/project";
 import { isFullRun } from "../../../support/runner/scope";
 import { skipFor } from "../../../support/runner/tools";
+import { useTempDir } from "../../../support/runner/temp-dir";
 
 const seed = Number(process.env.ALERT_SEED ?? 1);
 
@@ -121,7 +121,7 @@ describe("alerts on a simulated cluster", function () {
   });
 
   describe("next to the release 5c2ef59b", () => {
-    const directory = mkdtempSync(join(tmpdir(), "consul-alert-release-"));
+    const directory = useTempDir();
     let release: typeof buildAlertFiles;
 
     before(function () {
@@ -130,8 +130,6 @@ describe("alerts on a simulated cluster", function () {
       release = (require(join(checkout, "lib/consul/alerts/alerts")) as { buildAlertFiles: typeof release })
         .buildAlertFiles;
     });
-
-    after(() => rmSync(directory, { recursive: true, force: true }));
 
     const changes: Record<string, Deployments> = {
       "an upgrade": (server) => [{ at: 0, release }, { at: 200 + server * 60 }],

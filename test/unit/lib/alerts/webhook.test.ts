@@ -1,21 +1,19 @@
 import { deepEqual, doesNotMatch, equal, match } from "assert/strict";
 import { once } from "events";
-import { mkdtempSync, rmSync } from "fs";
 import { createServer, request as forward } from "http";
 import { AddressInfo } from "net";
-import { tmpdir } from "os";
-import { join } from "path";
 import type { AlertConfig } from "../../../../lib/alerts/alerts";
 import { getWebhookFormat, WebhookFormat, webhookFormats } from "../../../../lib/alerts/formats";
 import { findPython, runAlertScript } from "../../../support/local/alert-script";
 import { signingSecret, WebhookReceiver } from "../../../support/fakes/webhook-receiver";
+import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
 describe("sending a message to a webhook", () => {
   const python = findPython();
   const text =
     "[TEST] Consul dc1 (prod): this is a test. No action is needed\n" +
     "Runbook: docs/operations/alerts.md\nConsulTest, sent by consul-1";
-  let directory: string;
+  const directory = useTempDirPerTest();
   let receiver: WebhookReceiver;
 
   async function send(format: WebhookFormat, overrides: Partial<AlertConfig> = {}): Promise<string> {
@@ -35,14 +33,12 @@ describe("sending a message to a webhook", () => {
   });
 
   beforeEach(async () => {
-    directory = mkdtempSync(join(tmpdir(), "consul-webhook-"));
     receiver = new WebhookReceiver();
     await receiver.listen();
   });
 
   afterEach(() => {
     receiver.close();
-    rmSync(directory, { recursive: true });
   });
 
   for (const format of webhookFormats) {

@@ -1,13 +1,13 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import fc from "fast-check";
 import { createHash } from "crypto";
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { mkdirSync, readdirSync, writeFileSync } from "fs";
 import { join } from "path";
 import { runAsAgent } from "../../../support/alicloud/assistant-agent";
 import { Invocation, Invoke, runCommand } from "../../../../lib/alicloud/cloud-assistant";
 import { Command, renderInstanceCommand } from "../../../../lib/consul/commands";
 import { CommandResult, NonRetryableError } from "../../../../lib/transport/transport";
+import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
 const placeholder: Command = [{ script: "instance/certificate.sh", args: [] }];
 
@@ -19,17 +19,15 @@ function listServices(count: number): string {
 
 // Runs the real scripts in a local shell, behind a fake agent that merges and truncates output as the real one does.
 describe("runCommand", () => {
-  let directory: string;
+  const directory = useTempDirPerTest();
   let invocationCount: number;
   /** Changes the result of an invocation. They are numbered from 1. */
   let tamper: (invocation: Invocation, n: number) => Invocation;
 
   beforeEach(() => {
-    directory = mkdtempSync(join(tmpdir(), "cloud-assistant-"));
     mkdirSync(join(directory, "run"));
     tamper = (invocation) => invocation;
   });
-  afterEach(() => rmSync(directory, { recursive: true }));
 
   async function runScript(body: string, timeoutSeconds = 60): Promise<CommandResult | undefined> {
     invocationCount = 0;

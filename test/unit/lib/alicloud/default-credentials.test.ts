@@ -1,11 +1,11 @@
 import { deepEqual, equal, rejects } from "assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { mkdirSync, writeFileSync } from "fs";
 import { dirname, join } from "path";
 import { openMirrorBucket } from "../../../../cli/commands/mirror/bucket";
 import { createCloudApi } from "../../../../lib/alicloud/api";
 import { resolveCredentials } from "../../../../lib/alicloud/credentials";
 import { createEcsClient } from "../../../../lib/alicloud/ecs-client";
+import { createTempDir } from "../../../support/runner/temp-dir";
 
 interface LibraryRequest {
   readonly host: string;
@@ -52,14 +52,13 @@ describe("credentials that the provider's configuration does not name", () => {
     respondingHost = undefined;
     originalEnv = { ...process.env };
     clearEnv();
-    process.env.HOME = home = mkdtempSync(join(tmpdir(), "consul-home-"));
+    process.env.HOME = home = createTempDir();
   });
 
   afterEach(() => {
     clearEnv();
     Object.assign(process.env, originalEnv);
     http.doRequest = doRequest;
-    rmSync(home, { recursive: true });
   });
 
   function writeInHome(path: string, text: string): string {

@@ -3,11 +3,10 @@ import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { OpenApiUtil } from "@alicloud/openapi-core";
 import * as x509 from "@peculiar/x509";
 import { webcrypto } from "crypto";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
+import { mkdirSync, writeFileSync } from "fs";
 import { createServer as createHttpServer, IncomingMessage, Server as HttpServer } from "http";
 import { createServer, Server } from "https";
 import { AddressInfo, connect as connectTo, Socket } from "net";
-import { tmpdir } from "os";
 import { join } from "path";
 import { pipeline } from "stream";
 import * as pulumi from "@pulumi/pulumi";
@@ -20,6 +19,7 @@ import { NonRetryableError } from "../../../../lib/transport/transport";
 import { Command, renderInstanceCommand } from "../../../../lib/consul/commands";
 import { loadCloudConfig } from "../../../../settings";
 import { omitCommonParams, validateRequest, validateResponse } from "../../../support/alicloud/metadata";
+import { useTempDir } from "../../../support/runner/temp-dir";
 
 /** The parameters of one API request. */
 type Call = Record<string, string>;
@@ -54,7 +54,7 @@ function findViolations(call: Call, response: object): string[] {
 // Runs the real client against scripted responses on loopback, configured through the provider's environment variables.
 describe("ecsApi", () => {
   let server: Server;
-  let directory: string;
+  const directory = useTempDir();
   let calls: Call[];
   const violations: string[] = [];
   /** By action. `n` is the number of earlier calls of that action. */
@@ -62,7 +62,6 @@ describe("ecsApi", () => {
   const initialEnv = { ...process.env };
 
   before(async () => {
-    directory = mkdtempSync(join(tmpdir(), "consul-cloud-"));
     const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
     const keys = await webcrypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
     const certificate = await x509.X509CertificateGenerator.createSelfSigned({
@@ -110,7 +109,6 @@ describe("ecsApi", () => {
     restoreEnv(initialEnv);
     server.closeAllConnections();
     server.close();
-    rmSync(directory, { recursive: true });
   });
 
   beforeEach(() => {

@@ -1,8 +1,8 @@
 import { deepEqual, equal, match, ok, throws } from "assert/strict";
 import { execFileSync } from "child_process";
 import fc from "fast-check";
-import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "fs";
-import { devNull, tmpdir } from "os";
+import { chownSync, existsSync, readdirSync, rmSync, symlinkSync } from "fs";
+import { devNull } from "os";
 import { join } from "path";
 import { readFolder } from "../../../../lib/contents/folder/read";
 import { writeFolder } from "../../../../lib/contents/folder/write";
@@ -10,6 +10,7 @@ import { checkDeletions } from "../../../../lib/contents/guards";
 import { Item, Json, toKeyValue, Value } from "../../../../lib/consul/kinds/model";
 import { loadStack } from "../../../support/project/contents-project";
 import { Files, writeFiles } from "../../../support/project/files";
+import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
 function withEnvironment(variables: NodeJS.ProcessEnv, run: () => void): void {
   const original = process.env;
@@ -22,11 +23,7 @@ function withEnvironment(variables: NodeJS.ProcessEnv, run: () => void): void {
 }
 
 describe("the contents folder", () => {
-  let folder = "";
-  beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "contents-"));
-  });
-  afterEach(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = useTempDirPerTest();
 
   const addFiles = (files: Files): void => writeFiles(folder, files);
   const readValues = (): Record<string, Value> => {

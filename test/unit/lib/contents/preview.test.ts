@@ -1,22 +1,20 @@
 import { deepEqual, equal } from "assert/strict";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
 import { join } from "path";
 import { configuredFolders, DesiredState, loadDesiredState } from "../../../../lib/contents/desired";
 import { formatChanges } from "../../../../lib/contents/format";
 import { previewChanges } from "../../../../lib/contents/preview";
 import { app } from "../../../support/project/contents-project";
 import { Files, writeFiles } from "../../../support/project/files";
+import { useTempDir } from "../../../support/runner/temp-dir";
 
 describe("previewChanges", () => {
-  const project = mkdtempSync(join(tmpdir(), "contents-preview-"));
+  const project = useTempDir();
   const settings = {
     contents: "main",
     apps: [app("orders", "moved")],
     secretKeys: { pin: "1" },
     contentsSecrets: { db: "1" },
   };
-  after(() => rmSync(project, { recursive: true }));
 
   function checkOut(files: Files): DesiredState {
     writeFiles(project, { main: null, orders: null, other: null, "orders/.gitkeep": "", ...files });

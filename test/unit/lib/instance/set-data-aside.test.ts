@@ -1,17 +1,14 @@
 import { deepEqual, equal } from "assert/strict";
 import { execFileSync } from "child_process";
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "fs";
-import { tmpdir } from "os";
+import { mkdirSync, readdirSync, symlinkSync } from "fs";
 import { join } from "path";
 import { readScript } from "../../../../lib/consul/scripts";
+import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
 describe("set-data-aside.sh", () => {
-  let directory: string;
+  const directory = useTempDirPerTest();
   const run = (copy: string): string =>
     execFileSync("sh", ["-euc", readScript("instance/set-data-aside.sh"), "sh", copy], { cwd: directory }).toString();
-
-  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), "data-"))));
-  afterEach(() => rmSync(directory, { recursive: true }));
 
   it("moves Consul's state, keeps snapshots and earlier copies, and does nothing the second time", () => {
     const kept = ["lost+found", "recover-1", "replaced-1", "snapshots"];

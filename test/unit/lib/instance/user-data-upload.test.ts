@@ -1,7 +1,6 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { createHash, randomBytes } from "crypto";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "fs";
-import { tmpdir } from "os";
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from "fs";
 import { join } from "path";
 import { runAsAgent } from "../../../support/alicloud/assistant-agent";
 import { Invoke, runCommand } from "../../../../lib/alicloud/cloud-assistant";
@@ -9,18 +8,17 @@ import { Command } from "../../../../lib/consul/commands";
 import { userDataLimit } from "../../../../lib/instance/boothook";
 import { applyUserData } from "../../../../lib/instance/user-data-upload";
 import { CommandResult } from "../../../../lib/transport/transport";
+import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
 // Runs the real scripts and OpenSSL in a temporary root directory that has no management token and no metadata service.
 describe("applyUserData", () => {
-  let root: string;
+  const root = useTempDirPerTest();
   let scripts: string[];
 
   beforeEach(() => {
-    root = mkdtempSync(join(tmpdir(), "user-data-upload-"));
     mkdirSync(join(root, "run"));
     scripts = [];
   });
-  afterEach(() => rmSync(root, { recursive: true }));
 
   const invoke: Invoke = async (_, script, seconds) => {
     scripts.push(script);

@@ -1,25 +1,23 @@
 import { equal, rejects } from "assert/strict";
 import { once } from "events";
-import { mkdtempSync, rmSync, writeFileSync } from "fs";
+import { writeFileSync } from "fs";
 import { createServer } from "http";
 import { AddressInfo } from "net";
-import { tmpdir } from "os";
 import { join } from "path";
 import { stringify } from "yaml";
 import { connectToApi } from "../../../../lib/kubernetes/api";
+import { useTempDir } from "../../../support/runner/temp-dir";
 
 describe("connectToApi", () => {
   const server = createServer((request, response) => response.end(request.headers.authorization));
-  let directory: string;
+  const directory = useTempDir();
 
   before(async () => {
-    directory = mkdtempSync(join(tmpdir(), "consul-kubeconfig-"));
     await once(server.listen(0, "127.0.0.1"), "listening");
   });
 
   after(() => {
     server.close();
-    rmSync(directory, { recursive: true });
   });
 
   it("reads a token file relative to the kubeconfig, and ignores incomplete entries", async () => {

@@ -1,10 +1,10 @@
 import { deepEqual, equal, notEqual } from "assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { writeFileSync } from "fs";
 import { join } from "path";
 import { ClusterFingerprint, getClusterIdentifier, readFingerprint } from "../../../../lib/kubernetes/cluster-identity";
 import { renderExecCredential, selectContext } from "../../../../lib/kubernetes/kubeconfig";
 import { renderKubeconfig } from "../../../support/alicloud/ack-identities";
+import { createTempDir } from "../../../support/runner/temp-dir";
 
 const encode = (text: string): string => Buffer.from(text).toString("base64");
 const toPem = (name: string): string => `-----BEGIN CERTIFICATE-----\n${encode(name)}\n-----END CERTIFICATE-----\n`;
@@ -52,17 +52,13 @@ describe("getClusterIdentifier", () => {
 
 describe("reading a kubeconfig", () => {
   it("finds the same cluster in a Windows file that names its CA by a relative path", () => {
-    const directory = mkdtempSync(join(tmpdir(), "kubeconfig-"));
+    const directory = createTempDir();
     const write = (name: string, text: string) =>
       writeFileSync(join(directory, name), `\uFEFF${text.replace(/\n/g, "\r\n")}`);
 
-    try {
-      write("ca.pem", toPem("ca"));
-      write("config", renderKubeconfig("test", { server: "public", "certificate-authority": "ca.pem" }, {}));
-      deepEqual(readFingerprint({ kubeconfig: join(directory, "config") }), describeCluster("public", ["ca"]));
-    } finally {
-      rmSync(directory, { recursive: true });
-    }
+    write("ca.pem", toPem("ca"));
+    write("config", renderKubeconfig("test", { server: "public", "certificate-authority": "ca.pem" }, {}));
+    deepEqual(readFingerprint({ kubeconfig: join(directory, "config") }), describeCluster("public", ["ca"]));
   });
 
   it("never falls back to the current context", () => {

@@ -1,15 +1,15 @@
 import { deepEqual, equal } from "assert/strict";
 import { execFileSync } from "child_process";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "fs";
 import { join } from "path";
 import { readScript } from "../../../../lib/consul/scripts";
+import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
 // test/local/migration-tls.test.ts runs the script on files that Consul wrote, and has Consul read the result.
 
 describe("legacy-checks.sh", function () {
   this.timeout(60_000);
-  let directory: string;
+  const directory = useTempDirPerTest();
 
   const run = () => execFileSync("sh", ["-c", readScript("pod/legacy-checks.sh"), "legacy-checks.sh", directory]);
   const path = (name: string) => join(directory, "checks", name);
@@ -18,12 +18,6 @@ describe("legacy-checks.sh", function () {
     mkdirSync(join(directory, "checks", "state"), { recursive: true });
     for (const [name, content] of Object.entries(files)) writeFileSync(path(name), content);
   }
-
-  beforeEach(() => {
-    directory = mkdtempSync(join(tmpdir(), "consul-legacy-checks-"));
-  });
-
-  afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
   it("does nothing in an empty data directory", () => {
     run();

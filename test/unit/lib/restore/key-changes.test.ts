@@ -1,14 +1,13 @@
 import { deepEqual } from "assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { writeFileSync } from "fs";
 import { join } from "path";
 import { listKeyChanges } from "../../../../lib/restore/key-changes";
 import { recordTypes } from "../../../../lib/snapshots/archive";
 import { buildSnapshot } from "../../../support/fixtures/snapshot-file";
+import { useTempDir } from "../../../support/runner/temp-dir";
 
 describe("listKeyChanges", () => {
-  const directory = mkdtempSync(join(tmpdir(), "consul-key-changes-"));
-  after(() => rmSync(directory, { recursive: true }));
+  const directory = useTempDir();
 
   async function listActions(saved: Buffer, live: Buffer, prefix?: string): Promise<string[]> {
     const [savedFile, liveFile] = [join(directory, "saved"), join(directory, "live")];

@@ -1,20 +1,18 @@
 import { deepEqual, equal } from "assert/strict";
 import { execFileSync } from "child_process";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { deriveAgentNodeId } from "../../../../lib/consul/config/node-config";
 import { readScript } from "../../../../lib/consul/scripts";
+import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
 describe("agent-state.sh", () => {
   const existingId = "F1C70E5A-0000-4000-8000-000000000001\n";
-  let directory: string;
+  const directory = useTempDirPerTest();
 
   beforeEach(() => {
-    directory = mkdtempSync(join(tmpdir(), "consul-agent-state-"));
     mkdirSync(join(directory, "services"));
   });
-  afterEach(() => rmSync(directory, { recursive: true }));
 
   /** Prepares a data directory with these files for node-1. Returns the resulting node ID. */
   function prepare(files: Readonly<Record<string, string>>): string {

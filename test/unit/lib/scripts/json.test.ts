@@ -1,11 +1,11 @@
 import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { spawnSync } from "child_process";
 import fc from "fast-check";
-import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "fs";
-import { tmpdir } from "os";
+import { existsSync, mkdirSync, symlinkSync } from "fs";
 import { join } from "path";
 import { Command, probeQuorum, removeOtherKeys, renderInstanceCommand } from "../../../../lib/consul/commands";
 import { readScript, stripComments } from "../../../../lib/consul/scripts";
+import { useTempDir } from "../../../support/runner/temp-dir";
 
 const functions = stripComments(readScript("scripts/json.sh"));
 
@@ -14,7 +14,7 @@ function locate(command: string): string {
 }
 
 const parsers = {
-  // The system's own jq may be older than the one that the other tests use; see support/runner/fast-jq.ts.
+  // The system's own jq may be older than the one that the other tests use; see support/runner/fast-tools.ts.
   jq: locate("command -pv jq || command -v jq"),
   // `python3` may be a version manager's shim, which does not work with the empty PATH of these tests.
   python3: locate("python3 -c 'import sys; print(sys.executable)'"),
@@ -45,12 +45,7 @@ const escape = (value: string) => encode(value).slice(1, -1);
 const formatRows = (rows: readonly (readonly unknown[])[]) => rows.map((row) => `${row.join("\t")}\n`).join("");
 
 describe("json_rows", () => {
-  let directory: string;
-
-  before(() => {
-    directory = mkdtempSync(join(tmpdir(), "consul-json-"));
-  });
-  after(() => rmSync(directory, { recursive: true }));
+  const directory = useTempDir();
 
   for (const [parser, executable] of Object.entries(parsers)) {
     describe(`with only ${parser}`, () => {

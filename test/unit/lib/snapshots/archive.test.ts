@@ -1,20 +1,18 @@
 import { deepEqual, equal, rejects } from "assert/strict";
 import fc from "fast-check";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { gunzipSync, gzipSync } from "zlib";
 import { CorruptSnapshotError } from "../../../../lib/snapshots/archive";
 import { diffKeys } from "../../../../lib/snapshots/keys";
 import { summarizeSnapshot } from "../../../../lib/snapshots/summary";
 import { buildSnapshot } from "../../../support/fixtures/snapshot-file";
+import { useTempDir } from "../../../support/runner/temp-dir";
 
 // test/local/snapshot-command.test.ts checks the format against Consul.
 
 describe("snapshot archives", () => {
-  let directory: string;
-  before(() => (directory = mkdtempSync(join(tmpdir(), "consul-archive-"))));
-  after(() => rmSync(directory, { recursive: true }));
+  const directory = useTempDir();
 
   function write(name: string, ...contents: Parameters<typeof buildSnapshot>): string {
     writeFileSync(join(directory, name), buildSnapshot(...contents));

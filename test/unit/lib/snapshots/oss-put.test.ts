@@ -1,14 +1,14 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { execFile, spawnSync } from "child_process";
 import { createHash, generateKeyPairSync, KeyObject, sign } from "crypto";
-import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { mkdtempSync, readFileSync, symlinkSync, writeFileSync } from "fs";
 import { join } from "path";
 import { buildRrsaTrustStatement } from "../../../../components/snapshots/bucket";
 import { readScript } from "../../../../lib/consul/scripts";
 import { faketimeEnvironment } from "../../../support/runner/clock";
 import { signOssRequest } from "../../../support/fakes/bucket";
 import { FakeStorage } from "../../../support/fakes/storage";
+import { useTempDir } from "../../../support/runner/temp-dir";
 
 const providerArn = "acs:ram::1234567890123456:oidc-provider/ack-rrsa-c1111111111111111111111111111111";
 const issuerUrl = "https://oidc-ack-cn-hangzhou.oss-cn-hangzhou.aliyuncs.com/c1111111111111111111111111111111";
@@ -36,7 +36,7 @@ function issueToken(key: KeyObject, claims: object = {}): string {
 describe("oss-put.sh", () => {
   const issuer = generateKeyPairSync("rsa", { modulusLength: 2048 });
   const content = Buffer.alloc(3_000_000, "consul");
-  let directory: string;
+  const directory = useTempDir();
   let cloud: FakeStorage;
 
   before(async () => {
@@ -48,7 +48,6 @@ describe("oss-put.sh", () => {
       bucket: "ops-backups",
       region: "cn-hangzhou",
     });
-    directory = mkdtempSync(join(tmpdir(), "oss-put-"));
     writeFileSync(join(directory, "oss-put.sh"), readScript("snapshots/oss-put.sh"));
     writeFileSync(join(directory, "a.snap"), content);
     writeFileSync(join(directory, "ca.pem"), cloud.caCertificate);
@@ -61,7 +60,6 @@ describe("oss-put.sh", () => {
 
   after(() => {
     cloud.stop();
-    rmSync(directory, { recursive: true });
   });
 
   function upload(overrides: Record<string, string> = {}, prefix = "dev/"): Promise<{ code: number; error: string }> {

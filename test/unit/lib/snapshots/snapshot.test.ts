@@ -1,7 +1,6 @@
 import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
 import { spawnSync } from "child_process";
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { mkdirSync, readdirSync, writeFileSync } from "fs";
 import { join } from "path";
 import { gzipSync } from "zlib";
 import { buildServerAclObjects } from "../../../../lib/consul/acl/objects";
@@ -11,6 +10,7 @@ import { getInstanceLayout } from "../../../../lib/consul/config/instance-layout
 import { renderUserData } from "../../../../lib/instance/user-data";
 import { readScript, stripComments } from "../../../../lib/consul/scripts";
 import { buildSnapshotFiles, formatCronSchedule } from "../../../../lib/snapshots/snapshots";
+import { createTempDir } from "../../../support/runner/temp-dir";
 
 const pem = (lines: number) =>
   `-----BEGIN CERTIFICATE-----\n${`${"A".repeat(64)}\n`.repeat(lines)}-----END CERTIFICATE-----\n`;
@@ -106,26 +106,22 @@ describe("snapshot.sh", () => {
     existing: readonly string[] = [],
     getContent: (name: string) => string | Buffer = () => "before",
   ) {
-    const directory = mkdtempSync(join(tmpdir(), "consul-snapshot-"));
-    try {
-      for (const name of ["bin", "snapshots"]) mkdirSync(join(directory, name));
-      for (const name of existing) writeFileSync(join(directory, "snapshots", name), getContent(name));
-      for (const [name, text] of Object.entries({ sleep: `echo slept >>${directory}/slept`, ...commands })) {
-        writeFileSync(join(directory, "bin", name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
-      }
-      const { status, stdout, stderr } = spawnSync("sh", ["-s", "--", join(directory, "snapshots"), "3", "6"], {
-        encoding: "utf8",
-        input: stripComments(readScript("snapshots/snapshot.sh")),
-        env: {
-          PATH: `${join(directory, "bin")}:${process.env.PATH ?? ""}`,
-          CONSUL_HTTP_ADDR: "http://127.0.0.1:8500",
-          SNAPSHOT_SERVER: "10.0.0.1",
-        },
-      });
-      return { status, stdout, stderr, kept: readdirSync(join(directory, "snapshots")).sort() };
-    } finally {
-      rmSync(directory, { recursive: true });
+    const directory = createTempDir();
+    for (const name of ["bin", "snapshots"]) mkdirSync(join(directory, name));
+    for (const name of existing) writeFileSync(join(directory, "snapshots", name), getContent(name));
+    for (const [name, text] of Object.entries({ sleep: `echo slept >>${directory}/slept`, ...commands })) {
+      writeFileSync(join(directory, "bin", name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
     }
+    const { status, stdout, stderr } = spawnSync("sh", ["-s", "--", join(directory, "snapshots"), "3", "6"], {
+      encoding: "utf8",
+      input: stripComments(readScript("snapshots/snapshot.sh")),
+      env: {
+        PATH: `${join(directory, "bin")}:${process.env.PATH ?? ""}`,
+        CONSUL_HTTP_ADDR: "http://127.0.0.1:8500",
+        SNAPSHOT_SERVER: "10.0.0.1",
+      },
+    });
+    return { status, stdout, stderr, kept: readdirSync(join(directory, "snapshots")).sort() };
   }
 
   it("prunes to the limit but keeps the new snapshot, even if others have later timestamps", () => {

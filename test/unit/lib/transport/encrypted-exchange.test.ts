@@ -1,6 +1,5 @@
 import { equal, ok, rejects, throws } from "assert/strict";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { readFileSync, rmSync, writeFileSync } from "fs";
 import { join } from "path";
 import { gunzipSync } from "zlib";
 import { decrypt, renderInstanceCommand } from "../../../../lib/consul/commands";
@@ -9,6 +8,7 @@ import { cloudAssistantLimits, exchange, runWithOneTimeKey } from "../../../../l
 import { execute } from "../../../../lib/transport/execute";
 import { runOnEachHost } from "../../../../lib/kubernetes/pod-transport";
 import { Host, Transport } from "../../../../lib/transport/transport";
+import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
 // Runs exchange.sh with this machine's shell and openssl.
 
@@ -18,7 +18,7 @@ const unreachableHost: Host = { id: "i-2", name: "consul-2", status: "Running" }
 
 describe("exchanges with a server", function () {
   this.timeout(120_000);
-  let directory: string;
+  const directory = useTempDirPerTest();
   /** Every command and its output, as Cloud Assistant would keep them. */
   let history: string[];
 
@@ -42,12 +42,9 @@ describe("exchanges with a server", function () {
     exchange({ transport, limits: cloudAssistantLimits, managementToken }, host, script);
 
   beforeEach(() => {
-    directory = mkdtempSync(join(tmpdir(), "consul-exchange-"));
     writeFileSync(join(directory, "token"), `${serverToken}\n`);
     history = [];
   });
-
-  afterEach(() => rmSync(directory, { recursive: true }));
 
   it("take one command if the server has the same token", async () => {
     equal(await run(serverToken, "echo hello"), "hello\n");

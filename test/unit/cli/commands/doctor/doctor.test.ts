@@ -1,6 +1,5 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { writeFileSync } from "fs";
 import { join } from "path";
 import { checkIds, runDoctor } from "../../../../../cli/commands/doctor/doctor";
 import { kubernetesCheckIds } from "../../../../../cli/commands/doctor/kubernetes";
@@ -21,12 +20,13 @@ import {
 } from "../../../../support/alicloud/stack";
 import { FakeBucket } from "../../../../support/fakes/bucket";
 import { readProjectFile } from "../../../../support/project/project-files";
+import { useTempDirPerTest } from "../../../../support/runner/temp-dir";
 
 // The checks that use the API server are tested against a real one, in test/system.
 describe("doctor", function () {
   this.timeout(120_000);
   const getFake = useFakeAlicloud();
-  let directory: string;
+  const directory = useTempDirPerTest();
   let account: Account;
   let settings: StackSettings;
 
@@ -36,12 +36,10 @@ describe("doctor", function () {
   }
 
   beforeEach(() => {
-    directory = mkdtempSync(join(tmpdir(), "consul-doctor-"));
     writeFileSync(join(directory, "Pulumi.yaml"), "name: consul\nruntime: nodejs\n");
     useAccount(createHealthyAccount());
     getFake().calls.length = 0;
   });
-  afterEach(() => rmSync(directory, { recursive: true }));
 
   async function doctor(stackSettings: Record<string, unknown> = settings): Promise<DoctorResult> {
     writeFileSync(join(directory, "Pulumi.trial.yaml"), renderStackFile(account.region, stackSettings));

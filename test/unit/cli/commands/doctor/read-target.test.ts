@@ -1,6 +1,5 @@
 import { deepEqual, doesNotMatch, equal, match, ok, rejects } from "assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { writeFileSync } from "fs";
 import { join } from "path";
 import { runDoctor } from "../../../../../cli/commands/doctor/doctor";
 import { kubernetesCheckIds } from "../../../../../cli/commands/doctor/kubernetes";
@@ -21,6 +20,7 @@ import {
   StackSettings,
 } from "../../../../support/alicloud/stack";
 import { fakePulumi } from "../../../../support/fakes/pulumi";
+import { createTempDir } from "../../../../support/runner/temp-dir";
 
 describe("the settings that doctor checks", function () {
   this.timeout(180_000);
@@ -40,7 +40,8 @@ describe("the settings that doctor checks", function () {
   ];
 
   beforeEach(() => {
-    directory = mkdtempSync(join(tmpdir(), "consul-doctor-"));
+    // Each test needs a new path, because `require` caches the program.
+    directory = createTempDir();
     write("Pulumi.yaml", "name: consul\nruntime: nodejs\n");
     // Hides the user's kubeconfig.
     writeFileSync(join(directory, "kubectl"), "#!/bin/sh\n", { mode: 0o755 });
@@ -53,7 +54,6 @@ describe("the settings that doctor checks", function () {
   });
   afterEach(() => {
     process.env.PATH = originalPath;
-    rmSync(directory, { recursive: true });
   });
 
   describe("in a stack file", () => {

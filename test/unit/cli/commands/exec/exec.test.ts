@@ -1,21 +1,19 @@
 import { deepEqual, equal, match, rejects } from "assert/strict";
 import { randomUUID } from "crypto";
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "fs";
-import { tmpdir } from "os";
+import { existsSync, readdirSync, readFileSync } from "fs";
 import { join } from "path";
 import { PassThrough } from "stream";
 import { text } from "stream/consumers";
 import { runExec } from "../../../../../cli/commands/exec/exec";
 import { Job, runJob, stopJob } from "../../../../../cli/commands/exec/job";
 import { execute } from "../../../../../lib/transport/execute";
+import { useTempDirPerTest } from "../../../../support/runner/temp-dir";
 
 // Runs the real exec.sh in a local shell, over a connection that fails on request.
 
 describe("exec over an unreliable connection", function () {
   this.timeout(120_000);
-  let directory: string;
-  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), "exec-test-"))));
-  afterEach(() => rmSync(directory, { recursive: true }));
+  const directory = useTempDirPerTest();
 
   const localShell: Job["shell"] = (_host, script) => {
     const input = `cd "$(mktemp -d "$TMPDIR/work-XXXXXX")"\n${script}`;

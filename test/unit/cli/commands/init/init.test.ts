@@ -1,6 +1,5 @@
 import { deepEqual, doesNotMatch, equal, fail, match, ok } from "assert/strict";
-import { cpSync, mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { cpSync, writeFileSync } from "fs";
 import { join } from "path";
 import { runDoctor } from "../../../../../cli/commands/doctor/doctor";
 import { kubernetesCheckIds } from "../../../../../cli/commands/doctor/kubernetes";
@@ -16,6 +15,7 @@ import { Account, ackClusterId, createAccount, createImage, imageId } from "../.
 import { useFakeAlicloud } from "../../../../support/alicloud/hooks";
 import { readProjectFile } from "../../../../support/project/project-files";
 import { runCommand } from "../../../../support/cli/run-command";
+import { useTempDirPerTest } from "../../../../support/runner/temp-dir";
 
 // Covers discovery with --dry-run. test/engine/init.test.ts covers the files, the stacks and the prompts.
 
@@ -23,7 +23,7 @@ describe("init", function () {
   this.timeout(120_000);
   const getFake = useFakeAlicloud();
   let account: Account;
-  let directory: string;
+  const directory = useTempDirPerTest();
 
   const useRegion = (...args: Parameters<typeof createAccount>) =>
     (account = getFake().account = createAccount(...args));
@@ -34,10 +34,8 @@ describe("init", function () {
 
   beforeEach(() => {
     useRegion("ap-southeast-5");
-    directory = mkdtempSync(join(tmpdir(), "init-"));
     cpSync(join(programDir, "Pulumi.yaml"), join(directory, "Pulumi.yaml"));
   });
-  afterEach(() => rmSync(directory, { recursive: true }));
 
   async function run(stack: string, options: readonly string[]) {
     let stdout = "";

@@ -1,7 +1,6 @@
 import { deepEqual, doesNotMatch, equal, match, ok, throws } from "assert/strict";
 import { execFileSync } from "child_process";
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { chmodSync, mkdirSync, rmSync, writeFileSync } from "fs";
 import { dirname, join } from "path";
 import { parse } from "yaml";
 import { Forge } from "../../../../../cli/commands/init/model";
@@ -19,12 +18,13 @@ import {
 } from "../../../../../cli/commands/init/pipelines/plan";
 import { toGithubScript } from "../../../../support/cli/pipelines";
 import { readProjectFile } from "../../../../support/project/project-files";
+import { useTempDirPerTest } from "../../../../support/runner/temp-dir";
 
 // test/local/pipeline-scripts.test.ts runs the jobs' scripts, and test/local/workflows.test.ts runs actionlint.
 
 describe("the pipelines that init writes", () => {
   const prod: PipelineStack = { ref: "prod", name: "prod", environment: "prod", role: "all" };
-  let root: string;
+  const root = useTempDirPerTest();
   let project: string;
   let warnings: string[];
 
@@ -47,13 +47,11 @@ describe("the pipelines that init writes", () => {
   }
 
   beforeEach(() => {
-    root = mkdtempSync(join(tmpdir(), "pipelines-"));
     execFileSync("git", ["init", "--quiet", root]);
     project = join(root, "infra: 平台");
     warnings = [];
     write("Pulumi.yaml", "name: consul\n");
   });
-  afterEach(() => rmSync(root, { recursive: true }));
 
   it("deploy prod last and agents after servers, and leave out local clusters", () => {
     throws(() => plan("github", []), /has no stack to deploy/);

@@ -1,16 +1,14 @@
 import { deepEqual, match } from "assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { writeFileSync } from "fs";
 import { join } from "path";
 import { formatKeyWarnings } from "../../../../../cli/commands/snapshot/notices";
 import { planKeys } from "../../../../../cli/commands/snapshot/plan";
 import { summarizeSnapshot } from "../../../../../lib/snapshots/summary";
 import { buildSnapshot } from "../../../../support/fixtures/snapshot-file";
+import { useTempDir } from "../../../../support/runner/temp-dir";
 
 describe("planKeys", () => {
-  let directory: string;
-  before(() => (directory = mkdtempSync(join(tmpdir(), "consul-plan-"))));
-  after(() => rmSync(directory, { recursive: true }));
+  const directory = useTempDir();
 
   it("names the keys to write that any of the servers rejects", async () => {
     const [file, liveFile] = [join(directory, "saved"), join(directory, "live")];

@@ -1,18 +1,16 @@
 import { deepEqual, equal, ok, throws } from "assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { writeFileSync } from "fs";
 import { join } from "path";
 import { buildTrialConfig } from "../../../../../cli/commands/start/trial";
 import { parseLocalSettings } from "../../../../../cli/local-cluster/stack-settings";
 import { loadPlaintextConfig } from "../../../../../cli/project/stack-file";
+import { useTempDir } from "../../../../support/runner/temp-dir";
 
 describe("buildTrialConfig", () => {
-  let directory: string;
+  const directory = useTempDir();
   before(() => {
-    directory = mkdtempSync(join(tmpdir(), "trial-"));
     writeFileSync(join(directory, "Pulumi.yaml"), "name: consul\nruntime: nodejs\n");
   });
-  after(() => rmSync(directory, { recursive: true }));
 
   function build(config: object, overrides = {}) {
     writeFileSync(join(directory, "Pulumi.mine.yaml"), JSON.stringify({ config }));

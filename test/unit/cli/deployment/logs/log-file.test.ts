@@ -1,13 +1,12 @@
 import { deepEqual } from "assert/strict";
-import { appendFileSync, mkdtempSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
+import { appendFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { createLogFileReader } from "../../../../../cli/deployment/logs/log-file";
+import { useTempDir } from "../../../../support/runner/temp-dir";
 
 describe("reading a local log", () => {
-  const directory = mkdtempSync(join(tmpdir(), "log-file-"));
+  const directory = useTempDir();
   const file = join(directory, "consul.log");
-  after(() => rmSync(directory, { recursive: true }));
 
   it("selects by time, waits for whole lines, and starts over after truncation", async () => {
     const recent = ["2027-06-01T10:31:00.000+0800 new", "  trace", '{"@timestamp":"2027-06-01T02:32:00.123456Z"}'];

@@ -1,22 +1,16 @@
 import { deepEqual, rejects } from "assert/strict";
 import { execFileSync } from "child_process";
-import { mkdtempSync, readdirSync, rmSync } from "fs";
-import { tmpdir } from "os";
+import { readdirSync } from "fs";
 import { join } from "path";
 import { holdServerPod } from "../../../../../cli/deployment/servers/pod-hold";
 import { readScript } from "../../../../../lib/consul/scripts";
 import type { Transport } from "../../../../../lib/transport/transport";
+import { useTempDirPerTest } from "../../../../support/runner/temp-dir";
 
 // test/e2e/day-two.test.ts holds real pods.
 
 describe("holdServerPod", () => {
-  let directory: string;
-
-  beforeEach(() => {
-    directory = mkdtempSync(join(tmpdir(), "consul-pod-hold-"));
-  });
-
-  afterEach(() => rmSync(directory, { recursive: true, force: true }));
+  const directory = useTempDirPerTest();
 
   it("leaves Consul running if the image has no openssl", async () => {
     const name = "consul-server-0";

@@ -1,9 +1,6 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { createPrivateKey, X509Certificate } from "crypto";
 import fc from "fast-check";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
 import {
   findSigner,
   normalizeBundle,
@@ -17,22 +14,20 @@ import {
   readKey,
   toWindowsText,
 } from "../../../../support/fixtures/legacy-pki";
+import { useTempDir } from "../../../../support/runner/temp-dir";
 
 describe("the CA of a legacy cluster", function () {
   this.timeout(60_000);
-  let directory: string;
+  const directory = useTempDir();
   let root: KeyPair;
   let intermediate: KeyPair;
   let bundle: string;
 
   before(() => {
-    directory = mkdtempSync(join(tmpdir(), "consul-legacy-ca-"));
     root = createCertificate(directory, "root", { days: 100 });
     intermediate = createCertificate(directory, "intermediate", { issuer: root, key: "rsa:2048", days: 200 });
     bundle = readCertificate(root) + readCertificate(intermediate);
   });
-
-  after(() => rmSync(directory, { recursive: true, force: true }));
 
   it("is read regardless of line endings, a byte order mark, indentation, comments and duplicates", () => {
     equal(normalizeBundle(toWindowsText(bundle)), bundle);

@@ -1,7 +1,6 @@
 import { equal, rejects } from "assert/strict";
 import { execFileSync } from "child_process";
-import { mkdirSync, mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
+import { mkdirSync } from "fs";
 import { join } from "path";
 import { stackConfig } from "../../../../../cli/project/stack-file";
 import { checkLogStore } from "../../../../../lib/update/guards/log-store";
@@ -10,16 +9,15 @@ import { QuorumGate } from "../../../../../lib/transport/quorum-gate";
 import { CommandResult, Transport } from "../../../../../lib/transport/transport";
 import { parseSettings } from "../../../../../settings";
 import { decodeSettings } from "../../../../../settings/load";
+import { useTempDir } from "../../../../support/runner/temp-dir";
 
 describe("checkLogStore", () => {
-  let directory: string;
+  const directory = useTempDir();
   before(() => {
-    directory = mkdtempSync(join(tmpdir(), "log-store-"));
     for (const path of ["new/raft/wal", "old/raft/raft.db", "both/raft/wal", "both/raft/raft.db", "blank"]) {
       mkdirSync(join(directory, path), { recursive: true });
     }
   });
-  after(() => rmSync(directory, { recursive: true }));
 
   function inspect(name: string): CommandResult {
     if (name === "hung") return { problem: "timed out" };
