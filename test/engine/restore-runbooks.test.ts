@@ -1,11 +1,9 @@
 import { deepEqual, equal, match } from "assert/strict";
-import { mkdtempSync, readFileSync, rmSync } from "fs";
-import { tmpdir } from "os";
+import { readFileSync, rmSync } from "fs";
 import { join } from "path";
 import { save } from "../../cli/commands/snapshot/save";
 import { openDeployment } from "../../cli/deployment/deployment";
 import { readRunState } from "../../cli/local-cluster/cluster-directory";
-import { loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { eventually } from "../support/harness/health";
 import { Prod, startProd } from "../support/docs/prod";
 import { requirePulumi } from "../support/engine/project";
@@ -14,10 +12,12 @@ import { reservePrefix } from "../support/local/addresses";
 import { LocalProject, superviseProject } from "../support/local/local-project";
 import { itInFullRun } from "../support/runner/scope";
 import { runSnapshotAction } from "../support/cli/snapshot-actions";
+import { useCleanups } from "../support/runner/cleanup";
+import { TestCluster } from "../support/local/cluster";
 
 describe("the runbooks that restore snapshots", function () {
   this.timeout(1_800_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-restore-runbooks-"));
+  const defer = useCleanups();
   const bucket = new FakeBucket();
   let prod: Prod;
   let restarted: LocalProject | undefined;
@@ -25,14 +25,10 @@ describe("the runbooks that restore snapshots", function () {
   before(async function () {
     await requirePulumi(this);
     prod = await startProd(reservePrefix());
+    defer(() => (restarted ?? prod).stop());
   });
 
-  after(async () => {
-    bucket.stop();
-    const running = prod as Prod | undefined;
-    await (restarted ?? running)?.stop();
-    rmSync(directory, { recursive: true });
-  });
+  after(() => bucket.stop());
 
   const putKey = (key: string, value: string) =>
     eventually(`cannot write ${key}`, () => prod.api("consul-1").put(`kv/${key}`, value));
@@ -54,17 +50,18 @@ describe("the runbooks that restore snapshots", function () {
   }
 
   async function saveSourceSnapshot(): Promise<Buffer> {
-    const file = join(directory, "source.snap");
-    const config = { ...loopbackConfig(reservePrefix(), 3, 1), "consul:datacenter": "aly-consul" };
-    const options = { dir: join(directory, "source"), config };
-    const source = await startCluster(options);
+    const source = new TestCluster({ config: { "consul:datacenter": "aly-consul" } });
+    const options = { dir: source.dir, config: source.config };
+    const file = join(source.tempDir, "source.snap");
+
     try {
+      await source.boot();
       await eventually("cannot write", () => source.api("server-1").put("kv/config/from-source", "source"));
       await runSnapshotAction(await openDeployment("local", options), {}, (session) => save(session, file));
+      return readFileSync(file);
     } finally {
-      await source.stop();
+      await source.remove();
     }
-    return readFileSync(file);
   }
 
   it("bring back deleted keys", async () => {

@@ -15,6 +15,14 @@ const day = 86_400;
 describe("alerts from the servers", function () {
   this.timeout(600_000);
   const python = findPython();
+
+  before(function () {
+    if (python === "") {
+      console.error("skipped: python3 is not on PATH");
+      this.skip();
+    }
+  });
+
   // The clock jumps, so an election or a late contact on a busy host would count as lasting for minutes.
   const cluster = useCluster({ config: { "consul:raftMultiplier": "5" } });
   const { prefix, tempDir: directory } = cluster;
@@ -70,12 +78,7 @@ describe("alerts from the servers", function () {
     });
   }
 
-  before(async function () {
-    if (python === "") {
-      console.error("skipped: python3 is not on PATH");
-      this.skip();
-    }
-
+  before(async () => {
     await receiver.listen();
     const autopilot = await cluster.api("server-3").get<object>("operator/autopilot/configuration");
     await cluster

@@ -1,26 +1,27 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { once } from "events";
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
+import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "fs";
 import { createServer, Server } from "http";
-import { tmpdir } from "os";
 import { delimiter, join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { isDeepStrictEqual } from "util";
 import { parseAllDocuments } from "yaml";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
 import { logToStderr } from "../../cli/tools/progress";
 import { EnvVar } from "../../components/kubernetes/app-access";
 import { buildTool } from "../../hack/tools/build";
 import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applications";
-import { reservePrefix } from "../support/local/addresses";
 import { buildAppEnv, httpGet, Pod, resolvePodEnv } from "../support/local/app-pod";
+import { useTempDir } from "../support/runner/temp-dir";
+import { useCleanups } from "../support/runner/cleanup";
+import { TestCluster } from "../support/local/cluster";
 
 // Runs the container commands of examples/consul-template as local processes, against a real cluster and with a token
 // like those from consul:apps. Uses the nginx installed on this machine.
 
 const folder = join(programDir, "examples/consul-template");
-const prefix = reservePrefix();
+const cluster = new TestCluster({ agents: 2 });
+const { prefix } = cluster;
 const address = `${prefix}.100`;
 const tokens = {
   edge: "0de50000-0000-4000-8000-0000000000d1",
@@ -55,11 +56,10 @@ const PATH = [process.env.PATH, "/usr/sbin"].join(delimiter);
 
 describe("examples/consul-template", function () {
   this.timeout(300_000);
-  const dir = mkdtempSync(join(tmpdir(), "consul-template-"));
+  const dir = useTempDir();
   const [run, etc] = [join(dir, "run"), join(dir, "etc")];
-  const cleanups: (() => unknown)[] = [() => rmSync(dir, { recursive: true, force: true })];
+  const defer = useCleanups();
   const processes: Pod[] = [];
-  let cluster: Cluster;
   let program: string;
   let template: Pod;
   let nginx: Pod;
@@ -96,8 +96,11 @@ describe("examples/consul-template", function () {
     chmodSync(dir, 0o755);
     for (const [name, text] of Object.entries(files)) writeFileSync(join(etc, name), localize(text));
 
-    cluster = await startCluster({ dir: join(dir, "cluster"), config: loopbackConfig(prefix, 3, 2) });
-    cleanups.push(() => cluster.stop());
+    defer(() => cluster.remove());
+    await cluster.boot();
+    defer(async () => {
+      for (const process of processes.reverse()) await process.stop("SIGTERM");
+    });
 
     const rules = {
       edge: buildAppRules({ services: [], kv: { read: ["config/edge/"], write: [] } }),
@@ -109,14 +112,10 @@ describe("examples/consul-template", function () {
   afterEach(function () {
     if (this.currentTest?.state === "failed") for (const { logs } of processes) console.log(logs.slice(-3000));
   });
-  after(async () => {
-    for (const process of processes.reverse()) await process.stop("SIGTERM");
-    for (const step of cleanups.reverse()) await step();
-  });
 
   // Each instance is a separate HTTP server that registers with agent-2, as an application would.
   const instances = new Map<string, Server>();
-  cleanups.push(async () => {
+  defer(async () => {
     for (const name of [...instances.keys()]) await crashInstance(name);
   });
   const registry = () => cluster.api("agent-2", tokens.orders);

@@ -1,11 +1,9 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { execFileSync } from "child_process";
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "fs";
+import { cpSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "fs";
 import { readFile } from "fs/promises";
-import { tmpdir } from "os";
 import { join } from "path";
 import { createContentsCommand } from "../../cli/commands/contents/command";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
 import { logToStderr } from "../../cli/tools/progress";
 import { waitUntilHealthy } from "../support/harness/health";
@@ -13,12 +11,10 @@ import { buildTool } from "../../hack/tools/build";
 import { buildExample, ToolchainMissingError } from "../../hack/tools/examples";
 import { readFolder } from "../../lib/contents/folder/read";
 import { resolveTestedConsul } from "../support/runner/consul-binary";
-import { reservePrefix } from "../support/local/addresses";
 import { httpGet, Pod, resolvePodEnv } from "../support/local/app-pod";
 import { runCommand } from "../support/cli/run-command";
-
-const prefix = reservePrefix();
-const config = loopbackConfig(prefix, 3, 1);
+import { useCleanups } from "../support/runner/cleanup";
+import { useCluster } from "../support/local/cluster";
 
 /** Entries in words that HCL has and the API has not. */
 const entries = {
@@ -59,15 +55,12 @@ sources { name = "*" permissions = [{ action = "deny" http { path_prefix = "/x" 
 
 describe("a folder of contents, in a cluster of this machine", function () {
   this.timeout(600_000);
-  const directory = mkdtempSync(join(tmpdir(), "contents-"));
-  const [dir, folder] = [join(directory, "run"), join(directory, "folder")];
-  const options = ["--dir", dir, ...Object.entries(config).flatMap(([key, value]) => ["--config", `${key}=${value}`])];
-  const pods: Pod[] = [];
-  let cluster: Cluster;
+  const defer = useCleanups();
+  const cluster = useCluster();
+  const { prefix, tempDir: directory } = cluster;
+  const folder = join(directory, "folder");
 
-  before(async function () {
-    this.timeout(1_800_000); // the first build of Consul
-    cluster = await startCluster({ dir, config }, logToStderr);
+  before(async () => {
     await waitUntilHealthy(cluster);
     cpSync(join(programDir, "examples/contents"), folder, { recursive: true });
     // As Notepad saves them.
@@ -76,16 +69,16 @@ describe("a folder of contents, in a cluster of this machine", function () {
       writeFileSync(path, `\ufeff${readFileSync(path, "utf8").replaceAll("\n", "\r\n")}`);
     }
   });
-  after(async () => {
-    for (const pod of pods) await pod.stop("SIGKILL");
-    await cluster.stop();
-    rmSync(directory, { recursive: true, force: true });
-  });
+
+  function startPod(command: readonly string[], env: Record<string, string>): void {
+    const pod = new Pod(command, env);
+    defer(() => pod.stop("SIGKILL"));
+  }
 
   async function contents(...args: string[]): Promise<string> {
     let said = "";
     const write = (text: string) => void (said += text);
-    equal(await runCommand(createContentsCommand(), [...args, ...options], write, write), 0, said);
+    equal(await runCommand(createContentsCommand(), [...args, ...cluster.cliOptions], write, write), 0, said);
     return said;
   }
 
@@ -102,7 +95,7 @@ describe("a folder of contents, in a cluster of this machine", function () {
     const environment = resolvePodEnv({ node: cluster.node("agent-1").address, pod: `${prefix}.101`, token });
     const program = await buildTool("consul-template", logToStderr);
     const renders = (text: string) => async () => equal(await readFile(result, "utf8"), text);
-    pods.push(new Pod([program, "-template", `${source}:${result}`], environment));
+    startPod([program, "-template", `${source}:${result}`], environment);
     await cluster.waitFor("nothing is rendered", renders("[30s]"));
     writeFileSync(join(folder, "kv/config/edge/timeout"), "\ufeff45s\r\n", "utf16le");
     await contents("push", "local", folder, "kv/config/edge/timeout");
@@ -120,7 +113,7 @@ describe("a folder of contents, in a cluster of this machine", function () {
     if (jar === undefined) return this.skip();
     const pod = `${prefix}.102`;
     const of = { node: cluster.node("agent-1").address, pod, token: cluster.managementToken };
-    pods.push(new Pod(["java", "-XX:TieredStopAtLevel=1", "-Xmx128m", "-jar", jar], resolvePodEnv(of)));
+    startPod(["java", "-XX:TieredStopAtLevel=1", "-Xmx128m", "-jar", jar], resolvePodEnv(of));
     const greets = (greeting: string) => async () => {
       const { body } = await httpGet(pod, "/");
       equal((JSON.parse(body) as { greeting: string }).greeting, greeting);

@@ -1,62 +1,52 @@
 import { deepEqual, doesNotMatch, equal, rejects } from "assert/strict";
 import { execFile } from "child_process";
 import { once } from "events";
-import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "fs";
+import { rmSync, symlinkSync, writeFileSync } from "fs";
 import { connect } from "net";
-import { tmpdir } from "os";
 import { join } from "path";
 import { promisify } from "util";
 import { findConfigDifferences } from "../../cli/commands/adopt/config-differences";
 import { createStatusCommand } from "../../cli/commands/status/command";
 import { Status } from "../../cli/health/evaluate";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { buildValidationJob } from "../../lib/update/agents/validation-job";
 import { ports } from "../../lib/consul/config/node-config";
 import { oldestReleaseKeys } from "../../lib/consul/config/keys";
-import { useCleanups } from "../support/runner/cleanup";
 import { reservePrefix } from "../support/local/addresses";
 import { queryDns } from "../support/local/dns-client";
 import { runCommand } from "../support/cli/run-command";
+import { useCluster } from "../support/local/cluster";
 
 type Tree = Record<string, unknown>;
 
 /** Runs a real cluster whose servers and agents set `extraConfig`. */
 describe("extraConfig on a real cluster", function () {
   this.timeout(600_000);
-  let directory: string;
-  let cluster: Cluster;
-  const defer = useCleanups();
   const nodes = loopbackConfig(reservePrefix(), 3, 1);
   const config = (key: "consul:servers" | "consul:agents", extraConfig: Tree) => ({
     [key]: JSON.stringify({ ...(JSON.parse(nodes[key] ?? "") as Tree), extraConfig }),
   });
   const ttl = (seconds: number) => ({ dns_config: { service_ttl: { orders: `${seconds}s` } } });
 
-  before(async function () {
-    this.timeout(1_800_000); // may build Consul
-    directory = mkdtempSync(join(tmpdir(), "consul-extra-"));
-    cluster = await startCluster({
-      dir: join(directory, "cluster"),
-      config: {
-        ...config("consul:servers", {
-          ...ttl(30),
-          Verify_Incoming_RPC: false,
-          limits: { kv_max_value_size: 1_048_576 },
-          node_meta: { rack: "a" },
-          raft_snapshot_threshold: 4096,
-          gossip_lan: { gossip_nodes: 4 },
-        }),
-        ...config("consul:agents", { ...ttl(30), http_config: { response_headers: { "X-Rack": "a" } } }),
-      },
-    });
-    defer(() => cluster.stop());
+  const cluster = useCluster({
+    config: {
+      ...config("consul:servers", {
+        ...ttl(30),
+        Verify_Incoming_RPC: false,
+        limits: { kv_max_value_size: 1_048_576 },
+        node_meta: { rack: "a" },
+        raft_snapshot_threshold: 4096,
+        gossip_lan: { gossip_nodes: 4 },
+      }),
+      ...config("consul:agents", { ...ttl(30), http_config: { response_headers: { "X-Rack": "a" } } }),
+    },
+  });
+  const directory = cluster.tempDir;
+
+  before(async () => {
     for (const name of ["orders", "billing"]) {
       await cluster.api("agent-1").put("agent/service/register", { name, port: 8080 });
     }
-  });
-
-  after(() => {
-    rmSync(directory, { recursive: true, force: true });
   });
 
   /** Returns the TTL in seconds of a node's DNS answer for a service. */

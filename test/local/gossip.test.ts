@@ -1,14 +1,10 @@
 import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, ok, rejects } from "assert/strict";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
 import type { Member } from "../../cli/local-cluster/api";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
+import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { SimulatedRollout } from "../support/harness/simulated-rollout";
 import type { ConsulNode } from "../../lib/consul/node";
-import { resolveTestedConsul } from "../support/runner/consul-binary";
-import { reservePrefix } from "../support/local/addresses";
+import { useCluster } from "../support/local/cluster";
 
 /**
  * The servers' stack rotates the gossip key in three steps while a separate stack of agents lags behind.
@@ -16,9 +12,6 @@ import { reservePrefix } from "../support/local/addresses";
  */
 describe("gossip key rotation with an outdated agent stack", function () {
   this.timeout(300_000);
-  const prefix = reservePrefix();
-  let dir: string;
-  let cluster: Cluster;
   let rollout: SimulatedRollout;
   /** The node configurations from the other stack's last update. */
   let otherStack: ReadonlyMap<string, ConsulNode>;
@@ -27,6 +20,7 @@ describe("gossip key rotation with an outdated agent stack", function () {
   const recordLog = (line: string) => Promise.resolve(void logs.push(line));
   before(() => Object.assign(pulumi.log, { info: recordLog, warn: recordLog }));
   after(() => Object.assign(pulumi.log, { info, warn }));
+  const cluster = useCluster({ agents: 3 });
 
   const otherAgents = ["agent-2", "agent-3"];
   const gossipSettings = (generation: number, ...alsoAccepted: number[]) => ({
@@ -43,23 +37,14 @@ describe("gossip key rotation with an outdated agent stack", function () {
   /** Simulates `pulumi up` on the other stack, which then has the current configuration. */
   const updateOtherStack = () => (otherStack = new Map(cluster.nodes.map((node) => [node.name, node])));
 
-  before(async function () {
-    this.timeout(1_800_000); // the first run builds Consul
-    dir = mkdtempSync(join(tmpdir(), "gossip-"));
-    const binary = await resolveTestedConsul();
-    cluster = await startCluster({ dir: join(dir, "run"), config: loopbackConfig(prefix), binary });
+  before(async () => {
     rollout = new SimulatedRollout(cluster);
 
     // Declare the nodes that autoscaling adds to the other stack later, one at a time.
-    const agents = loopbackConfig(prefix, 3, 7)["consul:agents"] ?? "";
+    const agents = loopbackConfig(cluster.prefix, 3, 7)["consul:agents"] ?? "";
     await cluster.update({ "consul:agents": agents });
     updateOtherStack();
     rollout.otherStackAgents = [...otherAgents, "agent-4", "agent-5", "agent-6", "agent-7"];
-  });
-
-  after(async () => {
-    await cluster.stop();
-    rmSync(dir, { recursive: true });
   });
 
   /** Starts or restarts a node with its configuration from `stack`, and waits until it has joined all members. */

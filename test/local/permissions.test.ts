@@ -1,12 +1,10 @@
 import { deepEqual, ok } from "assert/strict";
-import { mkdtempSync, readFileSync, rmSync } from "fs";
-import { createServer, Server } from "https";
+import { readFileSync } from "fs";
+import { createServer } from "https";
 import { AddressInfo } from "net";
-import { tmpdir } from "os";
 import { join } from "path";
 import { Api, ApiError } from "../../cli/local-cluster/api";
 import { generatePrivateKey, issueSelfSignedCert } from "../../cli/local-cluster/certificates";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
 import {
   buildAppRules,
@@ -18,9 +16,11 @@ import {
 import { buildLoginObjects, getAuthMethodName } from "../../lib/consul/acl/logins";
 import { supportsPolicyBinding } from "../../lib/consul/versions/releases";
 import { extractSection } from "../support/docs/documents";
-import { reservePrefix } from "../support/local/addresses";
+import { useCleanups } from "../support/runner/cleanup";
+import { TestCluster } from "../support/local/cluster";
 
-const prefix = reservePrefix();
+const cluster = new TestCluster({ agents: 2 });
+const { prefix } = cluster;
 
 // Verifies every cell of the permissions table in docs/reference/security.md on a real cluster, with the tokens that the
 // program creates. The login is real, but Consul sends its TokenReview to a fake Kubernetes API server.
@@ -104,18 +104,17 @@ const attempts: Readonly<Record<string, Attempt>> = {
 
 describe("ACL permissions", function () {
   this.timeout(300_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-permissions-"));
-  let cluster: Cluster;
-  let apiServer: Server;
+  const defer = useCleanups();
   /** Token secrets by column heading. null means no token. */
   const holders = new Map<string, string | null>();
 
   before(async function () {
     this.timeout(1_800_000); // Consul may have to be built first
-    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig(prefix, 3, 2) });
+    defer(() => cluster.remove());
+    await cluster.boot();
     const api = cluster.api("server-1");
     const { server, reviewer } = await startFakeApiServer();
-    apiServer = server;
+    defer(() => server.close());
 
     const rules = {
       orders: buildAppRules({ services: ["orders"], kv }),
@@ -152,12 +151,6 @@ describe("ACL permissions", function () {
       .set("`consul-metrics`", uuid(1))
       .set("`consul-snapshots`", uuid(2))
       .set("operator", cluster.managementToken);
-  });
-
-  after(async () => {
-    await cluster.stop();
-    apiServer.close();
-    rmSync(directory, { recursive: true, force: true });
   });
 
   /** If Consul is too old to bind a policy, binds a role with that policy, which grants the same permissions. */

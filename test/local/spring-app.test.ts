@@ -1,11 +1,7 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { randomUUID } from "crypto";
 import { once } from "events";
-import { mkdtempSync, rmSync } from "fs";
 import { createServer } from "http";
-import { tmpdir } from "os";
-import { join } from "path";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { logToStderr } from "../../cli/tools/progress";
 import { buildExample, ToolchainMissingError } from "../../hack/tools/examples";
 import { AppPermissions, buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applications";
@@ -17,6 +13,8 @@ import { eventually } from "../support/harness/health";
 import { listDistinct, RecordingProxy, startRecordingProxy } from "../support/local/recording-proxy";
 import { requireMachines } from "../support/system/machines-available";
 import { startCache } from "../support/system/node-cache";
+import { useCleanups } from "../support/runner/cleanup";
+import { TestCluster } from "../support/local/cluster";
 
 type ProbeMethod = "start" | "findInstances" | "checkHealth" | "watchCatalog" | "watchConfig" | "deregister";
 
@@ -43,7 +41,8 @@ describeClientApp({
 
 describe("examples/spring-app with a profile and an actuator port", function () {
   this.timeout(600_000);
-  const prefix = reservePrefix();
+  const cluster = new TestCluster({ agents: 2 });
+  const { prefix } = cluster;
   const address = `${prefix}.101`;
   const paymentsAddress = `${prefix}.102`;
   const tokens = {
@@ -51,10 +50,11 @@ describe("examples/spring-app with a profile and an actuator port", function () 
     withoutProfiles: "0de50000-0000-4000-8000-0000000000d2",
     withoutManagement: "0de50000-0000-4000-8000-0000000000d3",
   };
-  const cleanups: (() => unknown)[] = [];
-  let cluster: Cluster;
   let command: readonly string[];
   let pod: Pod | undefined;
+
+  after(() => pod?.stop("SIGKILL"));
+  const defer = useCleanups();
 
   function buildGrant(name: keyof typeof tokens, read: string[], preset?: AppPermissions["preset"]) {
     const rules = buildAppRules({ services: ["orders"], kv: { read, write: [] }, preset });
@@ -71,10 +71,8 @@ describe("examples/spring-app with a profile and an actuator port", function () 
       return this.skip();
     }
 
-    const dir = mkdtempSync(join(tmpdir(), "consul-spring-"));
-    cleanups.push(() => rmSync(dir, { recursive: true, force: true }));
-    cluster = await startCluster({ dir, config: loopbackConfig(prefix, 3, 2) });
-    cleanups.push(() => cluster.stop());
+    defer(() => cluster.remove());
+    await cluster.boot();
 
     const grants = [
       buildGrant("preset", [], "spring"),
@@ -86,10 +84,6 @@ describe("examples/spring-app with a profile and an actuator port", function () 
   });
   afterEach(function () {
     if (this.currentTest?.state === "failed") console.log(`application log: ${pod?.logs.slice(-5000) ?? ""}`);
-  });
-  after(async () => {
-    await pod?.stop("SIGKILL");
-    for (const cleanup of cleanups.reverse()) await cleanup();
   });
 
   async function replacePod(token: string, extraEnv: Record<string, string> = {}): Promise<Pod> {
@@ -148,7 +142,7 @@ describe("examples/spring-app with a profile and an actuator port", function () 
   it("registers again and calls only healthy instances after its agent restarts without its data", async () => {
     const payments = createServer((_, response) => response.end("paid"));
     await once(payments.listen(8080, paymentsAddress), "listening");
-    cleanups.push(() => payments.close().closeAllConnections());
+    defer(() => payments.close().closeAllConnections());
     const register = (id: string, port: number, status: string) =>
       cluster.api("agent-2").put("agent/service/register", {
         ID: id,
@@ -185,7 +179,7 @@ describe("examples/spring-app with a profile and an actuator port", function () 
 
     async function startProxy(): Promise<RecordingProxy> {
       const proxy = await startRecordingProxy(cluster.node("agent-1").address);
-      cleanups.push(() => proxy.close());
+      defer(() => proxy.close());
       return proxy;
     }
 
@@ -293,7 +287,7 @@ describe("examples/spring-app with a profile and an actuator port", function () 
       await requireMachines(this);
       const config = { anyAgentIp: cluster.node("agent-2").address, maxAgeSeconds: 3600, keyPrefixes: ["config/"] };
       const cache = await startCache(cluster.node("agent-1").address, config);
-      cleanups.push(() => cache.stop());
+      defer(() => cache.stop());
 
       await writeConfig("orders");
       await startSpring(cachePort);

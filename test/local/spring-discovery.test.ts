@@ -1,21 +1,16 @@
 import { deepEqual, equal, ok, rejects } from "assert/strict";
 import { once } from "events";
-import { mkdtempSync, rmSync } from "fs";
 import { createServer } from "http";
-import { tmpdir } from "os";
 import { join } from "path";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applications";
 import { SpringDiscovery } from "../../lib/apps/spring-environment";
-import { reservePrefix } from "../support/local/addresses";
 import { buildAppEnv, httpGet, Pod, resolvePodEnv, runHook } from "../support/local/app-pod";
 import { listDistinct, startRecordingProxy } from "../support/local/recording-proxy";
 import { buildSpringCommand } from "../support/local/spring";
+import { useCluster } from "../support/local/cluster";
 
 type Env = Record<string, string>;
 
-const prefix = reservePrefix();
-const [oldAddress, newAddress] = [`${prefix}.101`, `${prefix}.102`];
 const token = "0de50000-0000-4000-8000-0000000000d4";
 
 const versions = [
@@ -27,13 +22,13 @@ const versions = [
 describe("an unchanged Spring service with consul:springDiscovery", function () {
   this.timeout(1_800_000); // Consul and the examples may have to be built first
   const pods: Pod[] = [];
-  let dir: string;
-  let cluster: Cluster;
+  // Defined before the cluster's hooks, because it needs a running agent.
+  after(removePods);
+  const cluster = useCluster();
+  const { prefix } = cluster;
+  const [oldAddress, newAddress] = [`${prefix}.101`, `${prefix}.102`];
 
   before(async () => {
-    dir = mkdtempSync(join(tmpdir(), "consul-spring-"));
-    cluster = await startCluster({ dir, config: loopbackConfig(prefix, 3, 1) });
-
     const rules = buildAppRules({ services: ["orders"], kv: { read: [], write: [] }, preset: "spring" });
     const grant = { name: "orders", rules, secrets: [token] };
     await cluster.applyAcl(buildGrantObjects({ project: "consul", stack: "test" }, [grant]));
@@ -41,11 +36,6 @@ describe("an unchanged Spring service with consul:springDiscovery", function () 
   });
   afterEach(function () {
     if (this.currentTest?.isFailed()) console.log(`application log: ${pods.at(-1)?.logs.slice(-3000) ?? ""}`);
-  });
-  after(async () => {
-    await removePods();
-    await cluster.stop();
-    rmSync(dir, { recursive: true, force: true });
   });
 
   function buildEnv(mode: SpringDiscovery, pod: string): Env {

@@ -1,14 +1,12 @@
 import * as k8s from "@kubernetes/client-node";
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { ChildProcess, execFile, spawn } from "child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "fs";
+import { mkdirSync, mkdtempSync, readFileSync, statSync, writeFileSync } from "fs";
 import { stat } from "fs/promises";
-import { tmpdir } from "os";
 import { delimiter, dirname, join } from "path";
 import { promisify } from "util";
 import { parseAllDocuments } from "yaml";
 import { Api, ApiError } from "../../cli/local-cluster/api";
-import { Cluster, loopbackConfig, startCluster } from "../../cli/local-cluster/supervisor";
 import { FixtureProviders, prodServersOutputs, runFixture } from "../../cli/offline/fixtures";
 import { RegisteredResource } from "../../cli/offline/resource-recorder";
 import { programDir } from "../../cli/project/paths";
@@ -17,10 +15,10 @@ import { supportsPolicyBinding } from "../../lib/consul/versions/releases";
 import { readApiScript } from "../../lib/consul/scripts";
 import { useCleanups } from "../support/runner/cleanup";
 import { testedVersion } from "../support/runner/consul-binary";
-import { reservePrefix } from "../support/local/addresses";
 import { disableFeatures } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { isKubernetesObject, Manifest } from "../support/system/kube-objects";
+import { TestCluster } from "../support/local/cluster";
 
 // End-to-end test of consul:logins. The program's objects go to a real API server, the Job's script runs against a real
 // Consul cluster, and the API server reviews real service account tokens.
@@ -47,10 +45,10 @@ class ReviewerTokenProviders extends FixtureProviders {
 
 describe("login with a service account token", function () {
   this.timeout(300_000);
-  const directory = mkdtempSync(join(tmpdir(), "consul-logins-"));
+  const cluster = new TestCluster();
+  const directory = cluster.tempDir;
   let kube: Kube;
   let core: k8s.CoreV1Api;
-  let cluster: Cluster;
   /** The data that Kubernetes stored in the token reviewer's Secret. */
   let data: Readonly<Record<string, string>> = {};
   const defer = useCleanups();
@@ -64,13 +62,9 @@ describe("login with a service account token", function () {
     kube = await startKubeOrSkip(this);
     defer(() => kube.stop());
     core = kube.kubeconfig.makeApiClient(k8s.CoreV1Api);
-    cluster = await startCluster({ dir: join(directory, "cluster"), config: loopbackConfig(reservePrefix(), 3, 1) });
-    defer(() => cluster.stop());
+    defer(() => cluster.remove());
+    await cluster.boot();
     for (const key of ["config/shop/db", "config/pay/db"]) await cluster.api("server-1").put(`kv/${key}`, key);
-  });
-
-  after(() => {
-    rmSync(directory, { recursive: true, force: true });
   });
 
   /** Runs the program with these login namespaces and the real reviewer token. */

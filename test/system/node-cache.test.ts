@@ -23,6 +23,10 @@ const lookups = [
 const key = "kv/config/orders/data";
 
 describe("the node-local cache, in front of Consul", function () {
+  before(function () {
+    return requireMachines(this);
+  });
+
   const cluster = useCluster({ agents: 2 });
   const { prefix } = cluster;
   const defer = useCleanups();
@@ -56,8 +60,7 @@ describe("the node-local cache, in front of Consul", function () {
     return cluster.api("server-1").put("acl/token", { Policies: [{ Name: "reader" }] });
   }
 
-  before(async function () {
-    await requireMachines(this);
+  before(async () => {
     const config = { anyAgentIp: cluster.node("agent-2").address, maxAgeSeconds: 3600, keyPrefixes: ["config/"] };
     cache = await startCache(cluster.node("agent-1").address, config);
     defer(() => cache.stop());
