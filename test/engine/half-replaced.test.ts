@@ -8,6 +8,7 @@ import { checkOutOrSkip, Project, requirePulumi } from "../support/engine/projec
 import { expectRejection, exportResources, repairState } from "../support/engine/rejection";
 import { itInFullRun } from "../support/runner/scope";
 import { applyChange, Change } from "../support/program/setting-changes";
+import { useCleanupsPerTest } from "../support/runner/cleanup";
 
 const holdsData = /:(Namespace|PersistentVolumeClaim|EcsDisk|Instance)$/;
 
@@ -15,6 +16,7 @@ const agentsOnly: Change = { servers: { platform: "existing", addresses: ["10.99
 
 describe("a stack of an earlier release", function () {
   this.timeout(900_000);
+  const defer = useCleanupsPerTest();
   let project: Project;
 
   const change = (values: Change): void => project.editConfig((config) => applyChange(config, values));
@@ -27,6 +29,7 @@ describe("a stack of an earlier release", function () {
   /** @returns a function that restores the deployed settings */
   async function deploy(context: Mocha.Context, release: string, stack: string, values: Change): Promise<() => void> {
     project = new Project(stack);
+    defer(() => project.remove());
     // The release deploys its own stack file.
     rmSync(project.stackFile);
     load(checkOutOrSkip(context, release, dirname(project.workDir)));
@@ -70,8 +73,6 @@ describe("a stack of an earlier release", function () {
   before(function () {
     return requirePulumi(this);
   });
-
-  afterEach(() => (project as Project | undefined)?.remove());
 
   it("keeps the namespace that 0.3.0 has half replaced", function () {
     return assertRepairable(this, "dev", agentsOnly, { "cluster.namespace": "other" });

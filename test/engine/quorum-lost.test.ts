@@ -8,6 +8,7 @@ import { Prod, startProd } from "../support/docs/prod";
 import { requirePulumi } from "../support/engine/project";
 import { reservePrefix } from "../support/local/addresses";
 import { startCli, underWriteLoad } from "../support/local/local-project";
+import { Defer, useCleanups } from "../support/runner/cleanup";
 
 // Runs `recover` and its runbook against local servers. test/e2e/day-two.test.ts runs it in pods.
 
@@ -26,9 +27,10 @@ describe("recover", function () {
     eventually(`${key} cannot be written`, () => prod.api(name(server)).put(`kv/${key}`, "x"));
   const startRecover = (...args: string[]) => startCli(prod.project, "recover", "--stack", "prod", "--yes", ...args);
 
-  async function startCluster(context: Mocha.Context, prefix: string, servers: number): Promise<void> {
+  async function startCluster(context: Mocha.Context, defer: Defer, servers: number): Promise<void> {
     await requirePulumi(context);
-    prod = await startProd(prefix, { servers });
+    prod = await startProd(reservePrefix(), { servers });
+    defer(() => prod.stop());
     supervisor = connectToSupervisor(prod.directory, () => undefined);
   }
 
@@ -71,15 +73,14 @@ describe("recover", function () {
   }
 
   describe("with three servers", () => {
+    const defer = useCleanups();
     let page: Page;
     let acknowledged = 0;
 
     before(async function () {
-      await startCluster(this, reservePrefix(), 3);
+      await startCluster(this, defer, 3);
       page = prod.open("docs/runbooks/quorum-lost.md");
     });
-
-    after(() => (prod as Prod | undefined)?.stop());
 
     // The tests share a cluster and depend on their order.
 
@@ -155,11 +156,11 @@ describe("recover", function () {
       return `term ${Stats.raft.last_log_term}, index ${Stats.raft.last_log_index}`;
     }
 
-    before(function () {
-      return startCluster(this, reservePrefix(), 5);
-    });
+    const defer = useCleanups();
 
-    after(() => (prod as Prod | undefined)?.stop());
+    before(function () {
+      return startCluster(this, defer, 5);
+    });
 
     it("prefers a later term to a longer log, and resumes after a kill at each step", async () => {
       await waitForVoters(1, 5);

@@ -2,8 +2,8 @@ import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
 import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { refundSubscriptions } from "../support/alicloud/instances";
-import { FakeAlicloud, startFakeAlicloud } from "../support/alicloud/server";
-import { useCleanups } from "../support/runner/cleanup";
+import { startFakeAlicloud } from "../support/alicloud/server";
+import { Defer, useCleanups } from "../support/runner/cleanup";
 import { openPage } from "../support/docs/page";
 import { enableCli, startInTerminal } from "../support/docs/shell";
 import { formatFakeTransports, Project, requirePulumi } from "../support/engine/project";
@@ -80,8 +80,9 @@ describe("server, on ECS", function () {
     );
   }
 
-  async function deployStackFile(zones: string, overrides: object = {}): Promise<void> {
+  async function deployStackFile(defer: Defer, zones: string, overrides: object = {}): Promise<void> {
     project = createProject();
+    defer(() => project.remove());
     project.useFakeServers();
     enableCli(project.workDir);
     project.editConfig((config) =>
@@ -100,24 +101,23 @@ describe("server, on ECS", function () {
 
   describe("with five subscription servers", () => {
     const move = ["replace", "consul-3", "--vswitch", "vsw-k", "--address", "10.16.190.99", "--zone", "cn-hangzhou-k"];
-    let api: FakeAlicloud | undefined;
+    const defer = useCleanups();
     let refundQuota: number;
 
     before(async () => {
-      await deployStackFile("hijhi", { subscription: { months: 12 } });
-      api = await startFakeAlicloud(undefined, {
+      await deployStackFile(defer, "hijhi", { subscription: { months: 12 } });
+      const api = await startFakeAlicloud(undefined, {
         "ecs:ModifyInstanceChargeType": ({ InstanceIds = "" }) =>
           updateRegion(project.regionFile, ({ instances }) => {
             const selected = (JSON.parse(InstanceIds) as string[]).flatMap((id) => instances[id] ?? []);
             return refundSubscriptions(selected, refundQuota);
           }),
       });
+      defer(() => api.stop());
       api.account.region = "cn-hangzhou";
       Object.assign(project.envVars, api.env);
     });
     beforeEach(() => (refundQuota = Infinity));
-    after(() => (project as Project | undefined)?.remove());
-    after(() => api?.stop());
 
     itInFullRun("evicts no server whose subscription ECS does not refund", async () => {
       refundQuota = 5000;
@@ -162,8 +162,9 @@ describe("server, on ECS", function () {
   });
 
   describeInFullRun("with three servers", () => {
-    before(() => deployStackFile("hij"));
-    after(() => (project as Project | undefined)?.remove());
+    const defer = useCleanups();
+
+    before(() => deployStackFile(defer, "hij"));
 
     it("changes nothing if another server is stopped, or the new placement is invalid", async () => {
       const move = ["replace", "consul-3", "--vswitch", "vsw-k", "--address", "10.16.190.99", "--zone"];

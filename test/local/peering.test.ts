@@ -15,6 +15,7 @@ import { httpGet, Pod, resolvePodEnv } from "../support/local/app-pod";
 import { startCli } from "../support/local/local-project";
 import { Region, Regions, serverNames, startRegions } from "../support/local/peers";
 import { itInFullRun } from "../support/runner/scope";
+import { useCleanups } from "../support/runner/cleanup";
 
 const localPrefix = reservePrefix();
 const remotePrefix = reservePrefix();
@@ -25,6 +26,7 @@ describe("cluster peering between two local clusters", function () {
   const entry = { name: "prod-dr", cidrs: [`${remotePrefix}.0/24`], exportedServices: ["web"] };
   const checkSeconds = 1;
   const instances = new Map<string, Server>();
+  const defer = useCleanups();
   let regions: Regions;
   let primary: Region;
   let secondary: Region;
@@ -107,17 +109,16 @@ describe("cluster peering between two local clusters", function () {
   before(async function () {
     await requirePulumi(this);
     regions = await startRegions(localPrefix, remotePrefix);
+    defer(() => regions.stop());
+    defer(() => {
+      for (const address of instances.keys()) stopInstance(address);
+    });
     ({ primary, secondary } = regions);
 
     await Promise.all([startInstance(localAddress), startInstance(remoteAddress)]);
     await register(primary, "web", localAddress);
     await register(secondary, "web", remoteAddress);
     await register(secondary, "private", remoteAddress);
-  });
-
-  after(async () => {
-    for (const address of instances.keys()) stopInstance(address);
-    await (regions as Regions | undefined)?.stop();
   });
 
   it("connects without showing the token, and shares only the exported services", async () => {

@@ -4,6 +4,7 @@ import { hasDeployJob } from "../../cli/commands/due/patches";
 import { programDir } from "../../cli/project/paths";
 import { DeployOptions, ScheduledStack, Source } from "../support/cli/scheduled-stack";
 import { isFullRun } from "../support/runner/scope";
+import { useCleanupsPerTest } from "../support/runner/cleanup";
 
 const fromPipeline = { environment: { "ci.system": "GitHub", "ci.build.type": "push" } };
 
@@ -34,14 +35,16 @@ interface Team {
 
 describe("the schedule", function () {
   this.timeout("10m");
+  const defer = useCleanupsPerTest();
   let stack: ScheduledStack;
 
   function createDeployedStack(files: Record<string, string> = {}, options: DeployOptions = {}): void {
-    stack = new ScheduledStack(files);
+    const created = new ScheduledStack(files);
+    defer(() => created.remove());
+
+    stack = created;
     stack.deploy(stack.merged, options);
   }
-
-  afterEach(() => (stack as ScheduledStack | undefined)?.remove());
 
   async function expectStop(reason: RegExp, options: { component?: string } = {}): Promise<string> {
     const { status, updated, output } = await stack.runSchedule({ certificateDue: true, ...options });
@@ -226,7 +229,6 @@ describe("the schedule", function () {
     for (const [name, team] of Object.entries(teams)) {
       it(`changes nothing that no person deployed, for a team with ${name}`, async () => {
         const property = fc.asyncProperty(nights, async (week) => {
-          (stack as ScheduledStack | undefined)?.remove();
           createDeployedStack(team.files, team.firstDeployment);
           let isRepeatable = true;
           let n = 1;

@@ -11,6 +11,7 @@ import { FakeAlicloud, startFakeAlicloud } from "../alicloud/server";
 import { itInFullRun } from "../runner/scope";
 import { checkOutOrSkip, Project } from "./project";
 import { previewOperations } from "./steps";
+import { useCleanups } from "../runner/cleanup";
 
 export interface TestCluster {
   readonly realPlugins: Readonly<Record<string, string>>;
@@ -43,6 +44,7 @@ const settings = {
 
 /** Defines the tests. Each continues from the one before. */
 export function testClusterChanges(getCluster: () => TestCluster): void {
+  const defer = useCleanups();
   let fake: FakeAlicloud;
   let project: Project;
   let team: AckIdentities;
@@ -81,18 +83,15 @@ export function testClusterChanges(getCluster: () => TestCluster): void {
 
   before(async function () {
     fake = await startFakeAlicloud();
+    defer(() => fake.stop());
     project = new Project("team", fake.env, { realPlugins: getCluster().realPlugins });
+    defer(() => project.remove());
     team = createAckIdentities(fake, dirname(project.workDir));
 
     writeFileSync(project.stackFile, stringify({ config: { "alicloud:region": fake.account.region, ...settings } }));
     project.loadProgram(checkOutOrSkip(this, earlierRelease, dirname(project.workDir)));
     await signIn("alice", "public");
     await project.expectSuccess(`pulumi stack init team && ${project.up}`);
-  });
-
-  after(() => {
-    (project as Project | undefined)?.remove();
-    (fake as FakeAlicloud | undefined)?.stop();
   });
 
   itInFullRun("reproduces the faults with the earlier release", async () => {
