@@ -17,7 +17,7 @@ module.exports = {
     "hack/{run.js,main.ts,verify-snapshots.ts,matrix/run-cell.ts}",
     "hack/site/.vitepress/config.mjs",
     "test/**/*.test.ts",
-    "test/support/runner/{compile-cache.js,prepare-tools.ts}",
+    "test/support/runner/{preload.js,prepare-tools.ts}",
     "test/support/engine/{consul-region,contract-program,kwok-pods,language-host,provider-host,region,slow-region}.ts",
     "test/support/alert-model/real-cluster.ts",
     "test/support/e2e/kubernetes-provider.ts",

@@ -6,6 +6,7 @@ const { once } = require("events");
 const { join } = require("path");
 const { parseArgs } = require("util");
 const { selectFiles } = require("./plan");
+const { useFastTools } = require("./support/runner/fast-tools");
 const { maxFiles } = require("./support/runner/schedule");
 const { parseShard, recordDuration, selectShard } = require("./support/runner/shards");
 const { runSlowFiles } = require("./support/runner/slow-files");
@@ -66,6 +67,7 @@ async function runFiles(files, scope, { record }) {
   const prepared = await prepare(files);
   if (prepared.status !== 0) return prepared.status;
 
+  await useFastTools();
   // All tests use this Consul binary instead of searching for their own.
   const env = { ...process.env, CONSUL_BIN: prepared.output, TEST_SCOPE: scope };
   // Linux shares the CPU by session. In its own, a file's fake services are not starved by the other files.

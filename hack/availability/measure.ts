@@ -14,7 +14,7 @@ import {
   waitUntilCorrect,
 } from "../../test/support/e2e/testbed";
 import { deployTwoStacks } from "../../test/support/e2e/two-stacks";
-import { mochaGlobalSetup } from "../../test/support/runner/mocha-hooks";
+import { startTestRun } from "../../test/support/runner/test-run";
 import { runScenario } from "../../test/support/scenarios/runner";
 import { deployBaseline } from "./baseline";
 import { describeHost } from "./results";
@@ -46,7 +46,7 @@ export async function measureAvailability(
   reportProgress();
 
   // Removes the processes and temporary files of the testbeds, however this process ends.
-  mochaGlobalSetup();
+  startTestRun();
   const skipReason = await findClusterSkipReason({ withPulumi: keys.some((key) => key !== "baseline") });
   if (skipReason !== undefined) throw new Error(skipReason);
 

@@ -1,9 +1,13 @@
 // Runs all fake providers of a test process. Every Pulumi command starts several, and a Node.js process for each would
 // take longer to load than to do its work. launcher/connect-provider is the plugin that the engine sees.
+// The fake Vault also runs here, because a test that waits synchronously for Pulumi could not respond to it.
 
+import { once } from "events";
 import { AddressInfo, createServer, Socket } from "net";
 import { FakeProvider } from "./provider";
 import { serveProvider } from "./provider-service";
+import type { HostAddresses } from "./pulumi-cli";
+import { startFakeVault } from "./vault";
 
 /** Reads `NAME=VALUE` entries that each end with NUL, up to an empty one. */
 function readEnvironment(socket: Socket): Promise<NodeJS.ProcessEnv> {
@@ -35,8 +39,13 @@ async function servePlugin(socket: Socket): Promise<void> {
   stop();
 }
 
-const server = createServer((socket) => void servePlugin(socket));
-server.listen(0, "127.0.0.1", () => console.log(String((server.address() as AddressInfo).port)));
+async function listen(): Promise<HostAddresses> {
+  const server = createServer((socket) => void servePlugin(socket));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return { port: (server.address() as AddressInfo).port, vaultEnv: await startFakeVault() };
+}
+
+void listen().then((addresses) => console.log(JSON.stringify(addresses)));
 
 // The test process holds the other end.
 process.stdin.resume().on("close", () => process.exit());

@@ -25,18 +25,27 @@ export function formatFakeProviderScript(name: string): string {
   return `#!/bin/sh\nFAKE_PLUGIN=${name} exec '${join(fallbackHostDir, "connect-provider")}' '${getPortFile()}'\n`;
 }
 
+/** What provider-host.ts prints, as one line of JSON, once it is ready. */
+export interface HostAddresses {
+  /** For launcher/connect-provider. */
+  readonly port: number;
+  readonly vaultEnv: Readonly<Record<string, string>>;
+}
+
 let providerHost: Promise<void> | undefined;
 
 /** Starts provider-host.ts, which ends with this process. */
 async function startProviderHost(): Promise<void> {
   const args = ["--require", require.resolve("../../../lib/typescript-loader"), join(__dirname, "provider-host.ts")];
-  // With the run's ID, ../runner/mocha-hooks.ts would report it as orphaned.
+  // With the run's ID, ../runner/test-run.ts would report it as orphaned.
   const env = { ...process.env, CONSUL_TEST_RUN: undefined };
   const host = spawn(process.execPath, args, { env, stdio: ["pipe", "pipe", "inherit"] });
 
   const failed = once(host, "exit").then(() => Promise.reject(new Error("the host of the fake providers has exited")));
-  const [port] = (await Promise.race([once(host.stdout, "data"), failed])) as [Buffer];
-  writeFileSync(getPortFile(), port);
+  const [line] = (await Promise.race([once(host.stdout, "data"), failed])) as [Buffer];
+  const { port, vaultEnv } = JSON.parse(line.toString()) as HostAddresses;
+  writeFileSync(getPortFile(), `${port}\n`);
+  Object.assign(process.env, vaultEnv);
 
   host.unref();
   for (const pipe of [host.stdin, host.stdout]) if (pipe instanceof Socket) pipe.unref();
@@ -53,7 +62,8 @@ export function hasLanguageHost(language: string): boolean {
 
 /**
  * Finds or builds the Pulumi CLI and adds it to this process's PATH, so that child processes and the Automation API
- * use it. If the CLI has no Node.js language host, language-host.ts is added too. Also starts the fake providers.
+ * use it. If the CLI has no Node.js language host, language-host.ts is added too. Also starts the fake providers
+ * and the fake Vault.
  *
  * @throws like `findTool`
  */

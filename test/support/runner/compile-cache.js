@@ -1,5 +1,5 @@
 // Caches the compiled code of this checkout's packages on Node 20, as later versions can themselves. The suites start
-// Node hundreds of times, and it would compile the Pulumi SDK in each. mocha-hooks.ts passes this on in NODE_OPTIONS.
+// Node hundreds of times, and it would compile the Pulumi SDK in each.
 "use strict";
 const { createHash } = require("crypto");
 const { mkdirSync, readFileSync, renameSync, statSync, writeFileSync } = require("fs");

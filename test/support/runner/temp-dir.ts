@@ -6,7 +6,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 
 /**
- * Creates a directory from within a test or a hook. mocha-hooks.ts removes it at the end of the run, with the rest of
+ * Creates a directory from within a test or a hook. test-run.ts removes it at the end of the run, with the rest of
  * TMPDIR. Code that also runs while the files are loaded, or outside Mocha, must remove it itself.
  */
 export function createTempDir(): string {

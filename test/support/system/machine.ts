@@ -288,7 +288,7 @@ export async function createNetwork(
     "unshare",
     ["--mount", "--propagation", "private", "sh", "-c", sandboxScript, "sh", id, directory],
     {
-      // Without the test run's ID, so that the watchdog of mocha-hooks.ts lets it clean up.
+      // Without the test run's ID, so that the watchdog of test-run.ts lets it clean up.
       env: { ...process.env, CONSUL_TEST_RUN: undefined },
       stdio: ["pipe", "pipe", "pipe"],
       detached: true,
