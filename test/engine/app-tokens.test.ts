@@ -5,6 +5,7 @@ import { getLocalServers } from "../../cli/local-cluster/contents";
 import { programDir } from "../../cli/project/paths";
 import { useCleanups } from "../support/runner/cleanup";
 import { Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 import { useCluster } from "../support/local/cluster";
 
 /** A program that issues tokens for applications outside Kubernetes, using the local servers. */
@@ -50,7 +51,7 @@ describe("ACL tokens for applications outside Kubernetes", function () {
     defer(() => project.remove());
     project.writeProgram(program);
     writeFileSync(join(project.workDir, "servers.json"), JSON.stringify(getLocalServers(cluster)));
-    await project.expectSuccess("pulumi stack init tokens");
+    await project.expectSuccess(formatStackInit("tokens"));
   });
 
   it("are valid when `up` finishes, and are not in its output or state as plaintext", async () => {

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { useCleanups } from "../support/runner/cleanup";
 import { findRealProvider } from "../support/engine/kubernetes-plugins";
 import { Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 import { appendToPath } from "../support/engine/pulumi-cli";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { buildZonalVolumes } from "../support/system/kube-objects";
@@ -35,7 +36,7 @@ describe("the dev stack on Kubernetes", function () {
       config["consul:cluster"] = { context: "test" };
       config["consul:agents"] = { updatePace: { minReadySeconds: 0, maxUnavailable: 4 } };
     });
-    await project.expectSuccess("pulumi stack init dev");
+    await project.expectSuccess(formatStackInit("dev"));
   });
 
   const listObjects = async (kind: string, name: string) => {

@@ -8,6 +8,7 @@ import { formatTokenUuid } from "../../lib/consul/config/secrets";
 import { useCleanups } from "../support/runner/cleanup";
 import { testedVersion } from "../support/runner/consul-binary";
 import { Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 import { fakeAgentKubectl } from "../support/fakes/kubectl";
 import { useCluster } from "../support/local/cluster";
 
@@ -55,7 +56,7 @@ describe("contents on existing servers", function () {
     writeFile("contents/existing/kv/config/limit", "5");
     writeFile("contents/existing/entries/web.json", '{"Kind":"service-defaults","Name":"web","Protocol":"http"}');
     writeFile("contents/orders/kv/config/orders/currency", "EUR");
-    await project.expectSuccess("pulumi stack init existing");
+    await project.expectSuccess(formatStackInit("existing"));
   });
 
   it("fail the update if no agent pod is ready", async () => {

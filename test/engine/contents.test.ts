@@ -10,6 +10,7 @@ import { extractContentsDiff } from "../../policy/contents";
 import { testedVersion } from "../support/runner/consul-binary";
 import { useContentsCluster } from "../support/local/contents-cluster";
 import { checkOutOrSkip, Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 import { fakeAgentKubectl } from "../support/fakes/kubectl";
 import { Files, writeFiles } from "../support/project/files";
 import { itInFullRun } from "../support/runner/scope";
@@ -43,7 +44,7 @@ describe("contents with the real engine", function () {
         ...settings,
       };
       writeFiles(project.workDir, { [`Pulumi.${name}.yaml`]: stringify({ config }) });
-      await project.expectSuccess(`pulumi stack init ${name}`);
+      await project.expectSuccess(formatStackInit(name));
     }
 
     /** Does the work of the token Job, which the fake Kubernetes provider does not run. */

@@ -1,6 +1,7 @@
 import { doesNotMatch, equal, match } from "assert/strict";
 import { findClusterId, parseState } from "../../cli/deployment/state";
 import { Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 import { updateRegion } from "../support/engine/region";
 import { useCleanups } from "../support/runner/cleanup";
 
@@ -18,7 +19,7 @@ describe("servers that have lost all their disks", function () {
   it("are reported by every update until the data is back", async () => {
     const region = project.useFakeServers();
     const setClusterId = (id: string) => updateRegion(region, (state) => void (state.clusterId = id));
-    await project.expectSuccess("pulumi stack init prod-servers");
+    await project.expectSuccess(formatStackInit("prod-servers"));
     setClusterId("first");
     doesNotMatch(await project.expectSuccess(project.up), /data is gone/);
 

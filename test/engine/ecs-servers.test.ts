@@ -1,6 +1,7 @@
 import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { setTimeout as sleep } from "timers/promises";
 import { Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 import { detachDisk, drainLog, readRegion, setInstanceStatus, updateRegion } from "../support/engine/region";
 import { eventually } from "../support/harness/health";
 import { describeInFullRun, itInFullRun } from "../support/runner/scope";
@@ -25,7 +26,7 @@ describe("the prod-servers stack on ECS", function () {
     defer(() => project.remove());
     region = project.useFakeServers();
     project.editConfig((config) => (config["consul:gate"] = { waitMinutes: 1 }));
-    await project.expectSuccess("pulumi stack init prod-servers");
+    await project.expectSuccess(formatStackInit("prod-servers"));
   });
 
   const setConfig = (path: string, value: string) =>

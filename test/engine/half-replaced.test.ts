@@ -5,6 +5,7 @@ import { readFileSync, rmSync, writeFileSync } from "fs";
 import { dirname, join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { checkOutOrSkip, Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 import { expectRejection, exportResources, repairState } from "../support/engine/rejection";
 import { itInFullRun } from "../support/runner/scope";
 import { applyChange, Change } from "../support/program/setting-changes";
@@ -34,7 +35,7 @@ describe("a stack of an earlier release", function () {
     rmSync(project.stackFile);
     load(checkOutOrSkip(context, release, dirname(project.workDir)));
     change({ environment: "staging", ...values });
-    await project.expectSuccess(`pulumi stack init ${stack} && ${project.up}`);
+    await project.expectSuccess(`${formatStackInit(stack)} && ${project.up}`);
 
     const deployed = readFileSync(project.stackFile);
     return () => writeFileSync(project.stackFile, deployed);

@@ -1,6 +1,7 @@
 import { doesNotMatch, match } from "assert/strict";
 import { readFileSync, writeFileSync } from "fs";
 import { Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 import { readRegion, setInstanceStatus, updateRegion } from "../support/engine/region";
 import { expectRejection, repairState } from "../support/engine/rejection";
 import { itInFullRun } from "../support/runner/scope";
@@ -78,7 +79,7 @@ describe("a change that would delete an object in use", function () {
     });
 
     const setPassword = "pulumi config set --secret --path consul:registryCredentials.password example";
-    await project.expectSuccess(`pulumi stack init prod-servers && ${setPassword} && ${project.up}`);
+    await project.expectSuccess(`${formatStackInit("prod-servers")} && ${setPassword} && ${project.up}`);
     deployed = readFileSync(project.stackFile);
   });
 

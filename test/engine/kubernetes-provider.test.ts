@@ -8,6 +8,7 @@ import { Kubectl } from "../support/e2e/kubectl";
 import { TestCluster, testClusterChanges } from "../support/engine/cluster-changes";
 import { findRealProvider, installKubectlProvider } from "../support/engine/kubernetes-plugins";
 import { Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 import { previewOperations } from "../support/engine/steps";
 import { Kube, startControlPlane } from "../support/system/kube";
 import { findToolOrSkip } from "../support/runner/tools";
@@ -85,7 +86,7 @@ describe("Pulumi's Kubernetes provider, on a real API server", function () {
       (await run(`get configmaps,secrets,daemonsets -n ${namespace} -o name`)).replace(/-[0-9a-f]{8}$/gm, "");
 
     try {
-      await project.expectSuccess(`pulumi stack init contract && REVISION=1 ${project.up}`);
+      await project.expectSuccess(`${formatStackInit("contract")} && REVISION=1 ${project.up}`);
       const plan = await previewOperations(project);
       await project.expectSuccess(project.up);
       const afterUpdate = await listObjects();

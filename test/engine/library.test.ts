@@ -6,6 +6,7 @@ import { ConsulCluster } from "../../stacks/component";
 import { useCleanups } from "../support/runner/cleanup";
 import { readClusterArgs } from "../support/program/cluster-args";
 import { formatFakeTransports, Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 import { drainLog, readRegion, RegionCloud, setInstanceStatus } from "../support/engine/region";
 
 describe("ConsulCluster in a user's program, with a fake cloud", function () {
@@ -22,7 +23,7 @@ describe("ConsulCluster in a user's program, with a fake cloud", function () {
     region = project.useFakeServers();
     args = { ...readClusterArgs("prod-servers", project.workDir), gate: { waitMinutes: 1 } };
     project.editConfig((config) => (config["consul:gate"] = args.gate));
-    await project.expectSuccess("pulumi stack init prod-servers");
+    await project.expectSuccess(formatStackInit("prod-servers"));
   });
 
   const renderCluster = (name: string, overrides: object = {}) =>

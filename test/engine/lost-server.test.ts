@@ -1,6 +1,7 @@
 import { deepEqual, equal, match } from "assert/strict";
 import { useCleanups } from "../support/runner/cleanup";
 import { Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 import { drainLog, readRegion, updateRegion } from "../support/engine/region";
 
 // Each test recovers the way an operator would, by following the error messages.
@@ -17,7 +18,7 @@ describe("a server whose instance was deleted outside Pulumi", function () {
     defer(() => project.remove());
     region = project.useFakeServers();
     project.editConfig((config) => (config["consul:gate"] = { waitMinutes: 1 }));
-    await project.expectSuccess("pulumi stack init prod-servers");
+    await project.expectSuccess(formatStackInit("prod-servers"));
     await project.expectSuccess(project.up);
   });
 

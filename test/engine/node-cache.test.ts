@@ -1,5 +1,6 @@
 import { doesNotMatch, match } from "assert/strict";
 import { Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 import { useCleanups } from "../support/runner/cleanup";
 
 describe("removing the node-local cache", function () {
@@ -17,7 +18,7 @@ describe("removing the node-local cache", function () {
     defer(() => project.remove());
     project.useFakeServers();
     setCache({ enabled: true });
-    await project.expectSuccess(`pulumi stack init dev && ${project.up}`);
+    await project.expectSuccess(`${formatStackInit("dev")} && ${project.up}`);
   });
 
   it("fails the preview and the update while the cache is advertised", async () => {

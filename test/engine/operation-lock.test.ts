@@ -3,6 +3,7 @@ import { eventually } from "../support/harness/health";
 import { shellQuote } from "../../lib/consul/commands";
 import { operationLockKey, operationPrefix } from "../../lib/consul/lock/operation-lock";
 import { Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 import { drainLog, updateRegion } from "../support/engine/region";
 import { useCluster } from "../support/local/cluster";
 
@@ -47,7 +48,7 @@ describe("the operation lock in `pulumi up`", function () {
     projects.push(project);
     project.useFakeServers("consul-region");
     project.editConfig((config) => delete config["consul:backups"]);
-    await project.expectSuccess(`pulumi stack init ${stack} && ${project.up}`);
+    await project.expectSuccess(`${formatStackInit(stack)} && ${project.up}`);
 
     project.envVars.REAL_CONSUL_ADDRESS = cluster.node("server-1").address;
     project.envVars.REAL_CONSUL_TOKEN_FILE = cluster.tokenFile;

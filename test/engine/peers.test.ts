@@ -7,6 +7,7 @@ import { eventually } from "../support/harness/health";
 import type { ExportsEntry } from "../../lib/peering/exports";
 import { managedLabel } from "../../lib/peering/model";
 import { Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 import { useCluster } from "../support/local/cluster";
 
 // The real engine and fake instances, whose API requests reach a real Consul cluster. The peer does not exist, so every
@@ -40,7 +41,7 @@ describe("consul:peers with ECS servers", function () {
     project.useFakeServers("consul-region");
     project.editConfig((config) => delete config["consul:backups"]);
     setPeers([peer]);
-    await project.expectSuccess(`pulumi stack init prod-servers && ${project.up}`);
+    await project.expectSuccess(`${formatStackInit("prod-servers")} && ${project.up}`);
 
     const token = (await project.expectSuccess("pulumi stack output managementToken --show-secrets")).trim();
     await request("PUT", "acl/token", { SecretID: token, Policies: [{ Name: "global-management" }] });

@@ -2,6 +2,7 @@ import { deepEqual, doesNotMatch, equal, match } from "assert/strict";
 import { useCleanups } from "../support/runner/cleanup";
 import { readClusterArgs } from "../support/program/cluster-args";
 import { Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 
 interface Resource {
   readonly urn: string;
@@ -17,7 +18,7 @@ describe("the snapshot replica under a component with its own provider, with a f
     await requirePulumi(this);
     project = new Project("prod-servers");
     defer(() => project.remove());
-    await project.expectSuccess("pulumi stack init prod-servers");
+    await project.expectSuccess(formatStackInit("prod-servers"));
   });
 
   /** Deploys only the buckets, because the servers do not depend on the replica. */

@@ -5,6 +5,7 @@ import { parseDocument } from "yaml";
 import { useCleanups } from "../support/runner/cleanup";
 import { resolveTestedConsul } from "../support/runner/consul-binary";
 import { Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 import { fakeAgentKubectl } from "../support/fakes/kubectl";
 import { reservePrefix } from "../support/local/addresses";
 import { withDevAgent } from "../support/local/dev-agent";
@@ -55,7 +56,7 @@ describe("rotate, with separate stacks for servers and agents", function () {
       "consul:monitoring": undefined,
     });
     for (const stack of ["prod-servers", "prod-agents"]) {
-      await project.expectSuccess(`pulumi stack init ${stack} && pulumi up --yes --skip-preview --non-interactive`);
+      await project.expectSuccess(`${formatStackInit(stack)} && pulumi up --yes --skip-preview --non-interactive`);
     }
   });
 

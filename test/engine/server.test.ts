@@ -7,6 +7,7 @@ import { Defer, useCleanups } from "../support/runner/cleanup";
 import { openPage } from "../support/docs/page";
 import { enableCli, startInTerminal } from "../support/docs/shell";
 import { formatFakeTransports, Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 import { drainLog, readRegion, setInstanceStatus, updateRegion } from "../support/engine/region";
 import { CliResult, killCliAt, startCli } from "../support/local/local-project";
 import { describeInFullRun, itInFullRun } from "../support/runner/scope";
@@ -91,7 +92,7 @@ describe("server, on ECS", function () {
         "consul:servers": { ...buildServers(zones), ...overrides },
       }),
     );
-    await project.expectSuccess(`pulumi stack init prod && ${project.up}`);
+    await project.expectSuccess(`${formatStackInit("prod")} && ${project.up}`);
     drainLog(project.regionFile);
   }
 
@@ -243,7 +244,7 @@ describe("server, on ECS", function () {
       project = createProject();
       defer(() => project.remove());
       writeProgram(buildServers("hijhi"));
-      await project.expectSuccess(`pulumi stack init prod && ${project.up}`);
+      await project.expectSuccess(`${formatStackInit("prod")} && ${project.up}`);
     });
 
     it("takes the servers out, and prints the edit that deletes them", async () => {

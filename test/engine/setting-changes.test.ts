@@ -4,6 +4,7 @@
 import { deepEqual, match, ok } from "assert/strict";
 import { cpSync, existsSync, writeFileSync } from "fs";
 import { Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 import { expectRejection } from "../support/engine/rejection";
 import { applyChange, Change, listHarmfulDeletions, Resource, turnOffs } from "../support/program/setting-changes";
 import { guardedChanges } from "../support/program/setting-classes";
@@ -118,7 +119,7 @@ for (const stack of ["prod", "dev"] as const) {
       if (stack === "dev") writeFileSync(project.envVars.KUBECONFIG ?? "", kubeconfig);
       project.editConfig((config) => applyChange(config, { environment: "staging", cluster: { context: "test" } }));
 
-      await project.expectSuccess(`pulumi stack init ${stack} && ${project.up}`);
+      await project.expectSuccess(`${formatStackInit(stack)} && ${project.up}`);
       ok((await readState()).some(({ type }) => type.endsWith(":DaemonSet")));
       for (const path of listStatePaths()) cpSync(path, `${path}.deployed`, { recursive: true });
     });

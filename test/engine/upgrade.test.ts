@@ -1,6 +1,7 @@
 import { deepEqual, ok } from "assert/strict";
 import { programDir } from "../../cli/project/paths";
 import { checkOutOrSkip, Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 import { drainLog } from "../support/engine/region";
 import { describeInFullRun } from "../support/runner/scope";
 import { useTempDir } from "../support/runner/temp-dir";
@@ -67,7 +68,7 @@ describe("upgrading a stack from an earlier release", function () {
     try {
       const region = project.useFakeServers();
       project.editConfig((config) => Object.assign(config, settings.before));
-      await project.expectSuccess(`pulumi stack init ${stack}`);
+      await project.expectSuccess(formatStackInit(stack));
       await project.expectSuccess(project.up);
       const before = await readStatefulResources(project, stack);
       ok(Object.keys(before).length > 10);

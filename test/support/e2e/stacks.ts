@@ -7,6 +7,7 @@ import { FakeAlicloud, startFakeAlicloud } from "../alicloud/server";
 import { enableCli, RunningCommand, ShellResult, startCommand } from "../docs/shell";
 import { findProviderRelease, findRealProvider, installKubectlProvider } from "../engine/kubernetes-plugins";
 import { Project } from "../engine/project";
+import { formatStackInit } from "../engine/vault";
 import { addPulumiToPath } from "../engine/pulumi-cli";
 import { packTrackedFiles } from "../project/package";
 import { Machine } from "../system/machine";
@@ -86,7 +87,7 @@ export async function createStacks(
     env: project.envVars,
     async create(stack, config) {
       writeFileSync(getStackFile(stack), stringify({ config }));
-      await project.expectSuccess(`pulumi stack init ${stack}`);
+      await project.expectSuccess(formatStackInit(stack));
     },
     configure(stack, changes) {
       const file = parse(readFileSync(getStackFile(stack), "utf8")) as { config: StackConfig };

@@ -10,6 +10,7 @@ import { AckIdentities, createAckIdentities, renderKubeconfig } from "../aliclou
 import { FakeAlicloud, startFakeAlicloud } from "../alicloud/server";
 import { itInFullRun } from "../runner/scope";
 import { checkOutOrSkip, Project } from "./project";
+import { formatStackInit } from "./vault";
 import { previewOperations } from "./steps";
 import { useCleanups } from "../runner/cleanup";
 
@@ -91,7 +92,7 @@ export function testClusterChanges(getCluster: () => TestCluster): void {
     writeFileSync(project.stackFile, stringify({ config: { "alicloud:region": fake.account.region, ...settings } }));
     project.loadProgram(checkOutOrSkip(this, earlierRelease, dirname(project.workDir)));
     await signIn("alice", "public");
-    await project.expectSuccess(`pulumi stack init team && ${project.up}`);
+    await project.expectSuccess(`${formatStackInit("team")} && ${project.up}`);
   });
 
   itInFullRun("reproduces the faults with the earlier release", async () => {
