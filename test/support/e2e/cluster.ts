@@ -15,7 +15,7 @@ import { buildCoreDnsManifests } from "./coredns";
 import { forwardPort } from "./forward";
 import { writeImageArchive } from "./images";
 import { Kubectl } from "./kubectl";
-import { createNode, KubeNode } from "./node";
+import { createNode, importImages, KubeNode } from "./node";
 
 export const vpcCidr = "10.18.0.0/16";
 export const nodeCidr = "10.18.1.0/24";
@@ -83,7 +83,7 @@ export async function startCluster(): Promise<Cluster> {
     await mkdir(`${sandbox.root}${sharedDir}/bin`, { recursive: true });
     const [renderKubeconfig] = await Promise.all([
       startControlPlane(sandbox, sharedDir, gateway),
-      writeNodeFiles(`${sandbox.root}${sharedDir}`),
+      writeNodeFiles(`${sandbox.root}${sharedDir}`).then(() => importImages({ sandbox, sharedDir })),
     ]);
 
     const kubectl = new Kubectl(await findTool("kubectl"), join(hostDir, "kubeconfig"));

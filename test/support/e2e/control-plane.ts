@@ -38,7 +38,7 @@ export async function startControlPlane(
   const start = async (tool: Parameters<typeof findTool>[0], args: readonly string[]): Promise<void> => {
     const argv = [...sandbox.nsenterArgs, "--", await findTool(tool), ...args];
     const log = openSync(`${onHost}/${tool}.log`, "a");
-    const env = { PATH: process.env.PATH, ETCD_UNSUPPORTED_ARCH: process.arch };
+    const env = { PATH: process.env.PATH, GOGC: process.env.GOGC, ETCD_UNSUPPORTED_ARCH: process.arch };
     spawn("nsenter", argv, { env, stdio: ["ignore", log, log], detached: true }).unref();
     closeSync(log);
   };

@@ -7,6 +7,11 @@ root=$home/root
 
 cd "$home"
 mkdir -p upper work root var-lib
+if [ ! -e var-lib/containerd ]; then
+  # The images' files never change, so the nodes can share them. Only the databases must be copies.
+  cp -al "$shared/containerd" var-lib
+  (cd "$shared" && find containerd -name '*.db' -exec cp --parents --remove-destination {} "$home/var-lib" ';')
+fi
 mount -t overlay overlay -o "lowerdir=$rootfs,upperdir=upper,workdir=work" root
 mkdir -p root/cluster root/old
 # containerd's own overlays cannot be stored on an overlay.
@@ -60,10 +65,6 @@ hostname "$name"
 
 containerd --config "/cluster/$name/containerd.toml" >>/var/log/containerd.log 2>&1 &
 until ctr version >/dev/null 2>&1; do sleep 0.2; done
-if [ ! -e /var/lib/images-imported ]; then
-  ctr --namespace k8s.io images import /cluster/images.tar
-  touch /var/lib/images-imported
-fi
 
 kube-proxy --kubeconfig /cluster/kubeconfig --hostname-override "$name" --oom-score-adj 0 --conntrack-max-per-core 0 \
   >>/var/log/kube-proxy.log 2>&1 &

@@ -37,6 +37,12 @@ export interface KubeNode extends NodeOptions {
   console(): string;
 }
 
+/** Unpacks the image archive in the shared directory. Call this once, before the first node boots. */
+export async function importImages({ sandbox, sharedDir }: Pick<NodeNetwork, "sandbox" | "sharedDir">): Promise<void> {
+  const script = join(__dirname, "import-images.sh");
+  await sandbox.runInSandbox('unshare --mount sh "$@"', script, await getNodeRootfs(), sharedDir);
+}
+
 export async function createNode(network: NodeNetwork, options: NodeOptions): Promise<KubeNode> {
   const { sandbox, sharedDir } = network;
   const { name, address } = options;
@@ -68,7 +74,7 @@ export async function createNode(network: NodeNetwork, options: NodeOptions): Pr
       const argv = [join(__dirname, "node-power.sh"), `${sandbox.id}-${name}`, ...enter, ...unshare, ...boot];
 
       // Detached and without the test run's environment, so that it can remove the cgroups after the tests are killed.
-      const env = { PATH: `${process.env.PATH}:/usr/sbin:/sbin`, POD_CIDR: podCidr };
+      const env = { PATH: `${process.env.PATH}:/usr/sbin:/sbin`, GOGC: process.env.GOGC, POD_CIDR: podCidr };
       const child = spawn("sh", argv, { env, stdio: ["ignore", "pipe", "pipe"], detached: true });
       for (const stream of [child.stdout, child.stderr]) stream.on("data", (data: Buffer) => (output += String(data)));
       sandbox.running.add(child);
@@ -127,6 +133,10 @@ async function writeRuntimeConfig(directory: string, { name, podSubnet }: NodeOp
 sandbox_image = "${images.pause}"
 restrict_oom_score_adj = true
 disable_apparmor = true
+[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
+runtime_type = "io.containerd.runc.v2"
+# Each exec probe starts the runtime. With runc, that alone is a tenth of the cluster's CPU time.
+options = { BinaryName = "crun" }
 [plugins."io.containerd.grpc.v1.cri".cni]
 bin_dir = "/usr/lib/cni"
 conf_dir = "/cluster/${name}"

@@ -388,7 +388,7 @@ class Processes {
     const log = join(this.directory, `${name}.log`);
     const output = openSync(log, "a", 0o600);
     // Debian's etcd refuses to run on arm64 without this variable.
-    const env = { PATH: process.env.PATH, ETCD_UNSUPPORTED_ARCH: process.arch };
+    const env = { PATH: process.env.PATH, GOGC: process.env.GOGC, ETCD_UNSUPPORTED_ARCH: process.arch };
     // With setpriv the kernel kills the child when this process is killed and cannot clean up.
     const argv = ["--pdeathsig", "KILL", binary, ...args];
     const child = spawn("setpriv", argv, { cwd: this.directory, env, stdio: ["ignore", output, output] });
