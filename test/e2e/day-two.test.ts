@@ -1,8 +1,5 @@
 import { deepEqual, doesNotMatch, equal, match, notEqual, ok } from "assert/strict";
 import { once } from "events";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
-import { join } from "path";
 import { useCleanups } from "../support/runner/cleanup";
 import { eventually } from "../support/harness/health";
 import { testedVersion } from "../support/runner/consul-binary";
@@ -16,6 +13,7 @@ import { consulNamespace } from "../support/e2e/testbed";
 import { appNamespace, createAppNamespace } from "../support/e2e/workload";
 import { deployWriter, expectNoLostWrites, listAcknowledged, waitForWrite, writerApp } from "../support/e2e/write-load";
 import { saveOtherCluster } from "../support/local/snapshot-cluster";
+import { createTempDir } from "../support/runner/temp-dir";
 
 // Runs the day-two commands against servers in pods, under write load. The tests share one deployment, but each can
 // also run alone.
@@ -352,27 +350,23 @@ describe("day-two commands, with servers in Kubernetes", function () {
     });
 
     it("fails over another cluster's data with a server's Consul binary, and undoes that", async () => {
-      const directory = mkdtempSync(join(tmpdir(), "consul-e2e-failover-"));
-      try {
-        const file = await saveOtherCluster(directory, "other");
-        const command = `node cli/bin.js snapshot restore dev --from ${file} --ignore-datacenter --yes`;
+      const directory = createTempDir();
+      const file = await saveOtherCluster(directory, "other");
+      const command = `node cli/bin.js snapshot restore dev --from ${file} --ignore-datacenter --yes`;
 
-        const startedAt = Date.now();
-        const { status, stdout, stderr } = await stacks.start(`CONSUL_BIN=${directory}/missing ${command}`).result;
-        console.log(`      restored and verified in ${((Date.now() - startedAt) / 1000).toFixed(1)} s`);
+      const startedAt = Date.now();
+      const { status, stdout, stderr } = await stacks.start(`CONSUL_BIN=${directory}/missing ${command}`).result;
+      console.log(`      restored and verified in ${((Date.now() - startedAt) / 1000).toFixed(1)} s`);
 
-        equal(status, 0, stdout + stderr);
-        match(stderr, /throwaway Consul on consul-server-\d/);
-        deepEqual(
-          [await consul("kv get -keys other/ | wc -l"), await consul("config list -kind service-defaults")],
-          ["10000", "orders"],
-        );
+      equal(status, 0, stdout + stderr);
+      match(stderr, /throwaway Consul on consul-server-\d/);
+      deepEqual(
+        [await consul("kv get -keys other/ | wc -l"), await consul("config list -kind service-defaults")],
+        ["10000", "orders"],
+      );
 
-        await cli(`snapshot restore ${/To undo this: .* restore (\S+)/.exec(stdout)?.[1] ?? ""} --yes`);
-        equal(await consul("kv get config/a"), "1");
-      } finally {
-        rmSync(directory, { recursive: true });
-      }
+      await cli(`snapshot restore ${/To undo this: .* restore (\S+)/.exec(stdout)?.[1] ?? ""} --yes`);
+      equal(await consul("kv get config/a"), "1");
     });
 
     it("reports the loss of all volumes, and restores from the CronJob's volume", async () => {

@@ -1,10 +1,9 @@
 import { equal, match, ok, rejects } from "assert/strict";
 import { zipSync } from "fflate";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs";
+import { readFileSync, writeFileSync } from "fs";
 import { createServer, Server } from "http";
 import { AddressInfo } from "net";
 import { createMessage, generateKey, readKey, readPrivateKey, sign } from "openpgp";
-import { tmpdir } from "os";
 import { join } from "path";
 import { mirror } from "../../cli/commands/mirror/mirror";
 import { SigningKey } from "../../cli/commands/mirror/signature";
@@ -15,6 +14,7 @@ import { createNetwork, Machine, Network } from "../support/system/machine";
 import { mirrorAddress } from "../support/system/machine-services";
 import { requireMachines } from "../support/system/machines-available";
 import { createMockProviders, getProdConfig, getProdVswitches, renderProd } from "../support/system/prod-servers";
+import { useTempDir } from "../support/runner/temp-dir";
 
 // A machine installs the release that `npm run mirror` wrote to a directory, and rejects anything else.
 
@@ -25,7 +25,7 @@ describe("installing from a private mirror", function () {
   const zipName = releaseFiles.zip(version, `linux_${arch}`);
   let network: Network;
   let machine: Machine;
-  let directory: string;
+  const directory = useTempDir();
   let upstream: Server;
   let key: SigningKey;
   let files: Record<string, Uint8Array>;
@@ -43,7 +43,6 @@ describe("installing from a private mirror", function () {
     await requireMachines(this);
 
     // A fake upstream with a signed release.
-    directory = mkdtempSync(join(tmpdir(), "mirror-"));
     const consul = readFileSync(await resolveTestedConsul());
     const zip = zipSync({ consul }, { level: 0 });
     const sums = Buffer.from(`${sha256(zip)}  ${zipName}\n`);
@@ -78,10 +77,6 @@ describe("installing from a private mirror", function () {
     const [first] = servers;
     ok(first);
     machine = await network.createMachine({ ...first, disk: await network.createDisk({ ...first, size: 512 }) });
-  });
-
-  after(() => {
-    if (directory) rmSync(directory, { recursive: true, force: true });
   });
 
   it("rejects a release with an invalid signature and leaves the mirror unchanged", async () => {

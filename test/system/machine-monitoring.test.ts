@@ -1,3 +1,4 @@
+import { useCleanups } from "../support/runner/cleanup";
 import { BootedServers } from "../support/system/booted-servers";
 import { listenIn, mirrorAddress } from "../support/system/machine-services";
 import { requireMachines } from "../support/system/machines-available";
@@ -9,13 +10,15 @@ import { defineCommandTests } from "./machine-monitoring/commands";
 describe("noticing and diagnosing faults on machines", function () {
   this.timeout("15m").bail(true);
   const servers = new BootedServers();
+  const defer = useCleanups();
   const receiver = new WebhookReceiver();
 
   before(async function () {
     this.timeout("30m");
     await requireMachines(this);
-    await servers.createNetwork();
+    await servers.createNetwork(defer);
     await receiver.listen(await listenIn(`/proc/${servers.network.sandbox.pid}/ns/net`, mirrorAddress, 8080));
+    defer(() => receiver.close());
 
     Object.assign(servers.config, {
       "consul:backups": JSON.stringify({ everyHours: 1 }),
@@ -28,11 +31,6 @@ describe("noticing and diagnosing faults on machines", function () {
       }),
     });
     await servers.boot(2048);
-  });
-
-  after(async () => {
-    receiver.close();
-    await servers.destroy();
   });
 
   describe("alerts", () => defineAlertTests(servers, receiver));

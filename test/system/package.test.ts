@@ -1,17 +1,6 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { execFile, spawnSync } from "child_process";
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from "fs";
-import { tmpdir } from "os";
+import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, renameSync, writeFileSync } from "fs";
 import { delimiter, dirname, join, resolve } from "path";
 import ts from "typescript";
 import { promisify } from "util";
@@ -32,6 +21,7 @@ import { Project, requirePulumi } from "../support/engine/project";
 import { fakePulumi } from "../support/fakes/pulumi";
 import { collectHints } from "../support/cli/hints";
 import { itInFullRun } from "../support/runner/scope";
+import { useTempDir } from "../support/runner/temp-dir";
 import { findToolOrSkip } from "../support/runner/tools";
 import { describeGeneratedJobs } from "./package/generated-jobs";
 
@@ -52,7 +42,7 @@ class CloudProviders extends FixtureProviders {
 
 describe("the package", function () {
   this.timeout(900_000);
-  let directory: string;
+  const directory = useTempDir();
   let project: string;
   let tarball: string;
   let node: string;
@@ -62,7 +52,6 @@ describe("the package", function () {
     (await promisify(execFile)(command, args, { cwd, maxBuffer: 1 << 26 })).stdout;
 
   before(async function () {
-    directory = mkdtempSync(join(tmpdir(), "package-"));
     node = realpathSync(await findToolOrSkip(this, "node-24"));
     process.env.PATH = dirname(node) + delimiter + (originalPath ?? "");
 
@@ -75,7 +64,6 @@ describe("the package", function () {
   });
   after(() => {
     process.env.PATH = originalPath;
-    rmSync(directory, { recursive: true, force: true });
   });
 
   function runCli(cwd: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {

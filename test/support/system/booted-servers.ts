@@ -2,6 +2,7 @@ import { ok } from "assert/strict";
 import { readFileSync } from "fs";
 import { Tags } from "../../../lib/instance/tags";
 import { Transport } from "../../../lib/transport/transport";
+import { Defer } from "../runner/cleanup";
 import { resolveTestedConsul, testedVersion } from "../runner/consul-binary";
 import { createNetwork, Machine, Network } from "./machine";
 import { MachineCloud } from "./machine-cloud";
@@ -33,8 +34,9 @@ export class BootedServers {
   private readonly providers = createMockProviders(deriveDiskId, () => new Date(Date.now() - this.clockLagMs));
   private readonly committedTags: Record<string, Tags> = {};
 
-  async createNetwork(): Promise<void> {
+  async createNetwork(defer: Defer): Promise<void> {
     this.network = await createNetwork({ vswitches: getProdVswitches() });
+    defer(() => this.network.destroy());
 
     const consul = readFileSync(await resolveTestedConsul());
     this.config["consul:downloadMirror"] = `http://${mirrorAddress}/consul`;
@@ -77,9 +79,5 @@ export class BootedServers {
   async resetSnapshots(): Promise<void> {
     await this.runOnAll("systemctl stop consul-snapshot.timer consul-snapshot.service; rm -rf /opt/consul/snapshots/*");
     await this.machines[0].waitUntil(`${withManagementToken} consul kv delete consul-snapshot/metrics`);
-  }
-
-  async destroy(): Promise<void> {
-    await (this.network as Network | undefined)?.destroy();
   }
 }

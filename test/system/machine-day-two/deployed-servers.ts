@@ -4,15 +4,17 @@ import { join } from "path";
 import { stringify } from "yaml";
 import { createAccount } from "../../support/alicloud/account";
 import { ErrorResponse } from "../../support/alicloud/handler";
-import { FakeAlicloud, startFakeAlicloud } from "../../support/alicloud/server";
+import { startFakeAlicloud } from "../../support/alicloud/server";
 import { resolveTestedConsul, testedVersion } from "../../support/runner/consul-binary";
 import { region } from "../../support/e2e/account";
 import { serverPlacements } from "../../support/e2e/cluster";
 import { RegionApi } from "../../support/e2e/region-api";
 import { buildServersConfig } from "../../support/e2e/two-stacks";
 import { Project } from "../../support/engine/project";
+import { formatStackInit } from "../../support/engine/vault";
 import { eventually } from "../../support/harness/health";
 import { CliResult, startCli } from "../../support/local/local-project";
+import { Defer } from "../../support/runner/cleanup";
 import { createNetwork, Machine, Network } from "../../support/system/machine";
 import { managementTokenFile } from "../../support/system/write-load";
 
@@ -25,28 +27,31 @@ export class DeployedServers {
   network!: Network;
   project!: Project;
   ecs!: RegionApi;
-  private alicloud?: FakeAlicloud;
 
-  async deploy(): Promise<void> {
-    this.network = await createNetwork({ vswitches: serverPlacements.map(({ vswitchCidr }) => vswitchCidr) });
+  async deploy(defer: Defer): Promise<void> {
     this.project = new Project("servers");
+    defer(() => this.project.remove());
+    this.network = await createNetwork({ vswitches: serverPlacements.map(({ vswitchCidr }) => vswitchCidr) });
+    defer(() => this.network.destroy());
+
     const { network, project } = this;
     const consulSha256 = network.mirror.publish(testedVersion, readFileSync(await resolveTestedConsul()));
     const machines = await Promise.all(serverPlacements.map((placement) => network.createMachine(placement)));
 
     this.ecs = new RegionApi(project.regionFile, network, machines);
-    this.alicloud = await startFakeAlicloud(createAccount(region), {
+    const alicloud = await startFakeAlicloud(createAccount(region), {
       ...this.ecs.handlers,
       "ecs:StartInstance": (params) => {
         if (this.isOutOfStock) throw new ErrorResponse(403, "OperationDenied.NoStock");
         return this.ecs.handlers["ecs:StartInstance"](params);
       },
     });
-    Object.assign(project.envVars, this.alicloud.env, { KUBECONFIG: join(project.workDir, "no-kubeconfig") });
+    defer(() => alicloud.stop());
+    Object.assign(project.envVars, alicloud.env, { KUBECONFIG: join(project.workDir, "no-kubeconfig") });
 
     const config = { ...buildServersConfig({ network, consulSha256 }), "consul:apps": [{ name: "billing" }] };
     writeFileSync(project.stackFile, stringify({ config }));
-    await project.expectSuccess(`pulumi stack init servers && ${project.up}`);
+    await project.expectSuccess(`${formatStackInit("servers")} && ${project.up}`);
   }
 
   readonly getServer = (name = "consul-1"): Machine => {
@@ -65,11 +70,5 @@ export class DeployedServers {
     const result = await startCli(this.project, ...args).result;
     equal(result.status, 0, result.stdout + result.stderr);
     return result;
-  }
-
-  async destroy(): Promise<void> {
-    this.alicloud?.stop();
-    await (this.network as Network | undefined)?.destroy();
-    (this.project as Project | undefined)?.remove();
   }
 }

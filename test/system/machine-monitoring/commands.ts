@@ -1,7 +1,5 @@
 import assert from "assert/strict";
 import { execFileSync } from "child_process";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
 import { delimiter, join } from "path";
 import { gunzipSync } from "zlib";
 import { createDebugCommand } from "../../../cli/commands/debug/command";
@@ -16,6 +14,7 @@ import { runCommand } from "../../support/cli/run-command";
 import { itRunsConsulCommands, runConsul, runExec, runLogs, startLogs } from "../../support/cli/server-commands";
 import { BootedServers } from "../../support/system/booted-servers";
 import { MachineCloud } from "../../support/system/machine-cloud";
+import { useTempDir } from "../../support/runner/temp-dir";
 
 // Runs `status`, `debug`, `exec` and `logs` against machines booted from the program's user data. Commands run on them
 // exactly as Cloud Assistant would run them.
@@ -45,7 +44,7 @@ class RecordingCloud extends MachineCloud {
 
 export function defineCommandTests(servers: BootedServers): void {
   const originalPath = process.env.PATH;
-  const directory = mkdtempSync(join(tmpdir(), "consul-status-"));
+  const directory = useTempDir();
   let cloud: RecordingCloud;
   let managementToken = "";
 
@@ -61,7 +60,6 @@ export function defineCommandTests(servers: BootedServers): void {
 
   after(() => {
     process.env.PATH = originalPath;
-    rmSync(directory, { recursive: true });
   });
 
   async function runStatus(...args: string[]) {

@@ -1,8 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { randomBytes } from "crypto";
-import { mkdtempSync, rmSync } from "fs";
-import { tmpdir } from "os";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { findDataProblems } from "../../../cli/snapshots/data-loss";
@@ -30,13 +28,14 @@ import { Machine } from "../../support/system/machine";
 import { MachineCloud } from "../../support/system/machine-cloud";
 import { listenIn, mirrorAddress } from "../../support/system/machine-services";
 import { withManagementToken } from "../../support/system/prod-servers";
+import { useTempDir } from "../../support/runner/temp-dir";
 
 // Runs `snapshot` against machines booted from the program's user data, with the limits of Cloud Assistant.
 
 const bucketPort = 9000;
 
 export function defineCommandTests(servers: BootedServers): void {
-  const directory = mkdtempSync(join(tmpdir(), "consul-machine-snapshots-"));
+  const directory = useTempDir();
   const bucket = new FakeBucket();
   const { info, warn } = pulumi.log;
   const logged: string[] = [];
@@ -73,7 +72,6 @@ export function defineCommandTests(servers: BootedServers): void {
   after(() => {
     Object.assign(pulumi.log, { info, warn });
     bucket.stop();
-    rmSync(directory, { recursive: true });
   });
 
   const getTransport = () => createDeployment(stack, { cloud }).servers;
