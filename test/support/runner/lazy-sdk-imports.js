@@ -2,9 +2,10 @@
 // That is more than half of the time that the SDK takes to load. In the tests, they load when they are first used.
 "use strict";
 const Module = require("module");
-const { join, sep } = require("path");
+const { join } = require("path");
 
-const serializerDir = join("@pulumi", "pulumi", "runtime", "closure") + sep;
+/** Only this checkout's SDK. One that a test installs runs as it does for users. */
+const serializerDir = join(__dirname, "../../../node_modules/@pulumi/pulumi/runtime/closure/");
 const slowImports = ["../../typescript-shim", "@npmcli/arborist", "normalize-package-data"];
 
 /** Returns an object or function that forwards to a module's exports. */
@@ -20,5 +21,5 @@ const loadWithNode = Module._load;
 
 Module._load = function (request, parent, ...rest) {
   const load = () => loadWithNode.call(this, request, parent, ...rest);
-  return slowImports.includes(request) && parent?.filename.includes(serializerDir) ? createLazyExports(load) : load();
+  return slowImports.includes(request) && parent?.filename?.startsWith(serializerDir) ? createLazyExports(load) : load();
 };

@@ -8,3 +8,4 @@ if (process.versions.node.startsWith("20.")) require("v8").setFlagsFromString("-
 
 require("./compile-cache");
 require("./lazy-sdk-imports");
+require("./sdk-promise-stacks");

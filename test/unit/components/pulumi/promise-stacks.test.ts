@@ -16,7 +16,8 @@ const script = `
 
 function findStackTraces(debugLeaks: string): unknown {
   const args = ["--require", "./lib/typescript-loader.js", "--eval", script];
-  const env = { ...process.env, PULUMI_DEBUG_PROMISE_LEAKS: debugLeaks };
+  // NODE_OPTIONS would load support/runner/sdk-promise-stacks.js.
+  const env = { ...process.env, NODE_OPTIONS: undefined, PULUMI_DEBUG_PROMISE_LEAKS: debugLeaks };
   return JSON.parse(spawnSync(process.execPath, args, { cwd: programDir, env, encoding: "utf8" }).stdout);
 }
 
