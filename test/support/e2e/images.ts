@@ -39,7 +39,7 @@ const commonArgs = [
 ];
 
 export function getNodeRootfs(): Promise<string> {
-  const packages = "containerd,crun,containernetworking-plugins,conntrack,iproute2,iptables,procps,tini,tzdata";
+  const packages = "containerd,runc,crun,containernetworking-plugins,conntrack,iproute2,iptables,procps,tini,tzdata";
   return buildRootfs("containerd", "trixie", [...commonArgs, "--variant=minbase", `--include=${packages}`]);
 }
 

@@ -3,10 +3,17 @@ import { ChildProcess, spawn } from "child_process";
 import { once } from "events";
 import { mkdir, writeFile } from "fs/promises";
 import { join } from "path";
+import { isFullRun } from "../runner/scope";
 import { execute, findChild, SandboxContext } from "../system/machine";
 import { getNodeRootfs, images } from "./images";
 
 export const podCidr = "10.244.0.0/16";
+
+/**
+ * Every exec probe starts the runtime, and with containerd's default that takes a tenth of a cluster's CPU time. CI
+ * therefore uses crun. The full run and the availability measurements use the default.
+ */
+const ociRuntime = isFullRun ? "runc" : "crun";
 
 export interface NodeOptions {
   readonly name: string;
@@ -135,8 +142,7 @@ restrict_oom_score_adj = true
 disable_apparmor = true
 [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
 runtime_type = "io.containerd.runc.v2"
-# Each exec probe starts the runtime. With runc, that alone is a tenth of the cluster's CPU time.
-options = { BinaryName = "crun" }
+options = { BinaryName = "${ociRuntime}" }
 [plugins."io.containerd.grpc.v1.cri".cni]
 bin_dir = "/usr/lib/cni"
 conf_dir = "/cluster/${name}"
