@@ -160,7 +160,7 @@ const table = {
   "program/policy-pack": { tier: "ci" },
   "local/compose": { tier: "ci", needs: ["docker-compose"] },
   "local/stub-domain": { tier: "ci", needs: ["coredns"] },
-  "local/dns": { tier: "ci", needs: ["coredns"], alone: true },
+  "local/dns": { tier: "ci", needs: ["coredns"] },
 
   "local/cluster": { tier: "test" },
   "local/commands": { tier: "test" },

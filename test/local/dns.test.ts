@@ -42,11 +42,9 @@ describe("DNS for pods", function () {
 
   const register = (name: string) =>
     cluster.api("agent-1").put("agent/service/register", { Name: name, Port: 8080, Address: "10.0.0.9" });
-  /** Queries until the reply satisfies the predicate. @returns the elapsed seconds */
-  async function waitForReply(name: string, predicate: (reply: Reply) => boolean): Promise<number> {
-    const startedAt = Date.now();
+  /** Queries until the reply satisfies the predicate. */
+  async function waitForReply(name: string, predicate: (reply: Reply) => boolean): Promise<void> {
     await cluster.waitFor(`unexpected reply for ${name}`, async () => ok(predicate(await queryDns(resolver, name))));
-    return (Date.now() - startedAt) / 1000;
   }
   const addresses = ({ answers }: Reply) => answers.flatMap((answer) => (answer.type === "A" ? [answer.data] : []));
 
