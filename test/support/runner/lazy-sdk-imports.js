@@ -21,5 +21,7 @@ const loadWithNode = Module._load;
 
 Module._load = function (request, parent, ...rest) {
   const load = () => loadWithNode.call(this, request, parent, ...rest);
-  return slowImports.includes(request) && parent?.filename?.startsWith(serializerDir) ? createLazyExports(load) : load();
+  return slowImports.includes(request) && parent?.filename?.startsWith(serializerDir)
+    ? createLazyExports(load)
+    : load();
 };
