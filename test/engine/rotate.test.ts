@@ -68,7 +68,12 @@ describe("rotate, with separate stacks for servers and agents", function () {
     process.kill(-(killed.child.pid ?? NaN), "SIGKILL");
     await killed.result;
     await project.expectSuccess(`find '${project.backend}' -name '*.attrs' -empty -delete`);
-    const { stdout } = await rotate("agent-token", "--yes");
+
+    // The command opens the agents' stack last, so only another selection shows whether it changes that.
+    await project.expectSuccess("pulumi stack select prod-servers");
+    const { stdout } = await rotate("agent-token", "--yes", "--stack", "prod-agents");
+    const selected = (await project.expectSuccess("pulumi stack --show-name")).trim();
+    await project.expectSuccess("pulumi stack select prod-agents");
 
     match(stdout, /^Resume the rotation of the agent token of prod-servers, to generation 2/);
     const newToken = await readOutput("agentToken", "prod-agents");
@@ -76,7 +81,7 @@ describe("rotate, with separate stacks for servers and agents", function () {
     const parts = readFileSync(project.stackFile, "utf8").split("  consul:tokens: { agentGeneration: 2 }\n");
     deepEqual([parts.length, parts.join("")], [2, before]);
 
-    equal((await project.expectSuccess("pulumi stack --show-name")).trim(), "prod-agents");
+    equal(selected, "prod-servers");
     await project.expectSuccess("pulumi preview -s prod-servers --expect-no-changes --non-interactive");
   });
 
