@@ -58,7 +58,7 @@ describe("npm run tour", function () {
       /^\$ dig @127\.\d+\.\d+\.21 -p 8600 userService\.service\.consul A \+short\n {2}127\.0\.0\.1$/m,
       /^\$ consul kv put user\/config\/connections 5\n {2}Success!/m,
       /^\$ consul kv get -detailed user\/config\/connections\n(.|\n)* {2}Value +5$/m,
-      /^ {2}greeter-127-41-0-101-8080 is registered and passes its check$/m,
+      /^ {2}greeter-127-\d+-\d+-101-8080 is registered and passes its check$/m,
     ];
     let offset = 0;
     for (const pattern of expectedOutput) {
