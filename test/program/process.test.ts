@@ -124,9 +124,12 @@ describe("the program in its own process, as the Pulumi CLI starts it", function
     const providers = new FixtureProviders({ outputsVersion: 1, apps: { orders: {} } });
     const run = await runProcess("prod", providers, { main: "test/support/program/misspelled-app.ts" });
 
+    // Node adds this if the output fails before the SDK waits for it, which depends on the order of its requests.
+    const lateHandlerWarning = /^\((node:\d+\) PromiseRejectionHandledWarning|Use `node --trace-warnings).*\n/gm;
+
     ok(run.exitCode !== 0);
     equal(
-      run.log + run.output,
+      run.log + run.output.replace(lateHandlerWarning, ""),
       'the Consul stack has no token for application "order" (available: orders). Add it to consul:apps in that stack',
     );
     ok(run.memory < 1000, `${run.memory} MB`);
