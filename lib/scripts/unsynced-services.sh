@@ -46,10 +46,11 @@ inspect_node() {
 
 count_checked() { find "$directory" -name 'checked-*' | wc -l; }
 
-# Status 1 is alive. An agent chooses its own name, so only a plain one goes into a URL.
+# Status 1 is alive, and 2 is leaving, at which an agent that has rejoined can stay.
+# An agent chooses its own name, so only a plain one goes into a URL.
 inspect_agents() {
   members=$(api_rows agent/members '*' Tags.role Status Name Addr)
-  printf '%s\n' "$members" | awk -F '\t' '$1 == "node" && $2 == 1 { print $4, $3 }' >"$directory/agents"
+  printf '%s\n' "$members" | awk -F '\t' '$1 == "node" && $2 ~ /^[12]$/ { print $4, $3 }' >"$directory/agents"
 
   started=0
   while read -r address node; do

@@ -10,7 +10,7 @@ import { listNodes, listPods } from "./kubernetes";
 import { checkGossip, checkRpc, Path } from "./paths";
 import { Destination, probePorts } from "./ports";
 import { HopCheck, fail, formatCount, formatNames, pass } from "./report";
-import { memberStatus, ServerSurvey, surveyServers } from "./servers";
+import { isGossipMember, ServerSurvey, surveyServers } from "./servers";
 
 /** Probing more adds time but rarely finds more, because the nodes of a pool share their security group. */
 const maxProbedAgents = 12;
@@ -59,7 +59,7 @@ export async function checkNetwork(context: Context, requestedNodes: readonly st
     return rpcPaths.length > 0 && rpcPaths.every(({ state }) => state === "closed");
   };
   const working = responding.filter((agent) => agent.isReady && !isCutOff(agent));
-  const strangers = working.filter(({ node }) => survey.members !== undefined && !isAliveMember(survey, node));
+  const strangers = working.filter(({ node }) => survey.members !== undefined && !isGossipMember(survey.members, node));
 
   // Each agent is reported once, with the most specific cause.
   const silent = probes.filter(({ agent, responds }) => !responds && !isCutOff(agent));
@@ -159,10 +159,6 @@ function listAgentPorts({ node, address }: Agent, { members }: ServerSurvey): Pa
 
 function listGossipPorts(name: string, host: string, port: number, toServer: boolean): PathDestination[] {
   return (["tcp", "udp"] as const).map((protocol) => ({ name, host, port, protocol, toServer, isRpc: false }));
-}
-
-function isAliveMember({ members = [] }: ServerSurvey, node: string): boolean {
-  return members.some(({ Name, Status }) => Name === node && Status === memberStatus.alive);
 }
 
 function checkRequestedNodes(agents: readonly Agent[], requestedNodes: readonly string[]): HopCheck[] {

@@ -14,7 +14,13 @@ export interface Member {
   readonly Tags: { readonly role?: string; readonly port?: string };
 }
 
-export const memberStatus = { alive: 1, failed: 4 } as const;
+const memberStatus = { alive: 1, leaving: 2, failed: 4 };
+
+/** An agent that has left and rejoined can be listed as leaving for as long as it runs. */
+export function isGossipMember(members: readonly Pick<Member, "Name" | "Status">[], node: string): boolean {
+  const { alive, leaving } = memberStatus;
+  return members.some(({ Name, Status }) => Name === node && [alive, leaving].includes(Status));
+}
 
 export interface ServerAddress {
   readonly name: string;
