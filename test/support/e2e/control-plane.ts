@@ -4,6 +4,7 @@ import { randomBytes } from "crypto";
 import { closeSync, openSync } from "fs";
 import { readFile, writeFile } from "fs/promises";
 import { findTool } from "../../../hack/tools/find";
+import { goEnv } from "../runner/go-runtime";
 import { SandboxContext } from "../system/machine";
 
 export const apiServerPort = 6443;
@@ -38,7 +39,7 @@ export async function startControlPlane(
   const start = async (tool: Parameters<typeof findTool>[0], args: readonly string[]): Promise<void> => {
     const argv = [...sandbox.nsenterArgs, "--", await findTool(tool), ...args];
     const log = openSync(`${onHost}/${tool}.log`, "a");
-    const env = { PATH: process.env.PATH, GOGC: process.env.GOGC, ETCD_UNSUPPORTED_ARCH: process.arch };
+    const env = { PATH: process.env.PATH, ...goEnv, ETCD_UNSUPPORTED_ARCH: process.arch };
     spawn("nsenter", argv, { env, stdio: ["ignore", log, log], detached: true }).unref();
     closeSync(log);
   };

@@ -8,6 +8,7 @@ import { pipeline } from "stream/promises";
 import { promisify } from "util";
 import { defaultCacheImage } from "../../../lib/node-cache/config";
 import { testedVersion } from "../runner/consul-binary";
+import { guestGoEnv } from "../runner/go-runtime";
 import { buildRootfs } from "../system/rootfs";
 
 const run = promisify(execFile);
@@ -85,7 +86,7 @@ export async function writeImageArchive(directory: string, contents: ImageConten
       architecture: process.arch === "arm64" ? "arm64" : "amd64",
       os: "linux",
       config: {
-        Env: ["PATH=/usr/local/bin:/usr/bin"],
+        Env: ["PATH=/usr/local/bin:/usr/bin", ...guestGoEnv],
         Cmd: ["sleep", "infinity"],
         StopSignal: name === "cache" ? "SIGQUIT" : "SIGTERM",
       },

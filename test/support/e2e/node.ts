@@ -3,6 +3,7 @@ import { ChildProcess, spawn } from "child_process";
 import { once } from "events";
 import { mkdir, writeFile } from "fs/promises";
 import { join } from "path";
+import { goEnv } from "../runner/go-runtime";
 import { isFullRun } from "../runner/scope";
 import { execute, findChild, SandboxContext } from "../system/machine";
 import { getNodeRootfs, images } from "./images";
@@ -81,7 +82,7 @@ export async function createNode(network: NodeNetwork, options: NodeOptions): Pr
       const argv = [join(__dirname, "node-power.sh"), `${sandbox.id}-${name}`, ...enter, ...unshare, ...boot];
 
       // Detached and without the test run's environment, so that it can remove the cgroups after the tests are killed.
-      const env = { PATH: `${process.env.PATH}:/usr/sbin:/sbin`, GOGC: process.env.GOGC, POD_CIDR: podCidr };
+      const env = { PATH: `${process.env.PATH}:/usr/sbin:/sbin`, ...goEnv, POD_CIDR: podCidr };
       const child = spawn("sh", argv, { env, stdio: ["ignore", "pipe", "pipe"], detached: true });
       for (const stream of [child.stdout, child.stderr]) stream.on("data", (data: Buffer) => (output += String(data)));
       sandbox.running.add(child);

@@ -6,6 +6,7 @@ import { once } from "events";
 import { chmodSync, mkdtempSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
+import { goEnv } from "./go-runtime";
 
 /** The environment variable that identifies a test run. Every process that the tests start inherits it. */
 const runIdVariable = "CONSUL_TEST_RUN";
@@ -59,8 +60,7 @@ export function startTestRun(): () => Promise<void> {
   process.env.TMPDIR = tempDir;
   // If a test leaves Alibaba Cloud credentials unset, the SDK's default chain must not query the metadata service.
   process.env.ALIBABA_CLOUD_ECS_METADATA_DISABLED = "true";
-  // The suites are limited by CPU. Pulumi, Consul and Kubernetes use less of it if they collect garbage less often.
-  process.env.GOGC ??= "300";
+  Object.assign(process.env, goEnv);
   process.env.NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ""} --require ${JSON.stringify(preload)}`.trim();
 
   return async () => {

@@ -14,6 +14,7 @@ import { Pending, poll } from "../../../lib/util/poll";
 import { buildKwokConfig, Manifest, KubeletDelays, realNodes, virtualNodes } from "./kube-objects";
 import { skipFor } from "../runner/tools";
 import { logToStderr } from "../../../cli/tools/progress";
+import { goEnv } from "../runner/go-runtime";
 
 type Progress = (line: string) => void;
 
@@ -388,7 +389,7 @@ class Processes {
     const log = join(this.directory, `${name}.log`);
     const output = openSync(log, "a", 0o600);
     // Debian's etcd refuses to run on arm64 without this variable.
-    const env = { PATH: process.env.PATH, GOGC: process.env.GOGC, ETCD_UNSUPPORTED_ARCH: process.arch };
+    const env = { PATH: process.env.PATH, ...goEnv, ETCD_UNSUPPORTED_ARCH: process.arch };
     // With setpriv the kernel kills the child when this process is killed and cannot clean up.
     const argv = ["--pdeathsig", "KILL", binary, ...args];
     const child = spawn("setpriv", argv, { cwd: this.directory, env, stdio: ["ignore", output, output] });

@@ -35,6 +35,7 @@ import { logToStderr } from "../../../cli/tools/progress";
 import { Pending, poll, PollOptions } from "../../../lib/util/poll";
 import { cidrContains, getAddressRange } from "../../../lib/util/ip";
 import { getPauseAfterSlowCheck } from "../harness/pacing";
+import { guestGoEnv } from "../runner/go-runtime";
 import {
   Metadata,
   metadataAddress,
@@ -194,6 +195,8 @@ mount --bind /run/ecs/cmdline /proc/cmdline
 mount --bind /proc/sys/net /proc/sys/net
 mount -o remount,bind,rw /proc/sys/net
 /run/ecs/disks.sh
+mkdir -p /run/systemd/system.conf.d
+printf '[Manager]\\nDefaultEnvironment=${guestGoEnv.join(" ")}\\n' >/run/systemd/system.conf.d/go.conf
 unset container
 exec /lib/systemd/systemd
 `;
@@ -622,6 +625,7 @@ async function createMachine(
         "HOME=/root",
         "LANG=C.UTF-8",
         "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+        ...guestGoEnv,
       ];
       const limited = ["timeout", "-k", "5", String(timeout), "bash", "-c", command];
       return execute(
