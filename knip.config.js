@@ -20,7 +20,6 @@ module.exports = {
     "test/support/runner/{preload.js,prepare-tools.ts}",
     "test/support/engine/{consul-region,contract-program,kwok-pods,language-host,provider-host,region,slow-region}.ts",
     "test/support/alert-model/real-cluster.ts",
-    "test/support/e2e/kubernetes-provider.ts",
     "test/support/e2e/pods/*.js",
     "test/support/program/{dynamic-resource,failing-update,misspelled-app}.ts",
   ],

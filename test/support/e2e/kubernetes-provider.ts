@@ -1,8 +1,7 @@
 import { setTimeout as sleep } from "timers/promises";
 import { unwrapSecrets } from "../../../cli/offline/secret-values";
-import { exitWithEngine } from "../engine/exit-with-engine";
 import { FakeProvider } from "../engine/provider";
-import { Provider, serveProvider } from "../engine/provider-service";
+import { Provider } from "../engine/provider-service";
 import { Kubectl } from "./kubectl";
 
 // Replaces Pulumi's Kubernetes provider if that is not installed. It applies the program's manifests to a real cluster
@@ -22,22 +21,22 @@ interface KubeObject {
 /** A resource's outputs: the live object, and the inputs that it was applied from. */
 type State = KubeObject & { readonly __inputs: KubeObject };
 
-const kubectl = new Kubectl(process.env.KUBECTL ?? "", process.env.KUBECONFIG ?? "");
-const fake = new FakeProvider("kubernetes", process.env);
-
 const isPatch = (urn: string): boolean => urn.split("::")[2]?.endsWith("Patch") ?? false;
 
-async function apply(urn: string, news: unknown): Promise<State> {
+async function apply(kubectl: Kubectl, urn: string, news: unknown): Promise<State> {
   const inputs = unwrapSecrets(news) as KubeObject;
   const manager = `--field-manager=${isPatch(urn) ? "pulumi-patch" : "pulumi"}`;
   const args = ["apply", "--server-side", manager, "--filename=-"];
 
   const live = await kubectl.json<KubeObject>(args, JSON.stringify(inputs));
-  if (inputs.metadata.annotations?.["pulumi.com/skipAwait"] !== "true") await waitUntilReady(live);
+  if (inputs.metadata.annotations?.["pulumi.com/skipAwait"] !== "true") await waitUntilReady(kubectl, live);
   return { ...live, __inputs: inputs };
 }
 
-async function waitUntilReady({ kind, metadata: { name, namespace = "" } }: KubeObject): Promise<void> {
+async function waitUntilReady(
+  kubectl: Kubectl,
+  { kind, metadata: { name, namespace = "" } }: KubeObject,
+): Promise<void> {
   if (["DaemonSet", "Deployment", "StatefulSet"].includes(kind)) {
     await kubectl.waitForRollout(namespace, `${kind.toLowerCase()}/${name}`);
   }
@@ -51,53 +50,55 @@ async function waitUntilReady({ kind, metadata: { name, namespace = "" } }: Kube
   }
 }
 
-const kubernetesProvider: Provider = {
-  name: fake.name,
-  version: fake.version,
-  env: fake.env,
-  configure: (config) => fake.configure(config),
-  invoke: (token) => fake.invoke(token),
-  check: (urn, olds, news) => fake.check(urn, olds, news),
+/** @param env the plugin's environment, with the paths KUBECTL and KUBECONFIG */
+export function createKubectlProvider(env: NodeJS.ProcessEnv): Provider {
+  const kubectl = new Kubectl(env.KUBECTL ?? "", env.KUBECONFIG ?? "");
+  const fake = new FakeProvider("kubernetes", env);
 
-  async diff(id, urn, olds, news) {
-    const { __inputs: inputs } = unwrapSecrets(olds) as State;
-    const diff = await fake.diff(id, urn, inputs, news);
+  return {
+    name: fake.name,
+    version: fake.version,
+    env: fake.env,
+    configure: (config) => fake.configure(config),
+    invoke: (token) => fake.invoke(token),
+    check: (urn, olds, news) => fake.check(urn, olds, news),
 
-    // If the replacement of an explicitly named object has the same name, the old one must go first.
-    const { name } = inputs.metadata;
-    const keepsName = (unwrapSecrets(news) as KubeObject).metadata.name === name && !/-[0-9a-f]{8}$/.test(name);
-    return { ...diff, deleteBeforeReplace: keepsName };
-  },
+    async diff(id, urn, olds, news) {
+      const { __inputs: inputs } = unwrapSecrets(olds) as State;
+      const diff = await fake.diff(id, urn, inputs, news);
 
-  async create(urn, news) {
-    const outs = await apply(urn, news);
-    return { id: [outs.metadata.namespace, outs.metadata.name].filter(Boolean).join("/"), outs };
-  },
+      // If the replacement of an explicitly named object has the same name, the old one must go first.
+      const { name } = inputs.metadata;
+      const keepsName = (unwrapSecrets(news) as KubeObject).metadata.name === name && !/-[0-9a-f]{8}$/.test(name);
+      return { ...diff, deleteBeforeReplace: keepsName };
+    },
 
-  /** Detects only that an object was deleted. */
-  async read(id, _urn, props: unknown) {
-    const { __inputs: inputs } = unwrapSecrets(props) as Partial<State>;
-    if (inputs === undefined) return { id, props };
+    async create(urn, news) {
+      const outs = await apply(kubectl, urn, news);
+      return { id: [outs.metadata.namespace, outs.metadata.name].filter(Boolean).join("/"), outs };
+    },
 
-    const name = await kubectl.run(
-      ["get", "--ignore-not-found", "--output=name", "--filename=-"],
-      JSON.stringify(inputs),
-    );
-    return name.trim() === "" ? { id: "", props: {} } : { id, props };
-  },
+    /** Detects only that an object was deleted. */
+    async read(id, _urn, props: unknown) {
+      const { __inputs: inputs } = unwrapSecrets(props) as Partial<State>;
+      if (inputs === undefined) return { id, props };
 
-  update: async (_id, urn, _olds, news) => ({ outs: await apply(urn, news) }),
+      const name = await kubectl.run(
+        ["get", "--ignore-not-found", "--output=name", "--filename=-"],
+        JSON.stringify(inputs),
+      );
+      return name.trim() === "" ? { id: "", props: {} } : { id, props };
+    },
 
-  async delete(_id, urn, state) {
-    const { apiVersion, kind, metadata } = (unwrapSecrets(state) as State).__inputs;
-    const identity = { apiVersion, kind, metadata: { name: metadata.name, namespace: metadata.namespace } };
+    update: async (_id, urn, _olds, news) => ({ outs: await apply(kubectl, urn, news) }),
 
-    // Applying no fields releases the ones that the patch owned.
-    if (isPatch(urn)) await apply(urn, identity);
-    else await kubectl.run(["delete", "--ignore-not-found", "--filename=-"], JSON.stringify(identity));
-  },
-};
+    async delete(_id, urn, state) {
+      const { apiVersion, kind, metadata } = (unwrapSecrets(state) as State).__inputs;
+      const identity = { apiVersion, kind, metadata: { name: metadata.name, namespace: metadata.namespace } };
 
-exitWithEngine();
-// The engine reads the port from the first line of output.
-void serveProvider(kubernetesProvider).then(({ port }) => console.log(String(port)));
+      // Applying no fields releases the ones that the patch owned.
+      if (isPatch(urn)) await apply(kubectl, urn, identity);
+      else await kubectl.run(["delete", "--ignore-not-found", "--filename=-"], JSON.stringify(identity));
+    },
+  };
+}

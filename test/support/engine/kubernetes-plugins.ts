@@ -4,7 +4,7 @@ import { logToStderr } from "../../../cli/tools/progress";
 import { buildTool } from "../../../hack/tools/build";
 import { findTool, ToolMissingError } from "../../../hack/tools/find";
 import { Kubectl } from "../e2e/kubectl";
-import { pluginLauncher } from "./pulumi-cli";
+import { formatFakeProviderScript } from "./pulumi-cli";
 
 /** Returns the release of Pulumi's Kubernetes provider that users run, if it is installed. */
 export async function findProviderRelease(): Promise<string | undefined> {
@@ -24,9 +24,8 @@ export async function findRealProvider(): Promise<string> {
 /** Writes a launcher for ../e2e/kubernetes-provider.ts, and returns its path. */
 export function installKubectlProvider(directory: string, kubectl: Kubectl): string {
   const launcher = join(directory, "kubernetes-provider");
-  const script = join(__dirname, "../e2e/kubernetes-provider.ts");
-  const env = `KUBECTL='${kubectl.binary}' KUBECONFIG='${kubectl.kubeconfigFile}'`;
+  const env = { KUBECTL: kubectl.binary, KUBECONFIG: kubectl.kubeconfigFile };
 
-  writeFileSync(launcher, `#!/bin/sh\n${env} exec '${pluginLauncher}' '${script}' "$@"\n`, { mode: 0o755 });
+  writeFileSync(launcher, formatFakeProviderScript("kubectl", env), { mode: 0o755 });
   return launcher;
 }

@@ -6,7 +6,6 @@ import { version } from "@pulumi/pulumi/version";
 import { ChildProcess, spawn } from "child_process";
 import { once } from "events";
 import { Empty } from "google-protobuf/google/protobuf/empty_pb";
-import { exitWithEngine } from "./exit-with-engine";
 
 // A minimal Node.js language host, for a Pulumi CLI that was built from its Go module and therefore has none. It only
 // starts the SDK's own program runner and policy runner. It does not install dependencies, run other plugins, or tell the
@@ -119,4 +118,7 @@ server.bindAsync("127.0.0.1:0", grpc.ServerCredentials.createInsecure(), (error,
   console.log(String(port));
 });
 
-exitWithEngine();
+// An engine that a test has killed cannot stop its plugins. It may be gone before this loads, so the launcher names it.
+setInterval(() => {
+  if (process.ppid !== Number(process.env.ENGINE_PID)) process.exit(1);
+}, 1000).unref();

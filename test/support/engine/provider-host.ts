@@ -4,6 +4,7 @@
 
 import { once } from "events";
 import { AddressInfo, createServer, Socket } from "net";
+import { createKubectlProvider } from "../e2e/kubernetes-provider";
 import { FakeProvider } from "./provider";
 import { serveProvider } from "./provider-service";
 import type { HostAddresses } from "./pulumi-cli";
@@ -32,7 +33,9 @@ async function servePlugin(socket: Socket): Promise<void> {
   const closed = new Promise((resolve) => socket.once("close", resolve));
 
   const env = await readEnvironment(socket);
-  const { port, stop } = await serveProvider(new FakeProvider(env.FAKE_PLUGIN ?? "", env), socket);
+  const name = env.FAKE_PLUGIN ?? "";
+  const provider = name === "kubectl" ? createKubectlProvider(env) : new FakeProvider(name, env);
+  const { port, stop } = await serveProvider(provider, socket);
   socket.write(`${port}\n`);
 
   await closed;

@@ -7,12 +7,10 @@ import { delimiter, dirname, join } from "path";
 import { findOnPath } from "../../../cli/tools/consul-binary";
 import { logToStderr, Progress } from "../../../cli/tools/progress";
 import { findTool } from "../../../hack/tools/find";
+import { shellQuote } from "../../../lib/consul/commands";
 
 /** Holds the launcher of language-host.ts. */
 const fallbackHostDir = join(__dirname, "launcher");
-
-/** Runs the TypeScript file of a fake plugin. */
-export const pluginLauncher = join(fallbackHostDir, "run-plugin");
 
 export function getPluginVersion(name: string): string {
   return (require(`@pulumi/${name}/package.json`) as { version: string }).version;
@@ -21,8 +19,9 @@ export function getPluginVersion(name: string): string {
 const getPortFile = (): string => join(tmpdir(), `provider-host-${process.pid}.port`);
 
 /** Returns the executable of a fake provider. It works once `addPulumiToPath` has been called. */
-export function formatFakeProviderScript(name: string): string {
-  return `#!/bin/sh\nFAKE_PLUGIN=${name} exec '${join(fallbackHostDir, "connect-provider")}' '${getPortFile()}'\n`;
+export function formatFakeProviderScript(name: string, env: Readonly<Record<string, string>> = {}): string {
+  const variables = Object.entries({ ...env, FAKE_PLUGIN: name }).map(([key, value]) => `${key}=${shellQuote(value)}`);
+  return `#!/bin/sh\n${variables.join(" ")} exec '${join(fallbackHostDir, "connect-provider")}' '${getPortFile()}'\n`;
 }
 
 /** What provider-host.ts prints, as one line of JSON, once it is ready. */
