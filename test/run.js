@@ -10,6 +10,7 @@ const { useFastTools } = require("./support/runner/fast-tools");
 const { maxFiles } = require("./support/runner/schedule");
 const { parseShard, recordDuration, selectShard } = require("./support/runner/shards");
 const { runSlowFiles } = require("./support/runner/slow-files");
+const { selectTempRoot } = require("./support/runner/temp-root");
 
 const usage = `usage: node test/run.js [SUITE|FILE]... [--core|--full] [--shard I/N] [--list|--prepare|--record]
 
@@ -70,6 +71,8 @@ async function runFiles(files, scope, { record }) {
   await useFastTools();
   // All tests use this Consul binary instead of searching for their own.
   const env = { ...process.env, CONSUL_BIN: prepared.output, TEST_SCOPE: scope };
+  if (scope === "core") env.TMPDIR = selectTempRoot();
+
   // Linux shares the CPU by session. In its own, a file's fake services are not starved by the other files.
   const runMocha = async (args, output) =>
     (await runNode([mocha, ...args], { env, stdio: ["ignore", output, output], detached: output !== "inherit" }))

@@ -46,7 +46,7 @@ function dropUnusedCertificates(): void {
   delete process.env.NODE_EXTRA_CA_CERTS;
 }
 
-/** Changes this process's environment. test/run.js calls it once, which leaves nothing to do for each Mocha process. */
+/** Changes this process's environment. test/run.js calls it first, so that each Mocha process inherits the result. */
 export async function useFastTools(): Promise<void> {
   await replaceOldJq();
   bypassPythonShim();
