@@ -1,8 +1,11 @@
 import type { V1Pod } from "@kubernetes/client-node";
+import { connectToApi, KubernetesApi } from "../../../lib/kubernetes/api";
 import { execute } from "../system/machine";
 
-/** kubectl for one cluster. Every method throws with kubectl's error message if it fails. */
+/** kubectl for one cluster. Every method throws with the error message if it fails. */
 export class Kubectl {
+  private api: KubernetesApi | undefined;
+
   constructor(
     readonly binary: string,
     readonly kubeconfigFile: string,
@@ -27,8 +30,13 @@ export class Kubectl {
     );
   }
 
+  /** Tests poll this, so it sends the request itself instead of starting kubectl. */
   async listPods(namespace: string, selector: string): Promise<V1Pod[]> {
-    return (await this.json<{ items: V1Pod[] }>(["get", "pods", "-n", namespace, "-l", selector])).items;
+    this.api ??= await connectToApi({ kubeconfig: this.kubeconfigFile });
+
+    const path = `/api/v1/namespaces/${namespace}/pods?labelSelector=${encodeURIComponent(selector)}`;
+    const { body } = await this.api("GET", path);
+    return (JSON.parse(body) as { items: V1Pod[] }).items;
   }
 
   /** @param workload such as `deployment/coredns` */

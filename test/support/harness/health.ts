@@ -11,7 +11,7 @@ import {
 } from "../../../lib/consul/quorum";
 import { Pending, poll, retry } from "../../../lib/util/poll";
 import { formatErrorWithCause } from "./load";
-import { getPauseAfterSlowCheck } from "./pacing";
+import { getPauseAfterQuickCheck, getPauseAfterSlowCheck } from "./pacing";
 
 const healthTimeoutMs = 120_000;
 
@@ -42,7 +42,8 @@ export function eventually<T>(label: string, attempt: () => T | Promise<T>, seco
     return attempt();
   };
 
-  const getPauseMs = (): number => (performance.now() - attemptStart < 50 ? 50 : getPauseAfterSlowCheck(start));
+  const getPauseMs = (): number =>
+    performance.now() - attemptStart < 50 ? getPauseAfterQuickCheck(start) : getPauseAfterSlowCheck(start);
 
   return retry(timedAttempt, {
     timeoutMs: seconds * 1000,
