@@ -9,7 +9,7 @@ import { parseLabeledLines } from "../../lib/consul/acl/without-token";
 import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
 import { eventually } from "../support/harness/health";
 import { editConfigBlock } from "../support/program/edit";
-import { itInFullRun } from "../support/runner/scope";
+import { isFullRun, itInFullRun } from "../support/runner/scope";
 import { createNetwork, Disk, Machine, Network } from "../support/system/machine";
 import { MachineCloud } from "../support/system/machine-cloud";
 import { mirrorAddress } from "../support/system/machine-services";
@@ -124,8 +124,13 @@ describe("in-place updates of running servers", function () {
     return (Date.now() - startedAt) / 1000;
   }
 
-  /** Prints the availability that a client on the second machine sees during `action`. Depends on the host's speed. */
+  /** In the full run, prints the availability that a client sees during `action`. It depends on the host's speed. */
   async function measureAvailability(action: () => Promise<number>): Promise<void> {
+    if (!isFullRun) {
+      await action();
+      return;
+    }
+
     const servers = machines.map(({ address }) => address).join(",");
     await server2.run("cat >/run/observer.py; rm -f /run/observer.stop", { input: observerScript });
     const running = server2.run(`python3 /run/observer.py ${servers}`, { timeout: 300 });
