@@ -1,6 +1,6 @@
 // Runs slow test files side by side. Most alternate between waiting and computing, so a fixed number of jobs would
 // either leave the CPU idle or overload a slow host until Raft and the kubelets time out.
-import { availableParallelism, cpus } from "os";
+import { availableParallelism, CpuInfo, cpus, getPriority } from "os";
 import { setTimeout as sleep } from "timers/promises";
 
 /** An entry of test/plan.js. */
@@ -13,7 +13,7 @@ export interface TestFile {
 }
 
 const sampleMs = 2000;
-const minIdleCores = 0.3;
+const minFreeCores = 0.3;
 
 /** A local cluster typically needs a third of a core and half a gigabyte of memory. */
 export const maxFiles = Math.min(8, 3 * availableParallelism());
@@ -24,16 +24,21 @@ const maxFilesByFolder: Readonly<Record<string, number>> = { e2e: 2, system: 2, 
 /** Their clusters use much CPU even when idle. A second file of one starts only if no other file is waiting. */
 const heavyFolders = ["e2e", "system"];
 
-export async function measureIdleCores(): Promise<number> {
-  const readIdleMs = (): number => cpus().reduce((total, { times }) => total + times.idle, 0);
-  const [start, idleAtStart] = [performance.now(), readIdleMs()];
+async function measureCores(selectMs: (times: CpuInfo["times"]) => number): Promise<number> {
+  const readMs = (): number => cpus().reduce((total, { times }) => total + selectMs(times), 0);
+  const [start, msAtStart] = [performance.now(), readMs()];
   await sleep(sampleMs);
-  return (readIdleMs() - idleAtStart) / (performance.now() - start);
+  return (readMs() - msAtStart) / (performance.now() - start);
 }
 
-function selectNext(waiting: readonly TestFile[], running: readonly TestFile[], idleCores: number) {
+export const measureIdleCores = (): Promise<number> => measureCores(({ idle }) => idle);
+
+/** Includes what low-priority work uses, such as ESLint in .ci/run, unless the tests have a low priority too. */
+const measureFreeCores = (): Promise<number> => measureCores(({ idle, nice }) => idle + (getPriority() > 0 ? 0 : nice));
+
+function selectNext(waiting: readonly TestFile[], running: readonly TestFile[], freeCores: number) {
   if (running.length === 0) return waiting[0];
-  if (running.length >= maxFiles || idleCores < minIdleCores) return undefined;
+  if (running.length >= maxFiles || freeCores < minFreeCores) return undefined;
 
   const countRunning = (folder: string): number => running.filter((file) => file.folder === folder).length;
   const allowed = waiting.filter(({ folder }) => countRunning(folder) < (maxFilesByFolder[folder] ?? maxFiles));
@@ -52,8 +57,8 @@ export async function scheduleFiles(
   const waiting = new Set(files.filter(({ alone }) => !alone));
   const running = new Map<TestFile, Promise<void>>();
 
-  for (let idleCores = 0; waiting.size > 0 && !signal.aborted; idleCores = await measureIdleCores()) {
-    const file = selectNext([...waiting], [...running.keys()], idleCores);
+  for (let freeCores = 0; waiting.size > 0 && !signal.aborted; freeCores = await measureFreeCores()) {
+    const file = selectNext([...waiting], [...running.keys()], freeCores);
     if (file === undefined) continue;
 
     waiting.delete(file);
