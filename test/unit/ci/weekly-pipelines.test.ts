@@ -166,8 +166,10 @@ describe(".ci/run", () => {
 
     return withFakeCommands(Object.fromEntries(scripts), ({ directory }) => {
       const bin = join(directory, "bin");
-      for (const tool of ["awk", "bash", "cat", "dirname", "mktemp", "rm", "tee"]) {
-        symlinkSync(findOnPath(tool) ?? "", join(bin, tool));
+      for (const tool of ["awk", "bash", "cat", "dirname", "mktemp", "nice", "rm", "setsid", "sh", "tee"]) {
+        // Only Linux has setsid.
+        const path = findOnPath(tool);
+        if (path !== undefined) symlinkSync(path, join(bin, tool));
       }
       mkdirSync(join(directory, ".ci"));
       copyFileSync(join(programDir, ".ci/run"), join(directory, ".ci/run"));
@@ -240,7 +242,7 @@ describe(".ci/run", () => {
     const { stdout } = runCi({ npm: "  2 passing" });
     match(
       stdout,
-      /\n== +\d+ min \d\d s {2}system, engine and e2e suites\n.*\n== .* total\n\d+ passed, 0 failed, 0 skipped\n$/,
+      /\n== +\d+ min \d\d s {2}system, engine and e2e suites\n.*\n== .* lint\n== .* total\n\d+ passed, 0 failed, 0 skipped\n$/,
     );
   });
 
@@ -249,6 +251,13 @@ describe(".ci/run", () => {
 
     equal(status, 1);
     match(stdout, /^== lint\na lint error\n== FAILED: lint$/m);
+  });
+
+  it("fails if the format check in the background fails", () => {
+    const { status, stdout } = runCi({ node: 'a format error"; test "$2" != "prettier' });
+
+    equal(status, 1);
+    match(stdout, /^== format\na format error\n== FAILED: format$/m);
   });
 
   it("counts the results of the slow suites, and fails if they exit with an error", () => {
