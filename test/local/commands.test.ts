@@ -74,6 +74,7 @@ describe("documented commands on a local cluster", function () {
     "consul snapshot restore FILE": {
       placeholders: () => Promise.resolve({ FILE: "before.snap" }),
       expected: /Restored snapshot/,
+      retry: true,
     },
     [findCommand(manualRestorePage, "Restore a snapshot manually", "catalog/deregister").command]: {
       placeholders: () => Promise.resolve({ $server: "server-3" }),

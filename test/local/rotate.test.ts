@@ -148,11 +148,12 @@ describe("rotate, on a local cluster", function () {
 
   itInFullRun("revokes the old management token again after Consul's own restore", async () => {
     const oldToken = readManagementToken();
-    const request = (init: RequestInit) =>
-      fetch(`${local.api("server-1").address}/v1/snapshot`, {
-        ...init,
-        headers: { "X-Consul-Token": readManagementToken() },
-      });
+    // A follower's connection to the leader can be reset (docs/contributing/assumptions/consul.md).
+    const request = async (init: RequestInit) => {
+      const [leader] = (await local.api("server-1").get<string>("status/leader")).split(":");
+      const headers = { "X-Consul-Token": readManagementToken() };
+      return fetch(`http://${leader}:8500/v1/snapshot`, { ...init, headers });
+    };
     const snapshot = await (await request({})).arrayBuffer();
     await rotate("management-token", "--yes");
 

@@ -12,6 +12,7 @@ import { requireMachines } from "../support/system/machines-available";
 import { callCache, Reply, RunningCache, startCache } from "../support/system/node-cache";
 import { useCleanups } from "../support/runner/cleanup";
 import { useCluster } from "../support/local/cluster";
+import { ConsulHttp } from "../support/local/consul-http";
 
 const lookups = [
   "health/service/consul?passing",
@@ -251,13 +252,18 @@ describe("the node-local cache, in front of Consul", function () {
   it("follows servers that were restored to a lower index", async () => {
     const path = "kv/config/restored";
     await cluster.api("server-1").put(path, "first");
-    const { body } = await call("snapshot");
+    // A forwarded snapshot can be cut off by a connection reset (docs/contributing/assumptions/consul.md).
+    const snapshot = await eventually("the snapshot is not saved", async () => {
+      const { body } = await call("snapshot");
+      assert.doesNotThrow(() => gunzipSync(body));
+      return body;
+    });
     await cluster.api("server-1").put(path, "second");
     await readCurrent(`${path}?raw`);
 
-    const { status } = await call("snapshot", undefined, { port: ports.http, method: "PUT", body });
+    const leader = new ConsulHttp(cluster.api(await cluster.waitForLeader()).address, cluster.managementToken);
+    await leader.put("snapshot", snapshot);
 
-    assert.equal(status, 200);
     assert.equal(String((await readCurrent(`${path}?raw`)).body), "first");
   });
 
