@@ -3,8 +3,8 @@ import { freemem, tmpdir } from "os";
 
 const sharedMemory = "/dev/shm";
 
-/** Several times what the tests store at once. */
-const requiredBytes = 12 * 2 ** 30;
+/** Leaves room for the tests' processes too. */
+const requiredBytes = 8 * 2 ** 30;
 
 function canUseSharedMemory(): boolean {
   const mounts = existsSync("/proc/mounts") ? readFileSync("/proc/mounts", "utf8").split("\n") : [];
@@ -15,7 +15,7 @@ function canUseSharedMemory(): boolean {
   return Math.min(bavail * bsize, freemem()) >= requiredBytes;
 }
 
-/** Returns the TMPDIR for the tests. Raft's log and npm's installations take much less CPU time in memory. */
+/** Returns the TMPDIR for the tests. Writing Raft's log takes less CPU time in memory. */
 export function selectTempRoot(): string {
   return process.env.TMPDIR === undefined && canUseSharedMemory() ? sharedMemory : tmpdir();
 }
