@@ -3,6 +3,7 @@
 import { parseView, probeQuorum } from "../../../lib/consul/commands";
 import type { OperationLock } from "../../../lib/consul/lock/operation-lock";
 import { getSamples, Sample } from "../../../lib/consul/quorum";
+import { isGossipMember, memberStatus } from "../../../lib/consul/members";
 import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
 import { Host, runOnAnyHost, Transport } from "../../../lib/transport/transport";
 import type { Deployment } from "../../deployment/deployment";
@@ -17,9 +18,6 @@ export interface Membership {
   readonly health: NonNullable<Sample["health"]>["Servers"];
   readonly members: NonNullable<Sample["members"]>;
 }
-
-/** `Status` in GET /v1/agent/members. */
-const memberStatus = { alive: 1, leaving: 2, failed: 4 };
 
 /** @returns undefined if no server reports a leader */
 export async function findMembership(deployment: Deployment): Promise<Membership | undefined> {
@@ -68,9 +66,7 @@ async function readViews(transport: Transport, hosts: readonly Host[]): Promise<
 }
 
 export function isAlive({ members }: Membership, server: string): boolean {
-  return members.some(
-    ({ Name, Status }) => Name === server && [memberStatus.alive, memberStatus.leaving].includes(Status),
-  );
+  return isGossipMember(members, server);
 }
 
 /** Stops a server that will be deleted. That may be impossible, and is not necessary, if it has failed already. */

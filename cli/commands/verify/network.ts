@@ -2,6 +2,7 @@
 // address, and meet the same security groups, as Consul's own traffic.
 
 import { ports } from "../../../lib/consul/config/node-config";
+import { isGossipMember } from "../../../lib/consul/members";
 import { isCacheEnabled } from "../../../settings/node-cache";
 import { hasFailure } from "../../report/finding";
 import { Agent, describeMissingCaches, describeUnreadyAgents, findAgentsWithoutCache, surveyAgents } from "./agents";
@@ -10,7 +11,7 @@ import { listNodes, listPods } from "./kubernetes";
 import { checkGossip, checkRpc, Path } from "./paths";
 import { Destination, probePorts } from "./ports";
 import { HopCheck, fail, formatCount, formatNames, pass } from "./report";
-import { isGossipMember, ServerSurvey, surveyServers } from "./servers";
+import { ServerSurvey, surveyServers } from "./servers";
 
 /** Probing more adds time but rarely finds more, because the nodes of a pool share their security group. */
 const maxProbedAgents = 12;

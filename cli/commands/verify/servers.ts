@@ -1,5 +1,6 @@
 import { ConsulError, parseResponse } from "../../../lib/consul/api/client";
 import { ports } from "../../../lib/consul/config/node-config";
+import { memberStatus } from "../../../lib/consul/members";
 import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
 import { NonRetryableError } from "../../../lib/transport/transport";
 import { explain, Cluster } from "./context";
@@ -12,14 +13,6 @@ export interface Member {
   readonly Port: number;
   readonly Status: number;
   readonly Tags: { readonly role?: string; readonly port?: string };
-}
-
-const memberStatus = { alive: 1, leaving: 2, failed: 4 };
-
-/** An agent that has left and rejoined can be listed as leaving for as long as it runs. */
-export function isGossipMember(members: readonly Pick<Member, "Name" | "Status">[], node: string): boolean {
-  const { alive, leaving } = memberStatus;
-  return members.some(({ Name, Status }) => Name === node && [alive, leaving].includes(Status));
 }
 
 export interface ServerAddress {

@@ -1,6 +1,6 @@
 import { deepEqual } from "assert/strict";
-import { isGossipMember } from "../../../../../cli/commands/verify/servers";
-import { agentMembers } from "../../../../support/fixtures/members";
+import { isGossipMember } from "../../../../lib/consul/members";
+import { agentMembers } from "../../../support/fixtures/members";
 
 describe("isGossipMember", () => {
   it("accepts an agent that is alive or still listed as leaving, and no other", () => {
