@@ -6,3 +6,8 @@ export function isGossipMember(members: readonly { Name: string; Status: number 
   const { alive, leaving } = memberStatus;
   return members.some(({ Name, Status }) => Name === node && [alive, leaving].includes(Status));
 }
+
+/** Whether a keyring request failed because a member did not respond. Gossip can miss a healthy member too. */
+export function isIncompleteKeyringError(error: unknown): boolean {
+  return /\d+\/\d+ nodes reported success/.test(String(error));
+}

@@ -1,10 +1,65 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { once } from "events";
 import { createServer, IncomingMessage, Server } from "http";
+import { AddressInfo } from "net";
 import { setImmediate } from "timers/promises";
+import type { Cluster } from "../../../../../cli/commands/adopt/cluster";
 import { withConnectionPool } from "../../../../../cli/commands/adopt/http-client";
 import { inspectCluster } from "../../../../../cli/commands/adopt/inspect";
 import { buildLegacySelf } from "../../../../support/fixtures/adopt-fixtures";
+
+type Response = readonly [status: number, body: string];
+
+/** Inspects a fake server with gossip encryption. Each path in `queued` gets its responses in order. */
+async function inspectFakeServer(queued: Readonly<Record<string, Response[]>>): Promise<Cluster> {
+  const defaults: Readonly<Record<string, unknown>> = {
+    "status/leader": "127.0.0.1:8300",
+    "agent/self": { ...buildLegacySelf("node-0", "127.0.0.1"), Stats: { serf_lan: { encrypted: "true" } } },
+  };
+  const server = createServer(({ url = "" }, response) => {
+    const [path = ""] = url.slice("/v1/".length).split("?");
+    const [status, body] = queued[path]?.shift() ?? [200, JSON.stringify(defaults[path] ?? [])];
+    response.writeHead(status).end(body);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+
+  try {
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const endpoint = { url, token: "", query: "", serverNames: [], skipVerify: false, timeout: 60_000 };
+    return await withConnectionPool(endpoint, (pooled) => inspectCluster(pooled, "none", () => undefined));
+  } finally {
+    server.close();
+  }
+}
+
+describe("inspectCluster's keyring query", () => {
+  const incomplete: Response = [500, "1 error occurred:\n\t* dc1 (LAN) error: 4/5 nodes reported success\n\n"];
+  const complete: Response = [200, JSON.stringify([{ WAN: false, Keys: { a: 5, b: 5 }, PrimaryKeys: { a: 4, b: 1 } }])];
+
+  async function inspectKeyring(...responses: Response[]) {
+    const { gossipKeys, unseen } = await inspectFakeServer({ "operator/keyring": responses });
+    return { gossipKeys, gap: unseen.find(({ what }) => what === "gossip keyring")?.why };
+  }
+
+  it("is repeated if a member misses it", async () => {
+    const result = await inspectKeyring(incomplete, incomplete, complete);
+
+    deepEqual(result, { gossipKeys: { installed: 2, primary: 2 }, gap: undefined });
+  });
+
+  it("is reported as a gap after three attempts", async () => {
+    const { gossipKeys, gap = "" } = await inspectKeyring(incomplete, incomplete, incomplete, complete);
+
+    equal(gossipKeys, undefined);
+    match(gap, /4\/5 nodes reported success/);
+  });
+
+  it("is not repeated if it is denied", async () => {
+    const { gap = "" } = await inspectKeyring([403, "Permission denied"], complete);
+
+    match(gap, /^403 permission denied/);
+  });
+});
 
 // 1,000 real agents do not fit on a test machine, so each member is an HTTP server on its own loopback address.
 
