@@ -95,11 +95,12 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
   it("serves HTTPS at the addresses in the outputs", expectHttpsAtOutputs);
 
   it("names each agent after its node, and saves a snapshot in a server pod", async () => {
-    const members = await dev.consul("members");
-
-    for (const { name, address } of cluster.nodes) {
-      assert.match(members, new RegExp(`^${name} +${address}:8301 +alive`, "m"));
-    }
+    await eventually("the server does not list every agent", async () => {
+      const members = await dev.consul("members");
+      for (const { name, address } of cluster.nodes) {
+        assert.match(members, new RegExp(`^${name} +${address}:8301 +alive`, "m"));
+      }
+    });
 
     const saved = await dev.consul("snapshot", "save", "/tmp/test.snap");
     assert.match(saved, /Saved and verified snapshot/);
@@ -143,7 +144,7 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     for (const { name } of cluster.nodes) assert.ok(nodes.includes(name), nodes);
     assert.equal((await dev.consul("acl", "token", "list")).match(/^Description: +Agents/gm)?.length, 1);
 
-    const keys = await dev.consul("keyring", "-list");
+    const keys = await eventually("the keyring cannot be read", () => dev.consul("keyring", "-list"));
     assert.deepEqual([keys.includes(oldKey), keys.includes(await dev.readOutput("gossipKey"))], [false, true]);
     assert.ok(!(await dev.readOutput("caCertificate")).includes(oldCa));
     await expectHttpsAtOutputs();

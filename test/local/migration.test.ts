@@ -14,7 +14,7 @@ import { testedVersion } from "../support/runner/consul-binary";
 import { reservePrefix } from "../support/local/addresses";
 import { Application } from "../support/local/application";
 import { resolveService } from "../support/local/dns-client";
-import { eventually } from "../support/harness/health";
+import { listGossipKeys } from "../support/harness/trust";
 import { LegacyCluster } from "../support/local/legacy-cluster";
 import { useCleanups } from "../support/runner/cleanup";
 import { useTempDir } from "../support/runner/temp-dir";
@@ -328,14 +328,10 @@ describe("migrating a legacy cluster with ACLs and gossip encryption", function 
     await up({ "consul:gossip": JSON.stringify({ existingKey, generation: 2, alsoAccepted: [1] }) });
     await up({ "consul:gossip": JSON.stringify({ generation: 2 }) });
 
-    // The request fails while gossip suspects any node, so retry it.
-    const keyrings = await eventually("every node reports its keyring", () =>
-      cluster.api("server-1").get<{ Keys: Record<string, number> }[]>("operator/keyring"),
-    );
     const file = cluster.node("server-1").files.find(({ path }) => path.endsWith("secrets.json"))?.content ?? "";
     const { encrypt } = JSON.parse(file) as { encrypt: string };
     ok(encrypt !== publishedKey);
-    for (const { Keys } of keyrings) deepEqual(Object.keys(Keys), [encrypt]);
+    deepEqual(await listGossipKeys(cluster), [encrypt]);
   });
 
   it("9. the legacy tokens are revoked, leaving only the new cluster with the legacy data", async () => {

@@ -14,7 +14,9 @@ import {
   snapshotRules,
 } from "../../lib/consul/acl/applications";
 import { buildLoginObjects, getAuthMethodName } from "../../lib/consul/acl/logins";
+import { isIncompleteKeyringError } from "../../lib/consul/members";
 import { supportsPolicyBinding } from "../../lib/consul/versions/releases";
+import { retry } from "../../lib/util/poll";
 import { extractSection } from "../support/docs/documents";
 import { useCleanups } from "../support/runner/cleanup";
 import { TestCluster } from "../support/local/cluster";
@@ -59,6 +61,13 @@ const atLeast = (count: number) => (actual: unknown) => (actual as unknown[]).le
 const updateNode = (Node: string, Address: string): Attempt => {
   return ({ server, name }) => server.put("catalog/register", { Node, Address, NodeMeta: { "tried-by": name } });
 };
+/** Even in a healthy cluster, a member can miss the query. A denial is not retried. */
+const listKeyring: Attempt = ({ server }) =>
+  retry(() => server.get("operator/keyring"), {
+    timeoutMs: 60_000,
+    intervalMs: 0,
+    shouldRetry: isIncompleteKeyringError,
+  });
 
 /** One attempt for each row of the table, keyed by the row's label. */
 const attempts: Readonly<Record<string, Attempt>> = {
@@ -93,7 +102,7 @@ const attempts: Readonly<Record<string, Attempt>> = {
     await server.request("POST", "acl/logout");
   },
   "list Raft peers": get("operator/raft/configuration"),
-  "list gossip keys": get("operator/keyring"),
+  "list gossip keys": listKeyring,
   "create a session, for a lock": put("session/create", { Node: "agent-1", TTL: "10s" }),
   "fire an event": put("event/fire/deploy", "x"),
   "create a prepared query": async ({ server }) => {

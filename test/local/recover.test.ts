@@ -8,6 +8,7 @@ import { Api } from "../../cli/local-cluster/api";
 import { connectToSupervisor, Supervisor } from "../../cli/local-cluster/control";
 import { useCleanups } from "../support/runner/cleanup";
 import { eventually } from "../support/harness/health";
+import { listGossipKeys } from "../support/harness/trust";
 import { summarizeSnapshot } from "../../lib/snapshots/summary";
 import { LocalProject, startCli, startLocalProject } from "../support/local/local-project";
 
@@ -33,11 +34,6 @@ describe("recover and status, with a stale survivor and servers that return", fu
   function readAgentToken(node: string): string {
     const secrets = local.readFile(`${node}/secrets/secrets.json`);
     return (JSON.parse(secrets) as { acl: { tokens: { agent: string } } }).acl.tokens.agent;
-  }
-
-  async function listGossipKeys(): Promise<string[]> {
-    const rings = await local.api("server-1").get<{ Keys: object }[]>("operator/keyring");
-    return rings.flatMap(({ Keys }) => Object.keys(Keys));
   }
 
   before(async () => {
@@ -154,7 +150,7 @@ describe("recover and status, with a stale survivor and servers that return", fu
   });
 
   it("removes an old gossip key and names the snapshot again when it resumes", async () => {
-    const keys = await eventually("the keyring cannot be read", listGossipKeys);
+    const keys = await listGossipKeys(local);
     const body = JSON.stringify({ Key: randomBytes(32).toString("base64") });
     await eventually("the key is not installed", () => local.api("server-1").request("POST", "operator/keyring", body));
     writeFileSync(getPath("server-1/data/recover.pending"), `${snapshotId}\n`);
@@ -162,7 +158,7 @@ describe("recover and status, with a stale survivor and servers that return", fu
     const stdout = await local.run("recover", "--yes", "--stack", "local");
 
     match(stdout, new RegExp(`^Resume the recovery[^]*restore ${snapshotId} `));
-    deepEqual(await eventually("the keyring cannot be read", listGossipKeys), keys);
+    deepEqual(await listGossipKeys(local), keys);
   });
 
   it("fails once the lost servers have returned with their data while the survivor was away", async () => {

@@ -4,6 +4,7 @@ import { join } from "path";
 import { connectToSupervisor } from "../../cli/local-cluster/control";
 import { createLocalRunner } from "../../cli/local-cluster/local-runner";
 import { eventually } from "../support/harness/health";
+import { listGossipKeys } from "../support/harness/trust";
 import { runOnHost } from "../../lib/transport/transport";
 import { Project } from "../support/engine/project";
 import { reservePrefix } from "../support/local/addresses";
@@ -35,13 +36,6 @@ describe("rotate, followed by a reverted stack file or a restart", function () {
   const setSettings = (...lines: string[]): void =>
     writeFileSync(local.project.stackFile, original + lines.map((line) => `  consul:${line}\n`).join(""));
 
-  function listGossipKeys(): Promise<string[]> {
-    return eventually("the keyring cannot be read", async () => {
-      const rings = await local.api("server-1").get<{ Keys: object }[]>("operator/keyring");
-      return [...new Set(rings.flatMap(({ Keys }) => Object.keys(Keys)))].sort();
-    });
-  }
-
   async function expectRejected(args: readonly string[], edits: string): Promise<void> {
     const before = readStackFile();
 
@@ -64,24 +58,24 @@ describe("rotate, followed by a reverted stack file or a restart", function () {
   });
 
   it("rejects a revert during a rotation, which a deployment rolls back for good", async () => {
-    const oldKeys = await listGossipKeys();
+    const oldKeys = await listGossipKeys(local);
     setSettings("gossip: { alsoAccepted: [2] }");
     await connect().up();
-    const [abandonedKey = ""] = (await listGossipKeys()).filter((key) => !oldKeys.includes(key));
+    const [abandonedKey = ""] = (await listGossipKeys(local)).filter((key) => !oldKeys.includes(key));
 
     setSettings();
     await expectRejected(["rotate", "gossip", "--yes"], "set gossip.alsoAccepted to [2]. To roll back instead");
     await connect().up();
-    deepEqual(await listGossipKeys(), oldKeys);
+    deepEqual(await listGossipKeys(local), oldKeys);
 
     await rotate("gossip", "--yes");
-    const [newKey] = await listGossipKeys();
+    const [newKey] = await listGossipKeys(local);
     notEqual(newKey, abandonedKey);
     notEqual(newKey, oldKeys[0]);
   });
 
   it("rejects a revert of a finished rotation, in every command that deploys", async () => {
-    const keys = await listGossipKeys();
+    const keys = await listGossipKeys(local);
 
     setSettings();
     await expectRejected(["rotate", "gossip", "--yes"], "set gossip.generation to 2");
@@ -93,7 +87,7 @@ describe("rotate, followed by a reverted stack file or a restart", function () {
     await expectRejected(["rotate", "agent-token", "--yes"], "remove gossip.alsoAccepted");
     await rejects(connect().up(), /older than the deployment/);
 
-    deepEqual(await listGossipKeys(), keys);
+    deepEqual(await listGossipKeys(local), keys);
     setSettings("gossip: { generation: 2 }");
   });
 

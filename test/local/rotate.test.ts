@@ -6,6 +6,7 @@ import { Api } from "../../cli/local-cluster/api";
 import { connectToSupervisor } from "../../cli/local-cluster/control";
 import { useCleanups } from "../support/runner/cleanup";
 import { eventually } from "../support/harness/health";
+import { listGossipKeys } from "../support/harness/trust";
 import { LocalProject, startCli, startLocalProject, underWriteLoad } from "../support/local/local-project";
 import { itInFullRun } from "../support/runner/scope";
 
@@ -28,13 +29,6 @@ describe("rotate, on a local cluster", function () {
   const readStackFile = (): string => readFileSync(local.project.stackFile, "utf8");
   const start = (...args: string[]) => startCli(local.project, "rotate", ...args, "--stack", "local");
   const rotate = (...args: string[]): Promise<string> => local.run("rotate", ...args, "--stack", "local");
-
-  function listGossipKeys(): Promise<string[]> {
-    return eventually("the keyring cannot be read", async () => {
-      const rings = await local.api("server-1").get<{ Keys: object }[]>("operator/keyring");
-      return [...new Set(rings.flatMap(({ Keys }) => Object.keys(Keys)))];
-    });
-  }
 
   function readAgentToken(): string {
     const secrets = JSON.parse(local.readFile("agent-1/secrets/secrets.json")) as {
@@ -86,7 +80,7 @@ describe("rotate, on a local cluster", function () {
   });
 
   it("replaces the gossip key under load, although it is killed in each phase", async () => {
-    const [before, oldKeys] = [readStackFile(), await listGossipKeys()];
+    const [before, oldKeys] = [readStackFile(), await listGossipKeys(local)];
 
     const writes = await underWriteLoad(local, agents, async () => {
       await killAt(1, "gossip");
@@ -96,7 +90,7 @@ describe("rotate, on a local cluster", function () {
       match(await rotate("gossip", "--yes"), /^Resume the rotation of the gossip key of local, to generation 2/);
     });
 
-    const keys = await listGossipKeys();
+    const keys = await listGossipKeys(local);
     equal(keys.length, 1);
     notDeepEqual(keys, oldKeys);
     equal(readStackFile(), `${before}  consul:gossip: { generation: 2 }\n`);

@@ -224,7 +224,7 @@ describe("servers booted from the program's user data", function () {
 
   it("encrypts gossip with only the configured key", async () => {
     const key = (JSON.parse(await server1.run("cat /etc/consul.d/secrets.json")) as { encrypt: string }).encrypt;
-    const keys = await server1.run(`${withManagementToken} consul keyring -list`);
+    const keys = await server1.waitUntil(`${withManagementToken} consul keyring -list`);
     assert.deepEqual(keys.match(/\S+ \[\d\/\d\]/g), [`${key} [3/3]`]);
     const keyring = await server1.run("cd /opt/consul/data/serf && stat -c '%a %U' local.keyring && cat local.keyring");
     assert.equal(keyring, `600 consul\n["${key}"]\n`);

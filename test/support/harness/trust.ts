@@ -11,13 +11,18 @@ interface Keyring {
   readonly NumNodes: number;
 }
 
-/** Lists the gossip keys of all nodes. Retries, because the request fails while gossip considers any node down. */
-export function fetchKeyring(cluster: Cluster): Promise<Keyring> {
+/** Lists the gossip keys of all nodes. Retries, because the request fails if any node is down or misses the query. */
+export function fetchKeyring(cluster: Pick<Cluster, "api">): Promise<Keyring> {
   return eventually("could not list the gossip keys of every node", async () => {
     const [lanKeyring] = await cluster.api("server-1").get<Keyring[]>("operator/keyring");
     assert(lanKeyring, "the response contains no keyring");
     return lanKeyring;
   });
+}
+
+/** Returns the keys that any member accepts, sorted. */
+export async function listGossipKeys(cluster: Pick<Cluster, "api">): Promise<string[]> {
+  return Object.keys((await fetchKeyring(cluster)).Keys).sort();
 }
 
 /** Returns the time from which all certificates and CAs in the PEM bundles are valid, as components/trust.ts does. */

@@ -6,6 +6,7 @@ import { connect } from "net";
 import { connect as connectTls } from "tls";
 import { Api, ApiError } from "../../../../cli/local-cluster/api";
 import { eventually } from "../../harness/health";
+import { listGossipKeys } from "../../harness/trust";
 import { ports } from "../../../../lib/consul/config/node-config";
 import { ModelCluster, servers, Token } from "./cluster";
 
@@ -68,7 +69,7 @@ export async function checkCredentials(cluster: ModelCluster, credentials: Crede
   for (const kind of credentialKinds) ok(readCredential(cluster, kind) === current[kind], `the ${kind} has changed`);
 
   // Only the queries are retried. A credential that works once too often is a failure.
-  const gossipKeys = await eventually("the keyring cannot be read", () => listGossipKeys(cluster));
+  const gossipKeys = await listGossipKeys(cluster);
   for (const credential of [...valid, ...revoked]) {
     const { kind, secret, label } = credential;
     const works = (server: string): Promise<boolean> => {
@@ -81,12 +82,6 @@ export async function checkCredentials(cluster: ModelCluster, credentials: Crede
       ok(isAccepted === valid.includes(credential), `${server} ${isAccepted ? "accepts" : "rejects"} the ${label}`);
     }
   }
-}
-
-/** The keys that any member accepts. */
-async function listGossipKeys(cluster: ModelCluster): Promise<string[]> {
-  const rings = await cluster.api(servers[0]).get<{ Keys: object }[]>("operator/keyring");
-  return rings.flatMap(({ Keys }) => Object.keys(Keys));
 }
 
 /** Uses the server's own copy of the tokens. Agents cache a token for 30 s by design. */
