@@ -4,6 +4,7 @@
 import { formatCommand, formatDocsPath } from "../util/hints";
 import { inServerShell } from "./hints";
 import { leftMarker } from "./config/instance-layout";
+import { memberStatus } from "./members";
 
 /**
  * How many samples each server takes before one is stopped, and the seconds between them. Autopilot refreshes its
@@ -129,9 +130,6 @@ export interface QuorumQuery {
    */
   readonly beforeRestart?: boolean;
 }
-
-/** The status of an alive member in GET /v1/agent/members. */
-const serfAlive = 1;
 
 /** The smallest cluster that keeps quorum while one server is stopped. */
 const minFaultTolerantServers = 3;
@@ -323,7 +321,7 @@ function checkSelfReport({ name, view }: Server, servers: readonly Server[]): Bl
 
     for (const other of servers) {
       const member = sample.members?.find(({ Name }) => Name === other.name);
-      if (member?.Status !== serfAlive) {
+      if (member?.Status !== memberStatus.alive) {
         problems.push({ server: other.name, message: `is not seen as alive by ${name}` });
       }
     }

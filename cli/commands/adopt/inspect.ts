@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { isIncompleteKeyringError } from "../../../lib/consul/members";
+import { isIncompleteKeyringError, isRunningStatus, memberStatus } from "../../../lib/consul/members";
 import { isNewer } from "../../../lib/consul/versions/releases";
 import { retry } from "../../../lib/util/poll";
 import type { Progress } from "../../tools/progress";
@@ -30,8 +30,6 @@ const caConfigSchema = z.object({ Provider: z.string() });
 const keyCounts = z.record(z.string(), z.number());
 const keyringsSchema = z.array(z.object({ WAN: z.boolean(), Keys: keyCounts, PrimaryKeys: keyCounts.nullish() }));
 
-const serfStatus = { alive: 1, left: 3 };
-
 /**
  * Inspects an existing cluster. Read-only.
  * @throws if the endpoint is unreachable or is not Consul's HTTP API
@@ -57,7 +55,7 @@ export async function inspectCluster(
   ]);
 
   // A member that has left stays in the list for days.
-  const members = allMembers.filter(({ Status }) => Status !== serfStatus.left).map(toMember);
+  const members = allMembers.filter(({ Status }) => Status !== memberStatus.left).map(toMember);
   const peers = peerList.map(toPeer);
   const services = Object.keys(catalog)
     .filter((name) => name !== "consul")
@@ -135,7 +133,8 @@ function toMember({ Name, Addr, Port, Status, Tags }: z.output<typeof membersSch
     address: Addr,
     server: isServer,
     version: /^\d+\.\d+\.\d+/.exec(build)?.[0] ?? "",
-    alive: Status === serfStatus.alive,
+    // A leaving server blocks a takeover, because it may be about to give up its vote.
+    alive: isServer ? Status === memberStatus.alive : isRunningStatus(Status),
     enterprise: build.includes("+ent"),
     tls: isServer && Tags.use_tls !== undefined,
     gossipPort: Port,

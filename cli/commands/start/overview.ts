@@ -1,5 +1,6 @@
 import { shellQuote } from "../../../lib/consul/commands";
 import { ports } from "../../../lib/consul/config/node-config";
+import { isGossipMember } from "../../../lib/consul/members";
 import { formatCommand } from "../../../lib/util/hints";
 import { formatTable } from "../../framework/output";
 import type { Member } from "../../local-cluster/api";
@@ -14,19 +15,16 @@ export interface Overview {
   readonly startSeconds: number;
 }
 
-const serfStatusAlive = 1;
-
 export async function getOverview(cluster: Cluster): Promise<Overview> {
   const leader = await cluster.waitForLeader();
   const members = await cluster.api(leader).get<Member[]>("agent/members");
-  const isAlive = (name: string) => members.some(({ Name, Status }) => Name === name && Status === serfStatusAlive);
 
   return {
     members: cluster.nodes.map(({ name, role, address }) => ({
       name,
       role: name === leader ? "leader" : role,
       address,
-      status: isAlive(name) ? "alive" : "not alive",
+      status: isGossipMember(members, name) ? "alive" : "not alive",
       pid: cluster.pid(name),
     })),
     ui: `http://${cluster.nodes[0]?.address ?? ""}:${ports.http}/ui`,

@@ -1,5 +1,6 @@
 import { escapeControlCharacters } from "../../util/escape";
 import { Command } from "../commands";
+import { isRunningStatus, memberStatus } from "../members";
 
 export interface NodeAddress {
   readonly name: string;
@@ -27,7 +28,6 @@ export interface NodeInventory {
 
 export const listNodes: Command = [{ script: "scripts/legacy-nodes.sh", args: [] }];
 
-const serfStatus = { alive: "1", left: "3" };
 const maxNamesInMessage = 25;
 
 /** Parses the output of `listNodes`. */
@@ -38,11 +38,11 @@ export function parseNodeInventory(output: string, serverNames: readonly string[
   const members: Member[] = [];
   const leaving: NodeAddress[] = [];
   for (const [, name = "", address = "", status, role, origin] of select("member")) {
-    const isAlive = status === serfStatus.alive;
+    const isAlive = isRunningStatus(Number(status));
     // A member that is down and not in the catalog has left, or has returned under another name.
     if (!isAlive && origin === "none") continue;
 
-    if (status === serfStatus.left) leaving.push({ name, address });
+    if (Number(status) === memberStatus.left) leaving.push({ name, address });
     else members.push({ name, address, isAlive, isServer: role === "consul", isLegacy: origin !== "stack" });
   }
 

@@ -7,6 +7,7 @@ import type { Cluster } from "../../../../../cli/commands/adopt/cluster";
 import { withConnectionPool } from "../../../../../cli/commands/adopt/http-client";
 import { inspectCluster } from "../../../../../cli/commands/adopt/inspect";
 import { buildLegacySelf } from "../../../../support/fixtures/adopt-fixtures";
+import { agentMembers } from "../../../../support/fixtures/members";
 
 type Response = readonly [status: number, body: string];
 
@@ -58,6 +59,18 @@ describe("inspectCluster's keyring query", () => {
     const { gap = "" } = await inspectKeyring([403, "Permission denied"], complete);
 
     match(gap, /^403 permission denied/);
+  });
+});
+
+describe("inspectCluster's members", () => {
+  it("count a leaving agent as alive, but not a leaving server", async () => {
+    const leavingServer = { Name: "leavingServer", Status: 2, Addr: "127.0.0.1", Tags: { role: "consul" } };
+    const listed = [...agentMembers, leavingServer].map((member) => ({ ...member, Port: 8301 }));
+
+    const { members } = await inspectFakeServer({ "agent/members": [[200, JSON.stringify(listed)]] });
+
+    const isAliveByName = Object.fromEntries(members.map(({ name, alive }) => [name, alive]));
+    deepEqual(isAliveByName, { alive: true, leaving: true, failed: false, leavingServer: false });
   });
 });
 
