@@ -144,7 +144,7 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     for (const { name } of cluster.nodes) assert.ok(nodes.includes(name), nodes);
     assert.equal((await dev.consul("acl", "token", "list")).match(/^Description: +Agents/gm)?.length, 1);
 
-    const keys = await eventually("the keyring cannot be read", () => dev.consul("keyring", "-list"));
+    const keys = await dev.consul("keyring", "-list");
     assert.deepEqual([keys.includes(oldKey), keys.includes(await dev.readOutput("gossipKey"))], [false, true]);
     assert.ok(!(await dev.readOutput("caCertificate")).includes(oldCa));
     await expectHttpsAtOutputs();

@@ -73,8 +73,7 @@ export function defineRotateTests(servers: DeployedServers): void {
       await killRotation(/Step 2 of[^]*consul-1: Consul reloaded/, "gossip");
       await resumeRotation("gossip");
 
-      const keyring = await eventually("the keyring cannot be read", () => consul("keyring -list"));
-      const keys = keyring.match(/\S{43}=/g) ?? [];
+      const keys = (await consul("keyring -list")).match(/\S{43}=/g) ?? [];
       deepEqual([...new Set(keys)], [await readOutput("gossipKey")]);
     });
 
