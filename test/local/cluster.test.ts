@@ -100,10 +100,8 @@ describe("a local cluster created by the program", function () {
     const check = createSmokeTests(cluster).find(({ title }) => title.startsWith("A write without a token"));
     try {
       // Nodes cache a token's permissions for up to 30 s.
-      await cluster.waitFor(
-        "the smoke test still passes",
-        () => rejects(async () => check?.run(() => undefined), /Missing expected rejection/),
-        40,
+      await cluster.waitFor("the smoke test still passes", () =>
+        rejects(async () => check?.run(() => undefined), /Missing expected rejection/),
       );
     } finally {
       await cluster.applyAcl();
