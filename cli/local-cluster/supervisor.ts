@@ -3,6 +3,7 @@ import { writeFileSync } from "fs";
 import { resolve } from "path";
 import type { AclObject } from "../../lib/consul/acl/objects";
 import { ports } from "../../lib/consul/config/node-config";
+import { memberStatus } from "../../lib/consul/members";
 import type { ConsulNode } from "../../lib/consul/node";
 import { getRolloutTarget, RolloutTarget, validateTargetChange } from "../../lib/consul/versions/upgrade";
 import { Pending, poll } from "../../lib/util/poll";
@@ -342,7 +343,7 @@ export class Cluster {
     const assertAllAlive = async (): Promise<void> => {
       for (const name of names) {
         const members = await this.api(name).get<Member[]>("agent/members");
-        const alive = members.filter(({ Status }) => Status === 1).map(({ Name }) => Name);
+        const alive = members.filter(({ Status }) => Status === memberStatus.alive).map(({ Name }) => Name);
         deepEqual(alive.sort(), names, `as seen by ${name}`);
       }
     };

@@ -1,5 +1,7 @@
 import { z } from "zod";
+import { isIncompleteKeyringError } from "../../../lib/consul/members";
 import { chunk } from "../../../lib/util/collections";
+import { retry } from "../../../lib/util/poll";
 import type { InspectionGap } from "./cluster";
 import { ApiEndpoint, ApiResponse, sendRequest } from "./http-client";
 
@@ -14,6 +16,9 @@ export const tokenHint = "the token is missing or lacks permissions (--token-fil
 
 /** Consul's limit on the number of checks in one authorization request. */
 const maxAuthorizationBatch = 64;
+
+/** There is no pause, because Consul has already waited for the member that did not respond. */
+const retryOptions = { shouldRetry: isIncompleteKeyringError, maxAttempts: 3, intervalMs: 0, timeoutMs: Infinity };
 
 const authorizationsSchema = z.array(z.object({ Allow: z.boolean() }));
 
@@ -31,7 +36,7 @@ export class ApiReader {
     looksFiltered: (data: T) => boolean = () => false,
   ): Promise<T | undefined> {
     try {
-      const { data, filtered } = await fetchJson(this.endpoint, path, schema);
+      const { data, filtered } = await retry(() => fetchJson(this.endpoint, path, schema), retryOptions);
       if (filtered || looksFiltered(data)) this.addGap(what, `results may be incomplete: ${tokenHint}`);
       return data;
     } catch (error) {

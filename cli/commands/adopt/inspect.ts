@@ -1,7 +1,6 @@
 import { z } from "zod";
-import { isIncompleteKeyringError, isRunningStatus, memberStatus } from "../../../lib/consul/members";
+import { isRunningStatus, memberStatus } from "../../../lib/consul/members";
 import { isNewer } from "../../../lib/consul/versions/releases";
-import { retry } from "../../../lib/util/poll";
 import type { Progress } from "../../tools/progress";
 import { ApiReader, fetchJson, nullableList, tryParseJson } from "./api-reader";
 import { Cluster, findOldestServerVersion, listServerConfigs, Member, NodeConfig, topics } from "./cluster";
@@ -146,27 +145,11 @@ function toPeer(hostAndPort: string): Peer {
   return { address: hostAndPort.slice(0, separator), port: Number(hostAndPort.slice(separator + 1)) };
 }
 
-async function readKeyrings(api: ApiReader): Promise<z.output<typeof keyringsSchema> | undefined> {
-  try {
-    const { data } = await retry(() => fetchJson(api.endpoint, "operator/keyring?local-only=true", keyringsSchema), {
-      timeoutMs: Infinity,
-      maxAttempts: 3,
-      // Consul has already waited for the missing member.
-      intervalMs: 0,
-      shouldRetry: isIncompleteKeyringError,
-    });
-    return data;
-  } catch (error) {
-    api.addGap("gossip keyring", (error as Error).message);
-    return undefined;
-  }
-}
-
 /** The response holds the keys themselves. Only their number is kept. */
 async function countGossipKeys(api: ApiReader, config: NodeConfig | undefined): Promise<Cluster["gossipKeys"]> {
   if (config?.encrypted !== true) return undefined;
 
-  const keyrings = await readKeyrings(api);
+  const keyrings = await api.read("gossip keyring", "operator/keyring?local-only=true", keyringsSchema);
   const lan = keyrings?.find(({ WAN }) => !WAN);
   if (lan === undefined) return undefined;
 
