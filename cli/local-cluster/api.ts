@@ -97,8 +97,8 @@ export async function listSyncedNodes(api: Api): Promise<ReadonlySet<string>> {
   return new Set(entries.filter((entry) => entry.TaggedAddresses !== null).map(({ Node }) => Node));
 }
 
-/** Returns the names of the nodes whose serfHealth check is passing. */
+/** Returns the names of the nodes whose serfHealth check is passing. Fails until a new leader has applied its log. */
 export async function listAliveNodes(api: Api): Promise<ReadonlySet<string>> {
-  const passing = await api.get<{ Node: string; CheckID: string }[]>("health/state/passing");
+  const passing = await api.get<{ Node: string; CheckID: string }[]>("health/state/passing?consistent");
   return new Set(passing.filter(({ CheckID }) => CheckID === "serfHealth").map(({ Node }) => Node));
 }
