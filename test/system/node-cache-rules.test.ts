@@ -28,10 +28,13 @@ const hang: RequestListener = () => undefined;
 const atIndex = (index: number, body: string, status = 200) => reply(status, body, { "X-Consul-Index": index });
 const read = async (path: string) => String((await call(path)).body);
 
+function byConsistency(defaultMode: RequestListener, consistent: RequestListener): RequestListener {
+  return (request, response) => (request.url?.endsWith("consistent") ? consistent : defaultMode)(request, response);
+}
+
 /** Servers that are replaying their log fail a consistent read, unless they deny its token first. */
 function whileReplaying(answer: RequestListener): RequestListener {
-  const notReady = reply(500, "Not ready to serve consistent reads");
-  return (request, response) => (request.url?.endsWith("consistent") ? notReady : answer)(request, response);
+  return byConsistency(answer, reply(500, "Not ready to serve consistent reads"));
 }
 
 /** Denies every token but the anonymous one. */
@@ -309,6 +312,48 @@ describe("the node-local cache, in front of scripted agents", function () {
     }
   });
 
+  describe("with a new leader that has not applied a write", () => {
+    const key = "/v1/kv/config/a";
+    const outdated = atIndex(5, "old");
+    const newLeader = byConsistency(outdated, atIndex(6, "new"));
+
+    async function writeKey(): Promise<void> {
+      local = reply(200, "true");
+      await put("kv/config/a");
+    }
+
+    it("confirms the first read after the write, whether or not it had an answer before", async () => {
+      await readThenFail(key, outdated);
+      await writeKey();
+
+      local = newLeader;
+      for (const path of [key, `${key}?raw`, "/v1/kv/config/?recurse"]) assert.equal(await read(path), "new", path);
+    });
+
+    it("confirms another agent's answer if it has none to compare it with", async () => {
+      other = newLeader;
+
+      assert.equal(await read(key), "new");
+    });
+
+    it("gives what the agent gives if that cannot be confirmed, but does not store it", async () => {
+      await writeKey();
+      local = whileReplaying(outdated);
+      assert.equal(await read(key), "old");
+
+      local = noLeader;
+      assert.equal((await call(key)).status, 500);
+    });
+
+    it("confirms no later read, no stale read and no other key", async () => {
+      await writeKey();
+      await readThenFail(key, newLeader);
+
+      local = byConsistency(atIndex(6, "new"), atIndex(6, "confirmed"));
+      for (const path of [key, `${key}?stale`, "/v1/kv/config/b"]) assert.equal(await read(path), "new", path);
+    });
+  });
+
   for (const seconds of [2, 4]) {
     it(`catches up with agents that take ${seconds} s, without doubling their load`, async () => {
       await readThenFail(lookup);
@@ -362,7 +407,7 @@ describe("the node-local cache, in front of scripted agents", function () {
     close(localAgent);
 
     for (const headers of [{ "Content-Length": 0 }, {}]) {
-      other = reply(404, "", headers);
+      other = (request, response) => reply(request.url?.includes("/kv/") ? 404 : 200, "", headers)(request, response);
       const { status, isStale } = await call("/v1/kv/config/application/?recurse");
       assert.deepEqual([status, isStale], [404, false]);
     }

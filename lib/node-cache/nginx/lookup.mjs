@@ -10,6 +10,7 @@ import urls from "./url.mjs";
  * @property {string} pathKey
  * @property {string} answerKey
  * @property {boolean} isKv
+ * @property {boolean} isFollowerRead
  * @property {boolean} isBlocking
  * @property {boolean} isConsistent
  * @property {boolean} allowsStored
@@ -63,6 +64,7 @@ function parse(request) {
     pathKey: `${tokenKey} path ${url.path}`,
     answerKey: `${tokenKey} ${isFollowerRead} ${urls.formatWithout(url, timingParameters.concat("token"))}`,
     isKv,
+    isFollowerRead,
     isBlocking: url.parameters.some((parameter) => parameter.name === "index" && !/^index=0?$/.test(parameter.text)),
     isConsistent: urls.hasAny(url, ["consistent"]),
     allowsStored: !limitsAge && !urls.hasAny(url, freshnessParameters),

@@ -95,15 +95,33 @@ async function fetchFromLeader(request, source, lookup, headers) {
   return await fetchAnswer(request, source, lookups.formatConsistent(lookup), headers);
 }
 
+/**
+ * A new leader answers before it has applied the last writes. The stored index cannot show that if the key has been
+ * written since, or was never stored.
+ * @param {Source} source @param {Lookup} lookup @returns {boolean}
+ */
+function mayMissWrite(source, lookup) {
+  if (!lookup.isKv || lookup.isFollowerRead) return false;
+
+  const entry = store.readEntry(lookup);
+  if (entry !== undefined) return store.isInvalidatedSince(lookup, entry.position);
+
+  // The first answer of two agents is more often outdated than that of the local agent alone.
+  return source === "other" || store.isInvalidatedSince(lookup, 0);
+}
+
 /** @param {NginxHTTPRequest} request @param {Lookup} lookup @param {Query} query */
 async function run(request, lookup, query) {
   const headers = request.rawHeadersIn.filter((header) => !unforwardedHeaders.includes(header[0].toLowerCase()));
   if (request.variables.agent_token) headers.push(["X-Consul-Token", request.variables.agent_token]);
 
+  // Decided first, because the answer need not include a write that arrives meanwhile.
+  const mustConfirm = mayMissWrite(query.source, lookup);
   query.answer = await fetchAnswer(request, query.source, lookups.formatNonBlocking(lookup), headers);
   if (hasFailed(query.answer)) return;
 
-  if (query.answer.status === 403 || store.isBehind(lookup, query.answer)) {
+  const mayBeOutdated = answers.hasData(query.answer) && (mustConfirm || store.isBehind(lookup, query.answer));
+  if (query.answer.status === 403 || mayBeOutdated) {
     const confirmed = await fetchFromLeader(request, query.source, lookup, headers);
     if (hasFailed(confirmed)) return;
     query.answer = confirmed;

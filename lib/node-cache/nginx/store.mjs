@@ -132,4 +132,4 @@ function load(lookup) {
   return answers.create(entry.position, entry.status, headers, Buffer.from(lines[1], "base64"));
 }
 
-export default { maxBodyBytes, invalidate, readEntry, isBehind, dispute, isDisputed, save, load };
+export default { maxBodyBytes, invalidate, isInvalidatedSince, readEntry, isBehind, dispute, isDisputed, save, load };

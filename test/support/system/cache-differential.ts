@@ -46,6 +46,8 @@ const isConsulError = ({ summary }: Outcome): boolean => /^(403|500)/.test(summa
 class Client {
   /** What a lookup must return. Unknown until the first write. */
   private expected: string | undefined;
+  /** Every state that the key has been in. A new leader can answer with any of them until it has applied its log. */
+  private readonly pastAnswers = new Set(["404"]);
   /** Set after a write that may have been applied on only one side. */
   private hasDiverged = false;
   private readonly waiting: { operation: Operation; outcome: Promise<Outcome> }[] = [];
@@ -98,8 +100,9 @@ class Client {
     if (kind === "lookup" && hasOtherAgent) assert.notEqual(cached.summary, noResponse, `${context} did not fail over`);
     if (cached.summary === direct.summary) return "identical";
 
-    const mayBeReplaying = phase === "during" && this.fault.action === "stop" && this.fault.nodes === servers;
-    const isExplained = isConsulError(direct) || isConsulError(cached) || (mayBeReplaying && isAnswer);
+    const mayHaveNewLeader = phase === "during" && this.fault.nodes === servers;
+    const isPossibleAnswer = mayHaveNewLeader && isAnswer && this.pastAnswers.has(cached.summary);
+    const isExplained = isConsulError(direct) || isConsulError(cached) || isPossibleAnswer;
     assert.ok(isExplained, `${context} got ${cached.summary} from the cache and ${direct.summary} from the agent`);
     return "inconclusive";
   }
@@ -113,6 +116,7 @@ class Client {
       assert.match(outcome.summary, /^(200|404)/);
       return outcome.summary;
     });
+    this.pastAnswers.add(this.expected);
   }
 
   async checkWaitingRegistrations(): Promise<void> {
