@@ -42,6 +42,7 @@ const sourcesByTool = {
   kubelet: fromKubernetes("kubernetes-node"),
   "kube-proxy": fromKubernetes("kubernetes-node"),
   kubectl: fromKubernetes("kubernetes-client"),
+  helm: { conda: { name: "kubernetes-helm", version: "4.2.0" }, hint: "see https://helm.sh/docs/intro/install/" },
   etcd: { conda: { name: "etcd", version: "3.4.16" }, hint: "run `apt-get install etcd-server`" },
   actionlint: {
     conda: { name: "actionlint", version: "1.7.12" },

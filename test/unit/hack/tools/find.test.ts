@@ -68,7 +68,7 @@ describe("findTool", () => {
 
   it("installs the same versions as the weekly pipelines", async () => {
     install("micromamba", workingMicromamba);
-    for (const name of ["kubectl", "docker-compose", "actionlint", "node-24"] as const) await findTool(name);
+    for (const name of ["kubectl", "docker-compose", "helm", "actionlint", "node-24"] as const) await findTool(name);
 
     const versions = readCalls().map((call) => call.split("==")[1]);
     deepEqual(readProjectFile(".ci/install-tools").match(/(?<=[/@=]v)\d+\.\d+\.\d+/g), versions);
