@@ -1,6 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
-import { writeFileSync } from "fs";
-import { join } from "path";
+import { mkdirSync, rmSync, writeFileSync } from "fs";
+import { dirname, join } from "path";
+import { embeddedFilesDir, extractFiles } from "../../cli/commands/preview/embedded-files";
 import {
   baseEnvironments,
   formatGoldenFile,
@@ -13,7 +14,7 @@ import { environments, runFixture } from "../../cli/offline/fixtures";
 import { programDir } from "../../cli/project/paths";
 import { checksReferenceFile, generateChecksReference } from "./checks-reference";
 import { cliReferenceFile, generateCliReference } from "./cli-reference";
-import { formatInitSnapshot, generateInitStackFile, initStack, initStackFile, runInitStack } from "./init-stack";
+import { generateInitStackFile, initStack, initStackFile, runInitStack } from "./init-stack";
 import {
   generateArgTypes,
   generateSettingsDoc,
@@ -47,11 +48,17 @@ export const command = defineCommand(
     save(schemaFile, await generateStackFileSchema());
     save(typesFile, await generateArgTypes());
 
-    const snapshots = new Map<string, string>();
-    for (const stack of environments) snapshots.set(stack, formatGoldenFile(await runFixture(stack)));
-
     save(initStackFile, await generateInitStackFile());
-    snapshots.set(initStack, formatInitSnapshot(await runInitStack()));
+
+    const files = new Map<string, string>();
+    const snapshots = new Map<string, string>();
+    for (const stack of [initStack, ...environments]) {
+      const run = stack === initStack ? await runInitStack() : await runFixture(stack);
+      snapshots.set(stack, extractFiles(stack, formatGoldenFile(run), files));
+    }
+
+    replaceEmbeddedFiles(files);
+    write(`${embeddedFilesDir}: ${files.size} files\n`);
 
     for (const [stack, snapshot] of snapshots) {
       // A stack that closely resembles another one is stored as a diff against it.
@@ -64,3 +71,14 @@ export const command = defineCommand(
     return 0;
   },
 );
+
+function replaceEmbeddedFiles(files: ReadonlyMap<string, string>): void {
+  const directory = join(programDir, embeddedFilesDir);
+  rmSync(directory, { recursive: true, force: true });
+
+  for (const [path, text] of files) {
+    const file = join(directory, path);
+    mkdirSync(dirname(file), { recursive: true });
+    writeFileSync(file, text);
+  }
+}

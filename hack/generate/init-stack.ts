@@ -5,11 +5,9 @@ import { execFile } from "child_process";
 import { join } from "path";
 import { promisify } from "util";
 import type { InitReport } from "../../cli/commands/init/report";
-import { formatGoldenFile } from "../../cli/commands/preview/golden-files";
 import { FixtureRun, runFixture } from "../../cli/offline/fixtures";
 import { programDir } from "../../cli/project/paths";
 import { stackConfig } from "../../cli/project/stack-file";
-import { stableJson } from "../../lib/consul/node";
 import { ackClusterId, createAccount } from "../../test/support/alicloud/account";
 import { startFakeAlicloud } from "../../test/support/alicloud/server";
 
@@ -49,12 +47,4 @@ export async function generateInitStackFile(): Promise<string> {
 /** Runs the program with the committed file. */
 export function runInitStack(): Promise<FixtureRun> {
   return runFixture(initStack, undefined, undefined, stackConfig(initStack, join(programDir, directory)));
-}
-
-/** Puts each line of a file or script on a line of its own, so that a diff shows the one that has changed. */
-export function formatInitSnapshot(run: FixtureRun): string {
-  const splitLines = (_: string, value: unknown): unknown =>
-    typeof value === "string" && value.trimEnd().includes("\n") ? value.split("\n") : value;
-
-  return stableJson(JSON.parse(formatGoldenFile(run), splitLines));
 }

@@ -1,14 +1,9 @@
 import { deepEqual, equal, ok } from "assert/strict";
-import { readGoldenFile } from "../../cli/commands/preview/golden-files";
+import { extractFiles } from "../../cli/commands/preview/embedded-files";
+import { formatGoldenFile, readGoldenFile } from "../../cli/commands/preview/golden-files";
 import { toPolicyResource } from "../../cli/commands/preview/preview";
 import { FixtureRun } from "../../cli/offline/fixtures";
-import {
-  formatInitSnapshot,
-  generateInitStackFile,
-  initStack,
-  initStackFile,
-  runInitStack,
-} from "../../hack/generate/init-stack";
+import { generateInitStackFile, initStack, initStackFile, runInitStack } from "../../hack/generate/init-stack";
 import { findViolations, readStackSettings } from "../../policy/rules";
 import { readProjectFile } from "../support/project/project-files";
 
@@ -24,14 +19,24 @@ describe("the stack that init writes, with an application and alerts", () => {
   });
 
   it("matches its snapshot (update with: npm run expected)", () => {
-    equal(formatInitSnapshot(run), readGoldenFile(initStack));
+    equal(formatGoldenFile(run), readGoldenFile(initStack));
   });
 
   it("has the cache's configuration, the Spring variables and the alert script in its snapshot", () => {
-    const snapshot = formatInitSnapshot(run);
+    const snapshot = formatGoldenFile(run);
 
     for (const text of ["load_module ", "SPRING_CLOUD_CONSUL_", "cannot confirm"]) {
       ok(snapshot.includes(text), text);
+    }
+  });
+
+  it("stores the pod hook and the servers' alert script once, outside its snapshot", () => {
+    const files = new Map<string, string>();
+    const stored = extractFiles(initStack, formatGoldenFile(run), files);
+
+    for (const text of ["agent_host=${CONFIG_SERVICE", "cannot confirm"]) {
+      const copies = [...files.values()].filter((content) => content.includes(text)).length;
+      deepEqual({ copies, inSnapshot: stored.includes(text) }, { copies: 1, inSnapshot: false }, text);
     }
   });
 

@@ -6,6 +6,7 @@ import { stableJson } from "../../../lib/consul/node";
 import { RegisteredResource } from "../../offline/resource-recorder";
 import { ProgramRun } from "../../offline/run-program";
 import { programDir } from "../../project/paths";
+import { embeddedFilesDir, inlineFiles } from "./embedded-files";
 import { applyLineDiff } from "./line-diff";
 
 /** Environments whose golden file is a diff against a nearly identical base environment. */
@@ -22,6 +23,13 @@ export function getGoldenFilePath(environment: string): string {
 
 /** Returns an environment's committed resources in the format of `formatGoldenFile`, or undefined if it has none. */
 export function readGoldenFile(environment: string): string | undefined {
+  const stored = readStoredSnapshot(environment);
+  if (stored === undefined) return undefined;
+
+  return inlineFiles(stored, (path) => readFileSync(join(programDir, embeddedFilesDir, path), "utf8"));
+}
+
+function readStoredSnapshot(environment: string): string | undefined {
   const file = join(programDir, getGoldenFilePath(environment));
   if (!existsSync(file)) return undefined;
 
@@ -29,7 +37,7 @@ export function readGoldenFile(environment: string): string | undefined {
   const baseEnvironment = baseEnvironments[environment];
   if (baseEnvironment === undefined) return content;
 
-  const baseContent = renameStackInUrns(readGoldenFile(baseEnvironment) ?? "", baseEnvironment, environment);
+  const baseContent = renameStackInUrns(readStoredSnapshot(baseEnvironment) ?? "", baseEnvironment, environment);
   return applyLineDiff(baseContent, content);
 }
 

@@ -51,11 +51,13 @@ const needs = new Map(
 describe("docs/ram-policy.json", () => {
   it("allows every call for the resources that committed stacks have, and for the cluster's credentials", () => {
     const kinds = new Set(
-      readdirSync(join(programDir, "test/expected")).flatMap((file) =>
-        [...read(`test/expected/${file}`).matchAll(/"alicloud:(\w+)\/\w+:(\w+)"/g)].map(
-          ([, service = "", kind = ""]) => `${service}.${kind}`,
+      readdirSync(join(programDir, "test/expected"))
+        .filter((file) => /\.(json|diff)$/.test(file))
+        .flatMap((file) =>
+          [...read(`test/expected/${file}`).matchAll(/"alicloud:(\w+)\/\w+:(\w+)"/g)].map(
+            ([, service = "", kind = ""]) => `${service}.${kind}`,
+          ),
         ),
-      ),
     );
     ok(kinds.size > 8);
     const missing = [...kinds, "cs.getClusterCredential"].flatMap((kind) =>
