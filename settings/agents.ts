@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { controller } from "./controller";
 import { extraConfig } from "./extra-config";
+import { injection } from "./injection";
 import { image, podMetadata, resources, tolerations } from "./kubernetes-values";
 import { localAgents } from "./local";
 import { nodeCache } from "./node-cache";
@@ -81,6 +82,7 @@ const kubernetesAgents = z.strictObject({
     ),
   cache: nodeCache,
   controller,
+  injection,
   ...podMetadata("agent pods, merged with those set in `cluster`"),
   extraConfig: extraConfig("agent"),
   nodeSecurityGroupId: cloudId("sg", "the security group ID of the Kubernetes nodes")

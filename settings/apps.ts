@@ -88,7 +88,7 @@ const app = z.strictObject({
   drainSeconds: integer(1, 600, "seconds")
     .default(10)
     .describe(
-      "How long a terminating pod keeps serving after the controller has hidden it, in the `controller` field of the `apps` output. Must exceed the time for which its callers cache a lookup.",
+      "How long a terminating pod keeps serving after the controller has hidden it, for the label and the `apps` output. Must exceed the time for which its callers cache a lookup.",
     ),
   contents: contents
     .optional()

@@ -21,14 +21,14 @@ export const controller = z
     "Follows the applications' pods, and takes a dead or terminating one out of discovery. See docs/reference/controller.md.",
   );
 
-interface App extends Pick<AppPermissions, "services" | "preset"> {
+export interface ControllerApp extends Pick<AppPermissions, "services" | "preset"> {
   readonly name: string;
   readonly namespace?: string | undefined;
 }
 
-interface ControllerSettings {
+export interface ControllerSettings {
   readonly agents?: { readonly platform: string; readonly controller?: { readonly enabled: boolean } } | undefined;
-  readonly apps?: readonly App[] | undefined;
+  readonly apps?: readonly ControllerApp[] | undefined;
   readonly logins?: { readonly namespaces: readonly Login[] } | undefined;
 }
 
@@ -46,7 +46,12 @@ export function listFollowedNamespaces({ agents, apps = [], logins }: Controller
   return namespaces.filter((namespace) => listNamespaceServices(namespace).length > 0);
 }
 
-function describeToken(app: App): [secretName: string, services: string[]] {
+/** Whether the application's pods can use the readiness gate. */
+export function isFollowed({ agents }: ControllerSettings, app: ControllerApp): boolean {
+  return agents?.controller?.enabled === true && app.namespace !== undefined && listAppServices(app).length > 0;
+}
+
+function describeToken(app: ControllerApp): [secretName: string, services: string[]] {
   return [getAppSecretName(app.name), listWritableServices({ ...app, services: listAppServices(app) })];
 }
 

@@ -9,6 +9,7 @@ import {
 } from "../components/kubernetes/app-environment";
 import { ClusterAccess } from "../components/kubernetes/cluster";
 import { createController } from "../components/kubernetes/controller";
+import { createInjection } from "../components/kubernetes/injection";
 import { createLoginConfigMaps, createLogins } from "../components/kubernetes/logins";
 import { createMonitoring } from "../components/kubernetes/monitoring";
 import { createSnapshotCronJob } from "../components/snapshots/cron-job";
@@ -17,7 +18,7 @@ import { controllerName } from "../lib/controller/files";
 import { buildControllerRules } from "../lib/controller/rules";
 import { getAccessName, getAppSecretName } from "../lib/update/resource-names";
 import { Settings } from "../settings";
-import { listFollowedNamespaces } from "../settings/controller";
+import { isFollowed, listFollowedNamespaces } from "../settings/controller";
 import { Agents } from "./agents";
 import { connectToConsul } from "./contents";
 import { ConsulOutputs } from "./outputs";
@@ -113,7 +114,7 @@ function buildAddOnTokenHolder(
   return { name, rules, namespace, secretName: `${name}-token`, generation: 1, revokeOld: false };
 }
 
-/** Creates the remaining Kubernetes resources: snapshots, monitoring, the controller and the ConfigMaps for applications. */
+/** Creates the remaining Kubernetes resources: snapshots, monitoring, the controller and what connects applications. */
 export function createAddOns(
   { settings, cluster }: Stack,
   { outputs }: Servers,
@@ -136,6 +137,8 @@ export function createAddOns(
     const token = access?.secrets[controllerName] ?? "";
     const controller = namespaces.length > 0 ? createController(cluster, { agents, namespaces, token }) : undefined;
     if (controller && token !== "") access?.revokeReplacedToken(controller);
+
+    createInjection(cluster, agents, controller);
   }
 }
 
@@ -146,15 +149,12 @@ export function buildAppOutputs(
   access?: AccessTokens,
 ): Pick<ConsulOutputs, "appEnvironment" | "apps" | "appTokens"> {
   const { apps = [] } = settings;
-  const hasController = listFollowedNamespaces(settings).length > 0;
-  const isFollowed = (app: App): boolean =>
-    hasController && app.namespace !== undefined && listAppServices(app).length > 0;
 
   const buildAccess = (app: App) =>
     access?.tokens[app.name]?.apply((token) =>
       appEndpoint.apply((endpoint) => ({
         ...buildAppAccess(token, endpoint, getProfile(settings, app)),
-        ...(isFollowed(app) ? { controller: buildControllerFields(app.drainSeconds) } : {}),
+        ...(isFollowed(settings, app) ? { controller: buildControllerFields(app.drainSeconds) } : {}),
       })),
     );
   const accessByApp = Object.fromEntries(apps.map((app) => [app.name, buildAccess(app)]));

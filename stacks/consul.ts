@@ -4,6 +4,7 @@ import { createCachePreflight } from "../components/kubernetes/cache-guard";
 import { connectToCluster, getJobImage } from "../components/kubernetes/cluster";
 import { createClusterPreflight } from "../components/kubernetes/cluster-guard";
 import { createControllerPreflight } from "../components/kubernetes/controller-guard";
+import { createInjectionPreflight } from "../components/kubernetes/injection-guard";
 import { createNamespaceGuard } from "../components/kubernetes/namespace-guard";
 import { createTokenPreflight } from "../components/kubernetes/token-guard";
 import { releaseLockAfter } from "../components/lifecycle";
@@ -105,6 +106,7 @@ function listPreflights(
   return [
     ...inEveryOperation,
     settings.agents?.platform === "kubernetes" ? createCachePreflight(settings) : undefined,
+    cluster && createInjectionPreflight(cluster),
     cluster && createControllerPreflight(cluster),
     namespaces,
     cluster && createTokenPreflight(cluster),

@@ -82,6 +82,7 @@ const table = {
     ],
   },
   "system/doctor-kubernetes": { tier: "ci", needs: ["kubernetes"] },
+  "system/injection": { tier: "ci", needs: ["kubernetes"] },
   "system/site": { tier: "full", needs: ["chromium"] },
   "system/kube-servers": { tier: "full", needs: ["kubernetes"] },
   "system/machine-mirror": { tier: "full", needs: ["machines"] },

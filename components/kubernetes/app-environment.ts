@@ -9,6 +9,7 @@ import {
   Variables,
 } from "../../lib/apps/spring-environment";
 import { agentEndpoint, AppEndpoint, cacheEndpoint } from "../../lib/apps/endpoint";
+import { accessConfigMapSuffix } from "../../lib/apps/object-names";
 import { readinessGate } from "../../lib/controller/runtime/config";
 import { buildLabels } from "../../lib/kubernetes/labels";
 import type { Settings } from "../../settings";
@@ -129,7 +130,7 @@ export function listAccessConfigMaps(settings: Settings, scope: Scope): AccessCo
   const own = apps.flatMap(({ namespace, ...app }): AccessConfigMap[] => {
     if (namespace === undefined) return [];
 
-    const names = { resourceName: `${scope.name}-app-access-${app.name}`, name: `${app.name}-consul-access` };
+    const names = { resourceName: `${scope.name}-app-access-${app.name}`, name: app.name + accessConfigMapSuffix };
     return [{ ...names, namespace, data: buildData(app), addedFor: setsSpringDiscovery ? undefined : app.name }];
   });
 

@@ -1,4 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
+import { connectToApi, KubernetesApi } from "../../lib/kubernetes/api";
 import { ClusterFingerprint, getClusterIdentifier } from "../../lib/kubernetes/cluster-identity";
 import { ClusterState, getName, listStored, readInput, StoredResource } from "../../lib/update/guards/state";
 import { getProviderName } from "../../lib/update/resource-names";
@@ -16,6 +17,12 @@ const kubeconfigTimeoutMs = 30_000;
 /** @returns undefined if the kubeconfig is not known in time for a preflight */
 export function waitForFingerprint({ fingerprint }: ClusterAccess): Promise<ClusterFingerprint | undefined> {
   return withTimeout(resolveIfKnown(fingerprint), kubeconfigTimeoutMs, undefined);
+}
+
+/** @throws if the kubeconfig is not known in time for a preflight */
+export async function connectForPreflight(cluster: ClusterAccess): Promise<KubernetesApi> {
+  if ((await waitForFingerprint(cluster)) === undefined) throw new Error("the kubeconfig is not known yet");
+  return connectToApi(await cluster.getKubectlOptions());
 }
 
 /** Rejects a move of server pods to another Kubernetes cluster. Agents may move, because they hold no data. */

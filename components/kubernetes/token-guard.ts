@@ -1,7 +1,6 @@
 // A pod reads its token only when it starts. Once that token is revoked, the pod stays ready, but its heartbeats are
 // denied, and its service leaves discovery.
 import { formatNames } from "../../lib/consul/migration/legacy-nodes";
-import { connectToApi } from "../../lib/kubernetes/api";
 import { listTokenUsers, SecretReference } from "../../lib/kubernetes/secret-users";
 import { findRevocation, readDeployedTokens, Revocation } from "../../lib/update/guards/app-tokens";
 import { ClusterState } from "../../lib/update/guards/state";
@@ -11,7 +10,7 @@ import { Settings } from "../../settings";
 import { createLog, isUpdating } from "../lifecycle";
 import type { Preflight } from "../update-guard";
 import type { ClusterAccess } from "./cluster";
-import { waitForFingerprint } from "./cluster-guard";
+import { connectForPreflight } from "./cluster-guard";
 
 type App = NonNullable<Settings["apps"]>[number];
 
@@ -87,9 +86,7 @@ async function listAffectedPods(
   secret: SecretReference,
   { previous, current }: Revocation,
 ): Promise<string[]> {
-  if ((await waitForFingerprint(cluster)) === undefined) throw new Error("the kubeconfig is not known yet");
-
-  const users = await listTokenUsers(await connectToApi(await cluster.getKubectlOptions()), secret);
+  const users = await listTokenUsers(await connectForPreflight(cluster), secret);
   return users
     .filter(({ hasPrevious, hasCurrent }) => (previous && hasPrevious) || (current && hasCurrent))
     .map(({ name }) => name);

@@ -1,5 +1,6 @@
 // Names that the components give to resources, and that commands look for. Changing one replaces the resource.
 
+import { tokenSecretSuffix } from "../apps/object-names";
 import { serverStatefulSetName } from "../pod/pod";
 
 /** The prefix of all resource names, unless the cluster is a `ConsulCluster` with a name of its own. */
@@ -62,7 +63,7 @@ export function parseTokenHolder(access: string, resourceName: string): string |
 
 /** The Kubernetes Secret that holds an application's token. */
 export function getAppSecretName(app: string): string {
-  return `${app}-consul-token`;
+  return app + tokenSecretSuffix;
 }
 
 export function getEcsResourceNames(cluster = defaultClusterName) {

@@ -162,6 +162,7 @@ export interface ConsulClusterArgs {
       | "snapshot-volume"
       | "controller"
       | "app-tokens"
+      | "injection"
     )[];
   };
   /**
@@ -849,6 +850,19 @@ export interface ConsulClusterArgs {
       }[];
     };
     /**
+     * Connects each pod that has the label `consul-alicloud/app`. See docs/reference/injection.md.
+     */
+    injection?: {
+      /**
+       * Creates the admission policies once `apps` has a namespace. Needs Kubernetes 1.36. Default: false.
+       */
+      enabled?: boolean;
+      /**
+       * Version of the MutatingAdmissionPolicy API. `v1beta1` is for Kubernetes 1.34 and 1.35 with that API on. Default: "v1".
+       */
+      apiVersion?: "v1" | "v1beta1";
+    };
+    /**
      * Labels to add to agent pods, merged with those set in `cluster`.
      */
     podLabels?: {
@@ -963,7 +977,7 @@ export interface ConsulClusterArgs {
      */
     springDiscovery?: "heartbeat" | "http-check" | "none";
     /**
-     * How long a terminating pod keeps serving after the controller has hidden it, in the `controller` field of the `apps` output. Must exceed the time for which its callers cache a lookup. Default: 10.
+     * How long a terminating pod keeps serving after the controller has hidden it, for the label and the `apps` output. Must exceed the time for which its callers cache a lookup. Default: 10.
      */
     drainSeconds?: number;
     /**

@@ -1,5 +1,6 @@
 // The API server is real. The fake provider creates nothing in it, so only a guard can fail these updates.
 import { describeControllerGuard } from "./kubernetes-guards/controller";
+import { describeInjectionGuard } from "./kubernetes-guards/injection";
 import { describeNamespaceGuard } from "./kubernetes-guards/namespaces";
 import { useGuardedStack } from "./kubernetes-guards/stack";
 import { describeTokenGuard } from "./kubernetes-guards/tokens";
@@ -11,5 +12,6 @@ describe("the guards that query Kubernetes", function () {
   // The first part starts with an earlier release.
   describeNamespaceGuard(stack);
   describeTokenGuard(stack);
+  describeInjectionGuard(stack);
   describeControllerGuard(stack);
 });

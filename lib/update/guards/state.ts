@@ -36,6 +36,7 @@ const componentSuffixes: Readonly<Record<string, string>> = {
   "consul:index:ClusterDns": "-dns",
   "consul:index:Controller": "-controller",
   "consul:index:EcsServers": "",
+  "consul:index:Injection": "-injection",
   "consul:index:KubernetesAgents": "-agent",
   "consul:index:KubernetesServers": "-server",
   "consul:index:LoginReviewer": "-login-reviewer",

@@ -66,7 +66,8 @@ export async function startControlPlane(
     `--service-cluster-ip-range=${serviceCidr}`,
     "--kubelet-preferred-address-types=InternalIP",
     // etcd 3.4 is too old for WatchList.
-    "--feature-gates=WatchList=false",
+    "--feature-gates=WatchList=false,MutatingAdmissionPolicy=true",
+    "--runtime-config=admissionregistration.k8s.io/v1beta1=true",
   ];
   const startApiServer = async (): Promise<ChildProcess> => {
     const child = await start("kube-apiserver", apiServerArgs);

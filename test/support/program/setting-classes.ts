@@ -56,6 +56,8 @@ export const guardedElsewhere: Readonly<Record<string, string>> = {
   "servers.nodes[].systemDiskEncrypted": "test/program/system-disk-encryption.test.ts",
   "agents.cache.enabled": "test/engine/node-cache.test.ts",
   "agents.controller.enabled": "test/engine/kubernetes-guards.test.ts",
+  "agents.injection.enabled": "test/engine/kubernetes-guards.test.ts",
+  "agents.injection.apiVersion": "test/engine/kubernetes-guards.test.ts",
   // It can change only together with servers.platform.
   "agents.platform": "test/engine/hand-over.test.ts",
   contents: "test/local/contents-model.test.ts",

@@ -177,7 +177,8 @@ async function startIn(
     "--anonymous-auth=false",
     `--egress-selector-config-file=${file("egress.json")}`,
     // etcd 3.4, which Debian and conda-forge have, is too old for WatchList, and kwok's watches do not fall back by themselves.
-    "--feature-gates=WatchList=false",
+    "--feature-gates=WatchList=false,MutatingAdmissionPolicy=true",
+    "--runtime-config=admissionregistration.k8s.io/v1beta1=true",
   ]);
 
   const config = new k8s.KubeConfig();

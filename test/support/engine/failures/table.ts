@@ -104,6 +104,7 @@ export const failures: Readonly<Record<string, Failure>> = {
   "the preflight of the instances": inPreflight("components/ecs/preflight.ts", "servers"),
   "the preflight of the cache": inPreflight("components/kubernetes/cache-guard.ts", "cache"),
   "the preflight of the controller": inPreflight("components/kubernetes/controller-guard.ts", "controller"),
+  "the preflight of injection": inPreflight("components/kubernetes/injection-guard.ts", "injection"),
   "the preflight of app tokens": inPreflight("components/kubernetes/token-guard.ts", "token orders"),
   "the preflight of the cluster": onPods(inPreflight("components/kubernetes/cluster-guard.ts", "cluster")),
   "the preflight of server pods": onPods(inPreflight("components/kubernetes/rollout.ts", "servers")),

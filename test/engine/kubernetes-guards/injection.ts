@@ -1,0 +1,78 @@
+import { doesNotMatch, match } from "assert/strict";
+import { expectRejection } from "../../support/engine/rejection";
+import { itInFullRun } from "../../support/runner/scope";
+import { applyInjection } from "../../support/system/injection";
+import { GuardedStack } from "./stack";
+
+const controller = { enabled: true };
+const injection = { enabled: true, apiVersion: "v1beta1" };
+const orders = { name: "orders", namespace: "shop", services: ["orders"] };
+const edge = { name: "edge", namespace: "web", services: ["edge"] };
+const apps = [orders, edge];
+
+const pod = {
+  apiVersion: "v1",
+  kind: "Pod",
+  metadata: { namespace: "shop", name: "labelled", labels: { "consul-alicloud/app": "orders" } },
+  spec: { containers: [{ name: "app", image: "example:1" }] },
+};
+
+export function describeInjectionGuard(stack: GuardedStack): void {
+  const { configure, deploy, whileUnreachable } = stack;
+
+  describe("injection", () => {
+    before(async () => {
+      await deploy({ agents: { controller, injection }, apps });
+      await applyInjection(stack.kube, [{ ...orders, drainSeconds: 10 }]);
+      await stack.kube.apply([pod]);
+    });
+
+    after(() => stack.kube.objects.delete(pod));
+
+    it("is rejected before the first change if the cluster lacks its API", async () => {
+      configure({ agents: { controller, injection: { enabled: true } }, apps, raftMultiplier: 2 });
+
+      const error = /does not serve MutatingAdmissionPolicy in admissionregistration.k8s.io\/v1\. Set/;
+      await expectRejection(stack.project, error, { inPreview: false });
+    });
+
+    it("cannot be removed while a pod has the label", async () => {
+      configure({ agents: { controller }, apps, raftMultiplier: 2 });
+
+      await expectRejection(
+        stack.project,
+        /policy for shop\/orders, web\/edge, but .*: shop\/labelled\. First redeploy/,
+      );
+    });
+
+    itInFullRun("cannot lose that pod's application", async () => {
+      for (const changed of [[], [{ ...orders, name: "renamed" }], [{ ...orders, namespace: "web" }]]) {
+        configure({ agents: { controller, injection }, apps: [edge, ...changed] });
+        await expectRejection(stack.project, /policy for shop\/orders, but .*: shop\/labelled\./);
+      }
+    });
+
+    it("can lose another application, and the controller whose gate it has added", async () => {
+      const output = await deploy({ agents: { injection }, apps: [orders] });
+
+      match(output, /delete the pods that still wait for it: shop\/labelled/);
+    });
+
+    itInFullRun("keeps its objects when the API version changes, and then blocks no other update", async () => {
+      const settings = { agents: { injection: { enabled: true } }, apps: [orders] };
+      await whileUnreachable(async () => {
+        const output = await deploy(settings);
+        match(output, /warning: cannot check that the cluster supports consul:agents.injection/);
+        doesNotMatch(output, /AdmissionPolicy.* (created|deleted|replaced)/);
+      });
+
+      match(await deploy({ ...settings, raftMultiplier: 2 }), /warning: the cluster does not serve/);
+    });
+
+    itInFullRun("can be removed if that is allowed", async () => {
+      await deploy({ apps: [orders], gate: { allowDeletion: ["injection"] } });
+
+      doesNotMatch(await stack.project.expectSuccess("pulumi stack export"), /AdmissionPolicy/);
+    });
+  });
+}

@@ -1,0 +1,244 @@
+// The admission policies on a real API server. Most pods are dry runs. Their twins go to a namespace without the policies.
+import type { V1Container, V1ObjectMeta, V1PodSpec, V1ValidatingAdmissionPolicy } from "@kubernetes/client-node";
+import { deepEqual, equal, match, ok, rejects } from "assert/strict";
+import fc from "fast-check";
+import { tokenEnvironment } from "../../components/kubernetes/app-access";
+import { buildControllerFields, buildFieldRefEnvVar } from "../../components/kubernetes/app-environment";
+import { findInjectionApiProblem, getPolicyName } from "../../lib/apps/injection";
+import { connectToApi, KubernetesApi } from "../../lib/kubernetes/api";
+import { useCleanups } from "../support/runner/cleanup";
+import { isFullRun } from "../support/runner/scope";
+import { findToolOrSkip } from "../support/runner/tools";
+import { applyInjection } from "../support/system/injection";
+import { Kube, startControlPlane } from "../support/system/kube";
+import { generatePod, TestPod } from "../support/system/generated-pods";
+
+const apps = [
+  { name: "orders", namespace: "shop", drainSeconds: 10 },
+  { name: "slow", namespace: "shop", drainSeconds: 600 },
+  { name: "reports", namespace: "shop", drainSeconds: undefined },
+  { name: "edge", namespace: "web", drainSeconds: 10 },
+] as const;
+
+const orders = { "consul-alicloud/app": "orders" };
+const container = (name: string, fields: Partial<V1Container> = {}) => ({ name, image: "example:1", ...fields });
+
+function buildPod(labels: V1ObjectMeta["labels"], spec: Partial<V1PodSpec> = {}, annotations = {}): TestPod {
+  return { metadata: { labels, annotations }, spec: { containers: [container("app")], ...spec } };
+}
+
+/** Fails unless `after` has every value of `before`. A list must keep its items together, and unchanged if it has grown. */
+function assertKeeps(before: unknown, after: unknown, path = ""): void {
+  if (typeof before !== "object" || before === null) return equal(after, before, path);
+
+  if (Array.isArray(before) && Array.isArray(after) && after.length > before.length) {
+    // Of two variables with the same name, the last one wins.
+    const own = path.endsWith("readinessGates") ? after.slice(0, before.length) : after.slice(-before.length);
+    return deepEqual(own, before, path);
+  }
+  for (const [key, value] of Object.entries(before)) {
+    assertKeeps(value, (after as Record<string, unknown> | undefined)?.[key], `${path}/${key}`);
+  }
+}
+
+function listConnected({ spec }: TestPod, app = "orders"): V1Container[] {
+  return spec.containers.filter(({ envFrom }) =>
+    envFrom?.some(({ configMapRef, prefix }) => configMapRef?.name === `${app}-consul-access` && !prefix),
+  );
+}
+
+function sumSleeps({ spec }: TestPod): number {
+  return spec.containers.reduce((sum, { lifecycle }) => sum + (lifecycle?.preStop?.sleep?.seconds ?? 0), 0);
+}
+
+describe("the label consul-alicloud/app", function () {
+  const defer = useCleanups();
+  let kube: Kube;
+  let api: KubernetesApi;
+
+  async function admit(pod: TestPod, namespace = "shop"): Promise<TestPod> {
+    // The volume of the service account's token would have a random name.
+    const { body } = await api("POST", `/api/v1/namespaces/${namespace}/pods?dryRun=All&fieldValidation=Strict`, {
+      metadata: { name: "pod", ...pod.metadata },
+      spec: { automountServiceAccountToken: false, ...pod.spec },
+    });
+    const { metadata, spec } = JSON.parse(body) as TestPod;
+    return { metadata: { labels: metadata.labels ?? {}, annotations: metadata.annotations ?? {} }, spec };
+  }
+
+  const admitTwin = (pod: TestPod): Promise<TestPod> => admit(pod, "default");
+
+  before(async function () {
+    await findToolOrSkip(this, "kube-apiserver");
+    kube = await startControlPlane();
+    defer(() => kube.stop());
+    api = await connectToApi({ kubeconfig: kube.kubeconfigFile });
+
+    await kube.apply(["shop", "web"].map((name) => ({ apiVersion: "v1", kind: "Namespace", metadata: { name } })));
+    await applyInjection(kube, apps);
+  });
+
+  it("gives a pod what the complete manifest has", async () => {
+    const fields = buildControllerFields(10);
+    const env = [
+      buildFieldRefEnvVar("POD_IP", "status.podIP"),
+      ...tokenEnvironment({ secretName: "orders-consul-token", key: "token" }),
+    ];
+    const envFrom = [{ configMapRef: { name: "orders-consul-access" } }];
+    const complete = buildPod(orders, {
+      ...fields.pod,
+      containers: [container("app", { env, envFrom, ...fields.container })],
+    });
+
+    deepEqual((await admit(buildPod(orders))).spec, (await admitTwin(complete)).spec);
+    deepEqual(await admit(complete), await admitTwin(complete));
+  });
+
+  it("only adds, is idempotent, and rejects no valid pod of a listed application", async () => {
+    const property = fc.asyncProperty(generatePod(["orders", "slow", "reports"]), async (pod) => {
+      const twin = await admitTwin(pod);
+      const once = await admit(pod);
+
+      // The application keeps its own time to shut down.
+      const { terminationGracePeriodSeconds: grace = 0, ...ownSpec } = twin.spec;
+      const addedSleep = sumSleeps(once) - sumSleeps(twin);
+      equal(once.spec.terminationGracePeriodSeconds, grace > 86_400 ? grace : grace + addedSleep);
+      assertKeeps({ ...twin, spec: ownSpec }, once);
+
+      const hasToken = ({ env = [] }: V1Container): boolean => env.some(({ name }) => name === "CONSUL_HTTP_TOKEN");
+      ok(listConnected(once, pod.metadata.labels?.["consul-alicloud/app"]).some(hasToken));
+      deepEqual(once.spec.initContainers, twin.spec.initContainers);
+
+      deepEqual(await admit(once), once);
+    });
+    await fc.assert(property, { seed: 1, numRuns: isFullRun ? 1000 : 100 });
+  });
+
+  it("evaluates nothing for a pod without the label, or in another namespace", async () => {
+    const countEvaluations = async () =>
+      (await api("GET", "/metrics")).body.match(/^.*admission_policy_check_total{.*/gm);
+    const before = await countEvaluations();
+    ok(before);
+
+    const unlabelled = buildPod({ "consul-alicloud/role": "invalid" });
+    const { spec } = await admit(unlabelled);
+    deepEqual((await admit(buildPod(orders), "default")).spec, spec);
+    deepEqual((await admit(buildPod({ "consul-alicloud/app": "unknown" }), "default")).spec, spec);
+
+    equal(spec.containers[0]?.env, undefined);
+    deepEqual(await countEvaluations(), before);
+  });
+
+  it("lets an existing pod get any label", async () => {
+    const { spec } = buildPod({});
+    await api("POST", "/api/v1/namespaces/shop/pods", { metadata: { name: "old" }, spec });
+
+    for (const app of ["orders", "unknown"]) {
+      const metadata = { labels: { "consul-alicloud/app": app } };
+      const { body } = await api("PATCH", "/api/v1/namespaces/shop/pods/old", { metadata });
+      deepEqual(listConnected(JSON.parse(body) as TestPod), []);
+    }
+  });
+
+  const drains = {
+    "follows drainSeconds": [buildPod({ "consul-alicloud/app": "slow" }), { gates: 1, sleep: 600, grace: 630 }],
+    "adds the sleep to a short grace period": [
+      buildPod(orders, { terminationGracePeriodSeconds: 5 }),
+      { gates: 1, sleep: 10, grace: 15 },
+    ],
+    "adds no sleep without a grace period": [
+      buildPod(orders, { terminationGracePeriodSeconds: 0 }),
+      { gates: 1, sleep: 0, grace: 0 },
+    ],
+    "adds no gate if the application is not followed": [
+      buildPod({ "consul-alicloud/app": "reports" }),
+      { gates: 0, sleep: 0, grace: 30 },
+    ],
+    "adds no gate to a worker": [
+      buildPod({ ...orders, "consul-alicloud/role": "worker" }),
+      { gates: 0, sleep: 0, grace: 30 },
+    ],
+    "adds no gate to a Job's pod": [
+      buildPod(orders, { restartPolicy: "OnFailure" }),
+      { gates: 0, sleep: 0, grace: 30 },
+    ],
+  } as const;
+  for (const [title, [pod, expected]] of Object.entries(drains)) {
+    it(title, async () => {
+      const admitted = await admit(pod);
+      const { readinessGates = [], terminationGracePeriodSeconds: grace } = admitted.spec;
+
+      deepEqual({ gates: readinessGates.length, sleep: sumSleeps(admitted), grace }, expected);
+    });
+  }
+
+  it("selects the container by the label, the token, kubectl's annotation and its position, in that order", async () => {
+    const env = tokenEnvironment({ secretName: "orders-consul-token", key: "token" });
+    const plain = ["first", "default", "chosen"].map((name) => container(name));
+    const all = [...plain, container("holder", { env })];
+    const annotate = (name: string) => ({ "kubectl.kubernetes.io/default-container": name });
+
+    const pods = await Promise.all([
+      admit(buildPod({ ...orders, "consul-alicloud/container": "chosen" }, { containers: all }, annotate("default"))),
+      admit(buildPod(orders, { containers: all }, annotate("default"))),
+      admit(buildPod(orders, { containers: plain }, annotate("default"))),
+      admit(buildPod(orders, { containers: plain }, annotate("missing"))),
+    ]);
+
+    deepEqual(
+      pods.flatMap((pod) => listConnected(pod).map(({ name }) => name)),
+      ["chosen", "holder", "default", "first"],
+    );
+  });
+
+  it("names the valid values of a wrong label", async () => {
+    for (const app of ["ordres", "Orders", "edge", ""]) {
+      const error = `app=${app} names no application in the namespace shop. .* these: orders, reports, slow$`;
+      await rejects(admit(buildPod({ "consul-alicloud/app": app })), new RegExp(error));
+    }
+    await rejects(admit(buildPod({ ...orders, "consul-alicloud/container": "x" })), /=x names no container .*: app$/);
+    await rejects(admit(buildPod({ ...orders, "consul-alicloud/role": "job" })), /role must be worker/);
+  });
+
+  it("leaves an invalid pod to the API server's own error", async () => {
+    for (const containers of [[], undefined]) {
+      await rejects(admit(buildPod(orders, { containers })), /spec.containers: Required value/);
+    }
+    await rejects(admit(buildPod(orders, { containers: [container("")] })), /containers\[0\].name: Required value/);
+  });
+
+  it("leaves a static pod alone", async () => {
+    const pod = buildPod(orders, { nodeName: "node" }, { "kubernetes.io/config.mirror": "hash" });
+
+    deepEqual(await admit(pod), await admitTwin(pod));
+  });
+
+  it("passes the API server's type check", async () => {
+    const typeChecking = await kube.waitFor("the policy is checked", async () => {
+      const path = `/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies/${getPolicyName("consul")}`;
+      const { status } = JSON.parse((await api("GET", path)).body) as V1ValidatingAdmissionPolicy;
+      ok(status?.typeChecking);
+      return status.typeChecking;
+    });
+
+    deepEqual(typeChecking, {});
+  });
+
+  it("names the version of the API that the cluster serves", async () => {
+    equal(await findInjectionApiProblem(api, "v1beta1"), undefined);
+    match((await findInjectionApiProblem(api, "v1")) ?? "", /Set consul:agents.injection.apiVersion to v1beta1$/);
+  });
+
+  it("stays within CEL's limits with 1,000 applications, and a pod with 5,000 variables", async () => {
+    const buildApp = (i: number) => ({ name: `${i}`.padStart(63, "a"), namespace: "shop", drainSeconds: 600 });
+    await applyInjection(kube, [buildApp(1000), ...apps, ...Array.from({ length: 999 }, (_, i) => buildApp(i))]);
+    const env = Array.from({ length: 1000 }, (_, i) => ({ name: `VARIABLE_${i}`, value: "a" }));
+    const containers = ["a", "b", "c", "d", "e"].map((name) => container(name, { env }));
+
+    equal(listConnected(await admit(buildPod(orders, { containers }))).length, 1);
+    await rejects(
+      admit(buildPod({ "consul-alicloud/app": "x" })),
+      /names no application .* one of those listed there$/,
+    );
+  });
+});
