@@ -39,6 +39,6 @@ export async function checkCacheRemoval(
   throw new Error(
     `this update would remove the node-local cache while applications are configured to use its port ${cachePort}. ` +
       "First set consul:agents.cache to { enabled: true, advertise: false }, run `pulumi up`, and redeploy the " +
-      `applications (${formatDocsPath("operations/applications.md#disable-the-cache")})`,
+      `applications (${formatDocsPath("reference/cache.md#disable-the-cache")})`,
   );
 }

@@ -10,7 +10,7 @@ import { programDir } from "../../cli/project/paths";
 import { isUserPath } from "../user-folders";
 import { isLiveLink, removeDeadLinks } from "./dead-links";
 import { languages, picturesDir, resolveLink, toPagePath } from "./links";
-import { formatRedirect, movedPages } from "./moved-pages";
+import { findMovedPage, formatRedirect, movedPages } from "./moved-pages";
 import { isSearchable } from "./search";
 import { serve } from "./serve";
 import { findEnglishSource, japaneseReadme } from "./translated-pages";
@@ -36,7 +36,8 @@ export function listSiteDocuments(): string[] {
   const readmes = Object.values(languages).map(({ readme }) => readme);
   const docs = readdirSync(join(programDir, "docs"), { recursive: true, encoding: "utf8" })
     .map((name) => `docs/${name}`)
-    .filter((name) => name.endsWith(".md") && !isUserPath(name) && !isOrphaned(name));
+    .filter((name) => name.endsWith(".md") && !isUserPath(name) && !isOrphaned(name))
+    .filter((name) => findMovedPage(name) === undefined);
 
   return [...readmes, japaneseReadme, ...docs].sort();
 }

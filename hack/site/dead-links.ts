@@ -7,6 +7,15 @@ export function listRelativeLinks(text: string): string[] {
   return [...text.matchAll(/\]\(([^):]+)\)/g)].map(([, link = ""]) => link);
 }
 
+/** Returns the anchors of a page's headings, and those that `<a id>` keeps for sections that were moved or renamed. */
+export function listAnchors(text: string): string[] {
+  const prose = text.replace(/^ *```[\s\S]*?^ *```/gm, "");
+  const headings = [...prose.matchAll(/^#+ (.*)$/gm)].map(([, heading = ""]) => slugifyHeading(heading));
+  const kept = [...prose.matchAll(/<a id="([^"]+)">/g)].map(([, id = ""]) => id);
+
+  return [...headings, ...kept];
+}
+
 /** Whether a relative link's file and heading exist. @param page the absolute path of the page that has the link */
 export function isLiveLink(page: string, link: string): boolean {
   const [path = "", anchor] = link.split("#");
@@ -14,8 +23,7 @@ export function isLiveLink(page: string, link: string): boolean {
   if (!existsSync(file)) return false;
   if (anchor === undefined) return true;
 
-  const headings = [...readFileSync(file, "utf8").matchAll(/^#+ (.*)$/gm)];
-  return headings.some(([, heading = ""]) => slugifyHeading(heading) === anchor);
+  return listAnchors(readFileSync(file, "utf8")).includes(anchor);
 }
 
 /** Replaces each relative link that `isLive` rejects with its text. */

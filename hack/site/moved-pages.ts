@@ -23,7 +23,7 @@ export const movedPages: Readonly<Record<string, string>> = {
   glossary: "reference/glossary.md",
   "how-it-works": "reference/architecture.md",
   "in-cluster": "operations/kubernetes-servers.md",
-  init: "operations/deploy.md",
+  init: "tutorials/first-deployment.md",
   library: "operations/library.md",
   logs: "operations/logs.md",
   machines: "operations/vm-agents.md",
@@ -36,16 +36,17 @@ export const movedPages: Readonly<Record<string, string>> = {
   "operations/adopt": "operations/migration.md",
   "operations/cache": "reference/cache.md",
   "operations/change-settings": "operations/change-and-upgrade.md",
+  "operations/deploy": "tutorials/first-deployment.md",
   "operations/discovery": "operations/applications.md",
   "operations/doctor": "reference/checks.md",
   "operations/environments": "operations/pipelines.md",
-  "operations/init": "operations/deploy.md",
+  "operations/init": "tutorials/first-deployment.md",
   "operations/migration-snapshot": "operations/migration.md",
   "operations/pull-requests": "operations/pipelines.md",
-  "operations/shared-cluster": "operations/deploy.md",
+  "operations/shared-cluster": "tutorials/first-deployment.md",
   "operations/ui": "operations/exec.md",
   "operations/upgrade": "operations/change-and-upgrade.md",
-  "operations/verify": "operations/deploy.md",
+  "operations/verify": "tutorials/first-deployment.md",
   origins: "contributing/test-coverage.md",
   outputs: "reference/outputs.md",
   "reference/assumptions/cloud": "contributing/assumptions/cloud.md",
@@ -64,13 +65,21 @@ export const movedPages: Readonly<Record<string, string>> = {
   security: "reference/security.md",
   servers: "operations/servers.md",
   settings: "reference/settings.md",
-  "shared-cluster": "operations/deploy.md",
+  "shared-cluster": "tutorials/first-deployment.md",
   tried: "contributing/test-coverage.md",
   troubleshooting: "runbooks/troubleshooting.md",
   "two-stacks": "operations/two-stacks.md",
   upgrade: "operations/change-and-upgrade.md",
-  verify: "operations/deploy.md",
+  verify: "tutorials/first-deployment.md",
 };
+
+/** Returns where a file of docs/ has moved, in the same language. A file that is left there only links to that page. */
+export function findMovedPage(file: string): string | undefined {
+  const [, folder = "", name = ""] = /^(docs\/(?:zh\/)?)(.+)\.md$/.exec(file) ?? [];
+  const target = movedPages[name];
+
+  return target === undefined ? undefined : folder + target;
+}
 
 /** Returns a page that forwards to `url`. Static hosts cannot redirect. */
 export function formatRedirect(url: string): string {

@@ -22,7 +22,7 @@ export async function checkConsulNamespace({ api, cluster, objects }: Kubernetes
   return [
     fail(
       `the stack would create the namespace ${namespace}, but it exists and is not managed by Pulumi`,
-      `Set consul:cluster.createNamespace to false (${formatDocsPath("operations/deploy.md#share-a-kubernetes-cluster")}), or choose another consul:cluster.namespace`,
+      `Set consul:cluster.createNamespace to false (${formatDocsPath("tutorials/first-deployment.md#share-a-kubernetes-cluster")}), or choose another consul:cluster.namespace`,
     ),
   ];
 }

@@ -7,7 +7,7 @@ Finds the VPC, vSwitches in three zones, free addresses, an image and an instanc
 Pulumi.<stack>.yaml, and runs \`pulumi stack init\`. In an empty directory, it also creates the Pulumi project.
 
 Changes nothing in Alibaba Cloud, and never overwrites a file. In a terminal, it asks for what is missing. See \
-${formatDocsPath("operations/deploy.md")}.`;
+${formatDocsPath("reference/init.md")}.`;
 
 const examples = formatExamples(
   [

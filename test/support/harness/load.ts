@@ -134,7 +134,7 @@ export class LoadGenerator {
 const maxLookupRetries = 6;
 
 /**
- * Looks up a service with the retries that docs/operations/applications.md recommends for HTTP lookups.
+ * Looks up a service over HTTP, with retries.
  *
  * The agent tries a different server on each retry, so a lookup succeeds even with two of three servers down.
  * An empty result is retried too, because a server that has just started briefly has an empty catalog.
