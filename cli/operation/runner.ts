@@ -158,7 +158,8 @@ async function takeLock({ operation, interrupted }: Run, lock: OperationLock): P
 }
 
 function assertUnchanged(confirmed: Plan, current: Plan): void {
-  const identify = (plan: Plan): string => plan.fingerprint ?? formatPlan(plan);
+  const identify = ({ fingerprint, title, steps }: Plan): string =>
+    fingerprint ?? JSON.stringify([title, steps.map((step) => [step.title, step.actions])]);
   if (identify(confirmed) === identify(current)) return;
 
   throw new UsageError(
@@ -205,7 +206,7 @@ function createReport({ title, steps, conclusion }: Plan, status: PlanStatus, st
     ok: exitCode === 0,
     status,
     title,
-    steps: steps.map(({ title, actions }) => ({ title, actions })),
+    steps: steps.map(({ title, actions, warnings }) => ({ title, actions, warnings })),
     message,
     seconds: Math.round((Date.now() - startedAt) / 1000),
   };

@@ -6,6 +6,8 @@ export interface Step {
   readonly title: string;
   /** What the step changes, one line each. */
   readonly actions: readonly string[];
+  /** What it leaves to the user. These may change after the confirmation, as they do whenever a Job starts. */
+  readonly warnings?: readonly string[];
   /** @param interrupted aborts on Ctrl-C, and if the lock is lost. The step must then stop waiting and changing. */
   run(interrupted: AbortSignal, lock: OperationLock): Promise<void>;
 }
@@ -25,7 +27,7 @@ export interface Plan {
   readonly steps: readonly Step[];
   /** Shown when all steps have succeeded. */
   readonly conclusion: string;
-  /** What must be the same when the plan is computed again under the lock. Default: the title and the steps' text. */
+  /** What must be the same when the plan is computed again under the lock. Default: the titles and the actions. */
   readonly fingerprint?: string;
   /**
    * For a command with its own output. The runner then announces no steps, and passes their errors on unchanged.
@@ -43,6 +45,7 @@ export function formatPlan({ title, steps }: Plan): string {
   const lines = steps.flatMap((step, index) => [
     `  ${index + 1}. ${step.title}`,
     ...step.actions.map((action) => `       ${action}`),
+    ...(step.warnings ?? []).map((warning) => `       warning: ${warning}`),
   ]);
   return [title, ...lines, ""].join("\n");
 }

@@ -26,8 +26,15 @@ export interface ObjectMeta {
   readonly deletionTimestamp?: string;
   readonly labels?: Readonly<Record<string, string>>;
   readonly annotations?: Readonly<Record<string, string>>;
-  readonly ownerReferences?: readonly { readonly kind: string; readonly name: string }[];
+  readonly ownerReferences?: readonly OwnerReference[];
   readonly managedFields?: readonly { readonly manager?: string; readonly time?: string; readonly fieldsV1?: object }[];
+}
+
+interface OwnerReference {
+  readonly apiVersion: string;
+  readonly kind: string;
+  readonly name: string;
+  readonly controller?: boolean;
 }
 
 export interface PodSpec {
@@ -96,15 +103,24 @@ interface ContainerStatus {
   };
 }
 
-export function findCondition(conditions: readonly Condition[] | undefined, type: string): Condition | undefined {
+export function findCondition<T extends Pick<Condition, "type">>(
+  conditions: readonly T[] | undefined,
+  type: string,
+): T | undefined {
   return conditions?.find((condition) => condition.type === type);
 }
 
-/** A terminating pod keeps its Ready condition for a while, but does not count. */
-export function isPodReady({ metadata, status }: Pod): boolean {
-  return metadata.deletionTimestamp === undefined && findCondition(status.conditions, "Ready")?.status === "True";
+/** The client library's V1Pod fits this too. */
+interface PodState {
+  readonly metadata?: { readonly deletionTimestamp?: unknown };
+  readonly status?: { readonly phase?: string; readonly conditions?: readonly Pick<Condition, "type" | "status">[] };
 }
 
-export function hasPodEnded({ status }: Partial<Pod>): boolean {
+/** A terminating pod keeps its Ready condition for a while, but does not count. */
+export function isPodReady({ metadata, status }: PodState): boolean {
+  return metadata?.deletionTimestamp === undefined && findCondition(status?.conditions, "Ready")?.status === "True";
+}
+
+export function hasPodEnded({ status }: PodState): boolean {
   return status?.phase === "Succeeded" || status?.phase === "Failed";
 }

@@ -4,8 +4,10 @@
 import { deriveAccessorId } from "../consul/acl/objects";
 import { Pending, poll } from "../util/poll";
 import { hasStatus, KubernetesApi } from "./api";
-import { KubernetesObject, ObjectCache } from "./object-cache";
+import { ObjectCache } from "./object-cache";
 import { Container, findCondition, hasPodEnded, ObjectMeta, Pod, PodSpec } from "./pod";
+import { describeBlockers, planRestarts, Restart, startRestart } from "./restart";
+import { formatWorkload, getWorkload } from "./workload";
 
 export interface SecretReference {
   readonly namespace: string;
@@ -23,9 +25,6 @@ interface TokenUser {
 
 /** Changing a pod template's annotation restarts its pods. Writing the same value again does not. */
 const versionAnnotation = "consul-alicloud/token-accessor-id";
-
-/** By the kind of a pod's owner. */
-const workloadKinds = { ReplicaSet: "deployments", StatefulSet: "statefulsets", DaemonSet: "daemonsets" };
 
 /** The default progress deadline of a Deployment. */
 const stallTimeoutMs = 600_000;
@@ -47,20 +46,20 @@ export async function listTokenUsers(api: KubernetesApi, secret: SecretReference
   });
 }
 
-/** @returns names such as `deployments/orders` */
-export async function listWorkloadsUsingSecret(api: KubernetesApi, secret: SecretReference): Promise<string[]> {
-  return listOwners(api, secret.namespace, await listPodsUsingSecret(api, secret));
+export async function planSecretRestarts(api: KubernetesApi, secret: SecretReference): Promise<Restart[]> {
+  return planRestarts(api, secret.namespace, await listPodsUsingSecret(api, secret));
 }
 
 /**
  * Rolls the workloads that use a Secret, and waits until no pod is left that started with an earlier value. Does
  * nothing if there is no such pod, so it can be repeated.
+ * @param onProgress first gets a lasting line for each workload that the user has to restart
  * @throws if those pods do not go away
  */
 export async function restartSecretUsers(
   api: KubernetesApi,
   secret: SecretReference,
-  onProgress: (line: string) => void,
+  onProgress: (line: string, isTransient: boolean) => void,
   signal: AbortSignal,
 ): Promise<void> {
   const { version, changedAt } = await readTokenVersion(api, secret);
@@ -70,30 +69,39 @@ export async function restartSecretUsers(
   const listOutdatedPods = async (): Promise<Pod[]> => (await listPodsUsingSecret(api, secret)).filter(isOutdated);
 
   let outdated = await listOutdatedPods();
-  if (outdated.length === 0) return;
 
-  const patch = { spec: { template: { metadata: { annotations: { [versionAnnotation]: version } } } } };
-  for (const workload of await listOwners(api, secret.namespace, outdated)) {
-    await api("PATCH", `/apis/apps/v1/namespaces/${secret.namespace}/${workload}`, patch);
+  // Kubernetes' timestamps are whole seconds.
+  const trigger = { annotations: { [versionAnnotation]: version }, createdBefore: changedAt + 1000 };
+  const blocked = new Map<string, Restart>();
+  for (const planned of await planRestarts(api, secret.namespace, outdated)) {
+    const restart = await startRestart(api, planned, trigger);
+    if (restart.blocker !== undefined) blocked.set(formatWorkload(restart.workload), restart);
   }
+
+  const findBlocked = ({ metadata }: Pod) => blocked.get(formatWorkload(getWorkload(metadata)));
+  const listBlockers = () => describeBlockers([...new Set(outdated.flatMap((pod) => findBlocked(pod) ?? []))]);
+  // The user may restart the containers, and keep the pod.
+  const isAwaited = (pod: Pod): boolean =>
+    findBlocked(pod) === undefined || listReadTimes(pod, secret.name).some((time) => time <= changedAt);
+
+  outdated = outdated.filter(isAwaited);
+  for (const blocker of listBlockers()) onProgress(`warning: ${blocker}`, false);
 
   const checkProgress = async (): Promise<Pending | undefined> => {
     const countBefore = outdated.length;
-    outdated = await listOutdatedPods();
+    outdated = (await listOutdatedPods()).filter(isAwaited);
     if (outdated.length < countBefore) return undefined;
 
-    const names = outdated.map(({ metadata }) => metadata.name);
-    return new Pending(
-      `these pods in ${secret.namespace} still have the old token, so it stays valid: ${names.join(", ")}. ` +
-        "Check why their rollout has stalled. If they belong to a Job, or to a workload that does not roll by " +
-        "itself, delete them or wait until they finish.",
-    );
+    const names = outdated.map(({ metadata }) => metadata.name).join(", ");
+    const hint = outdated.every(findBlocked) ? "" : " Check why their rollout has stalled.";
+    const summary = `these pods in ${secret.namespace} still have the old token, so it stays valid: ${names}.${hint}`;
+    return new Pending([summary, ...listBlockers()].join("\n"));
   };
 
   // The timeout starts again whenever a pod has gone.
   while (outdated.length > 0) {
     await poll(checkProgress, { timeoutMs: stallTimeoutMs, intervalMs: pollIntervalMs, signal });
-    onProgress(`pods with the old token: ${outdated.length}`);
+    onProgress(`pods with the old token: ${outdated.length}`, true);
   }
 }
 
@@ -142,30 +150,6 @@ function wasRestartedFor({ metadata }: Pod, version: string): boolean {
 async function listPodsUsingSecret(api: KubernetesApi, { namespace, name }: SecretReference): Promise<Pod[]> {
   const pods = await new ObjectCache<Pod>(api, `/api/v1/namespaces/${namespace}/pods`).poll();
   return pods.filter((pod) => !hasPodEnded(pod) && listReaders(pod.spec, name).length > 0);
-}
-
-/** Leaves out owners that no longer exist, and those of other controllers. */
-async function listOwners(api: KubernetesApi, namespace: string, pods: readonly Pod[]): Promise<string[]> {
-  const names: string[] = [];
-
-  for (const [ownerKind, kind] of Object.entries(workloadKinds)) {
-    const owners = new Set(pods.map((pod) => findWorkloadName(pod, ownerKind)));
-    const workloads = await new ObjectCache<KubernetesObject>(
-      api,
-      `/apis/apps/v1/namespaces/${namespace}/${kind}`,
-    ).poll();
-    names.push(...workloads.flatMap(({ metadata: { name } }) => (owners.has(name) ? [`${kind}/${name}`] : [])));
-  }
-  return names;
-}
-
-/** A Deployment names its ReplicaSets after itself, so this needs no permission to read those. */
-function findWorkloadName({ metadata }: Pod, ownerKind: string): string | undefined {
-  const owner = metadata.ownerReferences?.find(({ kind }) => kind === ownerKind)?.name;
-  if (ownerKind !== "ReplicaSet") return owner;
-
-  const suffix = `-${metadata.labels?.["pod-template-hash"] ?? ""}`;
-  return owner?.endsWith(suffix) ? owner.slice(0, -suffix.length) : undefined;
 }
 
 /** When each container read the Secret. One that is waiting reads it when it starts. */

@@ -1,6 +1,8 @@
 import { formatNames } from "../../../lib/consul/migration/legacy-nodes";
 import { connectToApi } from "../../../lib/kubernetes/api";
-import { listTokenUsers, listWorkloadsUsingSecret, restartSecretUsers } from "../../../lib/kubernetes/secret-users";
+import { describeBlockers } from "../../../lib/kubernetes/restart";
+import { listTokenUsers, planSecretRestarts, restartSecretUsers } from "../../../lib/kubernetes/secret-users";
+import { formatWorkload } from "../../../lib/kubernetes/workload";
 import { getAccessName, getAppSecretName, getHolderTokenName } from "../../../lib/update/resource-names";
 import type { Deployment } from "../../deployment/deployment";
 import { showProgress } from "../../framework/output";
@@ -96,11 +98,13 @@ async function planClientSwitch(
   }
 
   const api = await connectToApi(await deployment.kubernetes());
-  const workloads = await listWorkloadsUsingSecret(api, secret);
+  const restarts = await planSecretRestarts(api, secret);
+  const possible = restarts.filter(({ blocker }) => blocker === undefined);
 
   return {
     title: `Restart the pods that use the Secret ${namespace}/${secret.name}`,
-    actions: workloads.map((workload) => `restart ${workload}`),
-    run: (signal) => restartSecretUsers(api, secret, (line) => showProgress(line, true), signal),
+    actions: possible.map(({ workload }) => `restart ${formatWorkload(workload)}`),
+    warnings: describeBlockers(restarts),
+    run: (signal) => restartSecretUsers(api, secret, showProgress, signal),
   };
 }

@@ -1,6 +1,6 @@
 import { deepEqual } from "assert/strict";
 import type { KubernetesApi } from "../../../../lib/kubernetes/api";
-import { listTokenUsers, listWorkloadsUsingSecret, restartSecretUsers } from "../../../../lib/kubernetes/secret-users";
+import { listTokenUsers, restartSecretUsers } from "../../../../lib/kubernetes/secret-users";
 
 describe("restarting the users of a Secret", () => {
   it("waits until the last pod with the old value has gone, and ignores pods that have ended", async () => {
@@ -23,36 +23,31 @@ describe("restarting the users of a Secret", () => {
     const { signal } = new AbortController();
     await restartSecretUsers(api, { namespace: "shop", name: "token" }, (line) => progress.push(line), signal);
 
-    deepEqual(progress, ["pods with the old token: 1", "pods with the old token: 0"]);
+    deepEqual(progress, [
+      "warning: cannot restart pods/orders: nothing would replace it. Recreate it",
+      "warning: cannot restart pods/other: nothing would replace it. Recreate it",
+      "pods with the old token: 1",
+      "pods with the old token: 0",
+    ]);
     deepEqual(podLists, []);
   });
 
-  it("finds workloads through their pods, although no template names the Secret", async () => {
-    const buildPod = (kind: string, name: string, secretName = "token") => ({
-      metadata: { name: `${name}-0`, labels: { "pod-template-hash": "7d9" }, ownerReferences: [{ kind, name }] },
-      spec: { containers: [{ envFrom: [{ secretRef: { name: secretName } }] }] },
-    });
-    const pods = [
-      buildPod("ReplicaSet", "orders-api-7d9"),
-      buildPod("StatefulSet", "orders"),
-      buildPod("DaemonSet", "logs", "other"),
-      buildPod("ReplicaSet", "orphan-7d9"),
-    ];
-    const workloads = ["orders", "orders-api", "logs"].map((name) => ({
-      metadata: { name },
-      spec: { template: { spec: { containers: [{}] } } },
-    }));
+  it("accepts a container that the user has restarted in place", async () => {
+    const metadata = { name: "orders", creationTimestamp: "2024-01-01T00:00:00Z" };
+    const spec = { containers: [{ name: "app", envFrom: [{ secretRef: { name: "token" } }] }] };
+    const status = { containerStatuses: [{ name: "app", state: { running: { startedAt: "2024-01-02T00:00:00Z" } } }] };
+    const api = () =>
+      Promise.resolve({ body: JSON.stringify({ metadata, items: [{ metadata, spec, status }] }), time: 0 });
 
-    const api: KubernetesApi = (_method, path) =>
-      Promise.resolve({
-        body: JSON.stringify({ metadata: {}, items: path.includes("/pods?") ? pods : workloads }),
-        time: 0,
-      });
+    const progress: string[] = [];
+    await restartSecretUsers(
+      api,
+      { namespace: "shop", name: "token" },
+      (line) => progress.push(line),
+      AbortSignal.abort(),
+    );
 
-    deepEqual(await listWorkloadsUsingSecret(api, { namespace: "shop", name: "token" }), [
-      "deployments/orders-api",
-      "statefulsets/orders",
-    ]);
+    deepEqual(progress, []);
   });
 });
 
