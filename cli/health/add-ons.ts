@@ -17,13 +17,15 @@ export function mergeHealth(results: readonly AddOnHealth[]): AddOnHealth {
   };
 }
 
+const addOnNames = { cache: "caches", controller: "controllers", injection: "admission policies" };
+
 /**
  * Checks an add-on of each stack whose agents join the servers. Never rejects.
  * @param block its key in `consul:agents`
  */
 export async function queryAgentStacks(
   servers: Deployment,
-  block: "cache" | "controller",
+  block: keyof typeof addOnNames,
   query: (deployment: Deployment) => Promise<AddOnHealth>,
 ): Promise<AddOnHealth> {
   const hasBlock = (config: Readonly<Record<string, string>>): boolean =>
@@ -38,6 +40,9 @@ export async function queryAgentStacks(
   try {
     return mergeHealth(await Promise.all((await readAgentStacks(servers, hasBlock)).map(queryStack)));
   } catch (error) {
-    return { problems: [], toDo: [`cannot check the ${block}s of agent stacks: ${(error as Error).message}`] };
+    return {
+      problems: [],
+      toDo: [`cannot check the ${addOnNames[block]} of agent stacks: ${(error as Error).message}`],
+    };
   }
 }

@@ -1,16 +1,91 @@
 // Finds application pods whose spec does not fit the stack's controller, or the lack of one. Pure.
 
-import type { V1Pod } from "@kubernetes/client-node";
+import type { V1Container, V1Pod } from "@kubernetes/client-node";
+import { injectedGateAnnotation } from "../../lib/apps/injection";
 import { listsReadinessGate, NamespaceConfig, readinessGate } from "../../lib/controller/runtime/config";
-import { canOwn, Endpoint, hasAddress, matchContainers } from "../../lib/controller/runtime/match";
+import { canOwn, matchContainers } from "../../lib/controller/runtime/match";
 import { listSecrets, summarizePod } from "../../lib/controller/runtime/pod";
 import type { ContainerObject, PodObject } from "../../lib/controller/runtime/pod-object";
 import { translateReadinessProbe } from "../../lib/controller/runtime/probe";
+import { findCondition, isPodReady } from "../../lib/kubernetes/pod";
 import { getAppSecretName } from "../../lib/update/resource-names";
 import { groupBy } from "../../lib/util/collections";
 import { formatDocsPath } from "../../lib/util/hints";
-import type { Registrations } from "./catalog";
-import { formatPod, getOwner, hasComponent, indexByAddress, isReady } from "./pods";
+import type { Instance, Registrations } from "./catalog";
+import { findInjectedApp, isWorker } from "./labelled-pods";
+import {
+  describeWorkloads,
+  formatRecreateHint,
+  hasComponent,
+  indexByAddress,
+  isTerminating,
+  listContainers,
+} from "./pods";
+
+/** An instance on one of the stack's agents, and its pod. */
+export interface RegisteredPod {
+  readonly instance: Instance;
+  readonly pod: V1Pod;
+  /** Those that may serve the instance. A sidecar's probe says nothing about the application. */
+  readonly containers: readonly ContainerObject[];
+  /** Whether the controller takes the instance for this pod's. */
+  readonly isFollowed: boolean;
+}
+
+export function listRegisteredPods({ consulNamespace, followed, instances, pods }: Registrations): RegisteredPod[] {
+  const agents = indexByAddress(
+    pods.filter((pod) => pod.metadata?.namespace === consulNamespace && hasComponent(pod, "agent")),
+  );
+  const podsByAddress = indexByAddress(pods);
+  const podsByNode = groupBy(pods, ({ status }) => status?.hostIP);
+
+  return instances.flatMap((instance) => {
+    const { nodeAddress, port } = instance;
+    const endpoint = { ...instance, address: instance.address || nodeAddress };
+    const pod =
+      endpoint.address === nodeAddress
+        ? podsByNode.get(nodeAddress)?.find((candidate) => hasHostPort(candidate, port))
+        : podsByAddress.get(endpoint.address);
+    if (pod === undefined || !agents.has(nodeAddress)) return [];
+
+    const object = pod as PodObject;
+    const config = followed.find(({ name }) => name === object.metadata.namespace);
+    const summary = summarizePod(object, config ?? guessConfig(object));
+    const names = matchContainers(summary, endpoint).containers.map(({ name }) => name);
+
+    return {
+      instance: endpoint,
+      pod,
+      containers: object.spec.containers.filter(({ name }) => names.includes(name)),
+      isFollowed: config !== undefined && summary.hostIp === nodeAddress && canOwn(summary, endpoint),
+    };
+  });
+}
+
+export function findMissingGates({ injected }: Registrations, registered: readonly RegisteredPod[]): string[] {
+  const pods = registered.flatMap(({ pod, isFollowed }) => (isFollowed ? pod : []));
+  const ungated = pods.filter((pod) => !listsReadinessGate(pod.spec) && needsGate(pod));
+
+  return describeWorkloads(ungated, (name, pod) => {
+    const fix =
+      findInjectedApp(pod, injected)?.drainSeconds === undefined
+        ? `Add the gate, with a patch if its chart has no key for it (${formatDocsPath("operations/applications.md#connect-without-the-label")})`
+        : `${formatRecreateHint(pod)}, so that its label adds the gate`;
+    return (
+      `${name} is registered, but lacks the readiness gate ${readinessGate}, so a rollout that cannot register ` +
+      `would empty its service. ${fix}`
+    );
+  });
+}
+
+function needsGate(pod: V1Pod): boolean {
+  return !isWorker(pod) && !isTerminating(pod) && !pod.spec?.containers.some(usesHooks);
+}
+
+function usesHooks({ startupProbe, livenessProbe, lifecycle }: V1Container): boolean {
+  const words = [startupProbe, livenessProbe, lifecycle?.preStop].flatMap((handler) => handler?.exec?.command ?? []);
+  return words.some((word) => word.includes("CONSUL_POD_HOOK"));
+}
 
 export function findUnfollowedGates({ consulNamespace, followed, pods }: Registrations): string[] {
   const hasOtherController = pods.some(
@@ -21,46 +96,41 @@ export function findUnfollowedGates({ consulNamespace, followed, pods }: Registr
     // The namespaces of another stack are not known, but its controller sets the condition.
     (hasOtherController && (status?.conditions ?? []).some(({ type }) => type === readinessGate));
 
-  const gated = pods.filter(
-    ({ metadata, spec }) => metadata?.deletionTimestamp === undefined && listsReadinessGate(spec),
-  );
+  const gated = pods.filter((pod) => !isTerminating(pod) && listsReadinessGate(pod.spec));
 
-  return nameWorkloads(gated.filter((pod) => !isFollowed(pod))).map(
-    (name) =>
-      `${name} lists the readiness gate ${readinessGate}, but no controller follows its namespace, so new pods never ` +
-      "become ready. Remove the gate, or list the application in consul:apps and enable consul:agents.controller",
-  );
+  // Once the controller is off, the policy adds no gate to new pods.
+  const isInjected = ({ metadata }: V1Pod): boolean => metadata?.annotations?.[injectedGateAnnotation] !== undefined;
+  const isOpen = ({ status }: V1Pod): boolean => findCondition(status?.conditions, readinessGate)?.status === "True";
+  const stuck = gated.filter((pod) => !isFollowed(pod) && !(isInjected(pod) && isOpen(pod)));
+
+  return describeWorkloads(stuck, (name, pod) => {
+    const cause = `${name} lists the readiness gate ${readinessGate}, but no controller follows its namespace`;
+    if (isInjected(pod)) return `${cause}, so it never becomes ready. ${formatRecreateHint(pod)}`;
+
+    return (
+      `${cause}, so new pods never become ready. Remove the gate, or list the application in consul:apps and ` +
+      "enable consul:agents.controller"
+    );
+  });
 }
 
 /** Spring sends heartbeats from a thread of its own, even if every request thread is stuck. */
-export function findUnnoticedHangs({ consulNamespace, followed, instances, pods }: Registrations): string[] {
+export function findUnnoticedHangs(
+  { consulNamespace, followed, pods }: Registrations,
+  registered: readonly RegisteredPod[],
+): string[] {
   const ownPods = pods.filter((pod) => pod.metadata?.namespace === consulNamespace);
-  const agents = indexByAddress(ownPods.filter((pod) => hasComponent(pod, "agent")));
-  const isControllerRunning = ownPods.some((pod) => hasComponent(pod, "controller") && isReady(pod));
-  const podsByAddress = indexByAddress(pods);
+  const isControllerRunning = ownPods.some((pod) => hasComponent(pod, "controller") && isPodReady(pod));
+  const isNoticed = (entry: RegisteredPod): boolean =>
+    entry.containers.some(({ livenessProbe }) => livenessProbe !== undefined) ||
+    (isControllerRunning && canRepeatProbe(entry));
 
-  const candidates = instances.filter(
-    ({ hasOnlySpringHeartbeat, isPassing, nodeAddress }) =>
-      hasOnlySpringHeartbeat && isPassing && agents.has(nodeAddress),
-  );
-  const exposed = candidates.flatMap((instance) => {
-    const endpoint = { ...instance, address: instance.address || instance.nodeAddress };
-    const pod =
-      endpoint.address === instance.nodeAddress ? findHostPod(pods, endpoint) : podsByAddress.get(endpoint.address);
-    if (pod === undefined) return [];
-
-    const object = pod as PodObject;
-    const config = followed.find(({ name }) => name === object.metadata.namespace);
-    const isNoticed =
-      listServingContainers(object, config ?? guessConfig(object), endpoint).some(
-        ({ livenessProbe }) => livenessProbe !== undefined,
-      ) ||
-      (isControllerRunning && config !== undefined && canRepeatProbe(object, config, endpoint));
-    return isNoticed ? [] : [pod];
-  });
+  const candidates = registered.filter(({ instance }) => instance.hasOnlySpringHeartbeat && instance.isPassing);
+  const exposed = candidates.filter((entry) => !isNoticed(entry)).map(({ pod }) => pod);
 
   const probe = followed.length > 0 ? "an httpGet readiness probe, which the controller repeats," : "a liveness probe,";
-  return nameWorkloads([...new Set(exposed)]).map(
+  return describeWorkloads(
+    exposed,
     (name) =>
       `nothing would notice if ${name} hung, because Spring keeps sending heartbeats. Give its container ${probe} or ` +
       `the hooks (${formatDocsPath("reference/discovery.md")})`,
@@ -73,33 +143,11 @@ function guessConfig(pod: PodObject): NamespaceConfig {
   return { name: pod.metadata.namespace, tokens: Object.fromEntries(secrets.map((name) => [name, ["*"]])), logins: [] };
 }
 
-function findHostPod(pods: readonly V1Pod[], endpoint: Endpoint): V1Pod | undefined {
-  const hasEndpoint = (pod: PodObject): boolean => hasAddress(summarizePod(pod, guessConfig(pod)), endpoint);
-  return pods.find((pod) => pod.status?.hostIP === endpoint.address && hasEndpoint(pod as PodObject));
+function hasHostPort(pod: V1Pod, port: number): boolean {
+  return listContainers(pod).some(({ ports = [] }) => ports.some(({ hostPort }) => hostPort === port));
 }
 
-/** A sidecar's probe says nothing about the application. */
-function listServingContainers(pod: PodObject, config: NamespaceConfig, endpoint: Endpoint): ContainerObject[] {
-  const names = matchContainers(summarizePod(pod, config), endpoint).containers.map(({ name }) => name);
-  return pod.spec.containers.filter(({ name }) => names.includes(name));
-}
-
-function canRepeatProbe(pod: PodObject, config: NamespaceConfig, endpoint: Endpoint): boolean {
-  const [container, ...others] = listServingContainers(pod, config, endpoint);
+function canRepeatProbe({ instance, containers: [container, ...others], isFollowed }: RegisteredPod): boolean {
   if (container === undefined || others.length > 0) return false;
-
-  return (
-    canOwn(summarizePod(pod, config), endpoint) && translateReadinessProbe(container, endpoint.address) !== undefined
-  );
-}
-
-/** The pods of a workload have the same spec, so one stands for all. */
-function nameWorkloads(pods: readonly V1Pod[]): string[] {
-  const workloads = groupBy(pods, (pod) => getOwner(pod)?.uid ?? formatPod(pod));
-  return [...workloads.values()].flatMap(([first, ...others]) => {
-    if (first === undefined) return [];
-
-    const count = others.length > 0 ? ` (and ${others.length} more of its workload)` : "";
-    return `the pod ${formatPod(first)}${count}`;
-  });
+  return isFollowed && translateReadinessProbe(container, instance.address) !== undefined;
 }

@@ -1,6 +1,7 @@
 // What `status` compares: the service instances in the catalog, and the pods in Kubernetes.
 
 import type { V1Pod } from "@kubernetes/client-node";
+import type { InjectedApp } from "../../lib/apps/injection";
 import type { NamespaceConfig } from "../../lib/controller/runtime/config";
 import type { Settings } from "../../settings";
 
@@ -24,6 +25,8 @@ export interface Registrations {
   readonly apps: readonly App[];
   /** The namespaces that the stack's controller follows. */
   readonly followed: readonly NamespaceConfig[];
+  /** The applications that the admission policy connects. */
+  readonly injected: readonly InjectedApp[];
   readonly instances: readonly Instance[];
   /** The pods of all namespaces. */
   readonly pods: readonly V1Pod[];

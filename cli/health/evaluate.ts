@@ -64,6 +64,7 @@ export function evaluateHealth(
     readonly replica?: ReplicaListing | undefined;
     readonly cache?: AddOnHealth;
     readonly controller?: AddOnHealth;
+    readonly injection?: AddOnHealth;
     readonly removedNodes?: RemovedNodes;
   },
   now: Date,
@@ -86,7 +87,7 @@ export function evaluateHealth(
   const toDo = listPeersToConnect(stack, peers);
   toDo.push(...listRotationToDos([stack, namedStack], results.unsynced), ...omissions, ...runningConfig.omissions);
   toDo.push(...(results.cache?.toDo ?? []), ...(results.controller?.toDo ?? []), ...(results.removedNodes?.toDo ?? []));
-  toDo.push(...listMissingPackages(results.servers));
+  toDo.push(...(results.injection?.toDo ?? []), ...listMissingPackages(results.servers));
   if (migration && !("problem" in agents)) {
     // During a migration, instances can still be deregistered without a token, so none is orphaned.
     agents = { ...agents, abandoned: [] };
@@ -126,6 +127,7 @@ export function evaluateHealth(
       formatDocsPath("reference/controller.md#while-the-controller-is-down"),
       results.controller?.problems ?? [],
     ),
+    ...withRunbook(formatDocsPath("reference/injection.md"), results.injection?.problems ?? []),
     ...withRunbook(formatDocsPath("operations/rotate.md"), findUnsyncedServiceProblems(results.unsynced)),
   ];
 

@@ -1,13 +1,10 @@
-import type { V1Pod } from "@kubernetes/client-node";
+import type { V1Container, V1Pod } from "@kubernetes/client-node";
 import { buildLabels } from "../../lib/kubernetes/labels";
+import { formatWorkload, getWorkload } from "../../lib/kubernetes/workload";
+import { groupBy } from "../../lib/util/collections";
 
 export function hasComponent({ metadata }: V1Pod, component: string): boolean {
   return Object.entries(buildLabels(component)).every(([key, value]) => metadata?.labels?.[key] === value);
-}
-
-export function isReady(pod: V1Pod): boolean {
-  const condition = pod.status?.conditions?.find(({ type }) => type === "Ready");
-  return condition?.status === "True" && pod.metadata?.deletionTimestamp === undefined;
 }
 
 export function indexByAddress(pods: readonly V1Pod[]): Map<string, V1Pod> {
@@ -19,3 +16,45 @@ export const listAddresses = ({ status }: V1Pod): string[] => status?.podIPs?.ma
 export const getOwner = ({ metadata }: V1Pod) => metadata?.ownerReferences?.find(({ controller }) => controller);
 
 export const formatPod = ({ metadata }: V1Pod): string => `${metadata?.namespace}/${metadata?.name}`;
+
+export const isTerminating = ({ metadata }: V1Pod): boolean => metadata?.deletionTimestamp !== undefined;
+
+export const listContainers = ({ spec }: V1Pod): V1Container[] => [
+  ...(spec?.initContainers ?? []),
+  ...(spec?.containers ?? []),
+];
+
+/** The names of the Secrets in its variables and volumes. */
+export function listPodSecrets(pod: V1Pod): string[] {
+  const containers = listContainers(pod);
+  const volumes = pod.spec?.volumes ?? [];
+  return [
+    ...containers.flatMap(({ env = [] }) => env.map(({ valueFrom }) => valueFrom?.secretKeyRef?.name)),
+    ...containers.flatMap(({ envFrom = [] }) => envFrom.map(({ secretRef }) => secretRef?.name)),
+    ...volumes.map(({ secret }) => secret?.secretName),
+    ...volumes.flatMap(({ projected }) => projected?.sources?.map(({ secret }) => secret?.name)),
+  ].filter((name) => name !== undefined);
+}
+
+/** Returns a message for each workload, in which one pod stands for all. */
+export function describeWorkloads(pods: readonly V1Pod[], describe: (name: string, pod: V1Pod) => string): string[] {
+  const workloads = groupBy(
+    new Set(pods),
+    ({ metadata }) => `${metadata?.namespace} ${formatWorkload(getWorkload(metadata))}`,
+  );
+
+  return [...workloads.values()].flatMap(([first, ...others]) => {
+    if (first === undefined) return [];
+
+    const count = others.length > 0 ? ` (and ${others.length} more of its workload)` : "";
+    return describe(`the pod ${formatPod(first)}${count}`, first);
+  });
+}
+
+/** How to get new pods, as the start of a sentence. */
+export function formatRecreateHint({ metadata }: V1Pod): string {
+  const workload = getWorkload(metadata);
+  if (workload.kind === "Pod") return "Recreate it";
+  if (workload.kind !== "Deployment") return `Recreate the pods of ${formatWorkload(workload)}`;
+  return `Run \`kubectl -n ${metadata?.namespace} rollout restart ${formatWorkload(workload)}\``;
+}

@@ -4,9 +4,11 @@ import { reservedServices } from "../../lib/consul/acl/logins";
 import { connectToApi } from "../../lib/kubernetes/api";
 import { KubernetesObject, ObjectCache } from "../../lib/kubernetes/object-cache";
 import { listFollowedNamespaces } from "../../settings/controller";
+import { listInjectedApps } from "../../settings/injection";
 import { createDeployment, Deployment } from "../deployment/deployment";
 import { readAgentStacks } from "../deployment/servers-stack";
 import type { Instance } from "./catalog";
+import { queryVariables } from "./query-variables";
 import { findWrongRegistrations } from "./registrations";
 
 const maxListed = 25;
@@ -38,21 +40,25 @@ async function compare({ name, settings, kubernetes }: Deployment, servers: Depl
   if (agents?.platform !== "kubernetes" || (apps.length === 0 && logins === undefined)) return [];
 
   const services = await listServices(servers.consul);
-  if (services.length === 0 && apps.every(({ preset }) => preset === undefined)) return [];
+  const expectsPods = logins !== undefined || apps.some(({ namespace }) => namespace !== undefined);
+  if (services.length === 0 && !expectsPods) return [];
 
   const cluster = await kubernetes();
-  const podCache = new ObjectCache<V1Pod & KubernetesObject>(await connectToApi(cluster), "/api/v1/pods");
+  const api = await connectToApi(cluster);
+  const podCache = new ObjectCache<V1Pod & KubernetesObject>(api, "/api/v1/pods");
   const pods = await podCache.poll();
   const instances = await listInstances(servers.consul, services);
 
   const followed = listFollowedNamespaces(settings);
-  const registrations = { stackName: name, consulNamespace: cluster.namespace, apps, followed, instances };
+  const injected = listInjectedApps(settings);
+  const registrations = { stackName: name, consulNamespace: cluster.namespace, apps, followed, injected, instances };
+  const misdirected = await queryVariables(api, settings, { ...registrations, pods });
   const suspected = findWrongRegistrations({ ...registrations, pods });
-  if (suspected.length === 0) return [];
+  if (suspected.length === 0) return misdirected;
 
   // Leaves out the pods that started or stopped while the catalog was read.
   const confirmed = new Set(findWrongRegistrations({ ...registrations, pods: await podCache.poll() }));
-  return suspected.filter((message) => confirmed.has(message));
+  return [...misdirected, ...suspected.filter((message) => confirmed.has(message))];
 }
 
 async function listServices(consul: ConsulClient): Promise<string[]> {

@@ -28,6 +28,7 @@ const hopDescriptions: Readonly<Record<Hop, string>> = {
   cleanup: "Everything that the run created is gone",
   controller:
     "If the stack has a [controller](controller.md), its replicas watch every namespace and can use every ready agent",
+  injection: "With `agents.injection`, a dry run connects a pod of each application, and an unknown name is denied",
   alerts:
     "If [alerts](../operations/alerts.md) are set and you can read the servers' stack, one server sends a test message and a heartbeat. Not retried",
 };

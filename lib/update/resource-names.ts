@@ -1,6 +1,6 @@
 // Names that the components give to resources, and that commands look for. Changing one replaces the resource.
 
-import { tokenSecretSuffix } from "../apps/object-names";
+import { accessConfigMapSuffix, tokenSecretSuffix } from "../apps/object-names";
 import { serverStatefulSetName } from "../pod/pod";
 
 /** The prefix of all resource names, unless the cluster is a `ConsulCluster` with a name of its own. */
@@ -64,6 +64,10 @@ export function parseTokenHolder(access: string, resourceName: string): string |
 /** The Kubernetes Secret that holds an application's token. */
 export function getAppSecretName(app: string): string {
   return app + tokenSecretSuffix;
+}
+
+export function getAppConfigMapName(app: string): string {
+  return app + accessConfigMapSuffix;
 }
 
 export function getEcsResourceNames(cluster = defaultClusterName) {

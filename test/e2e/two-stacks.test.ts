@@ -79,8 +79,11 @@ describe("discovery from pods, with servers on ECS, and agents and the cache in 
     const [orphan = "", ...others] = findings;
     const [, command] = /^stack agents: the instance gone of stock .* run `(.*)`$/.exec(orphan) ?? [];
     assert.ok(command, stdout);
-    // Unlike the pods of `stock`, the probes have no readiness probe.
-    assert.match(others.join("\n"), /^stack agents: nothing would notice if the pod shop\/probe-.*$/);
+    // Unlike the pods of `stock`, the probes have neither a readiness probe nor the gate.
+    assert.match(
+      others.join("\n"),
+      /^stack agents: nothing would notice if the pod shop\/probe-.*\n.* shop\/probe-.* lacks the readiness gate .*$/,
+    );
 
     const env = [`PATH=${dirname(kubectl.binary)}:${process.env.PATH}`, `KUBECONFIG=${kubectl.kubeconfigFile}`];
     const { stderr } = await execute("env", [...env, "sh", "-c", command]);

@@ -12,6 +12,7 @@ import { findToolOrSkip } from "../support/runner/tools";
 import { applyInjection } from "../support/system/injection";
 import { Kube, startControlPlane } from "../support/system/kube";
 import { generatePod, TestPod } from "../support/system/generated-pods";
+import { describeCommands } from "./injection/commands";
 
 const apps = [
   { name: "orders", namespace: "shop", drainSeconds: 10 },
@@ -241,4 +242,6 @@ describe("the label consul-alicloud/app", function () {
       /names no application .* one of those listed there$/,
     );
   });
+
+  describeCommands(() => kube);
 });

@@ -3,6 +3,7 @@ import { queryCaches } from "../../health/cache";
 import { queryControllers } from "../../health/controller";
 import { evaluateHealth, Status } from "../../health/evaluate";
 import { formatStatus } from "../../health/format";
+import { queryInjection } from "../../health/injection";
 import { queryServers } from "../../health/query";
 import { queryRemovedNodes } from "../../health/removed-nodes";
 import { queryRegistrations } from "../../health/query-registrations";
@@ -19,6 +20,7 @@ export async function reportStatus(deployment: Deployment, now = () => new Date(
   const replicaQuery = queryReplica(serversDeployment, deployment.options);
   const cacheQuery = queryCaches(deployment);
   const controllerQuery = queryControllers(deployment);
+  const injectionQuery = queryInjection(deployment);
   const responses = await queryServers(serversDeployment).catch(async (cause: unknown) => {
     // If the region is down, the recovery point is what decides the next step.
     const recoveryPoint = describeRecoveryPoint(await replicaQuery, now());
@@ -30,7 +32,7 @@ export async function reportStatus(deployment: Deployment, now = () => new Date(
   const removedNodes = await queryRemovedNodes(serversDeployment, deployment, failedAgents);
 
   const [replica, cache, controller] = await Promise.all([replicaQuery, cacheQuery, controllerQuery]);
-  const results = { ...responses, removedNodes, replica, cache, controller };
+  const results = { ...responses, removedNodes, replica, cache, controller, injection: await injectionQuery };
   const { status: health, findings } = evaluateHealth(serversDeployment, results, now(), deployment);
 
   // Reading the catalog needs a leader.

@@ -8,7 +8,7 @@ import { buildLabels } from "../../../lib/kubernetes/labels";
 import { isPodReady, Pod } from "../../../lib/kubernetes/pod";
 import { Agent, imagePullFix, isImagePullError } from "./agents";
 import { Context, retryUntil } from "./context";
-import { selectEndpoint } from "./endpoints";
+import { selectEndpoint } from "../../health/endpoints";
 import { listPods } from "./kubernetes";
 import { HopCheck, fail, formatNames, pass } from "./report";
 import { runLifetimeSeconds } from "./run-name";
@@ -27,6 +27,23 @@ export interface TestPod {
 /** A pod that starts slowly, without an error, gets this long even if the timeout is shorter. */
 const startTimeoutSeconds = 120;
 
+/** With `restrictedPod`, it meets the restricted Pod Security Standard, and a quota that requires limits. */
+export const restrictedContainer = {
+  resources: { requests: { cpu: "10m", memory: "16Mi" }, limits: { cpu: "500m", memory: "64Mi" } },
+  securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: ["ALL"] } },
+};
+
+export const restrictedPod = {
+  automountServiceAccountToken: false,
+  enableServiceLinks: false,
+  securityContext: {
+    runAsNonRoot: true,
+    runAsUser: podLayout.user,
+    runAsGroup: podLayout.group,
+    seccompProfile: { type: "RuntimeDefault" },
+  },
+};
+
 /** Builds a Job, because Kubernetes ends and deletes a Job by itself if `verify` is killed. */
 function buildJob(
   { runName, settings }: Pick<Context, "runName" | "settings">,
@@ -44,8 +61,7 @@ function buildJob(
       { name: "HOST_IP", valueFrom: { fieldRef: { fieldPath: "status.hostIP" } } },
       { name: "CONSUL_HTTP_ADDR", value: `http://$(HOST_IP):${selectEndpoint(settings).port}` },
     ],
-    resources: { requests: { cpu: "10m", memory: "16Mi" }, limits: { cpu: "500m", memory: "64Mi" } },
-    securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: ["ALL"] } },
+    ...restrictedContainer,
   };
 
   const podSpec = {
@@ -53,15 +69,8 @@ function buildJob(
     tolerations: [{ operator: "Exists" }],
     restartPolicy: "Never",
     terminationGracePeriodSeconds: 1,
-    automountServiceAccountToken: false,
-    enableServiceLinks: false,
     imagePullSecrets: agentPod.spec.imagePullSecrets,
-    securityContext: {
-      runAsNonRoot: true,
-      runAsUser: podLayout.user,
-      runAsGroup: podLayout.group,
-      seccompProfile: { type: "RuntimeDefault" },
-    },
+    ...restrictedPod,
     containers: [container],
   };
   const podMetadata = {

@@ -19,7 +19,8 @@ import { cleanUp } from "./cleanup";
 import { Context, retryUntil, Cluster } from "./context";
 import { checkController } from "./controller";
 import { checkAgentDns, checkClusterDns } from "./dns";
-import { listEndpoints } from "./endpoints";
+import { listEndpoints } from "../../health/endpoints";
+import { checkInjection } from "./injection";
 import { readClusterTime } from "./kubernetes";
 import { checkNetwork } from "./network";
 import { startPods } from "./pods";
@@ -84,6 +85,7 @@ async function runChecks(context: Context, { nodes, progress }: VerifyOptions): 
   const checks = [...network.checks];
   const agents = network.usableAgents.slice(0, 2);
   if (!context.signal.aborted) checks.push(...(await checkController(context)));
+  if (!context.signal.aborted) checks.push(...(await checkInjection(context)));
   if (context.alertSenders && !context.signal.aborted) {
     progress("sending a test alert", true);
     checks.push(await checkAlerts(context.alertSenders));

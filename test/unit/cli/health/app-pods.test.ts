@@ -1,10 +1,11 @@
 import type { V1Pod } from "@kubernetes/client-node";
 import { deepEqual, equal, match } from "assert/strict";
-import type { Instance } from "../../../../cli/health/catalog";
+import type { Instance, Registrations } from "../../../../cli/health/catalog";
 import { findWrongRegistrations } from "../../../../cli/health/registrations";
 import { tokenEnvironment } from "../../../../components/kubernetes/app-access";
 import { buildControllerFields } from "../../../../components/kubernetes/app-environment";
 import { containerHooks } from "../../../../components/kubernetes/app-hooks";
+import { appLabel, injectedGateAnnotation, roleLabel, workerRole } from "../../../../lib/apps/injection";
 import { readinessGate } from "../../../../lib/controller/runtime/config";
 import { buildLabels } from "../../../../lib/kubernetes/labels";
 
@@ -12,6 +13,9 @@ const nodeAddress = "10.0.0.1";
 const address = "10.244.0.1";
 const shop = { name: "shop", tokens: { "orders-consul-token": ["orders"] }, logins: [] };
 const env = tokenEnvironment({ secretName: "orders-consul-token", key: "token" });
+const instance = { nodeAddress, service: "orders", id: "orders", address, port: 8080, isPassing: true };
+const labels = { [appLabel]: "orders", "pod-template-hash": "7d9" };
+const injected = [{ name: "orders", namespace: "shop", drainSeconds: 10 }];
 const httpProbe = { httpGet: { path: "/health", port: 8080 } };
 
 /** The API server sends JSON, and not an instance of the client's class. */
@@ -22,29 +26,34 @@ function buildOwnPod(component: string, ip: string, { namespace = "consul", read
   return toPod({ metadata: { name: component, namespace, labels: buildLabels(component) }, status });
 }
 
-function buildPod(spec: object, status: object = {}, name = "orders-1"): V1Pod {
-  const ownerReferences = [{ apiVersion: "", kind: "ReplicaSet", name: "orders", uid: "orders", controller: true }];
+function buildPod(spec: object, status: object = {}, metadata: object = {}): V1Pod {
+  const ownerReferences = [{ apiVersion: "", kind: "ReplicaSet", name: "orders-7d9", uid: "orders", controller: true }];
   return toPod({
-    metadata: { name, namespace: "shop", ownerReferences },
+    metadata: { name: "orders-1", namespace: "shop", ownerReferences, ...metadata },
     spec: { containers: [], ...spec },
     status: { hostIP: nodeAddress, podIP: address, podIPs: [{ ip: address }], ...status },
   });
 }
 
-function find(pods: readonly V1Pod[], isFollowed: boolean, instances: readonly Instance[] = []): string[] {
+function find(
+  pods: readonly V1Pod[],
+  isFollowed: boolean,
+  instances: readonly Instance[] = [],
+  changes: Partial<Registrations> = {},
+): string[] {
   return findWrongRegistrations({
     stackName: "prod",
     consulNamespace: "consul",
     apps: [],
+    injected: [],
     followed: isFollowed ? [shop] : [],
     instances,
     pods: [buildOwnPod("agent", nodeAddress), ...pods],
+    ...changes,
   });
 }
 
 describe("a Spring pod that hangs", () => {
-  const instance = { nodeAddress, service: "orders", id: "orders", address, port: 8080, isPassing: true };
-
   function isNamed(
     containers: readonly object[],
     controller?: "True" | "False",
@@ -97,11 +106,19 @@ describe("a pod that lists the readiness gate", () => {
   const { pod: spec } = buildControllerFields(5);
 
   it("is named, once for its workload, if no controller follows its namespace", () => {
-    const pods = [buildPod(spec), buildPod(spec, {}, "orders-2")];
+    const pods = [buildPod(spec), buildPod(spec, {}, { name: "orders-2" })];
 
     match(find(pods, false).join("\n"), /^the pod shop\/orders-1 \(and 1 more .* no controller follows [^\n]*$/);
     deepEqual(find(pods, true), []);
     deepEqual(find([buildPod(spec, { phase: "Succeeded" }), buildPod({})], false), []);
+  });
+
+  it("needs only a new pod if the policy added it, and none if it is open", () => {
+    const annotations = { [injectedGateAnnotation]: "true" };
+    const conditions = [{ type: readinessGate, status: "True" }];
+
+    match(find([buildPod(spec, {}, { annotations })], false).join(), /never becomes ready\. Recreate/);
+    deepEqual(find([buildPod(spec, { conditions }, { annotations })], false), []);
   });
 
   it("is left to the controller of another stack, if that has set the condition", () => {
@@ -111,5 +128,56 @@ describe("a pod that lists the readiness gate", () => {
     equal(find([opened, other], false).length, 0);
     equal(find([opened], false).length, 1);
     equal(find([buildPod(spec), other], false).length, 1);
+  });
+});
+
+describe("a registered pod without the readiness gate", () => {
+  const instances = [{ ...instance, hasOnlySpringHeartbeat: false }];
+  const spec = { containers: [{ name: "app", env }] };
+
+  it("is named only while the controller follows it", () => {
+    match(find([buildPod(spec)], true, instances).join(), /orders-1 is registered, but lacks .* Add the gate/);
+    deepEqual(find([buildPod(spec)], false, instances), []);
+    deepEqual(find([buildPod(spec)], true, []), []);
+  });
+
+  it("needs only a restart if it has the label", () => {
+    match(
+      find([buildPod(spec, {}, { labels })], true, instances, { injected }).join(),
+      /rollout restart .* adds the gate$/,
+    );
+  });
+
+  const exempt = {
+    "gets the gate": buildPod({ ...spec, ...buildControllerFields(5).pod }),
+    "uses the hooks": buildPod({ containers: [{ env, ...containerHooks }] }),
+    "belongs to a Job": buildPod({ ...spec, restartPolicy: "Never" }),
+    "is a worker": buildPod(spec, {}, { labels: { [roleLabel]: workerRole } }),
+    "is terminating": buildPod(spec, {}, { deletionTimestamp: "2024-01-01T00:00:00Z" }),
+  };
+  for (const [reason, pod] of Object.entries(exempt)) {
+    it(`is not named if it ${reason}`, () => deepEqual(find([pod], true, instances), []));
+  }
+});
+
+describe("a labelled pod", () => {
+  const apps = [{ name: "orders", namespace: "shop", services: [] }];
+
+  it("is named with the reason why it is not connected", () => {
+    const explain = (namespace: string, changes: Partial<Registrations>) =>
+      find([buildPod({}, {}, { labels, namespace })], true, [], changes).join();
+
+    match(
+      explain("shop", { apps, injected }),
+      /was created\. Run `kubectl -n shop rollout restart deployments\/orders`$/,
+    );
+    match(explain("shop", { apps }), /consul:agents.injection is off/);
+    match(explain("web", { apps, injected }), /no such application in its namespace/);
+  });
+
+  it("is not named if it has the token or the environment, whatever added it", () => {
+    for (const container of [{ env }, { envFrom: [{ configMapRef: { name: "orders-consul-access" } }] }]) {
+      deepEqual(find([buildPod({ containers: [container] }, {}, { labels })], false), []);
+    }
   });
 });

@@ -24,7 +24,10 @@ function buildPod(app: string, ip: string, { phase = "Running", ready = "True", 
   const ownerReferences = [{ apiVersion: "", kind, name: app, uid: app, controller: true }];
   return toPod({
     metadata: { name: `${app}-${ip.at(-1)}`, namespace: "shop", ownerReferences },
-    spec: { containers: [{ name: app, env: tokenEnvironment({ secretName: `${app}-consul-token`, key: "token" }) }] },
+    spec: {
+      restartPolicy: kind === "Job" ? "Never" : "Always",
+      containers: [{ name: app, env: tokenEnvironment({ secretName: `${app}-consul-token`, key: "token" }) }],
+    },
     status: { phase, hostIP: nodeAddress, podIPs: [{ ip }], conditions: [{ type: "Ready", status: ready }] },
   });
 }
@@ -48,6 +51,7 @@ function find(instances: Instance[], ...pods: V1Pod[]): string[] {
     consulNamespace: "consul",
     apps,
     followed: [],
+    injected: [],
     instances,
     pods: [agent, ...pods],
   });
