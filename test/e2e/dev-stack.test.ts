@@ -116,7 +116,7 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     assert.deepEqual(await dev.listContainerIds("agent"), containers);
   });
 
-  it("rejects a skipped rotation step before the servers' Secret changes", async () => {
+  itInFullRun("rejects a skipped rotation step before the servers' Secret changes", async () => {
     const readSecret = () => dev.kubectl("get", "secret", "-l", "app.kubernetes.io/component=server", "-o", "json");
     const before = await readSecret();
 

@@ -67,14 +67,19 @@ describe("discovery from pods, with servers on ECS, and agents and the cache in 
     });
   }
 
-  it("names in the status a pod whose hang nothing would notice, and an instance without a pod with its fix", async () => {
+  it("names in the status a deleted cache, unprotected pods, and an instance without a pod with its fix", async () => {
     const { deployment, kubectl, nodes } = testbed;
     const [node] = nodes;
     assert.ok(deployment.cli);
     const instance = { ID: "gone", Name: "stock", Address: node.podSubnet.replace("0/24", "250") };
     await callAgent(testbed, node, "service/register", `-X PUT -d '${JSON.stringify(instance)}'`);
+    // Its pods stay, so that the applications' heartbeats still arrive.
+    await kubectl.run(["delete", "daemonset/consul-cache", "-n", consulNamespace, "--cascade=orphan"]);
 
-    const { stdout } = await deployment.cli("status servers --json");
+    const { status, stdout } = await deployment.cli("status servers --json");
+    assert.match(stdout, /stack agents: the DaemonSet consul-cache does not exist/);
+    assert.equal(status, 1);
+
     const findings = (JSON.parse(stdout) as { toDo: string[] }).toDo.filter((line) => / pods?\b/.test(line));
     const [orphan = "", ...others] = findings;
     const [, command] = /^stack agents: the instance gone of stock .* run `(.*)`$/.exec(orphan) ?? [];
@@ -91,16 +96,5 @@ describe("discovery from pods, with servers on ECS, and agents and the cache in 
       (await listRegistrations(testbed, node)).every(({ ID }) => ID !== instance.ID),
       stderr,
     );
-  });
-
-  it("reports a deleted cache in the status of the servers' stack", async () => {
-    const { cli } = testbed.deployment;
-    assert.ok(cli);
-    await testbed.kubectl.run(["delete", "daemonset/consul-cache", "-n", consulNamespace]);
-
-    const { status, stdout } = await cli("status servers --json");
-
-    assert.match(stdout, /stack agents: the DaemonSet consul-cache does not exist/);
-    assert.equal(status, 1);
   });
 });

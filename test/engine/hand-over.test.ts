@@ -8,7 +8,7 @@ import { itInFullRun } from "../support/runner/scope";
 import { applyChange, Change } from "../support/program/setting-changes";
 import { useCleanups } from "../support/runner/cleanup";
 
-/** A change, and its error. CI runs one of each kind of guard. */
+/** A change, and its error. CI runs one of each kind of guard that no other file covers. */
 const rejections: Readonly<Record<string, readonly [change: Change, error: RegExp, scope?: "full"]>> = {
   "another namespace": [{ "cluster.namespace": "other" }, /add namespace to/],
   "the pull secret": [
@@ -44,14 +44,22 @@ const rejections: Readonly<Record<string, readonly [change: Change, error: RegEx
     /add server-volumes to/,
     "full",
   ],
-  "another KMS key": [{ "servers.dataDisk.kmsKeyId": "other" }, /cannot change the zone, system disk category or/],
+  "another KMS key": [
+    { "servers.dataDisk.kmsKeyId": "other" },
+    /cannot change the zone, system disk category or/,
+    "full",
+  ],
   "a skipped step of a rotation": [{ certificates: { caGeneration: 2 } }, /no node trusts CA generation 2 yet/],
   "a subscription with another type": [
     { "servers.subscription": { months: 1 }, "servers.instanceType": "ecs.g7.xlarge", "certificates.serverDays": 300 },
     /new type without the subscription/,
     "full",
   ],
-  "the removal of an advertised cache": [{ agents: { leaveOnStop: true } }, /would remove the node-local cache/],
+  "the removal of an advertised cache": [
+    { agents: { leaveOnStop: true } },
+    /would remove the node-local cache/,
+    "full",
+  ],
 };
 
 describe("a change that would delete an object in use", function () {

@@ -86,7 +86,7 @@ describe("the local stack", function () {
     }
   });
 
-  it("changes nothing in a second `up`", async () => {
+  itInFullRun("changes nothing in a second `up`", async () => {
     const { summary, outputs: again } = await stack.up({ expectNoChanges: true });
     deepEqual(Object.keys(summary.resourceChanges ?? {}), ["same"]);
     for (const name of secretOutputs) deepEqual(again[name]?.value, outputs[name]?.value, name);

@@ -112,7 +112,7 @@ describe("rotate, on a local cluster", function () {
     await eventually("the old token works", () => rejects(readOwnToken(oldToken), /ACL not found/));
   });
 
-  it("revokes the old agent token", async () => {
+  itInFullRun("revokes the old agent token", async () => {
     const oldToken = readAgentToken();
 
     await underWriteLoad(local, agents, () => rotate("agent-token", "--yes"));

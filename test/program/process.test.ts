@@ -93,7 +93,7 @@ describe("the program in its own process, as the Pulumi CLI starts it", function
   });
 
   // With Pulumi's source maps and without the repair of stack traces, this hangs on Node 20.
-  it("reports a failure of the final health check and exits", async () => {
+  itInFullRun("reports a failure of the final health check and exits", async () => {
     const options = { main: "test/support/program/failing-update.ts", update: true };
     const run = await runProcess("prod-servers", new FixtureProviders(prodOutputs), options);
 

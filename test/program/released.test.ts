@@ -6,6 +6,7 @@ import { checkOutOrSkip } from "../support/engine/project";
 import { compareParsers, listSettings } from "../support/released/settings";
 import { readSourceSurface, SourceSurface } from "../support/released/source";
 import { useTempDir } from "../support/runner/temp-dir";
+import { describeInFullRun } from "../support/runner/scope";
 
 // Whatever a release offered, this checkout still offers. The releases come from the git history.
 //
@@ -108,7 +109,10 @@ describe("the public surface", () => {
   });
 
   for (const commit of releases) {
-    describe(`of ${commit}`, () => {
+    // The newest release has passed this test against those before it.
+    const defineSuite = commit === releases[0] || commit === releases.at(-1) ? describe : describeInFullRun;
+
+    defineSuite(`of ${commit}`, () => {
       let directory: string;
       let released: SourceSurface;
 

@@ -65,7 +65,7 @@ describe("the size of the servers' user data", () => {
     }
   });
 
-  it("has room in that case for 4 KB of extraConfig that does not compress", async () => {
+  itInFullRun("has room in that case for 4 KB of extraConfig that does not compress", async () => {
     const config = { ...createLargestConfig(createConfig(4096)), ...rotation };
     const { servers } = await renderProd(config, createMockProviders());
 

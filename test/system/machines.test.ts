@@ -509,7 +509,7 @@ describe("servers booted from the program's user data", function () {
     }
   });
 
-  it("keeps its node ID after a system disk replacement", async () => {
+  itInFullRun("keeps its node ID after a system disk replacement", async () => {
     const id = await readNodeId(server3);
 
     await server3.shutdown();

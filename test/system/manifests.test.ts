@@ -5,6 +5,7 @@ import { useCleanups } from "../support/runner/cleanup";
 import { disableFeatures, editConfigBlock } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { isKubernetesObject, Manifest, realNodes } from "../support/system/kube-objects";
+import { describeInFullRun, itInFullRun } from "../support/runner/scope";
 
 // Applies the objects of Pulumi.prod.yaml and Pulumi.prod-agents.yaml to a real API server with controllers and
 // scheduler. The last suite runs the same assertions on mutated objects to prove that each can fail.
@@ -294,7 +295,7 @@ describe("client agent manifests on a real API server", function () {
     await assert.rejects(core.readNamespace({ name: namespace }), { code: 404 });
   });
 
-  it("deploys the same agents to a second cluster without servers", async () => {
+  itInFullRun("deploys the same agents to a second cluster without servers", async () => {
     const second = await renderStack("prod-agents");
     assert.deepEqual(await kube.apply(second.objects), []);
 
@@ -460,7 +461,7 @@ describe("client agent manifests on a real API server", function () {
       [...new Set(Object.keys(found).map((name) => name.replace(/ .*/, "")))].sort();
   });
 
-  describe("mutated manifests", () => {
+  describeInFullRun("mutated manifests", () => {
     type Mutate = (objects: MutableObjects) => void;
     interface MutableObjects {
       readonly daemonSet: k8s.V1DaemonSet;

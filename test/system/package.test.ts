@@ -237,9 +237,12 @@ ${change}`;
     match(types, /Consul datacenter[^]{0,80}Default: "dc1"/);
   });
 
-  it("creates a cluster with the manual's first example, which is the template", async () => {
+  it("has the manual's first example as its template", () => {
+    equal(readFileSync(join(programDir, "templates/typescript/index.ts"), "utf8"), examples[0]);
+  });
+
+  itInFullRun("creates a cluster with that example", async () => {
     const [example = ""] = examples;
-    equal(readFileSync(join(programDir, "templates/typescript/index.ts"), "utf8"), example);
     const result = await preview(example, "eu-central-1");
     equal(result.types.filter((type) => type === "alicloud:ecs/instance:Instance").length, 3);
   });
