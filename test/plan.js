@@ -39,7 +39,7 @@ const defaults = {
  * @type {Readonly<Record<string, Entry>>}
  */
 const table = {
-  "e2e/two-stacks": { tier: "ci" },
+  "e2e/two-stacks": { tier: "ci", fullNeeds: ["helm"] },
   "e2e/first-deployment": { tier: "ci" },
   "e2e/day-two": { tier: "full" },
   "e2e/server-pods": { tier: "full" },

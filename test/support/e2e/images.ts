@@ -40,6 +40,19 @@ interface Layer {
   readonly digest: string;
 }
 
+/** The `config` field of an OCI image. */
+interface ImageConfig {
+  readonly Env: readonly string[];
+  readonly Cmd: readonly string[];
+  readonly StopSignal?: string;
+}
+
+interface Image {
+  readonly tag: string;
+  readonly layers: readonly Layer[];
+  readonly config: ImageConfig;
+}
+
 const commonArgs = [
   "--mode=root",
   '--aptopt=Acquire::Languages "none"',
@@ -80,11 +93,9 @@ const noCommandsLayerScript =
 /** Writes all images to `directory/images.tar`, in the format of `docker save`. */
 export async function writeImageArchive(directory: string, contents: ImageContents): Promise<void> {
   const work = join(directory, "layers");
-  await mkdir(work, { recursive: true });
-  await run("sh", ["-euc", baseLayerScript, "sh", await getImageRootfs()], { cwd: work });
+  const base = await writeBaseLayer(work);
   await run("sh", ["-euc", noCommandsLayerScript], { cwd: work });
 
-  const base = await describeLayer(work, "base.tar");
   const node = await writeLayer(work, "node", { "usr/local/bin/node": process.execPath });
   const apps = await writeLayer(work, "apps", { orders: contents.nodeApp, workload: join(__dirname, "pods") });
   const layersByImage: Record<keyof typeof images, readonly Layer[]> = {
@@ -97,21 +108,50 @@ export async function writeImageArchive(directory: string, contents: ImageConten
     distroless: [base, node, apps, await describeLayer(work, "no-commands.tar")],
   };
 
+  const describe = (name: keyof typeof images): Image => ({
+    tag: images[name],
+    layers: layersByImage[name],
+    config: {
+      Env: ["PATH=/usr/local/bin:/usr/bin", ...guestGoEnv],
+      Cmd: ["sleep", "infinity"],
+      StopSignal: name === "cache" ? "SIGQUIT" : "SIGTERM",
+    },
+  });
+  await packImages(work, (Object.keys(images) as (keyof typeof images)[]).map(describe));
+}
+
+/**
+ * Like `writeImageArchive`, for the images of one application.
+ * @param files maps paths in the images to paths on the host
+ * @param configs by tag
+ */
+export async function writeAppArchive(
+  directory: string,
+  files: Readonly<Record<string, string>>,
+  configs: Readonly<Record<string, ImageConfig>>,
+): Promise<void> {
+  const work = join(directory, "layers");
+  const layers = [await writeBaseLayer(work), await writeLayer(work, "app", files)];
+  await packImages(
+    work,
+    Object.entries(configs).map(([tag, config]) => ({ tag, layers, config })),
+  );
+}
+
+async function writeBaseLayer(work: string): Promise<Layer> {
+  await mkdir(work, { recursive: true });
+  await run("sh", ["-euc", baseLayerScript, "sh", await getImageRootfs()], { cwd: work });
+  return describeLayer(work, "base.tar");
+}
+
+/** Replaces the directory with `images.tar`. */
+async function packImages(work: string, all: readonly Image[]): Promise<void> {
+  const architecture = process.arch === "arm64" ? "arm64" : "amd64";
   const manifest = [];
-  for (const name of Object.keys(images) as (keyof typeof images)[]) {
-    const layers = layersByImage[name];
-    const config = {
-      architecture: process.arch === "arm64" ? "arm64" : "amd64",
-      os: "linux",
-      config: {
-        Env: ["PATH=/usr/local/bin:/usr/bin", ...guestGoEnv],
-        Cmd: ["sleep", "infinity"],
-        StopSignal: name === "cache" ? "SIGQUIT" : "SIGTERM",
-      },
-      rootfs: { type: "layers", diff_ids: layers.map(({ digest }) => digest) },
-    };
-    await writeFile(join(work, `${name}.json`), JSON.stringify(config));
-    manifest.push({ Config: `${name}.json`, RepoTags: [images[name]], Layers: layers.map(({ file }) => file) });
+  for (const [i, { tag, layers, config }] of all.entries()) {
+    const rootfs = { type: "layers", diff_ids: layers.map(({ digest }) => digest) };
+    await writeFile(join(work, `${i}.json`), JSON.stringify({ architecture, os: "linux", config, rootfs }));
+    manifest.push({ Config: `${i}.json`, RepoTags: [tag], Layers: layers.map(({ file }) => file) });
   }
 
   await writeFile(join(work, "manifest.json"), JSON.stringify(manifest));

@@ -61,7 +61,11 @@ async function readControllerFields(stacks: Stacks): Promise<ControllerFields | 
 }
 
 export async function deployTwoStacks(site: Site, { withCache }: { withCache: boolean }): Promise<Deployment> {
-  let agents: StackConfig = { cache: { enabled: withCache }, controller: { enabled: true } };
+  let agents: StackConfig = {
+    cache: { enabled: withCache },
+    controller: { enabled: true },
+    injection: { enabled: true, apiVersion: "v1beta1" },
+  };
   let revision = 0;
 
   const stacks = await createStacks(site, site.servers);

@@ -45,7 +45,7 @@ export const apps = [
 export const ordersConfig = { key: "config/orders/data", value: "greeting: hello" };
 
 /** Without a request, a container gets almost no CPU while the kubelet is busy, and would look dead. */
-const resources = { requests: { cpu: "200m" } };
+export const resources = { requests: { cpu: "200m" } };
 
 export const readinessProbe = { httpGet: { port: 8080 }, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 3 };
 

@@ -19,6 +19,7 @@ import {
   reusedAddress,
   springJarCrash,
 } from "./dead-instances";
+import { chartRollout, chartTokenRotation, chartWithBadImage } from "./helm-chart";
 import { buildRotation, logLevelChange, scaleInDuringRotation } from "./reloads";
 import { observeFromPods, PodScenario } from "./scenario";
 import { fullDisk, leaderPowerFailure, snapshotRestore, totalOutage } from "./servers";
@@ -58,6 +59,9 @@ export const scenarios: readonly PodScenario[] = [
   lostRegistrationWithHooks,
   springJarRollout,
   springJarCrash,
+  chartRollout,
+  chartWithBadImage,
+  chartTokenRotation,
   overload,
   overloadedSurvivor,
   onlyPodDeletion,
