@@ -1,5 +1,6 @@
 // The admission policies behind the label, in CEL. A mutating policy cannot deny a pod with a message of its own, so it
-// skips a pod with an invalid label, and a validating policy denies that.
+// skips a pod with an invalid label, and a validating policy denies that. Some of CEL's features are avoided on purpose:
+// see docs/contributing/assumptions/kubernetes.md.
 import { readinessGate } from "../controller/runtime/config";
 import { appLabel, containerLabel, InjectedApp, injectedGateAnnotation, roleLabel, workerRole } from "./injection";
 import { accessConfigMapSuffix, tokenSecretSuffix } from "./object-names";
@@ -14,7 +15,6 @@ interface NamedExpression {
 interface PolicySpec {
   failurePolicy: string;
   matchConstraints: object;
-  matchConditions: NamedExpression[];
   variables: NamedExpression[];
 }
 
@@ -34,6 +34,9 @@ const maxListedApps = 50;
 
 /** The API server evaluates each variable when it is first used. */
 const target: Expressions = {
+  // A static pod must not refer to a Secret, and the API server has its own error for a pod without containers.
+  isExempt: `object.metadata.?annotations[?'kubernetes.io/config.mirror'].hasValue()
+    || !has(object.spec.containers) || object.spec.containers == null || size(object.spec.containers) == 0`,
   secret: `variables.app + '${tokenSecretSuffix}'`,
   configMap: `variables.app + '${accessConfigMapSuffix}'`,
   tokenHolders: `object.spec.containers
@@ -141,17 +144,10 @@ export function buildInjectionPolicies(apps: readonly InjectedApp[]): InjectionP
     // An unconnected pod has no readiness gate, so it would replace a connected one.
     failurePolicy: "Fail",
     matchConstraints: selectLabelledPods(listNamespaces(apps)),
-    matchConditions: toNamed({
-      // The API server has its own error for this.
-      "has-containers":
-        "has(object.spec.containers) && object.spec.containers != null && size(object.spec.containers) > 0",
-      // It must not refer to a Secret.
-      "not-a-static-pod": "!object.metadata.?annotations[?'kubernetes.io/config.mirror'].hasValue()",
-    }),
   };
 
   // One mutation, because an empty list would not survive until the next one.
-  const expression = unless("!(variables.app in variables.drains)", ...patches);
+  const expression = unless("variables.isExempt || !(variables.app in variables.drains)", ...patches);
   return {
     mutating: {
       ...common,
