@@ -81,6 +81,7 @@ const table = {
       "patroni",
     ],
   },
+  "system/example-kustomize": { tier: "ci", needs: ["kubernetes", "kubectl", "helm"] },
   "system/doctor-kubernetes": { tier: "ci", needs: ["kubernetes"] },
   "system/injection": { tier: "ci", needs: ["kubernetes"] },
   "system/site": { tier: "full", needs: ["chromium"] },
@@ -114,10 +115,13 @@ const table = {
   "local/restore": { tier: "full" },
   "local/region-drill": { tier: "full" },
   "local/spring-app": { tier: "full", needs: ["spring-app", "spring-stock", "nodes"] },
-  "local/spring-discovery": { tier: "full", needs: ["spring-stock", "spring-stock-4.3", "spring-stock-2.2"] },
+  "local/spring-discovery": {
+    tier: "full",
+    needs: ["spring-stock", "spring-stock-5.1", "spring-stock-4.3", "spring-stock-2.2"],
+  },
   "local/spring-settings": {
     tier: "full",
-    needs: ["spring-stock", "spring-stock-4.3", "spring-stock-3.1", "spring-stock-2.2"],
+    needs: ["spring-stock", "spring-stock-5.1", "spring-stock-4.3", "spring-stock-3.1", "spring-stock-2.2"],
   },
   "local/node-app": { tier: "full", needs: ["node-app"] },
   "local/go-app": { tier: "full", needs: ["go-app"] },

@@ -147,10 +147,9 @@ spec:
           command: [sh, -c]
           # Remove the previous container's candidate to force a render and reload at startup, in case one was missed.
           args: [rm -f /run/edge/candidate.conf; exec /run/edge/consul-template -config=/etc/edge/consul-template.hcl]
+          envFrom:
+            - configMapRef: { name: edge-consul-access }
           env:
-            # From the Consul stack's appEnvironment output: the agent on the pod's node. The order matters.
-            - { name: HOST_IP, valueFrom: { fieldRef: { fieldPath: status.hostIP } } }
-            - { name: CONSUL_HTTP_ADDR, value: "http://$(HOST_IP):8500" }
             # The Secret that consul:apps creates for edge.
             - { name: CONSUL_HTTP_TOKEN, valueFrom: { secretKeyRef: { name: edge-consul-token, key: token } } }
           # nginx starts after the first render.

@@ -6,10 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"log"
+	"net"
 	"net/http"
 	"os"
 	"os/signal"
 	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -46,8 +48,11 @@ func main() {
 		log.Fatal(err)
 	}
 	address := os.Getenv("POD_IP")
+	if address == "" {
+		log.Fatal("POD_IP is not set. Give the pod the label consul-alicloud/app, or the variables of kubernetes.yaml")
+	}
 	a := &app{consul: client, address: address, id: name + "-" + strings.ReplaceAll(address, ".", "-")}
-	server := &http.Server{Addr: address + ":8080", Handler: a.routes()}
+	server := &http.Server{Addr: net.JoinHostPort(address, strconv.Itoa(port)), Handler: a.routes()}
 	stopped := make(chan struct{})
 	go a.watchConfiguration()
 	go func() {
@@ -170,7 +175,7 @@ func (a *app) deregister() {
 	}
 }
 
-// waitForStop returns after deregistration, once cached DNS responses have expired.
+// waitForStop returns once the process has been told to stop and has deregistered.
 func (a *app) waitForStop() {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM, os.Interrupt)
@@ -178,11 +183,10 @@ func (a *app) waitForStop() {
 	a.stopping.Store(true)
 	a.deregister()
 
-	drain := 6 * time.Second // longer than the 5 s DNS cache TTL
-	if seconds, err := time.ParseDuration(os.Getenv("DRAIN_SECONDS") + "s"); err == nil {
-		drain = seconds
+	// The preStop sleep drains a pod. Without one, set DRAIN_SECONDS=6, because DNS is cached for 5 s.
+	if drain, err := time.ParseDuration(os.Getenv("DRAIN_SECONDS") + "s"); err == nil {
+		time.Sleep(drain)
 	}
-	time.Sleep(drain)
 }
 
 var serviceName = regexp.MustCompile(`^[\w.-]+$`)

@@ -24,7 +24,10 @@ spec:
       serviceAccountName: orders
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 30
+      # Needs consul:agents.controller. Without it, a pod with the gate is never ready.
+      readinessGates:
+        - conditionType: consul-alicloud/registered
+      terminationGracePeriodSeconds: 40
       securityContext:
         runAsNonRoot: true
         runAsUser: 100
@@ -51,13 +54,11 @@ spec:
                 [ -s $token ] || sleep 2
               done
               while :; do sleep 3600 & wait $!; done
+          envFrom:
+            - configMapRef: { name: consul-access }
           env:
-            - name: HOST_IP
-              valueFrom: { fieldRef: { fieldPath: status.hostIP } }
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            - name: CONSUL_HTTP_ADDR
-              value: http://$(HOST_IP):8500
             - name: CONSUL_LOGIN_METHOD
               valueFrom: { configMapKeyRef: { name: consul-login, key: method } }
           # The application starts once the token exists.
@@ -104,18 +105,19 @@ spec:
                 fi
                 sleep 3 & wait $!
               done
+          envFrom:
+            - configMapRef: { name: consul-access }
           env:
-            - name: HOST_IP
-              valueFrom: { fieldRef: { fieldPath: status.hostIP } }
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            - name: CONSUL_HTTP_ADDR
-              value: http://$(HOST_IP):8500
             # The official Consul clients read the token from this file.
             - name: CONSUL_HTTP_TOKEN_FILE
               value: /run/consul/token
+          lifecycle:
+            preStop:
+              sleep: { seconds: 10 }
           resources:
             requests: { cpu: 50m, memory: 64Mi }
             limits: { memory: 128Mi }

@@ -10,8 +10,8 @@ const address = process.env.POD_IP;
 const port = 8080;
 const key = `config/${name}/data`;
 const id = `${name}-${address.replaceAll(".", "-")}`;
-/** Milliseconds between deregistering and exiting: longer than the 5 s DNS cache TTL. */
-const drain = 1000 * Number(process.env.DRAIN_SECONDS ?? 6);
+/** The preStop sleep drains a pod. Without one, set DRAIN_SECONDS=6, because DNS is cached for 5 s. */
+const drain = 1000 * Number(process.env.DRAIN_SECONDS ?? 0);
 
 // This client ignores environment variables, so pass the host, port and token explicitly.
 const { hostname, port: agentPort } = new URL(process.env.CONSUL_HTTP_ADDR);

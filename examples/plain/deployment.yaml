@@ -1,6 +1,5 @@
-# An application that is not managed by Pulumi. The Consul stack's `consul:apps` setting creates the ConfigMap and the
-# Secret in this namespace. After rotating the token, run: kubectl -n shop rollout restart deployment/orders
-# With consul:springDiscovery, use the ConfigMap orders-consul-access. See docs/operations/applications.md.
+# An application that is connected without the label. The Consul stack's `consul:apps` setting creates the ConfigMap and
+# the Secret in this namespace. See docs/operations/applications.md.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -10,12 +9,14 @@ metadata:
 spec:
   replicas: 3
   selector: { matchLabels: { app.kubernetes.io/name: orders } }
+  strategy:
+    rollingUpdate: { maxUnavailable: 0 }
   template:
     metadata:
       labels: { app.kubernetes.io/name: orders }
     spec:
       automountServiceAccountToken: false
-      # These two fields and `lifecycle` are for consul:agents.controller. Without it, a pod with the gate is never ready.
+      # Needs consul:agents.controller. Without it, a pod with the gate is never ready.
       readinessGates:
         - conditionType: consul-alicloud/registered
       terminationGracePeriodSeconds: 40
@@ -23,7 +24,7 @@ spec:
         - name: orders
           image: registry.example.com/orders:1.0.0
           envFrom:
-            - configMapRef: { name: consul-access }
+            - configMapRef: { name: orders-consul-access }
           env:
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }

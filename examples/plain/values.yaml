@@ -1,22 +1,15 @@
-# The equivalent values for a Helm chart with the usual settings. Key names vary by chart.
-# With consul:springDiscovery, use the ConfigMap orders-consul-access. See docs/operations/applications.md.
-extraEnvFrom:
-  - configMapRef: { name: consul-access }
-extraEnv:
-  - name: POD_IP
-    valueFrom: { fieldRef: { fieldPath: status.podIP } }
-  - name: CONSUL_HTTP_TOKEN
-    valueFrom: { secretKeyRef: { name: orders-consul-token, key: token } }
-  - name: SPRING_CLOUD_CONSUL_TOKEN
-    valueFrom: { secretKeyRef: { name: orders-consul-token, key: token } }
-# The rest is for consul:agents.controller. Without it, a pod with the gate is never ready.
-readinessGates:
-  - conditionType: consul-alicloud/registered
-terminationGracePeriodSeconds: 40
+# Values for the chart from `helm create`. The label needs consul:agents.injection and Kubernetes 1.36. On an earlier
+# version, remove it and use ../kustomize. See docs/operations/applications.md.
+podLabels:
+  consul-alicloud/app: orders
+replicaCount: 2
+image: { repository: registry.example.com/orders, tag: "1.0.0" }
+service: { port: 8080 }
 readinessProbe:
-  httpGet: { path: /actuator/health/readiness, port: 8080 }
+  httpGet: { path: /actuator/health/readiness, port: http }
   periodSeconds: 2
   timeoutSeconds: 2
-lifecycle:
-  preStop:
-    sleep: { seconds: 10 }
+livenessProbe:
+  httpGet: { path: /actuator/health/liveness, port: http }
+  initialDelaySeconds: 150
+  timeoutSeconds: 3

@@ -18,7 +18,8 @@ ADDRESS = os.environ["POD_IP"]
 PORT = 8080
 KEY = f"config/{NAME}/data"
 ID = f"{NAME}-{ADDRESS.replace('.', '-')}"
-DRAIN = float(os.environ.get("DRAIN_SECONDS", "6"))  # longer than the 5 s DNS cache TTL
+# The preStop sleep drains a pod. Without one, set DRAIN_SECONDS=6, because DNS is cached for 5 s.
+DRAIN = float(os.environ.get("DRAIN_SECONDS", "0"))
 
 logging.basicConfig(format="%(asctime)s %(message)s", level=logging.INFO)
 log = logging.getLogger(NAME)

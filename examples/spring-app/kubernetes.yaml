@@ -1,4 +1,5 @@
 # Deploys the application. Replace the image with your own; `mvn spring-boot:build-image` builds one (requires Docker).
+# It is connected without the label, so it also works before Kubernetes 1.36. See docs/operations/applications.md.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -15,39 +16,37 @@ spec:
       labels: { app.kubernetes.io/name: orders }
     spec:
       automountServiceAccountToken: false
-      # Up to 10 s to deregister, 6 s before closing the port, then up to 20 s for in-flight requests.
+      # Needs consul:agents.controller. Without it, a pod with the gate is never ready.
+      readinessGates:
+        - conditionType: consul-alicloud/registered
       terminationGracePeriodSeconds: 40
       containers:
         - name: orders
           image: registry.example/shop/orders:1
+          envFrom:
+            - configMapRef: { name: orders-consul-access }
           env:
-            # From the Consul stack's appEnvironment output: the agent on the pod's node. The order matters.
-            - { name: HOST_IP, valueFrom: { fieldRef: { fieldPath: status.hostIP } } }
-            - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
-            - { name: CONFIG_SERVICE_ENABLED, value: "true" }
-            - { name: CONFIG_SERVICE_HOST, value: "$(HOST_IP)" }
-            # With agents.cache.enabled, use port 8510, so that lookups survive an outage of the agent or the servers.
-            - { name: CONFIG_SERVICE_PORT, value: "8500" }
-            # The Secret that consul:apps creates for orders.
-            - {
-                name: SPRING_CLOUD_CONSUL_TOKEN,
-                valueFrom: { secretKeyRef: { name: orders-consul-token, key: token } },
-              }
+            - name: POD_IP
+              valueFrom: { fieldRef: { fieldPath: status.podIP } }
+            - name: CONSUL_HTTP_TOKEN
+              valueFrom: { secretKeyRef: { name: orders-consul-token, key: token } }
+            - name: SPRING_CLOUD_CONSUL_TOKEN
+              valueFrom: { secretKeyRef: { name: orders-consul-token, key: token } }
           ports:
             - { name: http, containerPort: 8080 }
           # Avoid /actuator/health: it returns 503 while the agent is down, so the kubelet would kill a healthy service.
-          startupProbe:
-            httpGet: { path: /actuator/health/liveness, port: http }
-            periodSeconds: 5
-            failureThreshold: 30
           livenessProbe:
             httpGet: { path: /actuator/health/liveness, port: http }
+            initialDelaySeconds: 150
             periodSeconds: 5
             timeoutSeconds: 3
           readinessProbe:
             httpGet: { path: /actuator/health/readiness, port: http }
-            periodSeconds: 5
-            timeoutSeconds: 3
+            periodSeconds: 2
+            timeoutSeconds: 2
+          lifecycle:
+            preStop:
+              sleep: { seconds: 10 }
           resources:
             requests: { cpu: 100m, memory: 384Mi }
             limits: { memory: 512Mi }

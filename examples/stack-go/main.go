@@ -91,6 +91,9 @@ func podSpecOf(apps interface{}, image string) (*corev1.PodSpec, error) {
 	}
 	spec, container := access.Controller.Pod, access.Controller.Container
 	container.Name, container.Image, container.Env = name, &image, access.Environment
+	container.ReadinessProbe = &corev1.Probe{
+		HttpGet: &corev1.HTTPGetAction{Path: pulumi.StringRef("/health/ready"), Port: 8080},
+	}
 	spec.AutomountServiceAccountToken = pulumi.BoolRef(false)
 	spec.Containers = []corev1.Container{container}
 	return &spec, nil

@@ -24,6 +24,7 @@ def pod_spec_of(access):
     """With the controller, a rollout waits until the new pod passes in Consul, and a terminating pod keeps serving."""
     controller = access.get("controller", {"pod": {}, "container": {}})
     container = {"name": NAME, "image": image, "env": access["environment"], **controller["container"]}
+    container["readinessProbe"] = {"httpGet": {"path": "/health/ready", "port": 8080}}
     return {"automountServiceAccountToken": False, "containers": [container], **controller["pod"]}
 
 

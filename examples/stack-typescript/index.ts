@@ -97,7 +97,6 @@ const deployment = new Deployment(
           ...podDefaults,
           // Holds a rollout until the new pod passes in Consul.
           readinessGates: controller.apply((fields) => fields?.pod.readinessGates ?? []),
-          // Deregister, wait for cached DNS responses to expire, then stop. See app/server.js.
           terminationGracePeriodSeconds: controller.apply((fields) => fields?.pod.terminationGracePeriodSeconds ?? 30),
           topologySpreadConstraints: [
             {
@@ -112,14 +111,15 @@ const deployment = new Deployment(
               name,
               image: config.require("image"),
               command: ["node", "/app/server.js"],
-              env: environment(name).apply((variables) => [
-                ...variables,
+              env: appAccess(consul, name).apply((access) => [
+                ...access.environment,
                 { name: "SERVICE_NAME", value: name },
                 { name: "PORT", value: String(port) },
+                // The preStop sleep drains the pod, so the application need not.
+                ...(access.controller ? [{ name: "DRAIN_SECONDS", value: "0" }] : []),
               ]),
               ports: [{ name: "http", containerPort: port }],
-              startupProbe: { ...probe("/health/live"), failureThreshold: 30 },
-              livenessProbe: { ...probe("/health/live"), failureThreshold: 3 },
+              livenessProbe: { ...probe("/health/live"), initialDelaySeconds: 30, failureThreshold: 3 },
               readinessProbe: { ...probe("/health"), failureThreshold: 2 },
               lifecycle: controller.apply((fields) => fields?.container.lifecycle ?? {}),
               resources: { requests: { cpu: "50m", memory: "64Mi" }, limits: { memory: "256Mi" } },

@@ -38,4 +38,5 @@ resources:
               - name: orders
                 image: ${image}
                 env: ${consul.outputs.apps.orders.environment}
+                readinessProbe: { httpGet: { path: /health/ready, port: 8080 } }
                 lifecycle: ${consul.outputs.apps.orders.controller.container.lifecycle}

@@ -11,7 +11,7 @@ import { logToStderr } from "../../cli/tools/progress";
 import { EnvVar } from "../../components/kubernetes/app-access";
 import { buildTool } from "../../hack/tools/build";
 import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applications";
-import { buildAppEnv, httpGet, Pod, resolvePodEnv } from "../support/local/app-pod";
+import { buildAppEnv, expandEnvFrom, httpGet, Pod, resolvePodEnv } from "../support/local/app-pod";
 import { useTempDir } from "../support/runner/temp-dir";
 import { useCleanups } from "../support/runner/cleanup";
 import { TestCluster } from "../support/local/cluster";
@@ -33,6 +33,7 @@ interface Container {
   readonly name: string;
   readonly command: readonly string[];
   readonly args?: readonly string[];
+  readonly envFrom?: unknown;
   readonly env?: EnvVar[];
 }
 interface Manifest {
@@ -76,7 +77,8 @@ describe("examples/consul-template", function () {
       .replaceAll('max_backoff = "10s"', 'max_backoff = "1s"');
 
   function start(name: string): Pod {
-    const { command, args = [], env = [] } = findContainer(name);
+    const { command, args = [], ...container } = findContainer(name);
+    const env = expandEnvFrom(container);
     const placement = { node: cluster.node("agent-1").address, pod: address, token: tokens.edge };
     const started = new Pod([...command, ...args].map(localize), { ...resolvePodEnv(placement, env), PATH });
     processes.push(started);
@@ -196,7 +198,7 @@ describe("examples/consul-template", function () {
   it("uses only environment variables that the Consul stack provides", () => {
     const provided = buildAppEnv("edge");
     const { env = [] } = findContainer("consul-template");
-    ok(env.length > 2);
+    ok(env.length > 0);
     deepEqual(
       env.filter((variable) => !provided.some((other) => isDeepStrictEqual(other, variable))),
       [],

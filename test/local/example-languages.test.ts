@@ -188,17 +188,8 @@ describe("an application deployed with plain manifests", () => {
     deepEqual(names.sort(), orders?.environment.map(({ name }) => name).sort());
   });
 
-  it("has the fields of the `controller` output, also in its Helm values", () => {
-    const values = parse(read("plain/values.yaml")) as object;
-
+  it("has the fields of the `controller` output", () => {
     deepEqual(pickControllerFields(spec.template.spec), controllerFields);
-    deepEqual(pickControllerFields({ ...values, containers: [values] }), controllerFields);
-  });
-
-  it("uses the same environment in its Helm values", () => {
-    const { extraEnv, extraEnvFrom } = parse(read("plain/values.yaml")) as { extraEnv: unknown; extraEnvFrom: unknown };
-    deepEqual(extraEnv, container?.env);
-    deepEqual(extraEnvFrom, container?.envFrom);
   });
 });
 

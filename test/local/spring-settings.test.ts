@@ -23,6 +23,7 @@ const examples = {
   "3.1": "spring-stock-3.1",
   "4.3": "spring-stock-4.3",
   "5.0": "spring-stock",
+  "5.1": "spring-stock-5.1",
 } as const;
 
 interface Metadata {

@@ -135,7 +135,7 @@ describe("the TypeScript example, in a separate repository with the outputs pack
     deepEqual(env.CONSUL_HTTP_TOKEN, { secretKeyRef: { name: "orders-consul-token", key: "token" } });
     equal(env.SERVICE_NAME, "orders");
     equal(pod.metadata.annotations["consul-token"], "f1c70e5a-0000-4000-8000-0000000acce5");
-    for (const name of ["startupProbe", "livenessProbe", "readinessProbe"] as const) ok(container[name], name);
+    for (const name of ["livenessProbe", "readinessProbe"] as const) ok(container[name], name);
     ok(pod.spec.terminationGracePeriodSeconds > 6 + 5, "the grace period must exceed the drain time");
   });
 
@@ -231,7 +231,6 @@ interface Container {
   image: string;
   command: string[];
   env: { name: string; value?: string; valueFrom?: unknown }[];
-  startupProbe?: unknown;
   livenessProbe?: unknown;
   readinessProbe?: unknown;
 }

@@ -74,6 +74,9 @@ export async function deployExample(kubectl: Kubectl): Promise<void> {
   const deployment = parse(readFileSync(join(programDir, "examples/kubernetes.yaml"), "utf8")) as DeploymentManifest;
   const [container] = deployment.spec.template.spec.containers;
   Object.assign(container, { image: images.node, command: ["node", "/orders/app.js"] });
+  // The tests of the dev stack run without the controller.
+  Object.assign(container, { lifecycle: undefined });
+  Object.assign(deployment.spec.template.spec, { readinessGates: undefined });
 
   await kubectl.apply(deployment);
   await kubectl.waitForRollout(appNamespace, "deployment/orders");

@@ -3,7 +3,7 @@ import { once } from "events";
 import { request } from "http";
 import { promisify } from "util";
 import { EnvVar } from "../../../components/kubernetes/app-access";
-import { buildAppAccess } from "../../../components/kubernetes/app-environment";
+import { buildAppAccess, buildAppEnvironment } from "../../../components/kubernetes/app-environment";
 import { buildHookVariables, buildInitContainer, containerHooks } from "../../../components/kubernetes/app-hooks";
 import { SpringDiscovery } from "../../../lib/apps/spring-environment";
 import { agentEndpoint } from "../../../lib/apps/endpoint";
@@ -15,6 +15,17 @@ import { createTempDir } from "../runner/temp-dir";
 export function buildAppEnv(name: string, springDiscovery: SpringDiscovery = "none"): readonly EnvVar[] {
   const token = { namespace: "shop", secretName: `${name}-consul-token`, key: "token", accessorId: "" };
   return buildAppAccess(token, agentEndpoint, { name, springDiscovery }).environment;
+}
+
+/** Adds what a container's `envFrom` would give it. A process has no Service, so the address is that of its node. */
+export function expandEnvFrom({
+  envFrom,
+  env = [],
+}: {
+  envFrom?: unknown;
+  env?: readonly EnvVar[];
+}): readonly EnvVar[] {
+  return envFrom === undefined ? env : [...buildAppEnvironment(), ...env];
 }
 
 /** Resolves a container's `env` as the kubelet does. Every Secret reference resolves to `token`. */

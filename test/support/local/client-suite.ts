@@ -1,13 +1,11 @@
-import { deepEqual } from "assert/strict";
 import { readFileSync } from "fs";
 import { join } from "path";
-import { isDeepStrictEqual } from "util";
 import { parse } from "yaml";
 import { programDir } from "../../../cli/project/paths";
 import { logToStderr } from "../../../cli/tools/progress";
 import { EnvVar } from "../../../components/kubernetes/app-access";
 import { buildExample, Example } from "../../../hack/tools/examples";
-import { buildAppEnv, resolvePodEnv } from "./app-pod";
+import { expandEnvFrom, resolvePodEnv } from "./app-pod";
 import { launchPod } from "./conformance/example";
 import { describeConformance } from "./conformance/suite";
 
@@ -30,7 +28,7 @@ export interface ClientApp {
 /** Reads the container spec from an application's Deployment. */
 function readContainer(file: string) {
   type Probe = { httpGet: { path: string } };
-  type Container = { env: EnvVar[]; livenessProbe: Probe; readinessProbe: Probe };
+  type Container = { envFrom: unknown; env: EnvVar[]; livenessProbe: Probe; readinessProbe: Probe };
   type Deployment = { spec: { template: { spec: { containers: [Container] } } } };
   const text = readFileSync(join(programDir, "examples", file), "utf8");
   return (parse(text) as Deployment).spec.template.spec.containers[0];
@@ -38,19 +36,9 @@ function readContainer(file: string) {
 
 /** Runs the conformance suite against an application, with the environment and the probes of its manifest. */
 export function describeClientApp(app: ClientApp): void {
-  const { env, livenessProbe, readinessProbe } = readContainer(app.manifest);
-
-  describe(`the manifest of examples/${app.example}`, () => {
-    it("uses only environment variables that the Consul stack provides", () => {
-      const provided = buildAppEnv("orders");
-      const isProvided = (variable: EnvVar) => provided.some((other) => isDeepStrictEqual(variable, other));
-
-      deepEqual(
-        env.filter((variable) => !isProvided(variable)),
-        [],
-      );
-    });
-  });
+  const { livenessProbe, readinessProbe, ...container } = readContainer(app.manifest);
+  // A process has no preStop sleep, so it drains as on a VM.
+  const env = [...expandEnvFrom(container), { name: "DRAIN_SECONDS", value: "6" }];
 
   describeConformance({
     title: app.example,

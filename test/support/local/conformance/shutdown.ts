@@ -44,11 +44,6 @@ async function startProxy(address: string, agent: string): Promise<() => void> {
   };
 }
 
-/** An example's manifest has only the variables that the example reads. */
-function runPodHook(hook: "preStop" | "startupProbe", { env }: Instance): Promise<string> {
-  return runHook(hook, { CONFIG_SERVICE_HOST: env.HOST_IP ?? "", CONFIG_SERVICE_PORT: String(ports.http), ...env });
-}
-
 /** Defines the tests of a graceful shutdown. */
 export function testShutdown(fixture: Fixture): void {
   it("deregisters when stopped, even if its agent is briefly away, and can restart at that address", async () => {
@@ -83,19 +78,19 @@ export function testShutdown(fixture: Fixture): void {
     it("fails no call with the preStop hook, and is discoverable after a container restart", async () => {
       const pod = fixture.allocateAddress();
       const first = fixture.start({ pod });
-      await fixture.waitFor("the startup probe fails", () => runPodHook("startupProbe", first));
+      await fixture.waitFor("the startup probe fails", () => runHook("startupProbe", first.env));
       await fixture.waitUntilServing(first);
       const stopClient = await startClient(fixture, first);
 
       // Like an application without shutdown code, it neither deregisters nor drains.
-      await runPodHook("preStop", first).finally(() => first.process.stop("SIGKILL"));
+      await runHook("preStop", first.env).finally(() => first.process.stop("SIGKILL"));
       deepEqual(await stopClient(), []);
 
-      await runPodHook("startupProbe", first).catch(() => undefined);
+      await runHook("startupProbe", first.env).catch(() => undefined);
       ok(!(await fixture.isDiscoverable(first)), "the instance is discoverable before it listens");
 
       const second = fixture.start({ pod });
-      await fixture.waitFor("the startup probe fails", () => runPodHook("startupProbe", second));
+      await fixture.waitFor("the startup probe fails", () => runHook("startupProbe", second.env));
       await fixture.waitUntilServing(second);
     });
   }

@@ -15,7 +15,7 @@ spring:
   cloud:
     loadbalancer:
       cache:
-        # The default of 35 s outlasts the 6 s for which a stopping instance still accepts calls.
+        # The default of 35 s outlasts the 10 s for which a stopping instance still accepts calls.
         ttl: 2s
     consul:
       enabled: ${CONFIG_SERVICE_ENABLED:false}

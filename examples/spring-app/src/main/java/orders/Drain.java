@@ -28,14 +28,15 @@ class Drain {
   private final Duration delay;
 
   /**
-   * @param delay time between deregistering and closing the port; longer than the 5 s DNS cache TTL
+   * @param delay time between deregistering and closing the port.
+   *     The preStop sleep drains a pod. Without one, set DRAIN_SECONDS=6, because DNS is cached for 5 s.
    */
   Drain(
       ApplicationContext context,
       ConsulAutoServiceRegistration lifecycle,
       ConsulServiceRegistry registry,
       ConsulAutoRegistration instance,
-      @Value("${DRAIN_SECONDS:6}s") Duration delay) {
+      @Value("${DRAIN_SECONDS:0}s") Duration delay) {
     this.context = context;
     this.lifecycle = lifecycle;
     this.registry = registry;

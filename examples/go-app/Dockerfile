@@ -1,0 +1,4 @@
+FROM scratch
+COPY orders /orders
+USER 1000
+ENTRYPOINT ["/orders"]
