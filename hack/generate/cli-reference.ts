@@ -13,8 +13,8 @@ const introduction = `# CLI reference
 
 <!-- Generated from cli/commands/ by \`npm run expected\`. Do not edit. -->
 
-Each section is the output of \`consul-alicloud COMMAND --help\`, except that the [common options](#common-options) are
-listed only once.
+Each section is the output of \`consul-alicloud COMMAND --help\`, except that the [common options](#common-options) and
+what all subcommands of a command share are listed only once.
 
 Run \`npx consul-alicloud COMMAND OPTIONS\` [inside your project](../README.md). A clone also has the alias
 \`npm run COMMAND -- OPTIONS\` for every command but \`completion\`. Without the \`--\`, npm consumes the options. To parse or
@@ -32,18 +32,15 @@ export function generateCliReference(): Promise<string> {
 
   const rows = commands.map((command) => `| [\`${command.name()}\`](#${command.name()}) | ${command.summary()} |`);
   const index = ["| Command | Purpose |", "| --- | --- |", ...rows].join("\n");
-  const sections = commands.flatMap((command) => [
-    formatSection(`## ${command.name()}`, command),
-    ...command.commands.map((action) => formatSection(`### ${command.name()} ${action.name()}`, action)),
-  ]);
+  const sections = commands.flatMap(formatSections);
 
   return formatWithPrettier([introduction, index, formatCommonOptions(), ...sections].join("\n\n"), cliReferenceFile);
 }
 
 const formatBlock = (text: string) => `\`\`\`text\n${text}\n\`\`\``;
 
-/** Matches an option in a help text, with its continuation lines. */
-const optionEntry = /^ {2}-.*\n?( {4,}.*\n)*/gm;
+/** Matches an option in a help text, with its continuation lines, or the mention of the common options. */
+const optionEntry = /^ {2}[-(].*\n?( {4,}.*\n)*/gm;
 
 const commonOptions = withDeploymentOptions(new Command());
 
@@ -52,18 +49,52 @@ function formatCommonOptions(): string {
   return `## Common options\n\n${formatBlock(entries.join(""))}`;
 }
 
-function formatSection(heading: string, command: CommandUnknownOpts): string {
+const unwrap = (text: string) => text.trim().replace(/\s+/g, " ");
+const listOptions = (help: string): string[] => help.match(optionEntry) ?? [];
+const listParagraphs = (help: string): string[] => help.split("\n\n");
+
+/** Returns the parts that every help text has, however they are wrapped. */
+function findShared(helps: readonly string[], split: (help: string) => string[]): string[] {
+  const [first = [], ...others] = helps.map(split);
+  return first.filter((part) => others.every((parts) => parts.map(unwrap).includes(unwrap(part))));
+}
+
+/** Returns a command's section, and those of its subcommands. */
+function formatSections(command: CommandUnknownOpts): string[] {
+  const help = formatHelp(command);
+  const section = `## ${command.name()}\n\n${formatBlock(help)}`;
+  if (command.commands.length === 0) return [section];
+
+  const helps = command.commands.map(formatHelp);
+  const options = findShared(helps, listOptions);
+  const paragraphs = findShared(helps, listParagraphs).filter((text) => !text.startsWith("Options:"));
+  const notes = paragraphs.filter((text) => !unwrap(help).includes(unwrap(text)));
+  const shared = [`Options:\n${options.join("").trimEnd()}`, ...notes].join("\n\n");
+
+  const omitted = new Set([...options, ...paragraphs, "Options:"].map(unwrap));
+  const actions = command.commands.map((action) => {
+    const withOwnOptions = formatHelp(action).replace(optionEntry, (entry) =>
+      omitted.has(unwrap(entry)) ? "" : entry,
+    );
+    const ownParagraphs = listParagraphs(withOwnOptions).filter((text) => !omitted.has(unwrap(text)));
+
+    return `### ${command.name()} ${action.name()}\n\n${formatBlock(ownParagraphs.join("\n\n"))}`;
+  });
+
+  return [section, `For every subcommand:\n\n${formatBlock(shared)}`, ...actions];
+}
+
+function formatHelp(command: CommandUnknownOpts): string {
   const takesCommonOptions = commonOptions.options.every(({ flags, description }) =>
     command.options.some((option) => option.flags === flags && option.description === description),
   );
-  if (!takesCommonOptions) return `${heading}\n\n${formatBlock(captureHelp(command))}`;
+  if (!takesCommonOptions) return captureHelp(command);
 
   const options = commonOptions.createHelp().visibleOptions(commonOptions);
   const isCommon = (entry: string) => options.some(({ flags }) => entry.startsWith(`  ${flags} `));
-  const help = captureHelp(command)
+  return captureHelp(command)
     .replace(optionEntry, (entry) => (isCommon(entry) ? "" : entry))
     .replace(/^Options:$/m, "Options:\n  (the common options)");
-  return `${heading}\n\n${formatBlock(help)}`;
 }
 
 /** `helpInformation()` omits the examples and exit codes, which only `outputHelp()` appends. */

@@ -60,7 +60,7 @@ function defineRotation(credential: Credential, overrides: DeploymentOptions): S
     () =>
       withPlanOptions(withDeploymentOptions(withStackArgument(new Command(credential), takesName ? ["<name>"] : [])))
         .summary(summary)
-        .description(`Rotate ${summary}. ${procedure} ${impact}`.trim())
+        .description([`Rotate ${summary}. ${impact}`.trim(), procedure].join("\n\n"))
         .argument("[name]", takesName ? "the name of the application" : "")
         .option("--step", "make only the next edit and deploy nothing, for a pull request")
         .option("--json", "print JSON")

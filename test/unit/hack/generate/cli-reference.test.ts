@@ -15,7 +15,7 @@ describe("the CLI reference", () => {
 
     for (const command of subcommands.map(({ create }) => create())) {
       const section = extractSection(reference, `## ${command.name()}`).replace("(the common options)", common);
-      const options = command.createHelp().visibleOptions(command);
+      const options = [command, ...command.commands].flatMap((each) => each.createHelp().visibleOptions(each));
 
       for (const text of [
         `Usage: consul-alicloud ${command.name()}`,
