@@ -99,8 +99,9 @@ describe("runbooks", () => {
 describe("references to the manual in messages, alerts and comments", () => {
   it("name existing pages and headings", () => {
     const sources = listFiles(/^(\.ci|cli|components|lib|monitoring|plugin|policy|settings|stacks|templates)\//);
+    const reference = /(?:(?<![\w/.])docs\/|DocsPath\(")([\w/-]+\.md(?:#[\w-]+)?)/g;
     const references = sources.flatMap((file) =>
-      [...read(file).matchAll(/(?<![\w/.])docs\/[\w/-]+\.md(#[\w-]+)?/g)].map(([target]) => ({ file, target })),
+      [...read(file).matchAll(reference)].map(([, page = ""]) => ({ file, target: `docs/${page}` })),
     );
 
     ok(references.length > 100);
