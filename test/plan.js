@@ -40,7 +40,7 @@ const defaults = {
  */
 const table = {
   "e2e/two-stacks": { tier: "ci", fullNeeds: ["helm"] },
-  "e2e/first-deployment": { tier: "ci" },
+  "e2e/first-deployment": { tier: "ci", needs: ["crane"] },
   "e2e/day-two": { tier: "full" },
   "e2e/server-pods": { tier: "full" },
   "e2e/runbooks": { tier: "full" },

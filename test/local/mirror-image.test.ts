@@ -2,14 +2,15 @@ import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { ChildProcessByStdio, execFile, execFileSync, spawn } from "child_process";
 import { once } from "events";
 import { writeFileSync } from "fs";
-import { join } from "path";
+import { dirname, join } from "path";
 import { createInterface } from "readline";
 import { Readable } from "stream";
 import { promisify } from "util";
 import { mirror } from "../../cli/commands/mirror/mirror";
 import { logToStderr } from "../../cli/tools/progress";
-import { buildTool } from "../../hack/tools/build";
+import { findTool } from "../../hack/tools/find";
 import { pinnedVersion } from "../../lib/consul/versions/releases";
+import { appendToPath } from "../support/engine/pulumi-cli";
 import { useTempDir } from "../support/runner/temp-dir";
 
 describe("npm run mirror -- --image", function () {
@@ -21,7 +22,8 @@ describe("npm run mirror -- --image", function () {
   const runCrane = async (...args: string[]) => (await promisify(execFile)(crane, args)).stdout.trim();
 
   before(async () => {
-    crane = await buildTool("crane", logToStderr);
+    crane = await findTool("crane", logToStderr);
+    appendToPath(dirname(crane));
     registry = spawn(crane, ["registry", "serve", "--address", "127.0.0.1:0"], { stdio: ["ignore", "ignore", "pipe"] });
     for await (const line of createInterface(registry.stderr)) {
       const port = /serving on port (\d+)/.exec(line)?.[1] ?? /127\.0\.0\.1:(\d+)/.exec(line)?.[1];

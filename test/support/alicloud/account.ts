@@ -4,6 +4,7 @@ import { AckClusterDetail, Addon, NodePool } from "../../../lib/alicloud/ack-que
 import { Action } from "../../../lib/alicloud/actions";
 import { Image, IngressRule, Instance, InstanceType } from "../../../lib/alicloud/ecs-queries";
 import { NextHop, Route, SnatEntry, Vpc, VSwitch } from "../../../lib/alicloud/vpc-queries";
+import type { FakeBucket } from "../fakes/bucket";
 
 type Mutable<T> = { -readonly [Key in keyof T]: T[Key] extends readonly (infer Item)[] ? Item[] : T[Key] };
 
@@ -44,6 +45,8 @@ export interface Account {
   oss: {
     /** The region of each of the account's buckets, by name. */
     buckets: Record<string, string>;
+    /** The buckets whose objects and policy can be read, by name. */
+    contents?: Record<string, FakeBucket>;
     /** The buckets of other accounts. */
     foreignBuckets: string[];
     /** The code of an error with status 403, by operation. */

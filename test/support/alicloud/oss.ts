@@ -8,6 +8,12 @@ import { Account } from "./account";
 
 export async function startFakeOss(getAccount: () => Account): Promise<{ url: string; stop: () => void }> {
   const server = createServer((request, response) => {
+    const bucket = getAccount().oss.contents?.[getBucketName(request)];
+    if (bucket && request.method === "GET") {
+      bucket.respond(request, Buffer.of(), response);
+      return;
+    }
+
     const [status, body] = respond(getAccount(), request);
     response.writeHead(status).end(body);
   });
@@ -17,12 +23,16 @@ export async function startFakeOss(getAccount: () => Account): Promise<{ url: st
   return { url, stop: () => server.close().closeAllConnections() };
 }
 
-function respond({ oss }: Account, { url = "", headers }: IncomingMessage): [status: number, body: string] {
-  const { searchParams } = new URL(url, "http://oss");
+/** With an IP address as the endpoint, the SDK names the bucket in the Host header. */
+function getBucketName({ headers }: IncomingMessage): string {
+  return headers.host?.split(".")[0] ?? "";
+}
+
+function respond({ oss }: Account, request: IncomingMessage): [status: number, body: string] {
+  const { searchParams } = new URL(request.url ?? "", "http://oss");
 
   if (searchParams.has("acl")) {
-    // With an IP address as the endpoint, the SDK names the bucket in the Host header.
-    const [name = ""] = (headers.host ?? "").split(".");
+    const name = getBucketName(request);
     const exists = name in oss.buckets || oss.foreignBuckets.includes(name);
     if (oss.errors.GetBucketAcl !== undefined) return [403, formatOssError(oss.errors.GetBucketAcl)];
     return exists ? [403, formatOssError("AccessDenied")] : [404, formatOssError("NoSuchBucket")];

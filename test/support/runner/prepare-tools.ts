@@ -32,7 +32,7 @@ const environments: Readonly<Record<string, () => Promise<string | undefined>>> 
 };
 
 /** Tests use these from PATH if they are there. The others in build.ts are tested at their pinned version. */
-const replaceableGoTools: readonly string[] = ["kwok", "pulumi"] satisfies ToolName[];
+const replaceableGoTools: readonly string[] = ["crane", "kwok", "pulumi"] satisfies ToolName[];
 
 async function prepare(need: string): Promise<void> {
   const prepareEnvironment = environments[need];

@@ -28,9 +28,9 @@
 import { ChildProcess, execFile, spawn } from "child_process";
 import { randomBytes } from "crypto";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "fs";
-import { mkdir, writeFile } from "fs/promises";
+import { appendFile, mkdir, writeFile } from "fs/promises";
 import { tmpdir } from "os";
-import { basename, join } from "path";
+import { basename, dirname, join } from "path";
 import { logToStderr } from "../../../cli/tools/progress";
 import { Pending, poll, PollOptions } from "../../../lib/util/poll";
 import { cidrContains, getAddressRange } from "../../../lib/util/ip";
@@ -380,6 +380,7 @@ export async function createNetwork(
       runInSandbox,
       nsenterArgs: ["-t", String(pid), "-m", "-n", "-p"],
       running,
+      imageAdditions: new Map(),
       progress,
     };
     return {
@@ -436,6 +437,8 @@ export interface SandboxContext {
   /** The nsenter arguments that run a process inside the sandbox. */
   readonly nsenterArgs: readonly string[];
   readonly running: Set<ChildProcess>;
+  /** Text that is appended to files of every new system disk, by path. */
+  readonly imageAdditions: Map<string, string>;
   readonly progress: Progress;
 }
 
@@ -504,6 +507,12 @@ async function createMachine(
       home,
       base,
     );
+
+    for (const [path, text] of sandbox.imageAdditions) {
+      const file = `${sandbox.root}${home}/root${path}`;
+      await mkdir(dirname(file), { recursive: true });
+      await appendFile(file, text);
+    }
   };
 
   const writeDisks = async (): Promise<void> => {

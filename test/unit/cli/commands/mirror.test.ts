@@ -18,6 +18,7 @@ import { pinnedVersion } from "../../../../lib/consul/versions/releases";
 import { collectWarnings } from "../../../../settings/warnings";
 import { FakeBucket } from "../../../support/fakes/bucket";
 import { writeFakeCrane } from "../../../support/fakes/crane";
+import { createSigner, Signer } from "../../../support/fixtures/release-signer";
 import { readProjectFile } from "../../../support/project/project-files";
 import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
@@ -25,27 +26,6 @@ const version = pinnedVersion;
 const zipName = `consul_${version}_linux_amd64.zip`;
 const sumsName = `consul_${version}_SHA256SUMS`;
 const secrets = { id: "LTAI-example", secret: "examplesecret" };
-
-interface Signer {
-  readonly key: SigningKey;
-  sign(text: Uint8Array): Promise<Uint8Array>;
-}
-
-async function createSigner(): Promise<Signer> {
-  const { publicKey, privateKey } = await generateKey({
-    userIDs: [{ name: "A maker of releases" }],
-    format: "armored",
-  });
-  const fingerprint = (await readKey({ armoredKey: publicKey })).getFingerprint().toUpperCase();
-  const signingKeys = await readPrivateKey({ armoredKey: privateKey });
-  return {
-    key: { armored: publicKey, fingerprint },
-    sign: async (text) => {
-      const message = await createMessage({ binary: text });
-      return (await sign({ message, signingKeys, detached: true, format: "binary" })) as Uint8Array;
-    },
-  };
-}
 
 describe("the mirror command", function () {
   this.timeout(60_000);
