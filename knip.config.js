@@ -23,6 +23,7 @@ module.exports = {
     "test/support/engine/failures/{automation.ts,plugin.ts,select-sdk.js}",
     "test/support/alert-model/real-cluster.ts",
     "test/support/e2e/pods/*.js",
+    "test/support/e2e/trust-release-signer.js",
     "test/support/program/{dynamic-resource,failing-chain,failing-update,misspelled-app}.ts",
   ],
   project: [

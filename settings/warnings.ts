@@ -6,12 +6,18 @@ import { formatCommand, formatDocsPath } from "../lib/util/hints";
 import { defaultCacheImage } from "../lib/node-cache/config";
 import { collectExtraConfigWarnings } from "./extra-config-warnings";
 import { isWidePublicCidr } from "../lib/util/ip";
+import { formatImageMirrorHint, formatReleaseMirrorHint, MirrorUser } from "./mirror-hint";
 import type { Settings } from "./schema";
 import { parseDuration } from "./values";
 
 /** Returns one line for each setting that is valid but risky, with its key, its value and the fix. */
-export function collectWarnings(settings: Settings, region = ""): string[] {
+export function collectWarnings(
+  settings: Settings,
+  region = "",
+  { hasExternalSettings }: Omit<MirrorUser, "settings"> = {},
+): string[] {
   const { version, servers, agents, migration, downloadMirror, downloadSha256, imageRegistry } = settings;
+  const user = { settings, hasExternalSettings };
   const warnings: string[] = [];
 
   // Local servers listen only on loopback, so they are not exposed.
@@ -25,17 +31,17 @@ export function collectWarnings(settings: Settings, region = ""): string[] {
 
   if (isMainlandChina(region) && downloadsConsul && usesDefaultMirror) {
     warnings.push(
-      `consul:downloadMirror ${downloadMirror} is slow or unreachable from ${region}. Run \`${formatCommand("mirror", "--stack STACK --to oss://BUCKET/consul")}\` to copy Consul to your own bucket (${formatDocsPath("operations/mainland-china.md")})`,
+      `consul:downloadMirror ${downloadMirror} is slow or unreachable from ${region}. Copy Consul to your own bucket with ${formatReleaseMirrorHint(user, region)} (${formatDocsPath("operations/mainland-china.md")})`,
     );
   }
 
   if (isMainlandChina(region) && pullsFromImageRegistry(settings) && imageRegistry === officialSources.imageRegistry) {
     warnings.push(
-      `consul:imageRegistry ${imageRegistry} is on Docker Hub, which is slow or unreachable from ${region}. Run \`${formatCommand("mirror", "--stack STACK --image REGISTRY")}\` to copy the image to your own registry (${formatDocsPath("operations/mainland-china.md")})`,
+      `consul:imageRegistry ${imageRegistry} is on Docker Hub, which is slow or unreachable from ${region}. Copy the image to your own registry with ${formatImageMirrorHint(user)} (${formatDocsPath("operations/mainland-china.md")})`,
     );
   }
 
-  if (isMainlandChina(region)) warnings.push(...collectAddOnImageWarnings(settings, region));
+  if (isMainlandChina(region)) warnings.push(...collectAddOnImageWarnings(user, region));
 
   if (downloadsConsul && !usesDefaultMirror && downloadSha256 === "") {
     warnings.push(
@@ -68,17 +74,17 @@ export function collectWarnings(settings: Settings, region = ""): string[] {
 }
 
 /** `imageRegistry` does not apply to these images. */
-function collectAddOnImageWarnings({ agents }: Settings, region: string): string[] {
+function collectAddOnImageWarnings(user: MirrorUser, region: string): string[] {
+  const { agents } = user.settings;
   if (agents?.platform !== "kubernetes") return [];
 
   const defaultImages = { cache: defaultCacheImage, controller: defaultControllerImage };
-  const command = formatCommand("mirror", "--stack STACK --image REGISTRY");
 
   return (["cache", "controller"] as const)
     .filter((name) => agents[name].enabled && agents[name].image === defaultImages[name])
     .map(
       (name) =>
-        `consul:agents.${name}.image ${defaultImages[name]} is on Docker Hub, which is slow or unreachable from ${region}. Run \`${command}\` to copy the image to your own registry (${formatDocsPath("operations/mainland-china.md")})`,
+        `consul:agents.${name}.image ${defaultImages[name]} is on Docker Hub, which is slow or unreachable from ${region}. Copy the image to your own registry with ${formatImageMirrorHint(user)} (${formatDocsPath("operations/mainland-china.md")})`,
     );
 }
 

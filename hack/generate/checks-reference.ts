@@ -4,6 +4,7 @@ import { readFileSync } from "fs";
 import { join } from "path";
 import { cloudCheckIds } from "../../cli/commands/doctor/cloud";
 import { checkIds } from "../../cli/commands/doctor/doctor";
+import { imagePullCheckId } from "../../cli/commands/doctor/image-pull/check";
 import { kubernetesCheckIds } from "../../cli/commands/doctor/kubernetes";
 import { Hop, hops, optionalHops } from "../../cli/commands/verify/report";
 import { programDir } from "../../cli/project/paths";
@@ -34,7 +35,7 @@ const hopDescriptions: Readonly<Record<Hop, string>> = {
 };
 
 function formatChecks(): string {
-  const onlineIds = new Set<string>([...cloudCheckIds, ...kubernetesCheckIds]);
+  const onlineIds = new Set<string>([...cloudCheckIds, ...kubernetesCheckIds, imagePullCheckId]);
   const offlineIds = checkIds.filter((id) => !onlineIds.has(id));
   const formatItem = (subject: string, ids: readonly string[]): string =>
     `- **${subject}:** ${ids.map((id) => `[\`${id}\`](#${id})`).join(", ")}`;
@@ -43,6 +44,7 @@ function formatChecks(): string {
     formatItem("The stack file", offlineIds),
     formatItem("Alibaba Cloud", cloudCheckIds),
     formatItem("Kubernetes", kubernetesCheckIds),
+    formatItem("With `--pull-images`", [imagePullCheckId]),
   ].join("\n");
 }
 

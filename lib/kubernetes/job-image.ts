@@ -1,10 +1,15 @@
+import { formatDocsPath } from "../util/hints";
 import { formatLabelSelector, KubernetesApi } from "./api";
 import { Pod } from "./pod";
 
 /** How long a pod may keep failing to pull its image. A registry's brief outage must not fail the Job. */
 const imagePullSeconds = 60;
 
-const pullErrors = ["ErrImagePull", "ImagePullBackOff", "InvalidImageName"];
+export const imagePullFix = `Check that the nodes can reach the registry, that it has this image, and the registry credentials (${formatDocsPath("operations/mainland-china.md")})`;
+
+export function isImagePullError(reason: string): boolean {
+  return /^(ErrImage|ImagePull|InvalidImageName)/.test(reason);
+}
 
 /**
  * Ends the Jobs whose pods cannot pull their image, by shortening their deadline. Kubernetes would retry until the
@@ -24,7 +29,7 @@ export async function failJobsWithoutImage(
 
   for (const { metadata, status } of (JSON.parse(body) as { items: Pod[] }).items) {
     const job = metadata.ownerReferences?.find(({ kind }) => kind === "Job")?.name;
-    const container = status.containerStatuses?.find(({ state }) => pullErrors.includes(state?.waiting?.reason ?? ""));
+    const container = status.containerStatuses?.find(({ state }) => isImagePullError(state?.waiting?.reason ?? ""));
     if (job === undefined || container === undefined || metadata.deletionTimestamp) continue;
 
     const since = failingSince.get(metadata.uid) ?? time;

@@ -90,6 +90,7 @@ export interface Condition {
 interface ContainerStatus {
   readonly name?: string;
   readonly image?: string;
+  readonly imageID?: string;
   readonly restartCount?: number;
   readonly state?: {
     readonly running?: { readonly startedAt?: string };

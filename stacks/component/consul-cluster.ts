@@ -53,7 +53,8 @@ function createChildren(
 ): ConsulOutputs {
   const region = pulumi.runtime.allConfig()["alicloud:region"];
   const settings = parseWithOutputs({ ...args }, (plainArgs) => parseSettings(plainArgs, undefined, region));
-  for (const warning of collectWarnings(settings, region)) void pulumi.log.warn(warning, component);
+  const warnings = collectWarnings(settings, region, { hasExternalSettings: true });
+  for (const warning of warnings) void pulumi.log.warn(warning, component);
   notifyClusterObserver({ name, settings, component });
 
   const { cloud, pods } = { ...getFakeTransports(settings), ...transports };

@@ -6,15 +6,16 @@ import { parse } from "yaml";
 import type { DueResult } from "../../cli/commands/due/report";
 import { programDir } from "../../cli/project/paths";
 import { getPermission } from "../../lib/alicloud/actions";
+import { vpcId } from "../support/alicloud/account";
 import { AckIdentities, createAckIdentities } from "../support/alicloud/ack-identities";
 import { useCleanups } from "../support/runner/cleanup";
 import { FakeForge, startFakeForge } from "../support/fakes/forge";
 import { eventually } from "../support/harness/health";
-import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
+import { testedVersion } from "../support/runner/consul-binary";
 import { extractCommands, extractSection } from "../support/docs/documents";
 import { RunningCommand, startCommand } from "../support/docs/shell";
 import { Cluster, startCluster, waitForNode } from "../support/e2e/cluster";
-import { imageRegistry } from "../support/e2e/images";
+import { IsolatedVpc, isolateVpc, mirrorBucketName } from "../support/e2e/isolated-vpc";
 import { requireCluster } from "../support/e2e/prerequisites";
 import { findAgentPid } from "../support/scenarios/pods/faults";
 import { createStacks, Stacks } from "../support/e2e/stacks";
@@ -27,6 +28,7 @@ import {
   parseReport,
   whileDropping,
 } from "../support/e2e/verify";
+import { appNamespace, createAppNamespace } from "../support/e2e/workload";
 import { isFullRun, itInFullRun } from "../support/runner/scope";
 
 const stack = "prod";
@@ -36,6 +38,14 @@ const tutorial = readFileSync(join(programDir, "docs/tutorials/first-deployment.
   .replace("init trial", "init trial --environment prod --pipelines github")
   .replace("trial (dev)", "trial (prod)")
   .replaceAll("trial", stack);
+
+/** With the test's bucket and VPC in place of the examples. */
+const mirrorsPage = readFileSync(join(programDir, "docs/operations/mainland-china.md"), "utf8")
+  .replaceAll("example-consul-mirror", mirrorBucketName)
+  .replace(/vpc-bp1example\w+/, vpcId)
+  .replaceAll("STACK", stack);
+
+const readMirrorCommands = (heading: string): string[] => extractCommands(extractSection(mirrorsPage, `## ${heading}`));
 
 /** Returns the first command of a step of the tutorial, and the lines of the output that follows it. */
 function readStep(heading: string): { command: string; output: string[] } {
@@ -53,10 +63,11 @@ function toPattern(line: string): RegExp {
   return new RegExp(escaped.replaceAll("…", ".*").replace(/ +/g, " +"));
 }
 
-describe("docs/tutorials/first-deployment.md, for a team that has only the package", function () {
+describe("docs/tutorials/first-deployment.md, for a team that has only the package and no NAT gateway", function () {
   let cluster: Cluster;
   let stacks: Stacks;
   let team: AckIdentities;
+  let vpc: IsolatedVpc;
   let forge: FakeForge;
   const defer = useCleanups();
 
@@ -89,12 +100,25 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     return run(`set -e\n${jobs.run.steps.at(-1)?.run}`, { ...identity, ...variables, TASK: task, STACK: stack });
   }
 
-  async function followStep(heading: string): Promise<void> {
+  /** @returns the command's output */
+  async function followStep(heading: string, flags = ""): Promise<string> {
     const { command, output } = readStep(heading);
-    const printed = await run(command);
+    const printed = await run(`${command} ${flags}`);
 
     for (const line of output) assert.match(printed, toPattern(line));
+    return printed;
   }
+
+  async function withChangedRegistryPassword<T>(work: () => Promise<T>): Promise<T> {
+    const { password } = vpc.registry;
+    vpc.registry.password = "another password";
+    return work().finally(() => (vpc.registry.password = password));
+  }
+
+  const listObjects = (): Promise<string> =>
+    cluster.kubectl.run(["get", "namespaces,jobs,pods,secrets", "--all-namespaces", "--output=name"]);
+  const waitForDoctorCleanup = (): Promise<void> =>
+    eventually("doctor has left objects", async () => assert.doesNotMatch(await listObjects(), /consul-doctor/), 90);
 
   async function runConsul(args: string): Promise<string> {
     const [server] = stacks.region.machines;
@@ -128,6 +152,8 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     defer(() => cluster.destroy());
     stacks = await createStacks(cluster, [], { withKubectl: false, fromTarball: true, withRealProvider: isFullRun });
     defer(() => stacks.remove());
+    vpc = await isolateVpc(cluster, stacks);
+    defer(() => vpc.stop());
     forge = await startFakeForge();
     defer(() => forge.stop());
     team = createAckIdentities(stacks.alicloud, dirname(stacks.workDir));
@@ -138,28 +164,82 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     if (this.currentTest?.isFailed()) console.error(await cluster.describe());
   });
 
-  it("deploys and verifies Consul in four commands", async () => {
+  it("installs the package, and creates a stack", async () => {
     for (const command of extractCommands(extractSection(tutorial, "## Install the package")).slice(0, 2)) {
       await run(command);
     }
-    await followStep("1. Create the stack");
-    await followStep("2. Check the account");
+    assert.match(await followStep("1. Create the stack"), /mirror --stack prod .*\n.* doctor prod --pull-images\n/);
+  });
 
-    // Unlike the fake account's VPC, the test network has no route to the internet, so it needs mirrors.
-    const { mirror } = cluster.network;
-    stacks.configure(stack, {
-      "consul:version": testedVersion,
-      "consul:downloadMirror": mirror.url,
-      "consul:downloadSha256": mirror.publish(testedVersion, readFileSync(await resolveTestedConsul())),
-      "consul:imageRegistry": imageRegistry,
-    });
+  itInFullRun("names each image that the nodes cannot pull from Docker Hub", async () => {
+    const { status, stdout } = await stacks.cli(`doctor ${stack} --pull-images`);
+
+    assert.equal(status, 1);
+    for (const name of ["consul", "nginx", "node"]) {
+      assert.match(stdout, new RegExp(`^fail +image-pull +node-\\d cannot pull \\S+/${name}:.* dial tcp`, "m"));
+    }
+  });
+
+  it("fills the mirrors, and writes their settings", async () => {
+    const { host, username, password } = vpc.registry;
+    vpc.bucket.policy = /```json\n([^]*?)```/.exec(extractSection(mirrorsPage, "## Bucket policy"))?.[1];
+    await run(`crane auth login ${host} --username ${username} --password ${password}`, vpc.workstationEnv);
+
+    const [example = ""] = readMirrorCommands("Populate the mirrors");
+    const mirror = example.replace(/--image \S+/, `--image ${host}/platform --version ${testedVersion}`);
+    assert.match(await run(mirror, vpc.workstationEnv), /has a valid signature/);
+
+    for (const command of readMirrorCommands("Log in to a private registry")) {
+      await run(`printf ${password} | ${command.replace("USER", username)}`);
+    }
+  });
+
+  it("checks the account, and has the nodes pull every image", async () => {
+    const printed = await followStep("2. Check the account", "--pull-images");
+
+    for (const name of ["consul", "nginx", "node"]) {
+      assert.match(
+        printed,
+        toPattern(`ok image-pull node-… pulled ${vpc.registry.vpcHost}/platform/${name}:…@sha256:`),
+      );
+    }
+  });
+
+  it("deploys and verifies Consul with an application", async () => {
+    await createAppNamespace(cluster.kubectl);
+    stacks.configure(stack, { "consul:apps": [{ name: "orders", namespace: appNamespace, preset: "spring" }] });
 
     await run("git init --quiet");
     await commit();
     await followStep("3. Deploy");
     // On a starved host, a hop can fail for longer than the default timeout.
-    await eventually("the deployment is not verified", () => followStep("4. Verify"), 600);
+    const printed = await eventually("the deployment is not verified", () => followStep("4. Verify"), 600);
+
+    assert.match(printed, /^ok +controller /m);
     await waitForResources([]);
+    await waitForDoctorCleanup();
+  });
+
+  itInFullRun("names a rejected registry login, although the nodes have the images", async () => {
+    const { stdout } = await withChangedRegistryPassword(() => stacks.cli(`doctor ${stack} --pull-images`));
+
+    assert.equal(stdout.match(/^fail +image-pull .* 401 Unauthorized/gm)?.length, 3, stdout);
+    await waitForDoctorCleanup();
+  });
+
+  itInFullRun("removes the pods of the pull check after Ctrl-C", async () => {
+    const nodeNames = cluster.nodes.map(({ name }) => name);
+    await kubectl("cordon", ...nodeNames);
+    try {
+      const doctor = stacks.start(`exec node_modules/.bin/consul-alicloud doctor ${stack} --pull-images`);
+      await eventually("doctor has no pod", async () => assert.match(await listObjects(), /pod\/consul-doctor/), 300);
+      doctor.child.kill("SIGINT");
+
+      assert.equal((await doctor.result).status, 130);
+      await waitForDoctorCleanup();
+    } finally {
+      await kubectl("uncordon", ...nodeNames);
+    }
   });
 
   it("runs exec and logs through Cloud Assistant, which does not see the command", async () => {
@@ -206,6 +286,14 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
 
     const { window } = JSON.parse((await stacks.cli(`due ${stack} --json`)).stdout) as DueResult;
     assert.match(await run(`npx consul-alicloud due ${stack} --apply --at ${window?.next}`, ci), /\d+ unchanged/);
+  });
+
+  // The next tests expect one broken hop each, and most of their faults would also break the controller's.
+  itInFullRun("removes the controller with the last application", async () => {
+    stacks.configure(stack, { "consul:apps": undefined });
+    await stacks.up(stack);
+
+    assert.doesNotMatch(await kubectl("get", "deployments", "--output=name"), /controller/);
   });
 
   itInFullRun("names CoreDNS to agent while that is blocked, once the stub domain has been added", async () => {
@@ -273,7 +361,13 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     if (isFullRun) before(() => interruptVerify("SIGKILL"));
 
     itInFullRun("has left only pods that meet the restricted Pod Security Standard and hold no token", async () => {
-      const { items: jobs } = await cluster.kubectl.json<{ items: V1Job[] }>(["get", "jobs", "-n", consulNamespace]);
+      const { items: jobs } = await cluster.kubectl.json<{ items: V1Job[] }>([
+        "get",
+        "jobs",
+        "-n",
+        consulNamespace,
+        "--selector=app.kubernetes.io/component=verify",
+      ]);
       const labels = { "pod-security.kubernetes.io/enforce": "restricted" };
       await cluster.kubectl.apply({ apiVersion: "v1", kind: "Namespace", metadata: { name: "restricted", labels } });
 
@@ -333,14 +427,9 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     itInFullRun("names an image that cannot be pulled", async () => {
       const [node] = cluster.nodes;
       const ctr = "ctr --namespace k8s.io images";
-      const image = `${imageRegistry}/consul:${testedVersion}`;
 
-      await node.run(`${ctr} tag ${image} ${image}-kept && ${ctr} remove ${image}`);
-      try {
-        await expectBrokenHop(stacks, stack, "pods", /node-1 cannot pull .*consul:/);
-      } finally {
-        await node.run(`${ctr} tag ${image}-kept ${image}`);
-      }
+      await node.run(`${ctr} remove $(${ctr} list --quiet | grep /platform/consul)`);
+      await withChangedRegistryPassword(() => expectBrokenHop(stacks, stack, "pods", /node-1 cannot pull .*consul:/));
     });
 
     itInFullRun("names an anonymous token that can write", async () => {

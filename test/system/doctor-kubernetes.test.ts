@@ -230,6 +230,23 @@ describe("doctor's Kubernetes checks, on a real API server", function () {
     await expectProblems([], stack, await createIdentity("delegate", [...rules, delegation]));
   });
 
+  it("requires the API of the label's policies, and the permissions for all four objects", async () => {
+    const withApi = (apiVersion: string) =>
+      runStack("prod-agents", { agents: { injection: { enabled: true, apiVersion } } });
+    const unserved = await expectProblems(["fail injection"], await withApi("v1"));
+    equal(unserved.find(({ id }) => id === "injection")?.fix, "Set consul:agents.injection.apiVersion to v1beta1");
+
+    const apiGroups = ["", "apps", "batch", rbac, "policy", "scheduling.k8s.io", "monitoring.coreos.com"];
+    const kubeconfig = await createIdentity("without-policies", [{ apiGroups, resources: ["*"], verbs: ["*"] }]);
+    const checks = await expectProblems(["fail kubernetes-permissions"], await withApi("v1beta1"), kubeconfig);
+    deepEqual(getMessages(checks, "kubernetes-permissions").match(/\w+(?=\.admissionregistration)/g), [
+      "mutatingadmissionpolicies",
+      "mutatingadmissionpolicybindings",
+      "validatingadmissionpolicies",
+      "validatingadmissionpolicybindings",
+    ]);
+  });
+
   it("finds a Corefile that lacks the import or already has the zone", async () => {
     for (const [Corefile, status] of [
       [".:53 {\n  import custom/*.override\n}\n", "warn"],

@@ -1,4 +1,5 @@
 import { AccessDeniedError, ApiError, CredentialsError } from "../../../lib/alicloud/errors";
+import { connectToApi } from "../../../lib/kubernetes/api";
 import { formatCommand } from "../../../lib/util/hints";
 import type { PlainSettings } from "../../../settings";
 import { createConsulStack } from "../../../stacks/consul";
@@ -7,26 +8,33 @@ import { createFakePodTransport } from "../../offline/fake-cloud";
 import { createFixtureProviders } from "../../offline/fixtures";
 import type { RegisteredResource } from "../../offline/resource-recorder";
 import { createHealthyCloud, runProgram } from "../../offline/run-program";
-import { Check } from "../../report/finding";
+import { Check, hasFailure } from "../../report/finding";
 import { requireSettings } from "./context";
-import { BlockedError, createBlockedError, reportBlocked } from "./findings";
-import { checkKubernetes, kubernetesCheckIds } from "./kubernetes";
+import { attempt, BlockedError, createBlockedError, reportBlocked } from "./findings";
+import { checkImagePulls, imagePullCheckId } from "./image-pull/check";
+import { imageSettings } from "./image-pull/plan";
+import type { PullOptions } from "./image-pull/wait";
+import { checkKubernetes, connectionCheckId, kubernetesCheckIds, toCheck } from "./kubernetes";
+import { listPlannedObjects } from "./kubernetes-objects";
 import { runQuietly } from "./quiet";
 import type { PlannedStack } from "./target";
 
 /**
  * Obtains access to the cluster, and runs the checks in kubernetes.ts.
  * @param context the value of `--context`
+ * @param pull if set, the nodes then pull the images
  */
 export async function checkApiServer(
   stack: string,
   target: PlannedStack,
   context: string | undefined,
   skip: readonly string[],
+  pull: PullOptions | undefined,
 ): Promise<Check[]> {
-  if (kubernetesCheckIds.every((id) => skip.includes(id))) return [];
+  const ids = pull ? [...kubernetesCheckIds, imagePullCheckId] : kubernetesCheckIds;
+  if (ids.every((id) => skip.includes(id))) return [];
 
-  const { settings, cloud } = target;
+  const { settings, cloud, hasExternalSettings } = target;
   try {
     if (settings === undefined) throw createBlockedError("settings");
     requireSettings(target, "cluster");
@@ -41,9 +49,20 @@ export async function checkApiServer(
     const access = await resolveClusterAccess({ cluster, cloud: cloud ?? { region: "" } }, context).catch(
       explainNoAccess,
     );
-    return await checkKubernetes({ settings, resources: await listResources(stack, settings) }, access);
+    const resources = await listResources(stack, settings);
+    const checks = await checkKubernetes({ settings, resources, hasExternalSettings }, access);
+    if (!pull) return checks;
+
+    const pulls = await attempt(async () => {
+      if (hasFailure(checks.filter(({ id }) => id === connectionCheckId))) throw createBlockedError(connectionCheckId);
+      requireSettings(target, ...imageSettings);
+
+      const api = await connectToApi(access);
+      return checkImagePulls({ api, settings, cluster, objects: listPlannedObjects(resources) }, pull);
+    });
+    return [...checks, ...pulls.map((finding) => toCheck(imagePullCheckId, finding))];
   } catch (error) {
-    return reportBlocked(kubernetesCheckIds, error);
+    return reportBlocked(ids, error);
   }
 }
 

@@ -40,7 +40,7 @@ export interface CloudResults {
 
 /** Runs the checks that apply to the stack, concurrently. */
 export async function checkCloud(
-  { settings, unusable, directory, cloud }: Pick<PlannedStack, "settings" | "unusable" | "directory" | "cloud">,
+  { settings, unusable, directory, cloud, hasExternalSettings }: Omit<PlannedStack, "findings" | "secrets">,
   skip: readonly string[],
   kubeContext?: string,
 ): Promise<CloudResults> {
@@ -63,6 +63,7 @@ export async function checkCloud(
     settings,
     unusable,
     directory,
+    hasExternalSettings,
     kubeContext,
     cloud,
     api: cacheCalls(createCloudApi(cloud)),

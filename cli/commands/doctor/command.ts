@@ -3,10 +3,12 @@ import { formatDocsPath } from "../../../lib/util/hints";
 import { formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
 import { collectValues, componentOption, resolveStack, stackOption } from "../../framework/options";
 import { showProgress } from "../../framework/output";
+import { waitForInterrupt } from "../../framework/signals";
 import { defineReport } from "../../report/define-report";
 
 const description = `Check a stack's settings, Alibaba Cloud account and Kubernetes cluster before \`pulumi up\`, and \
-estimate the monthly cost. Reports every problem in one run, each with its fix. Read-only.
+estimate the monthly cost. Reports every problem in one run, each with its fix. Read-only, except with \
+--pull-images.
 
 A check that lacks a permission, or that depends on a failed check, is reported as unknown. The stack need not be \
 deployed. See ${formatDocsPath("reference/checks.md")}.`;
@@ -15,11 +17,22 @@ const examples = formatExamples(
   [
     "consul-alicloud doctor prod",
     "consul-alicloud doctor prod --json",
+    "consul-alicloud doctor prod --pull-images",
     "consul-alicloud doctor prod --skip dry-run --skip kubernetes-permissions   # with read-only credentials",
   ],
   "Exit code: 0 if no check failed or is unknown, 1 if one failed, 2 if the stack file could not be read, " +
     "3 if none failed but one is unknown.",
 );
+
+/** From here on, Ctrl-C no longer ends the process at once. */
+function abortOnInterrupt(): AbortSignal {
+  const interruption = new AbortController();
+  void waitForInterrupt().then((signal) => {
+    showProgress("interrupted: cleaning up");
+    interruption.abort(signal);
+  });
+  return interruption.signal;
+}
 
 export function createDoctorCommand(): Subcommand {
   return defineReport(
@@ -31,6 +44,7 @@ export function createDoctorCommand(): Subcommand {
         .addOption(stackOption())
         .addOption(componentOption())
         .option("--context <name>", "kubectl context of the Kubernetes cluster")
+        .option("--pull-images", "have a node pull each image, in temporary pods")
         .option("--skip <check>", "leave out a check; repeatable", collectValues)
         .option("--allow-unknown", "exit with 0 instead of 3 if checks are unknown")
         .option("--json", "print JSON")
@@ -44,11 +58,16 @@ export function createDoctorCommand(): Subcommand {
       validateCheckIds(options.skip ?? []);
 
       showProgress(`Checking ${stack}...`, true);
-      const result = await readTarget(stack, options.component)
-        .then((target) => runDoctor(stack, target, options), throwAsUsageError)
-        .finally(() => showProgress("", true));
+      try {
+        const target = await readTarget(stack, options.component).catch(throwAsUsageError);
+        const pull = options.pullImages ? { signal: abortOnInterrupt() } : undefined;
+        const result = await runDoctor(stack, target, { ...options, pull });
 
-      return toReport(result, options.allowUnknown);
+        const interruptedBy = pull?.signal.reason as NodeJS.Signals | undefined;
+        return { ...toReport(result, options.allowUnknown), interruptedBy };
+      } finally {
+        showProgress("", true);
+      }
     },
   );
 }

@@ -1,13 +1,14 @@
 import { CloudApi } from "../../../lib/alicloud/api";
 import { CloudConfig } from "../../../lib/alicloud/config";
 import type { PlainSettings } from "../../../settings";
+import type { MirrorUser } from "../../../settings/mirror-hint";
 import { Finding } from "../../report/finding";
 import { BlockedError, createBlockedError } from "./findings";
 import { pathsOverlap } from "./setting-paths";
 import type { UnusableReason } from "./target";
 
 /** What a check can read. */
-export interface Context {
+export interface Context extends MirrorUser {
   /** Call `requireSettings` for a value before relying on it. */
   readonly settings: PlainSettings;
   readonly unusable: ReadonlyMap<string, UnusableReason>;

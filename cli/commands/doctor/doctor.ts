@@ -3,6 +3,8 @@ import { checkPlaceholders, checkSettings, findPlaceholders } from "./checks/set
 import { checkCloud, cloudCheckIds } from "./cloud";
 import { checkApiServer } from "./api-server";
 import { createBlockedError, reportBlocked, withId } from "./findings";
+import { imagePullCheckId } from "./image-pull/check";
+import type { PullOptions } from "./image-pull/wait";
 import { kubernetesCheckIds } from "./kubernetes";
 import { createResult, DoctorResult } from "./report";
 import type { PlannedStack } from "./target";
@@ -13,9 +15,17 @@ export interface DoctorOptions {
   readonly allowUnknown?: boolean | undefined;
   /** The value of `--context`. */
   readonly context?: string | undefined;
+  /** Set for `--pull-images`. */
+  readonly pull?: PullOptions | undefined;
 }
 
-export const checkIds: readonly string[] = ["settings", "placeholders", ...cloudCheckIds, ...kubernetesCheckIds];
+export const checkIds: readonly string[] = [
+  "settings",
+  "placeholders",
+  ...cloudCheckIds,
+  ...kubernetesCheckIds,
+  imagePullCheckId,
+];
 
 export function validateCheckIds(ids: readonly string[]): void {
   const unknownId = ids.find((id) => !checkIds.includes(id));
@@ -24,13 +34,14 @@ export function validateCheckIds(ids: readonly string[]): void {
   }
 }
 
-/** Runs every check that applies to the stack. It changes nothing. */
+/** Runs every check that applies to the stack. Without `pull`, it changes nothing. */
 export async function runDoctor(
   stack: string,
   original: PlannedStack,
   options: DoctorOptions = {},
 ): Promise<DoctorResult> {
   const { skip = [], allowUnknown = false, context } = options;
+  const pull = skip.includes(imagePullCheckId) ? undefined : options.pull;
 
   const placeholders = findPlaceholders(skip.includes("placeholders") ? undefined : original.settings);
   const unusable = new Map(original.unusable);
@@ -41,7 +52,7 @@ export async function runDoctor(
 
   const [cloud, kubernetes] = await Promise.all([
     checkCloud(target, skip, context),
-    checkApiServer(stack, target, context, skip),
+    checkApiServer(stack, target, context, skip, pull),
   ]);
 
   const checks = [
@@ -53,5 +64,7 @@ export async function runDoctor(
     ...kubernetes,
   ].filter(({ id }) => !skip.includes(id));
 
-  return createResult({ stack, checks, skip, allowUnknown, monthlyCost: cloud.monthlyCost, secrets: target.secrets });
+  const { monthlyCost } = cloud;
+  const result = createResult({ stack, checks, skip, allowUnknown, monthlyCost, secrets: target.secrets });
+  return options.pull?.signal?.aborted ? { ...result, ok: false } : result;
 }

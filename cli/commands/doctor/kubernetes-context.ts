@@ -1,11 +1,12 @@
 import { hasStatus, KubernetesApi } from "../../../lib/kubernetes/api";
 import { ObjectMeta } from "../../../lib/kubernetes/pod";
 import { PlainSettings } from "../../../settings";
+import type { MirrorUser } from "../../../settings/mirror-hint";
 import { Finding, unknown } from "../../report/finding";
 import { PlannedObject } from "./kubernetes-objects";
 
 /** What every Kubernetes check gets. */
-export interface KubernetesContext {
+export interface KubernetesContext extends MirrorUser {
   readonly api: KubernetesApi;
   readonly settings: PlainSettings;
   readonly cluster: NonNullable<PlainSettings["cluster"]>;

@@ -1,8 +1,9 @@
 // Docker Hub limits anonymous pulls by address, and the nodes of a cluster usually share that of a NAT gateway. See
 // "Docker Hub" in docs/contributing/assumptions/kubernetes.md.
 
-import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
+import { formatDocsPath } from "../../../lib/util/hints";
 import { isOnDockerHub } from "../../../lib/kubernetes/pull-secret";
+import { formatImageMirrorHint } from "../../../settings/mirror-hint";
 import { Finding, ok, warn } from "../../report/finding";
 import { KubernetesContext, listObjects, orUnknown, unique } from "./kubernetes-context";
 import { PlannedObject } from "./kubernetes-objects";
@@ -46,12 +47,12 @@ function listAnonymousImages({ settings }: KubernetesContext, workloads: readonl
  * @param replicaImages one for each pull of a Deployment's replica
  */
 async function checkPulls(
-  { api }: KubernetesContext,
+  context: KubernetesContext,
   images: readonly string[],
   replicaImages: readonly string[],
 ): Promise<Finding[]> {
   let nodes = 0;
-  for await (const { metadata } of listObjects<object>(api, "/api/v1/nodes")) {
+  for await (const { metadata } of listObjects<object>(context.api, "/api/v1/nodes")) {
     if (runsAgent(metadata)) nodes++;
   }
 
@@ -62,7 +63,7 @@ async function checkPulls(
   return [
     warn(
       `${message}. Behind one NAT gateway, some of the ${nodes} nodes cannot pull ${unique([...images, ...replicaImages]).join(" or ")}`,
-      `Copy the images to your own registry with \`${formatCommand("mirror", "--stack STACK --image REGISTRY")}\`. ` +
+      `Copy the images to your own registry with ${formatImageMirrorHint(context)}. ` +
         `See ${formatDocsPath("operations/mainland-china.md")}`,
     ),
   ];

@@ -3,7 +3,10 @@ import type { RegisteredResource } from "../../offline/resource-recorder";
 
 export interface PodTemplate {
   readonly metadata: { readonly labels: Readonly<Record<string, string>> };
-  readonly spec: PodSpec;
+  readonly spec: PodSpec & {
+    readonly nodeSelector?: Readonly<Record<string, string>> | undefined;
+    readonly tolerations?: readonly { readonly key?: string | undefined }[] | undefined;
+  };
 }
 
 export interface RoleRule {

@@ -1,3 +1,4 @@
+import { admissionGroup } from "../../../lib/apps/injection";
 import { groupBy, mapConcurrently } from "../../../lib/util/collections";
 import { KubernetesApi } from "../../../lib/kubernetes/api";
 import { fail, Finding, ok } from "../../report/finding";
@@ -18,10 +19,10 @@ interface Permission {
 /** Server-side apply needs `patch` even to create an object. */
 const ownerVerbs = ["get", "create", "patch", "delete"];
 
-export async function checkPermissions({ api, objects }: KubernetesContext): Promise<Finding[]> {
+export async function checkPermissions({ api, objects, settings }: KubernetesContext): Promise<Finding[]> {
   if (await isAllowed(api, { verb: "*", group: "*", resource: "*" })) return [ok("this identity is a cluster admin")];
 
-  const required = await listRequiredPermissions(api, objects);
+  const required = [...(await listRequiredPermissions(api, objects)), ...listInjectionPermissions(settings)];
   const allowed = await mapConcurrently(required, 8, (permission) => isAllowed(api, permission));
   const missing = required.filter((_, i) => !allowed[i]);
   if (objects.some(({ kind }) => kind === "ClusterRoleBinding")) missing.push(...(await checkDelegation(api)));
@@ -54,6 +55,8 @@ async function listRequiredPermissions(api: KubernetesApi, objects: readonly Pla
   const permissions: Permission[] = [];
 
   for (const [apiVersion, ofVersion] of groupBy(objects, (object) => object.apiVersion)) {
+    if (apiVersion.startsWith(admissionGroup)) continue;
+
     const plurals = await discoverKinds(api, apiVersion);
     const group = apiVersion.includes("/") ? apiVersion.replace(/\/.*/, "") : "";
 
@@ -66,6 +69,15 @@ async function listRequiredPermissions(api: KubernetesApi, objects: readonly Pla
   return unique(permissions.map((permission) => JSON.stringify(permission))).map(
     (key) => JSON.parse(key) as Permission,
   );
+}
+
+/** These follow the setting, because the policies are planned only with the first application. */
+function listInjectionPermissions({ agents }: KubernetesContext["settings"]): Permission[] {
+  if (agents?.platform !== "kubernetes" || !agents.injection.enabled) return [];
+
+  return ["mutating", "validating"]
+    .flatMap((type) => [`${type}admissionpolicies`, `${type}admissionpolicybindings`])
+    .flatMap((resource) => ownerVerbs.map((verb) => ({ verb, group: admissionGroup, resource })));
 }
 
 function listPermissionsFor(object: PlannedObject, group: string, resource: string): Permission[] {

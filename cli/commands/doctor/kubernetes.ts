@@ -1,7 +1,6 @@
 import { escapeControlCharacters } from "../../../lib/util/escape";
 import { connectToApi, hasStatus, KubernetesApi } from "../../../lib/kubernetes/api";
 import { ConnectOptions } from "../../../lib/kubernetes/kubeconfig";
-import { PlainSettings } from "../../../settings";
 import type { RegisteredResource } from "../../offline/resource-recorder";
 import { Check, fail, Finding, ok, unknown } from "../../report/finding";
 import { KubernetesContext, orUnknown } from "./kubernetes-context";
@@ -11,7 +10,7 @@ import { checkConsulNamespace, checkOtherNamespaces, checkPodSecurity } from "./
 import { listPlannedObjects } from "./kubernetes-objects";
 import { checkPermissions, isAllowed } from "./kubernetes-permissions";
 import { checkTerway } from "./kubernetes-terway";
-import { checkPreStopSleep } from "./kubernetes-version";
+import { checkInjectionApi, checkPreStopSleep } from "./kubernetes-version";
 import { checkHostPorts, checkMonitoringCrds, checkPriorityClasses, checkStorageClass } from "./kubernetes-workloads";
 
 /** A check returns nothing if it does not apply to the stack. */
@@ -29,15 +28,20 @@ const checks: readonly [id: string, subject: string, run: (context: KubernetesCo
   ["terway", "the network plugin", checkTerway],
   ["docker-hub", "the pulls from Docker Hub", checkDockerHub],
   ["prestop-sleep", "the Kubernetes version", checkPreStopSleep],
+  ["injection", "the API for admission policies", checkInjectionApi],
 ];
 
-const connectionCheckId = "kubernetes-api";
+export const connectionCheckId = "kubernetes-api";
 
 export const kubernetesCheckIds: readonly string[] = [connectionCheckId, ...checks.map(([id]) => id)];
 
+interface CheckedStack extends Pick<KubernetesContext, "settings" | "hasExternalSettings"> {
+  readonly resources: readonly RegisteredResource[];
+}
+
 /** Checks that a cluster can take the objects that `pulumi up` would create. Changes nothing. */
 export async function checkKubernetes(
-  { settings, resources }: { readonly settings: PlainSettings; readonly resources: readonly RegisteredResource[] },
+  { settings, resources, hasExternalSettings }: CheckedStack,
   access: ConnectOptions,
   signal?: AbortSignal,
 ): Promise<Check[]> {
@@ -52,7 +56,7 @@ export async function checkKubernetes(
     return describeNoConnection(error as Error);
   }
 
-  const context = { api, settings, cluster, objects: listPlannedObjects(resources) };
+  const context = { api, settings, hasExternalSettings, cluster, objects: listPlannedObjects(resources) };
   const results = await Promise.all(
     checks.map(async ([id, subject, run]) => {
       const findings = await orUnknown(subject, () => run(context));
@@ -91,6 +95,6 @@ function describeNoConnection(error: Error): Check[] {
 }
 
 /** Messages quote the API server, and must stay on one line. */
-function toCheck(id: string, finding: Finding): Check {
+export function toCheck(id: string, finding: Finding): Check {
   return { id, ...finding, message: escapeControlCharacters(finding.message, "") };
 }

@@ -1,6 +1,7 @@
 // The settings of a `ConsulCluster` in a user's own Pulumi program.
 
 import * as pulumi from "@pulumi/pulumi";
+import { resolveIfKnown } from "../../../components/pulumi/resolve-output";
 import { PlainSettings, SettingsError } from "../../../settings";
 import { resolveCloudConfig } from "../../../stacks/component/cloud-client";
 import { observeClusters, ObservedCluster } from "../../../stacks/component/observer";
@@ -65,7 +66,7 @@ function selectCluster(clusters: readonly ObservedCluster[], wanted: string | un
 /** Under the mocks, an output has a made-up value. The real one is in the state, once the stack is deployed. */
 async function resolveOutputs(
   { name, settings }: ObservedCluster,
-  { reference }: StackConfig,
+  { reference, secrets }: StackConfig,
 ): Promise<Pick<PlannedStack, "settings" | "unusable">> {
   const outputPaths: string[] = [];
   mapLeaves(settings, (value, path) => pulumi.Output.isInstance(value) && outputPaths.push(path));
@@ -73,6 +74,11 @@ async function resolveOutputs(
   const deployment =
     outputPaths.length > 0 ? await readDeployedCluster(reference, name).catch(() => undefined) : undefined;
   const deployed = listStrings(deployment?.settings);
+
+  // A secret from the configuration is real, and may be newer than the state.
+  const password = await resolveIfKnown(pulumi.output(settings.registryCredentials?.password));
+  if (password !== undefined && secrets.includes(password)) deployed.set("registryCredentials.password", password);
+
   const unresolved = outputPaths.filter((path) => !deployed.has(path));
 
   const resolved = mapLeaves(settings, (value, path) =>

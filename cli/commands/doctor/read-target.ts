@@ -1,4 +1,5 @@
 import { projectDir } from "../../project/paths";
+import { readStackFile } from "../../project/stack-file";
 import { readProgramTarget, selectProgram } from "./program-target";
 import { readStackConfig } from "./stack-config";
 import { readStackFileTarget } from "./stack-file-target";
@@ -12,8 +13,11 @@ export async function readTarget(stackRef: string, component?: string, directory
   const stackConfig = await readStackConfig(stackRef, directory);
 
   const program = selectProgram(directory, stackConfig.name);
-  if (program !== undefined) return readProgramTarget(program, stackConfig, component);
+  if (program !== undefined) {
+    return { ...(await readProgramTarget(program, stackConfig, component)), hasExternalSettings: true };
+  }
 
   if (component !== undefined) throw new Error(`${stackRef} has no ConsulCluster resource: omit --component`);
-  return { ...readStackFileTarget(stackConfig), directory };
+  const usesEsc = readStackFile(stackConfig.name, directory).unresolved.includes("environment");
+  return { ...readStackFileTarget(stackConfig), directory, hasExternalSettings: usesEsc };
 }

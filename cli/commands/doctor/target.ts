@@ -1,9 +1,10 @@
 import type { CloudConfig } from "../../../lib/alicloud/config";
 import type { PlainSettings } from "../../../settings";
+import type { MirrorUser } from "../../../settings/mirror-hint";
 import type { Finding } from "../../report/finding";
 
 /** What a stack is about to deploy, as far as that can be determined. */
-export interface PlannedStack {
+export interface PlannedStack extends Pick<MirrorUser, "hasExternalSettings"> {
   /** Undefined if no setting can be used. */
   readonly settings: PlainSettings | undefined;
   /** Undefined if some of the provider's configuration could not be read. Another account might be checked then. */

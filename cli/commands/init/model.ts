@@ -36,6 +36,8 @@ export interface VSwitch {
 export interface Network {
   readonly clusterId: string;
   readonly clusterName: string;
+  /** As ACK reports it, such as 1.36.1-aliyun.1. Empty if it does not. */
+  readonly kubernetesVersion: string;
   readonly hasPublicEndpoint: boolean;
   readonly vpcId: string;
   readonly vswitches: readonly VSwitch[];

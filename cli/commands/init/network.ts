@@ -36,6 +36,7 @@ export async function discoverNetwork(api: CloudApi, cluster: AckClusterDetail, 
   return {
     clusterId: cluster.id,
     clusterName: cluster.name,
+    kubernetesVersion: cluster.version,
     hasPublicEndpoint: cluster.publicEndpoint !== undefined,
     vpcId: cluster.vpcId,
     vswitches,

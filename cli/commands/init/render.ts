@@ -1,11 +1,16 @@
 import { canEncryptSystemDisk, offersZoneRedundantStorage } from "../../../lib/alicloud/regions";
+import { appLabel } from "../../../lib/apps/injection";
 import { recommendedVersion } from "../../../lib/consul/versions/releases";
+import { parseMinorVersion } from "../../../lib/kubernetes/version";
 import { formatPortableDocsPath, formatSchemaComment } from "../../../lib/util/hints";
 import { suggestRamPrefix } from "../../../settings/backups";
 import { certificateDefaults, chooseBucketName, chooseTimeZone } from "./defaults";
-import { Plan, Server } from "./model";
+import { Network, Plan, Server } from "./model";
 import { NewStack } from "./names";
 import { quote, quoteList } from "./quote";
+
+/** Kubernetes 1.36 is the first to serve MutatingAdmissionPolicy by default. */
+const minInjectionMinorVersion = 36;
 
 /**
  * Renders a stack file.
@@ -107,9 +112,21 @@ function renderAgents({ network, context }: Plan): string[] {
     `  # Takes dead and terminating pods out of discovery (${formatPortableDocsPath("reference/controller.md")}).`,
     "  controller:",
     "    enabled: true",
+    ...indent(renderInjection(network)),
     "# Applications on Spring Cloud Consul before 3.1.3 need http-check, here or in their consul:apps entry.",
     `# See ${formatPortableDocsPath("reference/discovery.md")}.`,
     "consul:springDiscovery: heartbeat",
+  ];
+}
+
+function renderInjection({ kubernetesVersion }: Network): string[] {
+  const minor = parseMinorVersion(kubernetesVersion);
+  if (minor === undefined || minor < minInjectionMinorVersion) return [];
+
+  return [
+    `# Connects a pod that has the label ${appLabel} (${formatPortableDocsPath("reference/injection.md")}).`,
+    "injection:",
+    "  enabled: true",
   ];
 }
 

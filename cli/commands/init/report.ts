@@ -70,7 +70,7 @@ export function listNextCommands(
     ...(filesOnly && install !== undefined ? [formatInstallCommand(install)] : []),
     ...(filesOnly ? stacks.map(({ ref }) => `pulumi stack init ${ref}`) : []),
     ...stacks.flatMap((stack) => listMirrorCommands(plan, stack)),
-    ...stacks.flatMap(({ ref }) => [formatCommand("doctor", ref), `pulumi up -s ${ref}`]),
+    ...stacks.flatMap((stack) => [formatDoctorCommand(plan, stack), `pulumi up -s ${stack.ref}`]),
     ...stacks.slice(-1).map(({ ref }) => formatCommand("verify", ref)),
   ];
 }
@@ -91,6 +91,11 @@ function listMirrorCommands(plan: Plan, { ref, role }: NewStack): string[] {
     ...(image && role !== "servers" ? ["--image REGISTRY/NAMESPACE"] : []),
   ];
   return destinations.length > 0 ? [formatCommand("mirror", `--stack ${ref} ${destinations.join(" ")}`)] : [];
+}
+
+function formatDoctorCommand(plan: Plan, { ref, role }: NewStack): string {
+  const pullsFromMirror = listNeededMirrors(plan).image && role !== "servers";
+  return formatCommand("doctor", pullsFromMirror ? `${ref} --pull-images` : ref);
 }
 
 export function formatReport(report: InitReport): string {

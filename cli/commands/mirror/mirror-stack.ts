@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from "util";
 import { officialSources } from "../../../lib/consul/versions/releases";
 import { getRegistryHost } from "../../../lib/kubernetes/pull-secret";
+import { formatCommand } from "../../../lib/util/hints";
 import type { PlainSettings } from "../../../settings";
 import { pullsFromImageRegistry } from "../../../settings/warnings";
 import { UsageError } from "../../framework/command";
@@ -66,7 +67,7 @@ export async function mirrorStack(
     ...changes.map((edit) => `  ${formatEdit(edit)}`),
     ...listReleaseNotes(result, release),
     ...listImageNotes(result, images),
-    ...(images ? listLoginNotes(result, stackRef) : []),
+    ...(images ? [...listLoginNotes(result, stackRef), ...formatPullHint(stackRef)] : []),
   ];
 }
 
@@ -145,6 +146,11 @@ function listImageNotes(settings: PlainSettings, plan: ImagePlan | undefined): s
     }
   }
   return notes;
+}
+
+function formatPullHint(stackRef: string): string[] {
+  const command = formatCommand("doctor", `${stackRef} --pull-images`);
+  return ["Before you deploy, check that the nodes can pull the images:", `  ${command}`];
 }
 
 function listLoginNotes(

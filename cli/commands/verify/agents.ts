@@ -1,6 +1,7 @@
 import { getNodeName, summarizePod } from "../../../lib/update/agents/pod-status";
 import { groupBy } from "../../../lib/util/collections";
 import { formatDocsPath } from "../../../lib/util/hints";
+import { imagePullFix, isImagePullError } from "../../../lib/kubernetes/job-image";
 import { findCondition, isPodReady, Pod } from "../../../lib/kubernetes/pod";
 import { Node } from "./kubernetes";
 import { HopCheck, fail, formatNames, warn } from "./report";
@@ -92,12 +93,6 @@ export function describeMissingCaches(namespace: string, agents: readonly Agent[
     `Run \`kubectl -n ${namespace} get pods -l app.kubernetes.io/component=cache -o wide\` ` +
     `(${formatDocsPath("runbooks/agents-missing.md#repair-the-node-local-cache")})`;
   return [fail("agents", `no ready cache on ${formatNames(agents.map(({ node }) => node))}`, fix)];
-}
-
-export const imagePullFix = `Check that the nodes can reach the registry, that it has this image, and the registry credentials (${formatDocsPath("operations/mainland-china.md")})`;
-
-export function isImagePullError(reason: string): boolean {
-  return /^(ErrImage|ImagePull|InvalidImageName)/.test(reason);
 }
 
 function toAgent(node: string, pod: Pod): Agent {

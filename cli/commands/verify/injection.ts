@@ -12,7 +12,7 @@ import { listConfigMaps } from "../../health/environment";
 import { listPodSecrets } from "../../health/pods";
 import { hasFailure } from "../../report/finding";
 import { Context, retryUntil } from "./context";
-import { restrictedContainer, restrictedPod } from "./pods";
+import { restrictedContainer, restrictedPod } from "../../../lib/kubernetes/temporary-job";
 import { fail, formatNames, HopCheck, pass, warn } from "./report";
 
 type DryRunContext = Pick<Context, "api" | "namespace" | "settings" | "runName" | "timeoutSeconds" | "signal">;

@@ -2,11 +2,12 @@
 // in a Secret or a pod spec.
 
 import { summarizePod } from "../../../lib/update/agents/pod-status";
-import { podLayout } from "../../../lib/pod/pod";
 import { ApiError } from "../../../lib/kubernetes/api";
+import { imagePullFix, isImagePullError } from "../../../lib/kubernetes/job-image";
 import { buildLabels } from "../../../lib/kubernetes/labels";
 import { isPodReady, Pod } from "../../../lib/kubernetes/pod";
-import { Agent, imagePullFix, isImagePullError } from "./agents";
+import { buildTemporaryJob, listWarnings } from "../../../lib/kubernetes/temporary-job";
+import { Agent } from "./agents";
 import { Context, retryUntil } from "./context";
 import { selectEndpoint } from "../../health/endpoints";
 import { listPods } from "./kubernetes";
@@ -27,24 +28,6 @@ export interface TestPod {
 /** A pod that starts slowly, without an error, gets this long even if the timeout is shorter. */
 const startTimeoutSeconds = 120;
 
-/** With `restrictedPod`, it meets the restricted Pod Security Standard, and a quota that requires limits. */
-export const restrictedContainer = {
-  resources: { requests: { cpu: "10m", memory: "16Mi" }, limits: { cpu: "500m", memory: "64Mi" } },
-  securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: ["ALL"] } },
-};
-
-export const restrictedPod = {
-  automountServiceAccountToken: false,
-  enableServiceLinks: false,
-  securityContext: {
-    runAsNonRoot: true,
-    runAsUser: podLayout.user,
-    runAsGroup: podLayout.group,
-    seccompProfile: { type: "RuntimeDefault" },
-  },
-};
-
-/** Builds a Job, because Kubernetes ends and deletes a Job by itself if `verify` is killed. */
 function buildJob(
   { runName, settings }: Pick<Context, "runName" | "settings">,
   name: string,
@@ -52,7 +35,6 @@ function buildJob(
 ): object {
   const labels = { ...buildLabels("verify"), [runLabel]: runName };
   const container = {
-    name: "consul",
     // The node has this image already.
     image: agentPod.spec.containers[0]?.image,
     imagePullPolicy: "IfNotPresent",
@@ -61,35 +43,17 @@ function buildJob(
       { name: "HOST_IP", valueFrom: { fieldRef: { fieldPath: "status.hostIP" } } },
       { name: "CONSUL_HTTP_ADDR", value: `http://$(HOST_IP):${selectEndpoint(settings).port}` },
     ],
-    ...restrictedContainer,
   };
 
-  const podSpec = {
-    nodeName: node,
-    tolerations: [{ operator: "Exists" }],
-    restartPolicy: "Never",
-    terminationGracePeriodSeconds: 1,
-    imagePullSecrets: agentPod.spec.imagePullSecrets,
-    ...restrictedPod,
-    containers: [container],
-  };
-  const podMetadata = {
-    labels: { ...settings.cluster?.podLabels, ...labels },
-    annotations: settings.cluster?.podAnnotations,
-  };
-
-  return {
-    apiVersion: "batch/v1",
-    kind: "Job",
-    metadata: { name, labels },
-    spec: {
-      backoffLimit: 0,
-      activeDeadlineSeconds: runLifetimeSeconds,
-      // Long enough to read why a pod failed.
-      ttlSecondsAfterFinished: startTimeoutSeconds + 30,
-      template: { metadata: podMetadata, spec: podSpec },
-    },
-  };
+  return buildTemporaryJob({
+    name,
+    labels,
+    cluster: settings.cluster,
+    lifetimeSeconds: runLifetimeSeconds,
+    retentionSeconds: startTimeoutSeconds + 30,
+    pod: { nodeName: node, tolerations: [{ operator: "Exists" }], imagePullSecrets: agentPod.spec.imagePullSecrets },
+    container,
+  });
 }
 
 /** Starts a pod on the node of each agent. @returns no pods unless all of them run */
@@ -161,12 +125,8 @@ async function observeJob(context: Context, job: string, agent: Agent, pods: rea
   return { failure: fail("pods", message, fix), isError: reason !== undefined };
 }
 
-/** Returns the latest warning event of a Job or a pod. Only events say why a pod was not created or has no network. */
 async function findWarning({ api, namespace }: Context, name: string): Promise<string | undefined> {
-  const query = new URLSearchParams({ fieldSelector: `involvedObject.name=${name},type=Warning` }).toString();
-  const response = await api("GET", `/api/v1/namespaces/${namespace}/events?${query}`).catch(() => undefined);
-
-  return response && (JSON.parse(response.body) as { items: { message: string }[] }).items.at(-1)?.message;
+  return (await listWarnings(api, namespace, name)).at(-1);
 }
 
 function describeRejection(namespace: string, reason: string): HopCheck {

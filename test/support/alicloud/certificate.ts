@@ -9,7 +9,8 @@ export async function createCertificate(
   const inputs = {
     privateKeyPem,
     isCaCertificate: true,
-    subject: { commonName: "fake-alicloud" },
+    // Of two CAs with the same name, OpenSSL tries only the first.
+    subject: { commonName: dnsNames[0] ?? "fake-alicloud" },
     dnsNames,
     ipAddresses: ["127.0.0.1", ...addresses],
     allowedUses: ["cert_signing", "digital_signature", "server_auth"],

@@ -8,7 +8,7 @@ import { collectWarnings } from "../../../settings/warnings";
 
 describe("the Docker Hub warning for mainland China", () => {
   /** Returns the warnings for a stack with `apps` and with ECS servers that download Consul from a mirror. */
-  function getWarnings(overrides: Partial<Settings>): string[] {
+  function getWarnings(overrides: Partial<Settings>, hasExternalSettings = false): string[] {
     const settings = {
       version: recommendedVersion,
       imageRegistry: officialSources.imageRegistry,
@@ -19,12 +19,30 @@ describe("the Docker Hub warning for mainland China", () => {
       ...overrides,
       servers: { platform: "ecs", nodes: [], allowedCidrs: { nodes: [], api: [] } },
     };
-    return collectWarnings(settings as unknown as Settings, "cn-hangzhou");
+    return collectWarnings(settings as unknown as Settings, "cn-hangzhou", { hasExternalSettings });
   }
 
   it("is shown if the stack has a Kubernetes cluster, because a Job creates the tokens", () => {
     const warnings = getWarnings({ cluster: {} as Settings["cluster"] });
     match(warnings.join(), /^consul:imageRegistry hashicorp is on Docker Hub/);
+  });
+
+  it("suggests --stack only for a stack file, and otherwise the flags that replace it", () => {
+    const agents = { platform: "kubernetes", extraConfig: {}, reconnectTimeout: "1h" };
+    const overrides = {
+      downloadMirror: officialSources.downloadMirror,
+      agents: { ...agents, cache: { enabled: true }, controller: { enabled: false } },
+    } as Partial<Settings>;
+    const listFlags = (warnings: string[]) => warnings.map((warning) => /mirror -- (.*?)`/.exec(warning)?.[1]);
+
+    deepEqual(listFlags(getWarnings(overrides)), [
+      "--stack STACK --to oss://BUCKET/consul",
+      "--stack STACK --image REGISTRY",
+    ]);
+    deepEqual(listFlags(getWarnings(overrides, true)), [
+      `--version ${recommendedVersion} --to oss://BUCKET/consul --region cn-hangzhou`,
+      `--version ${recommendedVersion} --image REGISTRY --with-cache`,
+    ]);
   });
 
   it("is not shown without a Kubernetes cluster, because no image is pulled", () => {

@@ -3,9 +3,10 @@
 import { allowsAnonymousDownload } from "../../../../lib/alicloud/bucket-policy";
 import { parseInternalOssUrl } from "../../../../lib/alicloud/endpoints";
 import { supportsSourceVpc } from "../../../../lib/alicloud/regions";
-import { formatCommand, formatDocsPath } from "../../../../lib/util/hints";
+import { formatDocsPath } from "../../../../lib/util/hints";
 import type { PlainSettings } from "../../../../settings";
 import { armFamily } from "../../../../settings/ecs-servers";
+import { formatReleaseMirrorHint } from "../../../../settings/mirror-hint";
 import { Bucket } from "../../../deployment/bucket";
 import { Finding, ok, unknown } from "../../../report/finding";
 import { CloudCheck, requireSettings } from "../context";
@@ -72,15 +73,12 @@ async function checkFile(context: ServersContext, bucket: Bucket, file: string):
 }
 
 /** @throws if it cannot tell */
-async function findProblem(
-  { api, shared, settings }: ServersContext,
-  bucket: Bucket,
-  file: string,
-): Promise<Problem | undefined> {
+async function findProblem(context: ServersContext, bucket: Bucket, file: string): Promise<Problem | undefined> {
+  const { api, shared, settings } = context;
   const url = bucket.url + file;
   const acl = await findAcl(bucket, file);
   if (acl === undefined) {
-    const fix = `Copy Consul ${settings.version} there with \`${formatCommand("mirror", "--stack STACK")}\`, or correct consul:downloadMirror.`;
+    const fix = `Copy Consul ${settings.version} there with ${formatReleaseMirrorHint(context, api.region, bucket.url)}, or correct consul:downloadMirror.`;
     return { message: `${url} does not exist`, fix };
   }
 

@@ -1,8 +1,9 @@
 import { isIPv4 } from "net";
 import { findVpc, findVSwitch, isAddressFree } from "../../../../lib/alicloud/vpc-queries";
 import { officialSources } from "../../../../lib/consul/versions/releases";
-import { formatCommand, formatDocsPath } from "../../../../lib/util/hints";
+import { formatDocsPath } from "../../../../lib/util/hints";
 import { cidrContains, isPrivateCidr } from "../../../../lib/util/ip";
+import { formatReleaseMirrorHint } from "../../../../settings/mirror-hint";
 import { fail, Finding, ok, unknown } from "../../../report/finding";
 import { CloudCheck, requireSettings } from "../context";
 import { attemptEach } from "../findings";
@@ -81,7 +82,7 @@ async function checkDownload(context: ServersContext): Promise<Finding | Finding
   if (bucketRegion !== undefined) {
     return fail(
       `${hostname} is an internal endpoint of ${bucketRegion}, and the servers are in ${region}`,
-      `Create a mirror in ${region} with \`${formatCommand("mirror", "--stack STACK --to oss://BUCKET/consul")}\`.`,
+      `Create a mirror in ${region} with ${formatReleaseMirrorHint(context, region)}.`,
     );
   }
 
@@ -100,7 +101,7 @@ async function checkInternetRoute(context: ServersContext, server: Server, hostn
   const route = await findInternetRoute(context, server);
   if (route.kind === "nat") return ok(`a NAT gateway leads to ${hostname}`);
 
-  const useMirror = `or copy Consul to an OSS bucket with \`${formatCommand("mirror", "--stack STACK --to oss://BUCKET/consul")}\` (${formatDocsPath("operations/mainland-china.md")}).`;
+  const useMirror = `or copy Consul to an OSS bucket with ${formatReleaseMirrorHint(context, context.api.region)} (${formatDocsPath("operations/mainland-china.md")}).`;
   if (route.kind === "unknown") {
     return unknown(route.reason, `Check that ${hostname} is reachable that way, ${useMirror}`);
   }

@@ -4,14 +4,14 @@ import { zipSync } from "fflate";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "fs";
 import { createServer, Server } from "http";
 import { AddressInfo } from "net";
-import { createMessage, generateKey, readKey, readPrivateKey, reformatKey, sign } from "openpgp";
+import { createMessage, generateKey, readKey, reformatKey, sign } from "openpgp";
 import { join } from "path";
 import { parseOssUrl } from "../../../../cli/commands/mirror/bucket";
 import { mirrorDefaults } from "../../../../cli/commands/mirror/defaults";
 import { mirror, MirrorOptions } from "../../../../cli/commands/mirror/mirror";
 import { mirrorStack } from "../../../../cli/commands/mirror/mirror-stack";
 import { readStack } from "../../../../cli/commands/mirror/read-stack";
-import { hashicorpKey, SigningKey, verifySignature } from "../../../../cli/commands/mirror/signature";
+import { hashicorpKey, verifySignature } from "../../../../cli/commands/mirror/signature";
 import { UsageError } from "../../../../cli/framework/command";
 import { Edit, editStackFile } from "../../../../cli/project/edit-stack-file";
 import { pinnedVersion } from "../../../../lib/consul/versions/releases";
@@ -236,7 +236,7 @@ describe("the mirror command", function () {
         const comments = readText().match(/#.*/g);
         equal(countPublicSources(), 4);
 
-        match(await runOnStack(destinations), /-s acme\/prod --path consul:registryCredentials\.password --secret$/);
+        match(await runOnStack(destinations), /-s acme\/prod --path consul:registryCredentials\.password --secret$/m);
         const { downloadSha256, imageRegistry, imageDigest } = readSettings();
         deepEqual(
           { downloadSha256, imageRegistry, imageDigest },
@@ -251,7 +251,10 @@ describe("the mirror command", function () {
         await runOnStack(destinations);
         set(["registryCredentials"], { username: "ops", password: { secure: "v1:abc" } });
         const expected = readSettings();
-        equal(await runOnStack(destinations), "Pulumi.prod.yaml needs no change.");
+        equal(
+          await runOnStack(destinations),
+          "Pulumi.prod.yaml needs no change.\nBefore you deploy, check that the nodes can pull the images:\n  npm run doctor -- acme/prod --pull-images",
+        );
 
         set(["version"], "1.21.5");
         set(["downloadSha256"], "a".repeat(64));

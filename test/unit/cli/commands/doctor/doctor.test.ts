@@ -155,7 +155,7 @@ describe("doctor", function () {
       equal(getExitCode(toReport(report)), 0);
       deepEqual(
         checkIds.filter((id) => !listIds(report).includes(id)),
-        ["real-name", "backup-names", "bucket", "alert-route", "mirror", ...kubernetesCheckIds],
+        ["real-name", "backup-names", "bucket", "alert-route", "mirror", ...kubernetesCheckIds, "image-pull"],
       );
       // Three servers at 0.1 an hour, each with 140 GiB at 0.0002, for 730 hours.
       deepEqual(report.monthlyCost, { amount: 280.32, currency: "USD" });

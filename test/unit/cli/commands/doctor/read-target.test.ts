@@ -160,6 +160,17 @@ describe("the settings that doctor checks", function () {
       deepEqual(listNotOk(await check(await readProgram(withOutput))), []);
     });
 
+    it("take the registry's password from a secret of the configuration", async () => {
+      const login = '{ username: "user", password: pulumi.secret("real password") }';
+      const program = `new ConsulCluster("consul", { ...args, registryCredentials: ${login} });`;
+      deepEqual([...(await readProgram(program)).unusable.keys()], ["registryCredentials.password"]);
+
+      Reflect.deleteProperty(require.cache, join(directory, "index.js"));
+      const config = { ...(await readStackConfig("trial", directory)), secrets: ["real password"] };
+      const target = await readProgramTarget(join(directory, "index.js"), config);
+      deepEqual(target.settings?.registryCredentials, { username: "user", password: "real password" });
+    });
+
     it("are reported if they are invalid", async () => {
       const { checks } = await check(await readProgram('new ConsulCluster("consul", { ...args, logLevel: "loud" });'));
       match(`${checks[0]?.status} ${checks[0]?.message}`, /^fail consul:logLevel: "loud"/);

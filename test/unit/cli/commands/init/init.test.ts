@@ -92,6 +92,17 @@ describe("init", function () {
     equal(withoutComments, /```yaml\n(config:[^]*?)```/.exec(readProjectFile("docs/reference/init.md"))?.[1]);
   });
 
+  it("enables the label only if the cluster is known to have Kubernetes 1.36 or later", async () => {
+    const enabled = { enabled: true };
+    const versions = { "1.35.2-aliyun.1": undefined, "1.36.1-aliyun.1": enabled, "1.100.0": enabled, "": undefined };
+
+    for (const [version, expected] of Object.entries(versions)) {
+      getCluster().version = version;
+      await init();
+      deepEqual((readBlock("trial", "agents") as { injection?: object }).injection, expected, version);
+    }
+  });
+
   it("writes a short stack file for a trial, in which nothing is protected", async () => {
     const report = await init();
 
@@ -303,6 +314,7 @@ describe("init", function () {
       useRegion("cn-hangzhou", ["h", "i", "j"]);
       const { next, needsMirror } = await init();
       match(next[0] ?? "", expected);
+      equal(next[1], "npm run doctor -- trial --pull-images");
       ok(needsMirror);
     });
 
