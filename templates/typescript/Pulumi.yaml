@@ -16,6 +16,6 @@ template:
 
     To try the Consul release of index.ts on this machine first:
 
-      npx consul-alicloud start --check --config version=2.1.0
+      npx consul-alicloud start --check --config version=2.1.1
 
     For another region, also change the zones in index.ts. Check that its image is still offered, then run: pulumi up

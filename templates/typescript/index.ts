@@ -37,7 +37,7 @@ const consul = new ConsulCluster(
   {
     // Use "prod" to protect the instances, the disks and the CA key from `pulumi destroy`.
     environment: "dev",
-    version: "2.1.0",
+    version: "2.1.1",
     servers: {
       platform: "ecs",
       vpcId: vpc.id,

@@ -4,7 +4,7 @@ config:
   alicloud:region: ap-southeast-5
   # prod protects the instances, the disks and the CA key from `pulumi destroy`.
   consul:environment: prod
-  consul:version: 2.1.0
+  consul:version: 2.1.1
   consul:datacenter: init-prod
   consul:servers:
     platform: ecs

@@ -25,6 +25,13 @@ const advisories: readonly Advisory[] = [
   { id: "CVE-2026-19012", since: "1.18.0", fixedIn: "2.0.3" },
   { id: "CVE-2026-19014", since: "1.17.0", fixedIn: "2.0.3" },
   { id: "CVE-2026-19017", fixedIn: "2.0.3" },
+  { id: "CVE-2026-105626", fixedIn: "2.1.0", effect: "any pod can exhaust its agent's memory without a token" },
+  { id: "CVE-2026-105608", since: "2.0.4", fixedIn: "2.1.0" },
+  { id: "CVE-2026-105765", since: "1.17.0", fixedIn: "2.1.0" },
+  { id: "CVE-2026-115804", fixedIn: "2.1.0" },
+  { id: "CVE-2026-135251", fixedIn: "2.1.1" },
+  { id: "CVE-2026-135255", since: "1.17.0", fixedIn: "2.1.1" },
+  { id: "CVE-2026-135265", fixedIn: "2.1.1" },
 ];
 
 /** Reported for 2.0.2 and 2.0.3 (consul#23813). The first release known to have the fix is 2.1.0. */

@@ -4,7 +4,7 @@
 export const pinnedVersion = "1.22.7";
 
 /** The version that new stacks set, and that warnings recommend. */
-export const recommendedVersion = "2.1.0";
+export const recommendedVersion = "2.1.1";
 
 export const oldestSupportedVersion = "1.14.0";
 

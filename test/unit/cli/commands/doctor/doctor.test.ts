@@ -556,14 +556,14 @@ describe("doctor", function () {
     function useMirror(region: string): void {
       useAccount(createAccount(region));
       account.snatEntries = [];
-      settings.version = "2.1.0";
+      settings.version = "2.1.1";
       settings.downloadMirror = `https://mirror.oss-${region}-internal.aliyuncs.com/consul`;
       settings.downloadSha256 = "a".repeat(64);
     }
 
     beforeEach(async () => {
       bucket = new FakeBucket();
-      bucket.put("consul/2.1.0/consul_2.1.0_linux_amd64.zip", Buffer.from("zip"));
+      bucket.put("consul/2.1.1/consul_2.1.1_linux_amd64.zip", Buffer.from("zip"));
       bucket.policy = documentedPolicy.replace("example-consul-", "").replace(/vpc-\w+/, vpcId);
       process.env.ALIBABA_CLOUD_ENDPOINT_OSS = await bucket.listen();
       useMirror("eu-central-1");
@@ -597,7 +597,7 @@ describe("doctor", function () {
       );
 
       deployServers(account, settings);
-      for (const { tags } of account.instances) Object.assign(tags, { "consul-version": "2.1.0" });
+      for (const { tags } of account.instances) Object.assign(tags, { "consul-version": "2.1.1" });
       deepEqual(listIds(await doctor(), "fail"), []);
     });
 

@@ -17,7 +17,7 @@ describe("renderStackFile", () => {
       deepEqual(Object.fromEntries(file.get("config") as YamlMap), {
         "alicloud:region": "eu-central-1",
         "consul:environment": "dev",
-        "consul:version": "2.1.0",
+        "consul:version": "2.1.1",
         "consul:serversStack": serversStack,
         "consul:cluster": new Map([["context", context]]),
         "consul:agents": new Map(["cache", "controller"].map((name) => [name, new Map([["enabled", true]])])),

@@ -7,13 +7,13 @@ import { recommendedVersion, validateRelease } from "../../../../../lib/consul/v
 import { validateVersionChange } from "../../../../../lib/consul/versions/upgrade";
 
 describe("listVersionWarnings", () => {
-  const versions = ["1.14.11", "1.22.3", "1.22.6", "2.0.1", "2.0.2", "2.0.3", "2.0.4", "2.1.0"];
+  const versions = ["1.14.11", "1.22.3", "1.22.6", "2.0.1", "2.0.2", "2.0.3", "2.0.4", "2.1.0", "2.1.1"];
   const getText = (version: string) => listVersionWarnings(version).join("\n");
 
   it("names each CVE until the release that fixes it", () => {
     deepEqual(
       versions.map((version) => getText(version).match(/CVE-/g)?.length ?? 0),
-      [6, 10, 9, 9, 9, 2, 0, 0],
+      [10, 16, 15, 15, 15, 8, 7, 3, 0],
     );
     match(getText("1.22.6"), /without a token.*\. Upgrade to .*upgrade\.md#upgrade-consul/);
   });
