@@ -14,7 +14,9 @@ config:
         host: consul.dev.example.com
         tlsSecret: consul-dev-tls
         sourceRanges: [10.20.0.0/16]
-  consul:agents: {}
+  consul:agents:
+    # Takes dead and terminating pods out of discovery (docs/reference/controller.md).
+    controller: { enabled: true }
   # Requires RRSA on the cluster. ACK shows both rrsa values after you enable it (docs/operations/snapshots.md).
   consul:backups:
     keep: 8

@@ -9,7 +9,11 @@ config:
   consul:imageRegistry: registry-vpc.cn-shanghai.aliyuncs.com/example
   consul:cluster:
     ackClusterId: c1111111111111111111111111111111
-  consul:agents: {}
+  consul:agents:
+    # Takes dead and terminating pods out of discovery (docs/reference/controller.md).
+    controller:
+      enabled: true
+      image: registry-vpc.cn-shanghai.aliyuncs.com/example/node:24.21.0-alpine # remove along with imageRegistry
   consul:dns:
     coredns: patch
     clusterIp: 172.22.10.53

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=settings/stack-file.schema.json
-# Three ECS servers in three zones, an agent on every node of an ACK cluster, and every optional feature.
+# Three ECS servers in three zones, an agent on every node of an ACK cluster, and most optional features.
 # Replace the example IDs and remove the blocks that you do not need. See docs/reference/settings.md for all settings.
 config:
   alicloud:region: cn-hangzhou
@@ -47,7 +47,15 @@ config:
       team: platform
   consul:agents:
     # Keeps HTTP lookups working while an agent is down (docs/reference/cache.md).
-    # cache: { enabled: true }
+    cache:
+      enabled: true
+      image: registry-vpc.cn-hangzhou.aliyuncs.com/example/nginx:1.30.8-alpine # remove along with imageRegistry
+    # Takes dead and terminating pods out of discovery (docs/reference/controller.md).
+    controller:
+      enabled: true
+      image: registry-vpc.cn-hangzhou.aliyuncs.com/example/node:24.21.0-alpine # remove along with imageRegistry
+    # Recommended from Kubernetes 1.36, to connect pods by a label (docs/reference/injection.md):
+    # injection: { enabled: true }
     updatePace:
       minReadySeconds: 10
   # `patch` requires an existing ConfigMap that CoreDNS imports. Use `snippet` to configure CoreDNS manually.

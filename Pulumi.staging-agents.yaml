@@ -8,7 +8,13 @@ config:
   consul:imageRegistry: registry-vpc.cn-hangzhou.aliyuncs.com/example
   consul:cluster:
     ackClusterId: c4444444444444444444444444444444
-  consul:agents: {}
+  consul:agents:
+    # Takes dead and terminating pods out of discovery (docs/reference/controller.md).
+    controller:
+      enabled: true
+      image: registry-vpc.cn-hangzhou.aliyuncs.com/example/node:24.21.0-alpine # remove along with imageRegistry
+    # Connects pods by a label. Remove it before Kubernetes 1.36 (docs/reference/injection.md).
+    injection: { enabled: true }
   consul:dns:
     coredns: patch
     clusterIp: 172.23.10.53

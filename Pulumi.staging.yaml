@@ -44,7 +44,11 @@ config:
     tags:
       team: platform
   # `cache: { enabled: true }` keeps HTTP lookups working while an agent is down (docs/reference/cache.md).
-  consul:agents: {}
+  consul:agents:
+    # Takes dead and terminating pods out of discovery (docs/reference/controller.md).
+    controller:
+      enabled: true
+      image: registry-vpc.cn-hangzhou.aliyuncs.com/example/node:24.21.0-alpine # remove along with imageRegistry
   consul:dns:
     coredns: patch
     clusterIp: 172.20.10.53

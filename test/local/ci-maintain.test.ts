@@ -4,7 +4,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, write
 import { delimiter, join } from "path";
 import { scheduledUpdateMessage, versionKeys } from "../../cli/commands/due/history";
 import { programDir } from "../../cli/project/paths";
-import { stackConfig } from "../../cli/project/stack-file";
+import { readConfigWithoutAddOns } from "../support/program/edit";
 import { listVersionWarnings } from "../../lib/consul/versions/advisories";
 import { pinnedVersion } from "../../lib/consul/versions/releases";
 import type { Expiry } from "../../stacks/outputs";
@@ -65,7 +65,7 @@ describe(".ci/maintain", function () {
 
   /** An update by the schedule, which may have another version than its commit. */
   function createUpdate(head: string): object {
-    const settings = Object.entries(stackConfig("prod")).filter(([key]) => !versionKeys.includes(key));
+    const settings = Object.entries(readConfigWithoutAddOns("prod")).filter(([key]) => !versionKeys.includes(key));
     const config = Object.fromEntries(settings.map(([key, value]) => [key, { value }]));
     const environment = { "git.head": head };
     return { kind: "update", result: "succeeded", message: scheduledUpdateMessage, environment, config };
@@ -91,7 +91,7 @@ describe(".ci/maintain", function () {
     const farFuture = "2099-01-01T00:00:00Z";
     const outputs = {
       outputsVersion: 1,
-      consulVersion: version ?? stackConfig("prod")["consul:version"],
+      consulVersion: version ?? readConfigWithoutAddOns("prod")["consul:version"],
       expiry: { ca: farFuture, serverCertificate: farFuture, gossipKey: farFuture, ...expiry },
     };
     const history = [createUpdate(head)];
@@ -117,7 +117,7 @@ case "$*" in
   preview*--exclude*) echo '{"steps":[]}' ;;
   preview*) cat '${directory}/preview.json' ;;
 esac`;
-    fakePulumi(bin, stackConfig("prod"), outputs, script);
+    fakePulumi(bin, readConfigWithoutAddOns("prod"), outputs, script);
 
     const fakeNpm = `#!/bin/sh
 [ "$1" != ci ] || exit 0
@@ -173,7 +173,7 @@ exit ${contents ? 1 : 0}
   it("runs `up` from the deployed commit if a certificate is due for renewal", () => {
     const { status, calls, output } = runMaintain({ expiry: expiringSoon });
     equal(status, 0, output);
-    const version = stackConfig("prod")["consul:version"] ?? "";
+    const version = readConfigWithoutAddOns("prod")["consul:version"] ?? "";
     equal(calls.length, 3);
     match(calls[0] ?? "", new RegExp(`${commit} pulumi preview --stack prod .*--policy-pack policy`));
     match(
@@ -185,7 +185,7 @@ exit ${contents ? 1 : 0}
   });
 
   it("installs a merged patch release, and otherwise keeps the deployed version", () => {
-    const version = stackConfig("prod")["consul:version"] ?? "";
+    const version = readConfigWithoutAddOns("prod")["consul:version"] ?? "";
     const [minor, patch] = [version.replace(/\.\d+$/, ""), version.split(".")[2]];
     const earlier = `${minor}.${Number(patch) - 1}`;
     // The checksum and image digest depend on the version, so they are overridden with it.

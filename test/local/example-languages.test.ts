@@ -175,7 +175,7 @@ describe("an application deployed with plain manifests", () => {
       string,
       string
     >;
-    equal(shared.CONSUL_HTTP_ADDR, "http://consul-agent.consul.svc:8500");
+    equal(shared.CONSUL_HTTP_ADDR, "http://consul-cache.consul.svc:8510");
     for (const { valueFrom } of container.env) {
       const { secretKeyRef } = valueFrom as { secretKeyRef?: { name: string; key: string } };
       if (secretKeyRef) {

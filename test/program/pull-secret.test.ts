@@ -3,12 +3,14 @@ import { toPolicyResource } from "../../cli/commands/preview/preview";
 import { runFixture } from "../../cli/offline/fixtures";
 import { RegisteredResource } from "../../cli/offline/resource-recorder";
 import { findViolations } from "../../policy/rules";
+import { disableAddOns } from "../support/program/edit";
 
 const host = "crpi-example-vpc.cn-hangzhou.personal.cr.aliyuncs.com";
 const login = { username: "ops@example", password: 'p:ä"ss' };
 
 async function run(stack: string, credentials: unknown = login, extra: Record<string, string> = {}) {
   const { resources } = await runFixture(stack, (config) => {
+    disableAddOns(config);
     config["consul:imageRegistry"] = `${host}/ops`;
     Object.assign(config, { "consul:registryCredentials": JSON.stringify(credentials) }, extra);
   });

@@ -6,7 +6,7 @@ import { runFixture } from "../../cli/offline/fixtures";
 import { connectToApi } from "../../lib/kubernetes/api";
 import { loadSettings } from "../../settings";
 import { useCleanups } from "../support/runner/cleanup";
-import { editConfigBlock } from "../support/program/edit";
+import { disableAddOns, editConfigBlock } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { Manifest } from "../support/system/kube-objects";
 
@@ -15,6 +15,7 @@ const rbac = "rbac.authorization.k8s.io";
 
 async function runStack(stack: string, blocks: Record<string, object> = {}): Promise<CheckedStack> {
   const { resources } = await runFixture(stack, (config) => {
+    disableAddOns(config);
     for (const [key, values] of Object.entries(blocks)) {
       editConfigBlock(config, key, (block) => Object.assign(block, values));
     }

@@ -31,6 +31,8 @@ function buildDevConfig(): StackConfig {
     "consul:version": testedVersion,
     "consul:imageRegistry": imageRegistry,
     "consul:cluster": { context: "e2e" },
+    // The workload of these tests has the hooks, and no controller.
+    "consul:agents": {},
     "consul:dns": { coredns: "patch" },
     "consul:apps": apps,
     // The first update would upload a snapshot to OSS.

@@ -6,7 +6,7 @@ import { join, relative, sep } from "path";
 import { parse, stringify } from "yaml";
 import { programDir } from "../../../cli/project/paths";
 import { pinnedVersion } from "../../../lib/consul/versions/releases";
-import { copyStackFiles } from "../project/project-files";
+import { copyStackFiles, removeAddOns } from "../project/project-files";
 import { findToolOrSkip, skipFor } from "../runner/tools";
 import { addPulumiToPath, formatFakeProviderScript, getPluginVersion, hasLanguageHost } from "./pulumi-cli";
 
@@ -131,6 +131,7 @@ export class Project {
     const filter = (path: string) => path === source || isDeploymentFile(relative(source, path).split(sep)[0] ?? "");
     cpSync(source, this.workDir, { recursive: true, filter });
     copyStackFiles(this.workDir, source);
+    removeAddOns(this.workDir);
     symlinkSync(join(programDir, "node_modules"), join(this.workDir, "node_modules"));
 
     if (settings) writeFileSync(this.stackFile, settings);

@@ -1,10 +1,28 @@
 import { stackConfig } from "../../../cli/project/stack-file";
+import { agentAddOns } from "../project/project-files";
+
+/** Removes the cache, the controller and the label's policies. */
+export function disableAddOns(config: Record<string, string>): void {
+  if (config["consul:agents"] === undefined) return;
+
+  editConfigBlock(config, "agents", (agents) => {
+    for (const addOn of agentAddOns) Reflect.deleteProperty(agents, addOn);
+  });
+}
+
+/** Returns a stack's configuration for a test that has no Kubernetes cluster in which to check the add-ons. */
+export function readConfigWithoutAddOns(stack: string): Record<string, string> {
+  const config = stackConfig(stack);
+  disableAddOns(config);
+  return config;
+}
 
 /** Reduces a stack to its servers and agents, so that a test can enable only the feature that it covers. */
 export function disableFeatures(config: Record<string, string>): void {
   for (const feature of ["apps", "backups", "dns", "logins", "monitoring", "peers"]) {
     Reflect.deleteProperty(config, `consul:${feature}`);
   }
+  disableAddOns(config);
 
   const hasEcsServers = config["consul:servers"]?.includes('"ecs"') === true;
   if (!hasEcsServers) return;

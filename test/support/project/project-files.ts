@@ -29,6 +29,23 @@ export function copyStackFiles(target: string, project: string = programDir): vo
   }
 }
 
+/** The blocks of consul:agents that deploy more than the agents. */
+export const agentAddOns = ["cache", "controller", "injection"] as const;
+
+/** Removes the add-ons from copied stack files. They slow every update, so a test enables the one that it covers. */
+export function removeAddOns(copy: string): void {
+  for (const stack of listStackNames(copy)) {
+    const file = join(copy, `Pulumi.${stack}.yaml`);
+    const document = parseDocument(readFileSync(file, "utf8"));
+    const agents = document.getIn(["config", "consul:agents"]);
+    if (!isMap(agents) || !agentAddOns.some((addOn) => agents.has(addOn))) continue;
+
+    for (const addOn of agentAddOns) agents.delete(addOn);
+    agents.commentBefore = undefined;
+    writeFileSync(file, document.toString({ lineWidth: 0, flowCollectionPadding: false }));
+  }
+}
+
 function removeContentsSettings(text: string): string {
   const document = parseDocument(text);
   const config = document.get("config");

@@ -20,7 +20,7 @@ import { createDeployment } from "../../../../cli/deployment/deployment";
 import { readStack, Stack } from "../../../../cli/deployment/stack";
 import { generatePrivateKey, issueSelfSignedCert } from "../../../../cli/local-cluster/certificates";
 import { FakeCloud, MutableSample } from "../../../../cli/offline/fake-cloud";
-import { stackConfig } from "../../../../cli/project/stack-file";
+import { readConfigWithoutAddOns } from "../../../support/program/edit";
 import { Command, probeQuorum } from "../../../../lib/consul/commands";
 import type { CommandResult } from "../../../../lib/transport/transport";
 import { loadSettings } from "../../../../settings";
@@ -47,7 +47,7 @@ async function createCa(generation: number, daysAgo: number): Promise<string> {
 }
 
 /** The prod stack's config, with the version that the fake servers run. */
-const prodConfig = () => ({ ...stackConfig("prod"), "consul:version": serverVersion });
+const prodConfig = () => ({ ...readConfigWithoutAddOns("prod"), "consul:version": serverVersion });
 
 describe("evaluating the status of a deployment", () => {
   let stack: Stack;
@@ -609,7 +609,7 @@ describe("evaluating the status of a deployment", () => {
   });
 
   it("refers to the servers' stack if this one has only agents", () => {
-    pulumi.runtime.setAllConfig(stackConfig("prod-agents"));
+    pulumi.runtime.setAllConfig(readConfigWithoutAddOns("prod-agents"));
     const agentsStack = { ...stack, name: "prod-agents", settings: loadSettings() };
 
     throws(() => createDeployment(agentsStack).servers, {
@@ -721,9 +721,13 @@ describe("the status command", () => {
   it("reports on the servers of the other stack if this one has only agents", async () => {
     const serversDirectory = join(directory, "servers");
     mkdirSync(serversDirectory);
-    fakePulumi(serversDirectory, { ...stackConfig("prod-servers"), "consul:version": serverVersion }, outputs);
+    fakePulumi(
+      serversDirectory,
+      { ...readConfigWithoutAddOns("prod-servers"), "consul:version": serverVersion },
+      outputs,
+    );
     const redirect = `case "$*" in *prod-servers*) exec '${serversDirectory}/pulumi' "$@" ;; esac`;
-    fakePulumi(directory, stackConfig("prod-agents"), outputs, redirect);
+    fakePulumi(directory, readConfigWithoutAddOns("prod-agents"), outputs, redirect);
 
     const { code, stdout, stderr } = await runStatus(["prod-agents"]);
 
@@ -868,7 +872,7 @@ describe("the status command", () => {
     });
 
     it("if kubectl fails", async () => {
-      fakePulumi(directory, stackConfig("dev"), outputs);
+      fakePulumi(directory, readConfigWithoutAddOns("dev"), outputs);
       const script = '#!/bin/sh\necho "error: context \\"dev\\" does not exist" >&2; exit 1\n';
       writeFileSync(join(directory, "kubectl"), script, { mode: 0o755 });
 
