@@ -1,5 +1,5 @@
 /** Valid pods, in which each field that the admission policy reads is missing, empty, the pod's own or already ours. */
-import type { V1Container, V1ObjectMeta, V1PodSpec } from "@kubernetes/client-node";
+import type { V1Container, V1LifecycleHandler, V1ObjectMeta, V1PodSpec } from "@kubernetes/client-node";
 import fc from "fast-check";
 
 export interface TestPod {
@@ -31,7 +31,7 @@ const envSource = fc.constantFrom(
   { configMapRef: { name: "orders-consul-access" }, prefix: "OTHER_" },
 );
 
-const handler = fc.constantFrom(
+const handler = fc.constantFrom<V1LifecycleHandler>(
   { exec: { command: ["true"] } },
   { httpGet: { port: "http" } },
   { sleep: { seconds: 0 } },
