@@ -290,7 +290,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
 
   // The next tests expect one broken hop each, and most of their faults would also break the controller's.
   itInFullRun("removes the controller with the last application", async () => {
-    stacks.configure(stack, { "consul:apps": undefined });
+    stacks.configure(stack, { "consul:apps": [] });
     await stacks.up(stack);
 
     assert.doesNotMatch(await kubectl("get", "deployments", "--output=name"), /controller/);
