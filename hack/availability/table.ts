@@ -20,8 +20,6 @@ interface Result extends ScenarioResult {
   readonly host: string;
   /** The host's load average when the event ended. Durations are too long if it exceeds the number of cores. */
   readonly load: number;
-  /** Set in a published `result` that was measured with the hooks in place of the controller. */
-  readonly withHooks?: boolean;
 }
 
 /** A deployment has no result if it does not support the event, or if it has an error. */
@@ -92,7 +90,6 @@ function formatCalls(row: Row, key: ResultKey): string {
 
   const { failedCalls, samples } = result.figures;
   const parts = [`${failedCalls} of ${samples}`];
-  if (result.withHooks) parts.push("with the hooks");
   if (!result.hasRecovered) parts.push("**does not recover**");
   if (listMissedTargets(row, key).length > 0) parts.push("**misses a target**");
   return parts.join(", ");
