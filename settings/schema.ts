@@ -103,7 +103,7 @@ export const schema = z.strictObject({
   logins: logins
     .optional()
     .describe(
-      "Applications that obtain ACL tokens through the Kubernetes auth method. When you remove the last one, keep an empty `logins.namespaces` list. See docs/operations/applications.md.",
+      "Applications that obtain ACL tokens through the Kubernetes auth method. When you remove the last one, keep an empty `logins.namespaces` list. See docs/operations/tokens.md.",
     ),
   backups: backups
     .optional()

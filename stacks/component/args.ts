@@ -998,7 +998,7 @@ export interface ConsulClusterArgs {
    */
   springDiscovery?: "heartbeat" | "http-check" | "none";
   /**
-   * Applications that obtain ACL tokens through the Kubernetes auth method. When you remove the last one, keep an empty `logins.namespaces` list. See docs/operations/applications.md.
+   * Applications that obtain ACL tokens through the Kubernetes auth method. When you remove the last one, keep an empty `logins.namespaces` list. See docs/operations/tokens.md.
    */
   logins?: {
     /**
