@@ -8,6 +8,7 @@ import { createInjectionPreflight } from "../components/kubernetes/injection-gua
 import { createNamespaceGuard } from "../components/kubernetes/namespace-guard";
 import { createTokenPreflight } from "../components/kubernetes/token-guard";
 import { releaseLockAfter } from "../components/lifecycle";
+import { createProtectionGuard } from "../components/protection-guard";
 import { getOperation } from "../components/pulumi/operation";
 import { failUpdateOnRejection } from "../components/pulumi/rejections";
 import { Scope } from "../components/scope";
@@ -42,7 +43,8 @@ export function createConsulStack(
   // The quorum gate runs in resource hooks. Older CLIs may treat a failed hook as only a warning.
   const cliVersionChecked = pulumi.requirePulumiVersion(">=3.238.0");
 
-  const { scope, addPreflights } = createUpdateGuard(settings, parentScope);
+  const guard = createUpdateGuard(settings, parentScope);
+  const { scope, preflight: protection } = createProtectionGuard(guard.scope);
 
   const contents = loadContents(settings, scope);
   const cluster = settings.cluster && connectToCluster(settings, settings.cluster, scope);
@@ -50,7 +52,7 @@ export function createConsulStack(
 
   const servers = createServers(stack);
   const namespaces = cluster && createNamespaceGuard(cluster);
-  addPreflights(listPreflights(stack, servers, namespaces?.preflight));
+  guard.addPreflights(listPreflights(stack, servers, namespaces?.preflight, protection));
 
   const nodeSecurityGroupId = getNodeSecurityGroupId(settings);
   if (nodeSecurityGroupId !== undefined) allowGossipFromServers(scope, nodeSecurityGroupId, servers.addresses);
@@ -98,6 +100,7 @@ function listPreflights(
   { settings, cluster }: Stack,
   servers: Servers,
   namespaces: Preflight | undefined,
+  protection: Preflight,
 ): Preflight[] {
   const hasServerPods = settings.servers?.platform === "kubernetes";
   const inEveryOperation = hasServerPods && cluster ? [createClusterPreflight(settings, cluster.fingerprint)] : [];
@@ -111,5 +114,7 @@ function listPreflights(
     namespaces,
     cluster && createTokenPreflight(cluster),
     servers.preflight,
+    // Last, because the others have more specific advice.
+    protection,
   ].filter((preflight) => preflight !== undefined);
 }

@@ -44,11 +44,16 @@ export function getOperation(): Operation {
 
 /** Whether the CLI saves or follows a plan, which the update must match exactly. */
 export function usesPlan(): boolean {
-  const isRequested = getCliArgs().some((arg) => /^--(save-plan|plan|strict)(=|$)/.test(arg));
+  const isRequested = hasCliFlag("--save-plan", "--plan", "--strict");
   const isExperimental = /^(1|true)$/i.test(process.env.PULUMI_EXPERIMENTAL ?? "");
   const isUp = getCliArgs().some((arg) => arg === "up" || arg === "update");
 
   return isRequested || (isExperimental && isUp);
+}
+
+/** Whether the CLI has one of these flags, with any value. False if its command line is unknown. */
+export function hasCliFlag(...flags: string[]): boolean {
+  return getCliArgs().some((arg) => flags.some((flag) => arg === flag || arg.startsWith(`${flag}=`)));
 }
 
 function getCliArgs(): readonly string[] {

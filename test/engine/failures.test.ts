@@ -143,6 +143,16 @@ describe("a failed update", function () {
     equal(status, 0, text);
   });
 
+  itInFullRun("does not result from protecting every resource", async () => {
+    for (const deployment of [instances, await getPods()]) {
+      deployment.reset();
+      await deployment.project.expectSuccess("pulumi state protect --all --yes");
+      const { status, text } = await deployment.update({ host: "inline", args: deployment.getArgs(), isFirst: true });
+
+      equal(status, 0, text);
+    }
+  });
+
   describe("that looks like a destroy", () => {
     const move = { sites: [], hasServerPods: true, change: { "cluster.namespace": "other" } };
     const combination = { host: "cli", sdk: "oldest", options: "--continue-on-error" } as const;

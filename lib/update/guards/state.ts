@@ -14,6 +14,7 @@ export interface StoredResource {
   readonly provider?: string;
   /** Whether it has been replaced. The next successful update deletes it. */
   readonly delete?: boolean;
+  readonly protect?: boolean;
   readonly retainOnDelete?: boolean;
   readonly inputs?: Properties;
   readonly outputs?: Properties;

@@ -157,5 +157,19 @@ export function describeTokenGuard(stack: GuardedStack): void {
       await deploy({ ...withToken(6, true), gate: { allowDeletion: ["app-tokens"] } });
       deepEqual(await listGenerations(), ["6"]);
     });
+
+    it("is not begun if the protected Job would be deleted, unless protection is ignored", async () => {
+      const { project } = stack;
+      const account = (await exportResources(project)).find(
+        (resource) => getName(resource) === "consul-access-account",
+      );
+      await project.expectSuccess(`pulumi state protect '${account?.urn}' --yes`);
+      configure({});
+
+      await expectRejection(project, /protected resources[^]*unprotect \S+::consul-access-account/, {
+        inPreview: false,
+      });
+      await project.expectSuccess(`${project.up} --ignore-protect`);
+    });
   });
 }

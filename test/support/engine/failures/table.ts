@@ -101,6 +101,12 @@ export const failures: Readonly<Record<string, Failure>> = {
     prepare: refreshWithoutNamespace,
     error: /the namespace shop in consul:apps (does not exist|is being deleted)/,
   },
+  "the removal of a protected resource": {
+    sites: ["components/protection-guard.ts preflight"],
+    prepare: (project) => project.expectSuccess("pulumi state protect --all --yes"),
+    change: { apps: undefined },
+    error: /would delete protected resources/,
+  },
   "the preflight of the instances": inPreflight("components/ecs/preflight.ts", "servers"),
   "the preflight of the cache": inPreflight("components/kubernetes/cache-guard.ts", "cache"),
   "the preflight of the controller": inPreflight("components/kubernetes/controller-guard.ts", "controller"),

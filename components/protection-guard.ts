@@ -1,0 +1,43 @@
+// The engine refuses to delete a protected resource only when its turn has come. Without a preview, it has deleted the
+// unprotected ones that depend on it by then, such as the applications' tokens.
+import * as pulumi from "@pulumi/pulumi";
+import { shellQuote } from "../lib/consul/commands";
+import { ClusterState, getName, hasKind, StoredResource } from "../lib/update/guards/state";
+import { hasCliFlag } from "./pulumi/operation";
+import { Scope } from "./scope";
+import type { Preflight } from "./update-guard";
+
+/** Leaves out the parent and the API version, which an alias can change. */
+const identify = (type: string, name: string): string => `${type.split(":").at(-1)} ${name}`;
+
+/** The agents' files are declared only after the preflights. They are protected only if the user protects everything. */
+const mayBeDeclaredLate = (resource: StoredResource): boolean =>
+  hasKind(resource, "ConfigMap") || hasKind(resource, "Secret");
+
+/** Rejects an update that lacks a protected resource. Create every resource of the cluster in the returned scope. */
+export function createProtectionGuard(scope: Scope): { scope: Scope; preflight: Preflight } {
+  const declared = new Set<string>();
+  const record: pulumi.ResourceTransformation = ({ type, name }) => void declared.add(identify(type, name));
+
+  function check({ resources }: ClusterState): void {
+    if (hasCliFlag("--ignore-protect", "--target", "-t")) return;
+
+    const removed = resources
+      .filter((old) => old.protect && !mayBeDeclaredLate(old))
+      .filter((old) => !declared.has(identify(old.type, getName(old))));
+    if (removed.length === 0) return;
+
+    throw new Error(
+      [
+        "this update would delete protected resources. Undo the change. To remove the last application or login, keep " +
+          "an empty list. To delete them anyway, first run:",
+        ...removed.map(({ urn }) => `pulumi state unprotect ${shellQuote(urn)} -s ${pulumi.getStack()}`),
+      ].join("\n"),
+    );
+  }
+
+  // A preview gets the engine's own error.
+  const preflight: Preflight = { triggers: {}, check };
+  const transformations = [...(scope.opts.transformations ?? []), record];
+  return { scope: { ...scope, opts: { ...scope.opts, transformations } }, preflight };
+}
