@@ -115,7 +115,8 @@ export function formatReport(report: InitReport): string {
     ...(report.pipelines ? [describePipelines(report.pipelines), ""] : []),
     needsMirror
       ? "This network cannot rely on Docker Hub or HashiCorp's release site. `mirror` copies what the stack needs to your\n" +
-        `own bucket and registry, and writes the settings (${formatDocsPath("operations/mainland-china.md")}):`
+        "own bucket and registry, and writes the settings. First set the bucket's policy and run `docker login`\n" +
+        `(${formatDocsPath("operations/mainland-china.md")}):`
       : "Next:",
     "",
     ...next.map((command) => `  ${command}`),
