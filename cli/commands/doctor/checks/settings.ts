@@ -13,6 +13,7 @@ const examples: readonly (readonly [path: RegExp, value: RegExp])[] = [
   [/^downloadMirror$|^backups\.(replica\.)?bucket$/, /(^|\/\/)example-consul-/],
   [/^downloadSha256$/, /^(0123456789abcdef)+$/],
   [/^imageRegistry$/, /\/example$/],
+  [/^agents\.(cache|controller)\.image$/, /\.aliyuncs\.com\/example\//],
   [/^backups\.rrsa\./, /[-/]c(\d)\1+$/],
   [/^servers\.ui\.ingress\.host$/, /\.example\.com$/],
 ];
