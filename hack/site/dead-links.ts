@@ -8,7 +8,7 @@ export function listRelativeLinks(text: string): string[] {
 }
 
 /** Returns the anchors of a page's headings, and those that `<a id>` keeps for sections that were moved or renamed. */
-export function listAnchors(text: string): string[] {
+function listAnchors(text: string): string[] {
   const prose = text.replace(/^ *```[\s\S]*?^ *```/gm, "");
   const headings = [...prose.matchAll(/^#+ (.*)$/gm)].map(([, heading = ""]) => slugifyHeading(heading));
   const kept = [...prose.matchAll(/<a id="([^"]+)">/g)].map(([, id = ""]) => id);

@@ -105,7 +105,7 @@ export function canOwn(pod: Pod, instance: Endpoint): boolean {
 }
 
 /** All pods of a node share its address, so an instance there is a pod's only if the pod has reserved that host port. */
-export function hasAddress(pod: Pod, { address, port }: Endpoint): boolean {
+function hasAddress(pod: Pod, { address, port }: Endpoint): boolean {
   if (address !== pod.hostIp) return address === pod.ip;
   return pod.containers.some(({ ports }) => ports.some(({ hostPort }) => hostPort === port));
 }
