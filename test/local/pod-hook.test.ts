@@ -23,8 +23,9 @@ const unshareArgs = ["--map-root-user", "--mount", "--pid", "--fork"];
 /** Like Spring, it returns 404 for a path with two consecutive slashes. */
 const httpServer = 'http.createServer(({ url }, response) => response.writeHead(url.includes("//") ? 404 : 200).end())';
 const silentServer = 'net.createServer((socket) => socket.on("error", () => {}).resume())';
-/** Like Netty with TLS, it closes the connection of a plain request. */
-const tlsServer = 'tls.createServer().on("tlsClientError", () => console.log("error: not TLS"))';
+/** Like Netty with TLS, it closes the connection of a plain request. The agent's TCP check sends nothing, and is not logged. */
+const tlsServer =
+  'tls.createServer().on("tlsClientError", ({ code }) => code === "ECONNRESET" || console.log("error: not TLS"))';
 /** Like Spring with a catch-all exception handler, it logs an error for each path that it does not have. */
 const loggingServer =
   'http.createServer(({ url }, response) => response.end(console.log("error: no handler for", url)))';
@@ -294,7 +295,6 @@ describe("the hooks of an application's pod", function () {
     const server = await container.listen(8080, tlsServer);
     await register("orders", 8080);
     await container.run("startupProbe");
-    const logs = server.logs;
 
     server.signal("SIGSTOP");
     await container.run("livenessProbe");
@@ -302,7 +302,7 @@ describe("the hooks of an application's pod", function () {
     await container.run("livenessProbe");
 
     deepEqual(await listDiscoverable(), ["orders"]);
-    equal(server.logs, logs);
+    equal(server.logs, "listening\nerror: not TLS\n");
   });
 
   it("sends no request that reaches the application's handlers", async () => {
