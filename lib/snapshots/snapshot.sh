@@ -80,9 +80,9 @@ if [ "$free" -lt "$needed" ]; then
 fi
 
 # After a leader or membership change, Raft cannot take a snapshot until the next write, so the loop causes one.
-metrics=$(consul kv get consul-snapshot/metrics 2>/dev/null) || metrics=
+# No key has that index, so it deletes nothing.
 until consul snapshot save "$directory/$name.partial" >/dev/null; do
-  [ -z "$metrics" ] || printf '%s\n' "$metrics" | consul kv put consul-snapshot/metrics - >/dev/null || :
+  consul kv delete -cas -modify-index=1 consul-snapshot/metrics >/dev/null 2>&1 || :
   retry_or_fail "the leader did not return a snapshot"
 done
 

@@ -136,10 +136,12 @@ describe("snapshot uploads for servers on Kubernetes", () => {
       for (const [file, text] of Object.entries(data)) writeFileSync(join(config, file), text);
       writeFileSync(join(directory, "cloud.pem"), cloud.caCertificate);
 
-      // Fake the Consul CLI. Other tests run snapshot.sh against a real cluster.
+      // Fake the Consul CLI of a new cluster, where Raft refuses a snapshot until the next write. Other tests run
+      // snapshot.sh against a real cluster.
       const fakeConsul = `#!/bin/sh
 case "$1 $2" in
-  "snapshot save") echo "a snapshot" >"$3" ;;
+  "kv delete") touch "${directory}/written" ;;
+  "snapshot save") [ -e "${directory}/written" ] && echo "a snapshot" >"$3" ;;
   "snapshot inspect") echo "Index 42" ;;
   "kv put") cat >"${directory}/metrics" ;;
 esac
