@@ -6,6 +6,7 @@ import {
   getContainers,
   getPath,
   getPodSpec,
+  hasComponentLabel,
   isAgentDaemonSet,
   isCacheDaemonSet,
   isSet,
@@ -109,8 +110,8 @@ export function checkAgentPlacement(resource: ResourceView): string[] {
   if (differsFrom(pod.hostNetwork, true)) {
     messages.push(`hostNetwork must be true: pods connect to the ${role} at their node's IP address`);
   }
-  // The cache resolves no names.
-  if (!isCache && differsFrom(pod.dnsPolicy, "ClusterFirstWithHostNet")) {
+  // The cache resolves no names, and a DaemonSet with unknown labels may be the cache.
+  if (!hasComponentLabel(resource, "cache") && differsFrom(pod.dnsPolicy, "ClusterFirstWithHostNet")) {
     messages.push("dnsPolicy must be ClusterFirstWithHostNet");
   }
   if (isSet(pod.nodeSelector)) messages.push(`nodeSelector is not allowed: it leaves nodes with no ${role}`);

@@ -56,7 +56,7 @@ export function isTokensJob(resource: ResourceView): boolean {
 }
 
 /** An unknown label counts as a match. */
-function hasComponentLabel({ props }: ResourceView, component: string): boolean {
+export function hasComponentLabel({ props }: ResourceView, component: string): boolean {
   return mayEqual(getPath(props, "metadata", "labels", "app.kubernetes.io/component"), component);
 }
 
