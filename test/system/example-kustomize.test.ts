@@ -81,7 +81,7 @@ describe("the examples for Kustomize and Helm", function () {
     const objects = await renderStarterChart(helm, { name: "orders", namespace: "shop", values });
     await kube.apply(objects);
 
-    const deployment = objects.find(({ kind }) => kind === "Deployment") as V1Deployment;
+    const deployment = objects.find(({ kind }) => kind === "Deployment") as unknown as V1Deployment;
     const labels = deployment.spec?.template.metadata?.labels;
     deepEqual(await admit(getPodSpec(deployment), labels), await admit(readManualPod("orders")));
   });

@@ -1,5 +1,5 @@
 // The admission policies on a real API server. Most pods are dry runs. Their twins go to a namespace without the policies.
-import type { V1Container, V1ObjectMeta, V1PodSpec, V1ValidatingAdmissionPolicy } from "@kubernetes/client-node";
+import type { V1ValidatingAdmissionPolicy } from "@kubernetes/client-node";
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import fc from "fast-check";
 import { tokenEnvironment } from "../../components/kubernetes/app-access";
@@ -11,7 +11,7 @@ import { isFullRun } from "../support/runner/scope";
 import { findToolOrSkip } from "../support/runner/tools";
 import { applyInjection } from "../support/system/injection";
 import { Kube, startControlPlane } from "../support/system/kube";
-import { generatePod, TestPod } from "../support/system/generated-pods";
+import { generatePod, TestContainer, TestPod } from "../support/system/generated-pods";
 import { describeCommands } from "./injection/commands";
 
 const apps = [
@@ -22,27 +22,31 @@ const apps = [
 ] as const;
 
 const orders = { "consul-alicloud/app": "orders" };
-const container = (name: string, fields: Partial<V1Container> = {}) => ({ name, image: "example:1", ...fields });
+const container = (name: string, fields: Partial<TestContainer> = {}) => ({ name, image: "example:1", ...fields });
 
-function buildPod(labels: V1ObjectMeta["labels"], spec: Partial<V1PodSpec> = {}, annotations = {}): TestPod {
+function buildPod(labels: Record<string, string>, spec: Partial<TestPod["spec"]> = {}, annotations = {}): TestPod {
   return { metadata: { labels, annotations }, spec: { containers: [container("app")], ...spec } };
 }
 
 /** Fails unless `after` has every value of `before`. A list must keep its items together, and unchanged if it has grown. */
 function assertKeeps(before: unknown, after: unknown, path = ""): void {
-  if (typeof before !== "object" || before === null) return equal(after, before, path);
+  if (typeof before !== "object" || before === null) {
+    equal(after, before, path);
+    return;
+  }
 
   if (Array.isArray(before) && Array.isArray(after) && after.length > before.length) {
     // Of two variables with the same name, the last one wins.
     const own = path.endsWith("readinessGates") ? after.slice(0, before.length) : after.slice(-before.length);
-    return deepEqual(own, before, path);
+    deepEqual(own, before, path);
+    return;
   }
   for (const [key, value] of Object.entries(before)) {
     assertKeeps(value, (after as Record<string, unknown> | undefined)?.[key], `${path}/${key}`);
   }
 }
 
-function listConnected({ spec }: TestPod, app = "orders"): V1Container[] {
+function listConnected({ spec }: TestPod, app = "orders"): TestContainer[] {
   return spec.containers.filter(({ envFrom }) =>
     envFrom?.some(({ configMapRef, prefix }) => configMapRef?.name === `${app}-consul-access` && !prefix),
   );
@@ -106,7 +110,7 @@ describe("the label consul-alicloud/app", function () {
       equal(once.spec.terminationGracePeriodSeconds, grace > 86_400 ? grace : grace + addedSleep);
       assertKeeps({ ...twin, spec: ownSpec }, once);
 
-      const hasToken = ({ env = [] }: V1Container): boolean => env.some(({ name }) => name === "CONSUL_HTTP_TOKEN");
+      const hasToken = ({ env = [] }: TestContainer): boolean => env.some(({ name }) => name === "CONSUL_HTTP_TOKEN");
       ok(listConnected(once, pod.metadata.labels?.["consul-alicloud/app"]).some(hasToken));
       deepEqual(once.spec.initContainers, twin.spec.initContainers);
 

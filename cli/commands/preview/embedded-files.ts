@@ -57,8 +57,9 @@ function addFile(files: Map<string, string>, name: string, text: string): string
 }
 
 function replaceTexts(value: unknown, name: string, store: Store): unknown {
-  if (typeof value === "string")
+  if (typeof value === "string") {
     return value.split("\n").length < minTextLines ? value : textMarker + store(name, value);
+  }
   if (value === null || typeof value !== "object") return value;
 
   if (Array.isArray(value)) {

@@ -2,9 +2,14 @@
 import type { V1Container, V1LifecycleHandler, V1ObjectMeta, V1PodSpec } from "@kubernetes/client-node";
 import fc from "fast-check";
 
+/** The client's models are classes. This is the same shape, as JSON has it. */
+type Plain<T> = { [Key in keyof T]: Plain<T[Key]> };
+
+export type TestContainer = Plain<V1Container>;
+
 export interface TestPod {
-  readonly metadata: V1ObjectMeta;
-  readonly spec: V1PodSpec;
+  readonly metadata: Plain<V1ObjectMeta>;
+  readonly spec: Plain<V1PodSpec>;
 }
 
 const noneRequired = { requiredKeys: [] };
@@ -31,13 +36,13 @@ const envSource = fc.constantFrom(
   { configMapRef: { name: "orders-consul-access" }, prefix: "OTHER_" },
 );
 
-const handler = fc.constantFrom<V1LifecycleHandler>(
+const handler = fc.constantFrom<Plain<V1LifecycleHandler>>(
   { exec: { command: ["true"] } },
   { httpGet: { port: "http" } },
   { sleep: { seconds: 0 } },
 );
 
-const containerFields: fc.Arbitrary<Partial<V1Container>> = fc.record(
+const containerFields: fc.Arbitrary<Partial<TestContainer>> = fc.record(
   {
     env: listOf(fc.tuple(variableName, variableSource).map(([name, source]) => ({ name, ...source }))),
     envFrom: listOf(envSource),
@@ -48,7 +53,7 @@ const containerFields: fc.Arbitrary<Partial<V1Container>> = fc.record(
   noneRequired,
 );
 
-const podFields: fc.Arbitrary<Partial<V1PodSpec>> = fc.record(
+const podFields: fc.Arbitrary<Partial<TestPod["spec"]>> = fc.record(
   {
     readinessGates: listOf(
       fc.record({ conditionType: fc.constantFrom("consul-alicloud/registered", "example.com/a") }),

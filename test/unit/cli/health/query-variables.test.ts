@@ -29,11 +29,11 @@ const fromKey = (key: string) => ({ name: host, valueFrom: { configMapKeyRef: { 
 /** The pods are not ready, as in a crash loop. */
 async function query(container: object, { count = 1, hasCache = true, instances = [] as Instance[] } = {}) {
   const ownerReferences = [{ apiVersion: "apps/v1", kind: "StatefulSet", name: "orders", uid: "1", controller: true }];
-  const pods = Array.from({ length: count }, (_, i): V1Pod => ({
+  const pods = Array.from({ length: count }, (_, i) => ({
     metadata: { name: `orders-${i}`, namespace: "shop", ownerReferences },
     spec: { containers: [{ name: "app", envFrom: [access], ...container }] },
     status: { hostIP: "10.0.0.1", podIP: "10.244.0.1" },
-  }));
+  })) as unknown as V1Pod[];
 
   const requests: string[] = [];
   const api: KubernetesApi = (_method, path) => {
