@@ -140,13 +140,8 @@ describe("the clients of docs/reference/clients.md, with the settings of their r
       });
     }
 
-    async function assertNoCallFails(
-      during: () => Promise<unknown>,
-      isSelected: (client: string) => boolean = () => true,
-    ): Promise<void> {
-      const callers = deployments
-        .flatMap(({ callers }) => Object.entries(callers))
-        .filter(([client]) => isSelected(client));
+    async function assertNoCallFails(during: () => Promise<unknown>): Promise<void> {
+      const callers = deployments.flatMap(({ callers }) => Object.entries(callers));
       const loads = callers.map(([client, call]) => ({ client, load: new LoadGenerator(200, call) }));
       try {
         await during();
@@ -217,17 +212,7 @@ describe("the clients of docs/reference/clients.md, with the settings of their r
     });
 
     it("fail no call while all servers are down for a minute", async () => {
-      // HAProxy uses DNS, whose answers are outdated while local servers replay their logs. ECS servers refuse agents then.
-      await Promise.all([
-        assertNoCallFails(
-          () => testbed.interruptServers(60),
-          (client) => client !== "HAProxy",
-        ),
-        assertNoCallFails(
-          () => sleep(60_000),
-          (client) => client === "HAProxy",
-        ),
-      ]);
+      await assertNoCallFails(() => testbed.interruptServers(60));
     });
 
     it("fail no call in a rolling update after the outage", async () => {
