@@ -9,9 +9,9 @@ import {
   Variables,
 } from "../../lib/apps/spring-environment";
 import { agentEndpoint, AppEndpoint, cacheEndpoint } from "../../lib/apps/endpoint";
-import { accessConfigMapSuffix } from "../../lib/apps/object-names";
 import { readinessGate } from "../../lib/controller/runtime/config";
 import { buildLabels } from "../../lib/kubernetes/labels";
+import { getAppConfigMapName } from "../../lib/update/resource-names";
 import type { Settings } from "../../settings";
 import type { Scope } from "../scope";
 import { AppAccess, ControllerFields, EnvVar, tokenEnvironment, TokenReference } from "./app-access";
@@ -130,7 +130,7 @@ export function listAccessConfigMaps(settings: Settings, scope: Scope): AccessCo
   const own = apps.flatMap(({ namespace, ...app }): AccessConfigMap[] => {
     if (namespace === undefined) return [];
 
-    const names = { resourceName: `${scope.name}-app-access-${app.name}`, name: app.name + accessConfigMapSuffix };
+    const names = { resourceName: `${scope.name}-app-access-${app.name}`, name: getAppConfigMapName(app.name) };
     return [{ ...names, namespace, data: buildData(app), addedFor: setsSpringDiscovery ? undefined : app.name }];
   });
 
