@@ -3,7 +3,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { shellQuote } from "../lib/consul/commands";
 import { ClusterState, getName, hasKind, StoredResource } from "../lib/update/guards/state";
-import { hasCliFlag } from "./pulumi/operation";
+import { hasCliFlag, isCliSwitchOn } from "./pulumi/operation";
 import { Scope } from "./scope";
 import type { Preflight } from "./update-guard";
 
@@ -20,7 +20,7 @@ export function createProtectionGuard(scope: Scope): { scope: Scope; preflight: 
   const record: pulumi.ResourceTransformation = ({ type, name }) => void declared.add(identify(type, name));
 
   function check({ resources }: ClusterState): void {
-    if (hasCliFlag("--ignore-protect", "--target", "-t")) return;
+    if (isCliSwitchOn("--ignore-protect") || hasCliFlag("--target", "-t")) return;
 
     const removed = resources
       .filter((old) => old.protect && !mayBeDeclaredLate(old))

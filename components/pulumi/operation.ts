@@ -44,7 +44,7 @@ export function getOperation(): Operation {
 
 /** Whether the CLI saves or follows a plan, which the update must match exactly. */
 export function usesPlan(): boolean {
-  const isRequested = hasCliFlag("--save-plan", "--plan", "--strict");
+  const isRequested = hasCliFlag("--save-plan", "--plan") || isCliSwitchOn("--strict");
   const isExperimental = /^(1|true)$/i.test(process.env.PULUMI_EXPERIMENTAL ?? "");
   const isUp = getCliArgs().some((arg) => arg === "up" || arg === "update");
 
@@ -54,6 +54,17 @@ export function usesPlan(): boolean {
 /** Whether the CLI has one of these flags, with any value. False if its command line is unknown. */
 export function hasCliFlag(...flags: string[]): boolean {
   return getCliArgs().some((arg) => flags.some((flag) => arg === flag || arg.startsWith(`${flag}=`)));
+}
+
+/** False if the CLI's command line is unknown. */
+export function isCliSwitchOn(flag: string): boolean {
+  return parseSwitch(getCliArgs(), flag);
+}
+
+/** As in the CLI, the last occurrence counts, and its value is one of Go's `strconv.ParseBool`. */
+export function parseSwitch(args: readonly string[], flag: string): boolean {
+  const last = args.filter((arg) => arg === flag || arg.startsWith(`${flag}=`)).at(-1);
+  return last !== undefined && !/=(0|f|false)$/i.test(last);
 }
 
 function getCliArgs(): readonly string[] {

@@ -6,6 +6,7 @@ import {
   operationsByCommand,
   parseOperation,
   parseSplitOperation,
+  parseSwitch,
 } from "../../../../components/pulumi/operation";
 
 describe("parseOperation", () => {
@@ -29,6 +30,25 @@ describe("parseOperation", () => {
   it("assumes an update if it knows no command", () => {
     for (const args of [[], ["future"], ["constructor"], ["-s", "destroy"]]) equal(parseOperation(args), "update");
   });
+});
+
+describe("parseSwitch", () => {
+  const cases = {
+    up: false,
+    "up --strict": true,
+    "up --strict=true": true,
+    "up --strict=1": true,
+    "up --strict=false": false,
+    "up --strict=F": false,
+    "up --strict=0": false,
+    "up --strict --strict=false": false,
+    "up --strict=false --strict": true,
+    "up --strictly": false,
+  };
+
+  for (const [line, isOn] of Object.entries(cases)) {
+    it(`is ${isOn} for ${line}`, () => equal(parseSwitch(line.split(" "), "--strict"), isOn));
+  }
 });
 
 describe("parseSplitOperation", () => {
