@@ -283,7 +283,20 @@ function validateSecurityRuleCount({ nodes, allowedCidrs, grpc }: EcsServers, re
 }
 
 /** Instance families with ARM processors, such as ecs.g6r and ecs.c8y. */
-export const armFamily = /^ecs\.(ebm)?[a-z]+\d+[ry]\./;
+const armFamily = /^ecs\.(ebm)?[a-z]+\d+[ry]\./;
+
+/** As Consul's releases name it. */
+export function getArchitecture(instanceType: string): string {
+  return armFamily.test(instanceType) ? "arm64" : "amd64";
+}
+
+export function listServerArchitectures(servers: {
+  readonly instanceType: string;
+  readonly nodes: readonly { readonly instanceType?: string | undefined }[];
+}): string[] {
+  const types = servers.nodes.map(({ instanceType }) => instanceType ?? servers.instanceType);
+  return [...new Set(types.map(getArchitecture))];
+}
 
 /** Each image must match the CPU architecture of its instance type and fit on the system disk. */
 function validateImages({ imageId, instanceType, systemDisk, nodes }: EcsServers, report: IssueReporter): void {

@@ -1,7 +1,7 @@
 // The `mirror` command that a warning suggests. `--stack` works only if the stack file has all the settings.
 
 import { formatCommand } from "../lib/util/hints";
-import { armFamily } from "./ecs-servers";
+import { listServerArchitectures } from "./ecs-servers";
 import type { Settings } from "./schema";
 
 export interface MirrorUser {
@@ -18,8 +18,12 @@ export function formatReleaseMirrorHint(
 ): string {
   if (!hasExternalSettings) return formatForStackFile(`--to ${to}`);
 
-  const isArm = servers?.platform === "ecs" && armFamily.test(servers.instanceType);
-  return formatForManualEdit(`--version ${version} --to ${to} --region ${region}${isArm ? " --arch arm64" : ""}`);
+  const flags = `--version ${version} --to ${to} --region ${region}`;
+  const architectures = servers?.platform === "ecs" ? listServerArchitectures(servers) : ["amd64"];
+  const runs = architectures.map((arch) => (arch === "amd64" ? flags : `${flags} --arch ${arch}`));
+
+  // One checksum cannot fit two architectures.
+  return formatForManualEdit(...runs) + (runs.length > 1 ? ", except for downloadSha256" : "");
 }
 
 /** Completes a sentence such as "Copy the images with". */
@@ -36,6 +40,7 @@ function formatForStackFile(flags: string): string {
   return `\`${formatCommand("mirror", `--stack STACK ${flags}`)}\``;
 }
 
-function formatForManualEdit(flags: string): string {
-  return `\`${formatCommand("mirror", flags)}\` and use the settings that it prints`;
+function formatForManualEdit(...runs: string[]): string {
+  const commands = runs.map((flags) => formatCommand("mirror", flags));
+  return `\`${commands.join(" && ")}\` and use the settings that it prints`;
 }

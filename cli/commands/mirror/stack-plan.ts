@@ -5,7 +5,7 @@ import { parseInternalOssUrl } from "../../../lib/alicloud/endpoints";
 import { officialSources } from "../../../lib/consul/versions/releases";
 import { getRegistryHost } from "../../../lib/kubernetes/pull-secret";
 import type { PlainSettings } from "../../../settings";
-import { armFamily } from "../../../settings/ecs-servers";
+import { listServerArchitectures } from "../../../settings/ecs-servers";
 import { pullsFromImageRegistry } from "../../../settings/warnings";
 import { UsageError } from "../../framework/command";
 import { mirrorDefaults } from "./defaults";
@@ -65,8 +65,7 @@ function listArchitectures({ servers }: PlainSettings, { arch }: MirrorOptions):
   if (arch !== undefined) validateArch(arch);
   if (servers?.platform !== "ecs") return [arch ?? mirrorDefaults.arch];
 
-  const types = servers.nodes.map(({ instanceType }) => instanceType ?? servers.instanceType);
-  const ofServers = types.map((type) => (armFamily.test(type) ? "arm64" : "amd64"));
+  const ofServers = listServerArchitectures(servers);
   return [...new Set(arch === undefined ? ofServers : [...ofServers, arch])];
 }
 

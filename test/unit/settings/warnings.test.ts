@@ -17,7 +17,7 @@ describe("the Docker Hub warning for mainland China", () => {
       apps: [],
       gate: {},
       ...overrides,
-      servers: { platform: "ecs", nodes: [], allowedCidrs: { nodes: [], api: [] } },
+      servers: { platform: "ecs", instanceType: "ecs.g7.large", nodes: [{}], allowedCidrs: { nodes: [], api: [] } },
     };
     return collectWarnings(settings as unknown as Settings, "cn-hangzhou", { hasExternalSettings });
   }

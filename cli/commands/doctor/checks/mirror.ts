@@ -5,7 +5,7 @@ import { parseInternalOssUrl } from "../../../../lib/alicloud/endpoints";
 import { supportsSourceVpc } from "../../../../lib/alicloud/regions";
 import { formatDocsPath } from "../../../../lib/util/hints";
 import type { PlainSettings } from "../../../../settings";
-import { armFamily } from "../../../../settings/ecs-servers";
+import { getArchitecture } from "../../../../settings/ecs-servers";
 import { formatReleaseMirrorHint } from "../../../../settings/mirror-hint";
 import { Bucket } from "../../../deployment/bucket";
 import { Finding, ok, unknown } from "../../../report/finding";
@@ -48,7 +48,7 @@ function listFiles(context: ServersContext, server: Server): string[] {
   requireSettings(context, server.sources.instanceType);
   const { version, downloadSha256 } = context.settings;
 
-  const zip = `linux_${armFamily.test(server.instanceType) ? "arm64" : "amd64"}.zip`;
+  const zip = `linux_${getArchitecture(server.instanceType)}.zip`;
   const suffixes = downloadSha256 === "" ? [zip, "SHA256SUMS"] : [zip];
   return suffixes.map((suffix) => `${version}/consul_${version}_${suffix}`);
 }
