@@ -51,9 +51,9 @@ describe("the clients of docs/reference/clients.md, with the settings of their r
 
   const cluster = useCluster({ agents: 2 });
   const testbed = new Testbed(cluster);
-  const deferToEnd = useCleanups();
 
-  before(() => testbed.startCaches(deferToEnd));
+  before(() => testbed.startCaches());
+  after(() => testbed.stopCaches());
   afterEach(function () {
     if (this.currentTest?.state === "failed") console.log(testbed.formatLogs());
   });
@@ -140,8 +140,13 @@ describe("the clients of docs/reference/clients.md, with the settings of their r
       });
     }
 
-    async function assertNoCallFails(during: () => Promise<unknown>): Promise<void> {
-      const callers = deployments.flatMap(({ callers }) => Object.entries(callers));
+    async function assertNoCallFails(
+      during: () => Promise<unknown>,
+      isSelected: (client: string) => boolean = () => true,
+    ): Promise<void> {
+      const callers = deployments
+        .flatMap(({ callers }) => Object.entries(callers))
+        .filter(([client]) => isSelected(client));
       const loads = callers.map(([client, call]) => ({ client, load: new LoadGenerator(200, call) }));
       try {
         await during();
@@ -212,12 +217,36 @@ describe("the clients of docs/reference/clients.md, with the settings of their r
     });
 
     it("fail no call while all servers are down for a minute", async () => {
-      await assertNoCallFails(() => testbed.interruptServers(60));
+      // Unlike ECS servers, these answer while they replay their logs. The cache rejects such answers, and DNS cannot.
+      // So a DNS client is judged only until the servers start.
+      const usesDns = (client: string) => client === "HAProxy";
+      const outage = () => testbed.interruptServers(() => assertNoCallFails(() => sleep(60_000), usesDns));
+
+      await assertNoCallFails(outage, (client) => !usesDns(client));
     });
 
     it("fail no call in a rolling update after the outage", async () => {
       await waitForCurrentPods();
       await assertNoCallFails(rollOut);
+    });
+
+    // An instance that fails its check during an outage disappears at the moment when the servers return.
+    it("keep passing their checks while every lookup fails", async () => {
+      const listPassing = async () => {
+        const checks = await cluster.api("agent-1").get<Record<string, { Status: string }>>("agent/checks");
+        return Object.keys(checks).filter((id) => checks[id]?.Status === "passing");
+      };
+      await waitForCurrentPods();
+      const passing = await listPassing();
+
+      await testbed.interruptServers(async () => {
+        await testbed.stopCaches();
+        await testbed.startCaches();
+        // Micronaut evaluates its health once a minute.
+        await sleep(80_000);
+
+        deepEqual(await listPassing(), passing);
+      });
     });
 
     it("register again after their agent has lost its data, except for Dubbo and Spring", async () => {
@@ -284,7 +313,7 @@ describe("the clients of docs/reference/clients.md, with the settings of their r
 
       // Shorter and longer than its `retry_timeout` of 10 s and its `ttl` of 30 s.
       for (const seconds of [35, 2, 12, 5, 22, 8, 45, 15, 3, 31]) {
-        await testbed.interruptServers(seconds);
+        await testbed.interruptServers(() => sleep(seconds * 1000));
         const nextRound = Date.now() / 1000 + 10;
         await eventually("Patroni has not reached Consul again", async () =>
           ok((await readStatuses()).every(({ dcs_last_seen }) => dcs_last_seen > nextRound)),

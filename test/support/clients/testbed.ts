@@ -11,8 +11,7 @@ import { apps } from "../../../settings/apps";
 import { eventually, listNodeNames } from "../harness/health";
 import { Pod, resolvePodEnv } from "../local/app-pod";
 import { TestCluster } from "../local/cluster";
-import { startCache } from "../system/node-cache";
-import { Defer } from "../runner/cleanup";
+import { RunningCache, startCache } from "../system/node-cache";
 import { Container, formatHostName } from "./containers";
 import { ClientRow } from "./table";
 
@@ -33,19 +32,23 @@ const drainMs = 10_000;
 
 export class Testbed {
   private readonly pods: ClientPod[] = [];
+  private readonly caches: RunningCache[] = [];
 
   constructor(readonly cluster: TestCluster) {}
 
-  async startCaches(defer: Defer): Promise<void> {
+  async startCaches(): Promise<void> {
     const [first, second] = [this.cluster.node("agent-1").address, this.cluster.node("agent-2").address];
 
     for (const [hostIp, anyAgentIp] of [
       [first, second],
       [second, first],
     ] as const) {
-      const cache = await startCache(hostIp, { anyAgentIp, maxAgeSeconds: 3600, keyPrefixes: ["config/"] });
-      defer(() => cache.stop());
+      this.caches.push(await startCache(hostIp, { anyAgentIp, maxAgeSeconds: 3600, keyPrefixes: ["config/"] }));
     }
+  }
+
+  async stopCaches(): Promise<void> {
+    await Promise.all(this.caches.splice(0).map((cache) => cache.stop()));
   }
 
   /** @param entry more keys for consul:apps */
@@ -129,12 +132,15 @@ export class Testbed {
   }
 
   /** Kills all servers, and returns when they are back. */
-  async interruptServers(seconds: number): Promise<void> {
+  async interruptServers(during: () => Promise<unknown>): Promise<void> {
     const servers = listNodeNames(this.cluster, "server");
     await Promise.all(servers.map((name) => this.cluster.kill(name)));
-    await sleep(seconds * 1000);
 
-    for (const name of servers) this.cluster.start(name);
-    await this.cluster.waitUntilReady();
+    try {
+      await during();
+    } finally {
+      for (const name of servers) this.cluster.start(name);
+      await this.cluster.waitUntilReady();
+    }
   }
 }
