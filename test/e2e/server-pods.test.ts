@@ -207,6 +207,7 @@ describe("servers in pods", () => {
         "consul:servers": undefined,
         "consul:serversStack": "organization/consul/dev-servers",
         "consul:agents": { updatePace: { maxUnavailable: "99%" } },
+        "consul:gate": { allowDeletion: ["server-volumes"] },
       });
 
       await waitForWrite(cluster);
