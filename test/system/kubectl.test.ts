@@ -10,7 +10,7 @@ import { buildZonalVolumes, isKubernetesObject, Manifest, realNodes } from "../s
 // available, so the test parses each command and sends the same API requests. The local suite covers the commands that
 // run in containers.
 
-/** `kubectl [-n NAMESPACE] delete KIND [NAME] [-l LABELS] [--cascade=POLICY]` */
+/** `kubectl [-n NAMESPACE] delete KIND [NAME] [-l LABELS] [--cascade=POLICY] [--now]` */
 function parseDeleteCommand(command: string) {
   const { values, positionals } = parseArgs({
     args: command.split(" ").slice(1),
@@ -18,6 +18,7 @@ function parseDeleteCommand(command: string) {
       namespace: { type: "string", short: "n", default: "default" },
       labels: { type: "string", short: "l" },
       cascade: { type: "string", default: "background" },
+      now: { type: "boolean" },
     },
     allowPositionals: true,
   });
@@ -105,7 +106,8 @@ describe("documented kubectl delete commands on a real API server", function () 
 
   /** Sends the command's API requests. @returns the names of the deleted objects */
   async function runDelete(command: string): Promise<string[]> {
-    const { kind, name, namespace, labels, cascade } = parseDeleteCommand(command);
+    const { kind, name, namespace, labels, cascade, now } = parseDeleteCommand(command);
+    const graceSeconds = now ? 1 : undefined;
     const objects =
       name === undefined ? await listMatching({ kind, namespace, labels }) : [{ metadata: { name, namespace } }];
     for (const { metadata } of objects) {
@@ -113,7 +115,7 @@ describe("documented kubectl delete commands on a real API server", function () 
         ...resolveType(kind),
         metadata: kind === "namespace" ? { name } : { name: metadata?.name, namespace },
       };
-      await kube.objects.delete(object, undefined, undefined, undefined, undefined, propagationPolicies[cascade]);
+      await kube.objects.delete(object, undefined, undefined, graceSeconds, undefined, propagationPolicies[cascade]);
     }
 
     return objects.map(({ metadata }) => metadata?.name ?? "").sort();
