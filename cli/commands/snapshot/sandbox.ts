@@ -3,7 +3,6 @@ import { randomBytes, randomUUID } from "crypto";
 import { once } from "events";
 import { closeSync, createReadStream, openSync, readFileSync, writeFileSync } from "fs";
 import { rm } from "fs/promises";
-import { AddressInfo, createServer } from "net";
 import { mapConcurrently } from "../../../lib/util/collections";
 import { getAll, parseResponse, Send } from "../../../lib/consul/api/client";
 import { sendHttp } from "../../../lib/consul/api/http";
@@ -11,6 +10,7 @@ import { SnapshotSummary } from "../../../lib/snapshots/summary";
 import { retry } from "../../../lib/util/poll";
 import { Snapshot } from "../../snapshots/select";
 import { Workspace } from "../../snapshots/workspace";
+import { reservePorts } from "../../tools/ports";
 
 /** A single Consul server on loopback that has loaded a snapshot. It ends with the command at the latest. */
 export interface Sandbox {
@@ -28,11 +28,13 @@ const superviseScript = 'exec 3<&0; { read -r _ <&3; kill -KILL $$; } & exec "$@
 /** Loads a snapshot into a throwaway Consul on this machine. */
 export async function startSandbox(consul: string, snapshot: Snapshot, workspace: Workspace): Promise<Sandbox> {
   const token = randomUUID();
-  const [http = 0, server = 0, serf = 0] = await findFreePorts(3);
+  const nodeId = randomUUID();
+  const reserved = await reservePorts();
+  const [http, server, serf] = reserved.ports;
   const dataDir = workspace.path(`sandbox-${randomUUID()}`);
   const configFile = workspace.path("sandbox.json");
   const config = buildSandboxConfig(snapshot.summary, dataDir, token, { http, server, serf_lan: serf });
-  writeFileSync(configFile, JSON.stringify(config), { mode: 0o600 });
+  writeFileSync(configFile, JSON.stringify({ ...config, node_id: nodeId }), { mode: 0o600 });
 
   const logFile = workspace.path("sandbox.log");
   const log = openSync(logFile, "w", 0o600);
@@ -46,11 +48,13 @@ export async function startSandbox(consul: string, snapshot: Snapshot, workspace
   const stop = async (): Promise<void> => {
     child.stdin?.end();
     await exited;
+    await reserved.release();
     await rm(dataDir, { recursive: true, force: true });
   };
   workspace.onClose(stop);
 
   const endpoint = { url: `http://127.0.0.1:${http}`, token };
+  const send: Send = (requests) => mapConcurrently(requests, 4, (request) => sendHttp(endpoint, request));
 
   const describeFailure = (what: string, cause: unknown) => {
     const lines = readFileSync(logFile, "utf8").trim().split("\n");
@@ -62,6 +66,10 @@ export async function startSandbox(consul: string, snapshot: Snapshot, workspace
     const probe = () => sendHttp(endpoint, { method: "GET", path: "acl/token/self?consistent" }).then(parseResponse);
     const isRunning = () => child.exitCode === null && child.signalCode === null;
     await retry(probe, { timeoutMs: startTimeoutMs, intervalMs: 100, shouldRetry: isRunning });
+
+    // The snapshot holds secrets, so it must not go to another program that has taken the port.
+    const [agent] = await getAll<{ Config?: { NodeID?: string } }>(send, ["agent/self"]);
+    if (agent?.Config?.NodeID !== nodeId) throw new Error(`another program is listening on port ${http}`);
   } catch (error) {
     throw describeFailure("the throwaway Consul did not start", error);
   }
@@ -71,7 +79,7 @@ export async function startSandbox(consul: string, snapshot: Snapshot, workspace
   } catch (error) {
     throw describeFailure("Consul cannot restore the snapshot", error);
   }
-  return { send: (requests) => mapConcurrently(requests, 4, (request) => sendHttp(endpoint, request)), token, stop };
+  return { send, token, stop };
 }
 
 /**
@@ -115,13 +123,4 @@ export function buildSandboxConfig(
     disable_update_check: true,
     log_level: "warn",
   };
-}
-
-async function findFreePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, "127.0.0.1"));
-  await Promise.all(servers.map((server) => once(server, "listening")));
-
-  const ports = servers.map((server) => (server.address() as AddressInfo).port);
-  await Promise.all(servers.map((server) => once(server.close(), "close")));
-  return ports;
 }

@@ -6,13 +6,13 @@ import { ChildProcess, spawn } from "child_process";
 import { generateKeyPairSync, webcrypto } from "crypto";
 import { closeSync, openSync, readFileSync, rmSync } from "fs";
 import { mkdtemp, rm, writeFile } from "fs/promises";
-import { AddressInfo, createServer } from "net";
 import { tmpdir } from "os";
 import { join } from "path";
 import { findTool, ToolName } from "../../../hack/tools/find";
 import { Pending, poll } from "../../../lib/util/poll";
 import { buildKwokConfig, Manifest, KubeletDelays, realNodes, virtualNodes } from "./kube-objects";
 import { skipFor } from "../runner/tools";
+import { reservePorts } from "../../../cli/tools/ports";
 import { logToStderr } from "../../../cli/tools/progress";
 import { goEnv } from "../runner/go-runtime";
 
@@ -123,7 +123,7 @@ async function startIn(
 ): Promise<Kube> {
   const file = (name: string) => join(directory, name);
   const write = (name: string, content: string) => writeFile(file(name), content, { mode: 0o600 });
-  const [etcdPort, peerPort, apiPort] = (await findFreePorts(3)) as [number, number, number];
+  const [etcdPort, peerPort, apiPort] = (await reservePorts()).ports;
   const server = `https://127.0.0.1:${apiPort}`;
 
   const ca = await createCa();
@@ -445,22 +445,6 @@ async function resolveBinaries(progress: Progress, tools: readonly ToolName[] = 
   const found: Record<string, string> = {};
   for (const tool of tools) found[tool] = await findTool(tool, progress);
   return found as Binaries;
-}
-
-/** Returns distinct free loopback ports. */
-async function findFreePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer());
-  const ports = await Promise.all(
-    servers.map(
-      (server) =>
-        new Promise<number>((resolve, reject) => {
-          server.once("error", reject).listen(0, "127.0.0.1", () => resolve((server.address() as AddressInfo).port));
-        }),
-    ),
-  );
-
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
-  return ports;
 }
 
 /** Creates a CA for one test run. All certificates and keys are PEM. */
