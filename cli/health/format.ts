@@ -37,12 +37,15 @@ export function formatStatus(status: Status, useColor = false): string {
 }
 
 function formatSummary(status: Status): string {
-  const { stack, serversStack, component, datacenter, ok, problems } = status;
+  const { stack, serversStack, component, datacenter, ok, problems, toDo } = status;
   const name = component === undefined ? stack : `${stack}, ${component}`;
   const problemCount = problems.length === 1 ? "1 problem" : `${problems.length} problems`;
-  const health = ok ? "healthy" : ["UNHEALTHY", ...describeOutage(status), problemCount].join(", ");
+  const health = ok ? ["healthy"] : ["UNHEALTHY", ...describeOutage(status), problemCount];
+  // These include what could not be checked.
+  if (ok && toDo.length > 0) health.push(toDo.length === 1 ? "1 item to do" : `${toDo.length} items to do`);
+
   const servers = serversStack === undefined ? "" : `, servers in ${serversStack}`;
-  return `${name} (datacenter ${datacenter}${servers}): ${health}`;
+  return `${name} (datacenter ${datacenter}${servers}): ${health.join(", ")}`;
 }
 
 function describeOutage({ quorum, split }: Status): string[] {

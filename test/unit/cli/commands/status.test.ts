@@ -451,6 +451,17 @@ describe("evaluating the status of a deployment", () => {
     deepEqual([problems, toDo], [["broken"], ["unchecked"]]);
   });
 
+  it("counts the items to do in a healthy summary", () => {
+    const summarize = (...toDo: string[]): string | undefined => {
+      const { status } = evaluateHealth(stack, { ...buildResults(), cache: { problems: [], toDo } }, now);
+      return formatStatus(status).trimEnd().split("\n").at(-1);
+    };
+
+    equal(summarize(), "prod (datacenter aly-consul): healthy");
+    equal(summarize("unchecked"), "prod (datacenter aly-consul): healthy, 1 item to do");
+    equal(summarize("unchecked", "unfinished"), "prod (datacenter aly-consul): healthy, 2 items to do");
+  });
+
   it("is not healthy if the servers' data could not be compared", () => {
     const consistency = { conflicts: [], failures: ["cannot compare"], omissions: [] };
 
@@ -732,7 +743,7 @@ describe("the status command", () => {
     const { code, stdout, stderr } = await runStatus(["prod-agents"]);
 
     equal(code, 0, stdout + stderr);
-    match(stdout, /^prod-agents \(datacenter \S+, servers in prod-servers\): healthy\n/);
+    match(stdout, /^prod-agents \(datacenter \S+, servers in prod-servers\): healthy\b/);
   });
 
   it("reports the recovery point, also if the replica is stale or unreadable, or the servers are gone", async () => {
