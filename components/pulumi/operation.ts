@@ -53,7 +53,7 @@ export function usesPlan(): boolean {
 
 /** Whether the CLI has one of these flags, with any value. False if its command line is unknown. */
 export function hasCliFlag(...flags: string[]): boolean {
-  return getCliArgs().some((arg) => flags.some((flag) => arg === flag || arg.startsWith(`${flag}=`)));
+  return getCliArgs().some((arg) => flags.some((flag) => isFlag(arg, flag)));
 }
 
 /** False if the CLI's command line is unknown. */
@@ -63,8 +63,12 @@ export function isCliSwitchOn(flag: string): boolean {
 
 /** As in the CLI, the last occurrence counts, and its value is one of Go's `strconv.ParseBool`. */
 export function parseSwitch(args: readonly string[], flag: string): boolean {
-  const last = args.filter((arg) => arg === flag || arg.startsWith(`${flag}=`)).at(-1);
+  const last = args.filter((arg) => isFlag(arg, flag)).at(-1);
   return last !== undefined && !/=(0|f|false)$/i.test(last);
+}
+
+function isFlag(arg: string, flag: string): boolean {
+  return arg === flag || arg.startsWith(`${flag}=`);
 }
 
 function getCliArgs(): readonly string[] {
