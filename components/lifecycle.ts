@@ -9,7 +9,7 @@ import { readInheritedLocks } from "../lib/consul/lock/operation-lock";
 import { UpdateLock } from "../lib/update/lock";
 import type { UpdateLog } from "../lib/update/log";
 import { failOnInterrupt, keepErrorsOnScreen } from "./pulumi/error-reporting";
-import { cleanUpOnFailure, failUpdate, finishOnFailure, getFailure } from "./pulumi/failure";
+import { cleanUpOnFailure, createRunError, failUpdate, finishOnFailure, getFailure } from "./pulumi/failure";
 import { getOperation, usesPlan } from "./pulumi/operation";
 
 export interface Hook<Args = pulumi.ResourceHookArgs> {
@@ -130,7 +130,7 @@ async function runTask(work: () => Promise<unknown>, options: { isReported: bool
   try {
     await finishOnFailure(work());
   } catch (cause) {
-    const error = new pulumi.RunError((cause as Error).message);
+    const error = createRunError((cause as Error).message);
     failUpdate(error, options);
     await keepErrorsOnScreen();
     throw error;

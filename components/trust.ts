@@ -12,6 +12,7 @@ import { encodeGossipKey, parseUuid7Time } from "../lib/consul/config/secrets";
 import { formatDocsPath } from "../lib/util/hints";
 import { getTrustResourceNames } from "../lib/update/resource-names";
 import { Settings } from "../settings";
+import { createRunError } from "./pulumi/failure";
 import { unknownUnlessCreated } from "./pulumi/resolve-output";
 import { createRandomHex, createRandomToken } from "./random";
 
@@ -249,7 +250,7 @@ function loadLegacySigner(caBundle: string, caKey: string, warnDays: number): Om
   const daysLeft = (signer.expires.getTime() - Date.now()) / millisecondsPerDay;
   const date = signer.expires.toISOString().slice(0, 10);
   if (daysLeft <= 0) {
-    throw new pulumi.RunError(
+    throw createRunError(
       `consul:migration.legacyTls.caBundle: the legacy CA expired on ${date}, so no node would accept a ` +
         `certificate that it signs. Replace it first (${formatDocsPath("reference/migration.md#expired-ca")})`,
     );

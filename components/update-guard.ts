@@ -11,6 +11,7 @@ import { Settings } from "../settings";
 import { listConflicts, listRecordEntries, mergeRecordWithState } from "../settings/deployment-record";
 import { readClusterState } from "./cluster-state";
 import { createHook, isUpdating, reportRejection } from "./lifecycle";
+import { createRunError } from "./pulumi/failure";
 import { isMocked } from "./pulumi/mocks";
 import { getOperation } from "./pulumi/operation";
 import { watchRegistration } from "./pulumi/rejections";
@@ -156,7 +157,7 @@ function parseLastUpdate(stashId: string | undefined, record: unknown): LastUpda
 function rejectOnError({ name }: Scope, checked: Promise<void>): Promise<void> {
   return checked.catch(async (error: unknown) => {
     await reportRejection(name);
-    throw new pulumi.RunError((error as Error).message);
+    throw createRunError((error as Error).message);
   });
 }
 

@@ -4,6 +4,7 @@ import { ContentsFolder } from "../components/contents/folder";
 import { ContentsSync } from "../components/contents/sync";
 import type { AccessTokens } from "../components/kubernetes/access-tokens";
 import { applyInPreviewToo } from "../components/lifecycle";
+import { createRunError } from "../components/pulumi/failure";
 import { resolveOutput } from "../components/pulumi/resolve-output";
 import type { Scope } from "../components/scope";
 import type { ConsulClient } from "../lib/consul/api/client";
@@ -36,7 +37,7 @@ export function loadContents(settings: Settings, scope: Scope): DesiredState | u
     }
     return desired;
   } catch (error) {
-    throw new pulumi.RunError((error as Error).message);
+    throw createRunError((error as Error).message);
   }
 }
 

@@ -1,6 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { withRejectionHandlers } from "../components/pulumi/error-reporting";
 import { createLog, runAfter, onlyInUpdate } from "../components/lifecycle";
+import { createRunError } from "../components/pulumi/failure";
 import { recordClusterId } from "../components/snapshots/cluster-id";
 import { formatDataLoss, isForeignCluster, LiveCluster, readCluster } from "../lib/snapshots/cluster";
 import { Host, Transport } from "../lib/transport/transport";
@@ -49,6 +50,6 @@ async function queryCluster(transport: Pick<Transport, "list" | "run">, lost: re
     return await readCluster(transport, { waitSeconds: 60, avoid: lost });
   } catch (error) {
     const { message } = error as Error;
-    throw new pulumi.RunError(`cannot check that the servers have their data: ${message}. Run \`pulumi up\` again`);
+    throw createRunError(`cannot check that the servers have their data: ${message}. Run \`pulumi up\` again`);
   }
 }

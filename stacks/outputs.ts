@@ -1,6 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 import { AppAccess, EnvVar, TokenReference, tokenVariables } from "../components/kubernetes/app-access";
-import { failUpdateIfUnhandled } from "../components/pulumi/failure";
+import { createRunError, failUpdateIfUnhandled } from "../components/pulumi/failure";
 
 export { tokenEnvironment } from "../components/kubernetes/app-access";
 export type {
@@ -91,22 +91,13 @@ const isSecret: Readonly<Record<OutputName, boolean>> = {
 const outputNames = Object.keys(isSecret) as (keyof ConsulOutputs)[];
 export const secretOutputs: (keyof ConsulOutputs)[] = outputNames.filter((name) => isSecret[name]);
 
-/** An error that Pulumi prints as one line (docs/contributing/assumptions/pulumi.md, "Loading the program"). */
-function createError(message: string): Error {
-  const error = new pulumi.RunError(message);
-  // Pulumi formats even a stack trace that it does not print, which can take a minute and gigabytes of memory.
-  error.stack = message;
-  // Pulumi adds a prefix for each resource that uses the failed output.
-  return Object.defineProperty(error, "message", { get: () => message, set: () => undefined });
-}
-
 /** The errors of each stack, by cause. */
 const errorsByStack = new WeakMap<object, Map<string, Error>>();
 
 /** Pulumi reports each error object once, so all outputs that fail for one cause share an error. */
 function getSharedError(stack: object, message: string, cause = message): Error {
   const errors = errorsByStack.get(stack) ?? new Map<string, Error>();
-  const error = errors.get(cause) ?? createError(message);
+  const error = errors.get(cause) ?? createRunError(message);
 
   errorsByStack.set(stack, errors.set(cause, error));
   // Otherwise an inline program would lose the resources that use the output.
@@ -129,7 +120,7 @@ export function consulOutputs(stack: pulumi.StackReference): ConsulOutputs {
       // Catches what the compiler cannot: JavaScript callers, `any` values, and code written for another release.
       const isUnknownOutput = typeof field === "string" && !(field in target) && !probedProperty.test(field);
       if (isUnknownOutput) {
-        throw createError(`a Consul stack has no output "${field}". Available outputs: ${outputNames.join(", ")}`);
+        throw createRunError(`a Consul stack has no output "${field}". Available outputs: ${outputNames.join(", ")}`);
       }
       return undefined;
     },

@@ -4,6 +4,7 @@ import { checkRoomForRotation } from "../components/ecs/user-data";
 import { createKubernetesServers } from "../components/kubernetes/servers";
 import { createUpdateLock, onlyInUpdate } from "../components/lifecycle";
 import { LocalNode } from "../components/local/nodes";
+import { createRunError } from "../components/pulumi/failure";
 import { describeServer } from "../components/server-node";
 import { createBackupBucket } from "../components/snapshots/bucket";
 import { createTrust, Trust } from "../components/trust";
@@ -62,7 +63,7 @@ function useServersStack({ settings, scope }: Stack): Omit<Servers, "transport" 
     .all([outputs.consulVersion, outputs.serverNames])
     .apply(async ([serverVersion, serverNames]): Promise<pulumi.Resource[]> => {
       if (serverNames.length === 0) {
-        throw new pulumi.RunError(
+        throw createRunError(
           `consul:serversStack: ${serversStack} uses existing servers and does not manage them. ` +
             "Copy its consul:servers setting to this stack instead",
         );
@@ -83,7 +84,7 @@ async function checkServerVersion(serversStack: string, serverVersion: string, a
     `consul:version is ${agentVersion}, but the servers of ${serversStack} run ${serverVersion}: ` +
     "update that stack first";
   onlyInUpdate(() => {
-    throw new pulumi.RunError(message);
+    throw createRunError(message);
   });
 
   // Only warn in a preview. One pull request can upgrade both stacks, and it is previewed before either is updated.

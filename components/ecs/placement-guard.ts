@@ -4,6 +4,7 @@ import { fingerprint, splitFingerprints } from "../../lib/consul/config/secrets"
 import { formatCommand, formatDocsPath } from "../../lib/util/hints";
 import { EcsServersSettings } from "../../settings";
 import { createHook } from "../lifecycle";
+import { createRunError } from "../pulumi/failure";
 
 /** The security group tag that records each server's placement. */
 const placementTagKey = "consul-places";
@@ -78,7 +79,7 @@ function rejectReplacement(change: string, servers: readonly string[], lost: rea
   const rejected = servers.filter((server) => !lost.includes(server));
   if (rejected.length === 0) return;
 
-  throw new pulumi.RunError(
+  throw createRunError(
     `cannot ${change} of ${rejected.join(", ")}: this would replace the instance or its disk without a quorum ` +
       `check. Undo the change. Then move the server with \`${formatCommand("server", "replace")}\`, or add servers with new names ` +
       `and the new settings and remove the old ones (${formatDocsPath("operations/servers.md")}). To recreate a lost server with the new settings, add it to consul:gate.skip`,

@@ -7,6 +7,7 @@ import { createSample, estimateRotationSize } from "../../lib/instance/rotation-
 import { renderUserData, UserData } from "../../lib/instance/user-data";
 import { normalizeBundle } from "../../lib/consul/migration/legacy-ca";
 import { EcsServersSettings, Settings } from "../../settings";
+import { createRunError } from "../pulumi/failure";
 import { describeServer } from "../server-node";
 import { Trust } from "../trust";
 
@@ -57,7 +58,7 @@ export function checkRoomForRotation(args: UserDataArgs): void {
   });
   if (size <= userDataLimit) return;
 
-  throw new pulumi.RunError(
+  throw createRunError(
     `the servers' user data would reach ${size} bytes during a CA rotation, which exceeds the ECS limit of ` +
       `${userDataLimit} (32 KB) by ${size - userDataLimit}: shorten consul:servers.extraConfig`,
   );

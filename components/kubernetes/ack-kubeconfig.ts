@@ -10,6 +10,7 @@ import { getRetryWindowMs } from "../../lib/alicloud/retry";
 import { findActiveContext, renderExecCredential, renderExecKubeconfig } from "../../lib/kubernetes/kubeconfig";
 import { cloudKeys, loadCloudConfig } from "../../settings/cloud";
 import { getCloudSettings } from "../cloud-settings";
+import { createRunError } from "../pulumi/failure";
 import { isMocked } from "../pulumi/mocks";
 import { explicitProviders } from "../pulumi/providers";
 import { Scope } from "../scope";
@@ -33,7 +34,7 @@ export function getAckKubeconfig(
   if (privateEndpoint && !isMocked()) {
     const kubeconfig = pulumi.all([clusterId, getCloudSettings(opts.parent)]).apply(([id, settings]) =>
       getKubeconfig(createCloudApi(loadCloudConfig(settings)), id, { privateEndpoint }).catch((error: unknown) => {
-        throw new pulumi.RunError(`cannot get the kubeconfig of ACK cluster ${id}: ${(error as Error).message}`);
+        throw createRunError(`cannot get the kubeconfig of ACK cluster ${id}: ${(error as Error).message}`);
       }),
     );
     return pulumi.secret(kubeconfig);

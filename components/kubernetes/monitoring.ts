@@ -18,6 +18,7 @@ import { Settings } from "../../settings";
 import { listFollowedNamespaces } from "../../settings/controller";
 import { isCacheEnabled } from "../../settings/node-cache";
 import { JoinConfig } from "../agent-node";
+import { createRunError } from "../pulumi/failure";
 import { TokenReference } from "./app-access";
 import { ClusterAccess } from "./cluster";
 import { Component, createComponent, skipAwait } from "./objects";
@@ -261,7 +262,7 @@ function createExternalServersService(
 function requireIpAddress(server: string): string {
   if (isIP(server) > 0) return server;
 
-  throw new pulumi.RunError(
+  throw createRunError(
     "consul:monitoring.scrape: Prometheus needs the servers' IP addresses, but the servers run in pods and " +
       `their stack exports DNS names (${server}). Set consul:monitoring.scrape to false here, and scrape them from ` +
       "the servers' stack",

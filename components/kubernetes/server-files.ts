@@ -14,6 +14,7 @@ import { isPodReady, ObjectMeta, Pod } from "../../lib/kubernetes/pod";
 import { requestVolumeUpdates } from "../../lib/kubernetes/pod-api";
 import { runStep } from "../../lib/update/run";
 import { steps } from "../../lib/update/steps";
+import { createRunError } from "../pulumi/failure";
 import { resolveOutput } from "../pulumi/resolve-output";
 import { describeServer } from "../server-node";
 import { Trust } from "../trust";
@@ -94,6 +95,6 @@ export async function readDeployedTarget(cluster: ClusterAccess): Promise<Partia
     return (JSON.parse(body) as { metadata: ObjectMeta }).metadata.annotations ?? {};
   } catch (error) {
     if (hasStatus(error, 404)) return undefined;
-    throw new pulumi.RunError(`cannot read the servers' StatefulSet: ${(error as Error).message}`);
+    throw createRunError(`cannot read the servers' StatefulSet: ${(error as Error).message}`);
   }
 }

@@ -1,6 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 import { setMaxListeners } from "events";
-import { errorReportedExitCode } from "./failure";
+import { createRunError, errorReportedExitCode } from "./failure";
 import { hasEngine } from "./mocks";
 
 // Workarounds for problems that make an update slow, or a failed or killed one hang. They use public APIs only.
@@ -74,7 +74,7 @@ export function exitWhenInterrupted(): void {
 /** Settles like `work`, but fails as soon as the program is interrupted. */
 export async function failOnInterrupt<T>(work: () => T | Promise<T>): Promise<T> {
   const { signal } = interruption;
-  const createError = () => new pulumi.RunError("interrupted. Run `pulumi up` again to resume.");
+  const createError = () => createRunError("interrupted. Run `pulumi up` again to resume.");
   if (signal.aborted) throw createError();
 
   let onAbort = (): void => undefined;

@@ -10,6 +10,15 @@ import { getMonitor, hasEngine } from "./mocks";
 /** The exit code that tells Pulumi's language host to add no error message of its own. */
 export const errorReportedExitCode = 32;
 
+/** An error that Pulumi prints as one line (docs/contributing/assumptions/pulumi.md, "Loading the program"). */
+export function createRunError(message: string): Error {
+  const error = new pulumi.RunError(message);
+  // Pulumi formats even a stack trace that it does not print, which can take a minute and gigabytes of memory.
+  error.stack = message;
+  // Pulumi adds a prefix for each resource that uses the failed output.
+  return Object.defineProperty(error, "message", { get: () => message, set: () => undefined });
+}
+
 interface Run {
   failure?: Error;
   readonly tasks: Promise<unknown>[];
@@ -37,9 +46,9 @@ export function failUpdate(error: unknown, { isReported = false } = {}): void {
   if (run === undefined || run.failure !== undefined) return;
 
   // The SDK adds a prefix to an error's message for each resource that it reaches, so this keeps the original apart.
-  const cause = error instanceof Error ? error : new pulumi.RunError(String(error));
+  const cause = error instanceof Error ? error : createRunError(String(error));
   const message = isReported ? undefined : cause.message;
-  run.failure = isReported ? new pulumi.RunError("stopping after an error") : cause;
+  run.failure = isReported ? createRunError("stopping after an error") : cause;
 
   // Until this is called, the SDK cannot report an inline program as finished.
   const release = pulumi.runtime.rpcKeepAlive();

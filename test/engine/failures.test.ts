@@ -91,6 +91,7 @@ describe("a failed update", function () {
     notEqual(status, null, `it hangs:\n${text}`);
     notEqual(status, 0, text);
     match(text, error);
+    doesNotMatch(text, /error serializing property/);
     if (host === "inline" || host === "local") match(text, /^up\(\) failed/m);
     if (host === "cli" || host === "local") doesNotMatch(text, /stopped-after-an-error/);
   }
