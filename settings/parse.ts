@@ -6,6 +6,9 @@ import { jsonSchema, ParsedSettings, PlainSettings, schema } from "./schema";
 import { describeUnknownKey } from "./suggestion";
 import { rule, SettingsError, toValidationIssues } from "./validation";
 
+/** Slow to build, and needed only for an unknown key. */
+let knownSettings: ReturnType<typeof jsonSchema> | undefined;
+
 /**
  * Validates settings and applies defaults.
  * @param isSecret whether to mask a top-level setting's value in errors
@@ -25,9 +28,8 @@ export function parseSettings(
 
   const { data, error } = schemaWithRules.safeParse(input);
   if (error) {
-    const root = jsonSchema();
     const issues = toValidationIssues(schema, error, input, isSecret, (block, key) =>
-      describeUnknownKey(block, key, root),
+      describeUnknownKey(block, key, (knownSettings ??= jsonSchema())),
     );
     throw new SettingsError(issues);
   }

@@ -10,8 +10,15 @@ export const controllerName = "consul-controller";
 /** Node's long-term support line. */
 export const defaultControllerImage = "docker.io/library/node:24.21.0-alpine";
 
+let program: Readonly<Record<string, string>> | undefined;
+
 /** Returns the files by name. The package ships the TypeScript sources, so a clone produces the same bytes. */
 export function buildControllerFiles(config: ControllerConfig): Record<string, string> {
+  program ??= compileProgram();
+  return { ...program, "config.json": stableJson(config) };
+}
+
+function compileProgram(): Record<string, string> {
   const { transform } = require("sucrase") as typeof import("sucrase");
   const directory = join(__dirname, "runtime");
 
@@ -22,7 +29,7 @@ export function buildControllerFiles(config: ControllerConfig): Record<string, s
   };
   const sources = readdirSync(directory).filter((name) => name.endsWith(".ts") && !name.endsWith(".d.ts"));
 
-  return { ...Object.fromEntries(sources.sort().map(compile)), "config.json": stableJson(config) };
+  return Object.fromEntries(sources.sort().map(compile));
 }
 
 /** By default, V8 lets garbage grow to several times the size of the controller's data. */
