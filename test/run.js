@@ -27,6 +27,9 @@ const root = join(__dirname, "..");
 const mocha = join(root, "node_modules/mocha/bin/mocha.js");
 const prepareTools = ["--require", "./lib/typescript-loader.js", "test/support/runner/prepare-tools.ts"];
 
+/** The mocked programs create many short-lived objects. With a larger young generation, V8 copies fewer of them. */
+const workerFlags = ["--min-semi-space-size=64", "--max-semi-space-size=64"];
+
 const interrupt = new AbortController();
 
 /**
@@ -61,7 +64,8 @@ async function runQuickFiles(files, runMocha) {
   if (files.length === 0) return true;
 
   console.log(`== ${files.length} files, ${maxFiles} at a time`);
-  return (await runMocha(["--parallel", `--jobs=${maxFiles}`, ...files.map(({ path }) => path)], "inherit")) === 0;
+  const args = ["--parallel", `--jobs=${maxFiles}`, ...files.map(({ path }) => path)];
+  return (await runMocha(args, "inherit", workerFlags)) === 0;
 }
 
 async function runFiles(files, scope, { record }) {
@@ -74,9 +78,10 @@ async function runFiles(files, scope, { record }) {
   if (scope === "core") env.TMPDIR = selectTempRoot();
 
   // Linux shares the CPU by session. In its own, a file's fake services are not starved by the other files.
-  const runMocha = async (args, output) =>
-    (await runNode([mocha, ...args], { env, stdio: ["ignore", output, output], detached: output !== "inherit" }))
-      .status;
+  const runMocha = async (args, output, nodeFlags = []) => {
+    const options = { env, stdio: ["ignore", output, output], detached: output !== "inherit" };
+    return (await runNode([...nodeFlags, mocha, ...args], options)).status;
+  };
 
   const quick = files.filter(({ tier }) => tier === "test");
   const slow = files.filter(({ tier }) => tier !== "test");
