@@ -15,9 +15,12 @@ function minifyContent({ path, content }: ConsulFile): string {
   return content;
 }
 
-/** Removes indentation, except from a Python program that is passed with `-c`. */
+const inlinePython = /-c '\n[^']*'/.source;
+const hereDocument = /<<-? *['"\\]?(?<delimiter>[A-Za-z_]\w*)\b[^]*?^\t*\k<delimiter>$/.source;
+
+/** Removes indentation, except from here-documents and from a Python program that is passed with `-c`. */
 export function minifyShell(script: string): string {
-  return script.replace(/(-c '\n[^']*')|^ +/gm, "$1");
+  return script.replace(new RegExp(`(${inlinePython}|${hereDocument})|^ +`, "gm"), "$1");
 }
 
 /** Removes blank lines and comments. One on the first line stays: units.ts uses it to restart the watchdog. */

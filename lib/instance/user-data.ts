@@ -88,11 +88,7 @@ function assembleUserData(server: ServerInstanceConfig): UserData {
   if (server.snapshots) units.push("consul-snapshot.timer");
   if (server.alerts) units.push("consul-alerts.timer");
 
-  const header = [
-    "#cloud-boothook",
-    "#!/bin/sh",
-    `# Consul server ${server.node.name}. Runs at every boot; written by Pulumi, changes made here by hand are lost.`,
-  ];
+  const header = ["#cloud-boothook", "#!/bin/sh", `# Consul server ${server.node.name}. Managed by Pulumi.`];
   const setup = [
     `lib=${scriptDir} etc=${etcDir} acl=${aclDir} consul=${getInstanceLayout(server.version).consul}`,
     `left_marker=${leftMarker} watchdog_marker=${watchdogMarker} legacy_servers=${server.migration?.servers.length ?? 0}`,

@@ -11,6 +11,7 @@ import {
   createMockProviders,
   getProdConfig,
   getProdVswitches,
+  RenderedServer,
   RenderedStack,
   renderProd,
   withManagementToken,
@@ -50,6 +51,17 @@ describe("client agent on a machine", function () {
     return stack;
   }
 
+  /** A server with so much configuration that its scripts are minified, as they are with alerts. */
+  async function renderDenseServer(index: number): Promise<RenderedServer> {
+    const entries = Array.from({ length: 22 }, (_, i) => [`key${i}`, randomBytes(360).toString("base64")] as const);
+    const settings = JSON.parse(getProdConfig()["consul:servers"] ?? "") as object;
+    const stack = await render({ servers: { ...settings, extraConfig: { node_meta: Object.fromEntries(entries) } } });
+
+    const server = stack.servers[index] ?? assert.fail("missing server");
+    assert.match(server.userData, /lzma\.decompress/);
+    return server;
+  }
+
   const waitForAppToJoin = async () =>
     servers[0]?.waitUntil(`${withManagementToken} consul members | grep -E '^app-1 .* alive .* client '`);
 
@@ -75,9 +87,11 @@ describe("client agent on a machine", function () {
     defer(() => network.destroy());
     downloadSha256 = network.mirror.publish(version, consul);
 
+    // Only a first boot formats the disk and installs Consul, so one server does that with minified scripts.
+    const denseServer = await renderDenseServer(2);
     const stack = await render();
     servers = [];
-    for (const server of stack.servers) {
+    for (const server of stack.servers.with(2, denseServer)) {
       const machine = await network.createMachine({ ...server, userData: prepareUserData(server.userData) });
       await machine.attach(await network.createDisk({ serial: server.serial, size: 512 }));
       servers.push(machine);
@@ -258,13 +272,7 @@ describe("client agent on a machine", function () {
 
   it("finds a server whose user data fits only in the dense encoding", async () => {
     const [server] = servers as [Machine];
-    const entries = Array.from({ length: 22 }, (_, i) => [`key${i}`, randomBytes(360).toString("base64")] as const);
-    const settings = JSON.parse(getProdConfig()["consul:servers"] ?? "") as object;
-    const stack = await render({ servers: { ...settings, extraConfig: { node_meta: Object.fromEntries(entries) } } });
-    const dense = stack.servers[0]?.userData ?? "";
-    assert.match(dense, /lzma\.decompress/);
-
-    server.setUserData(dense);
+    server.setUserData((await renderDenseServer(0)).userData);
     await server.shutdown();
     await server.boot();
 

@@ -590,7 +590,7 @@ async function createMachine(
       const diagnostics = [
         "cloud-init status --long",
         "systemctl list-jobs --no-pager",
-        "journalctl --boot --unit=consul-acl --unit=consul --lines=60 --no-pager --output=cat",
+        "journalctl --boot --unit='consul*' --unit='opt-consul*' --lines=60 --no-pager --output=cat",
       ];
       const state = findInitPid() ? await machine.exec(diagnostics.join("; ")).catch(String) : "the machine is stopped";
       throw new Error(

@@ -1,4 +1,4 @@
-import { deepEqual, equal, ok } from "assert/strict";
+import { deepEqual, equal, match, ok } from "assert/strict";
 import { execFileSync } from "child_process";
 import { readdirSync } from "fs";
 import { join } from "path";
@@ -62,9 +62,20 @@ describe("minifyFile", () => {
     equal(unindent(parseShell(minified)), unindent(parseShell(script)));
     ok(minified.length < script.length);
 
-    const listPrograms = (text: string) => text.match(/(?<=')\s*import [^']*/g) ?? [];
-    ok(listPrograms(script).length > 0);
-    deepEqual(listPrograms(minified), listPrograms(script));
+    // This finds a block of Python however the script passes it. The functions of jq have a `$`.
+    const listBlocks = (text: string): string[] => text.match(/^[^$\n]*\S:\n( .*\n)+/gm) ?? [];
+    ok(listBlocks(script).some((block) => block.includes("disk.seek")));
+    deepEqual(listBlocks(minified), listBlocks(script));
+  });
+
+  it("keeps the text of here-documents", () => {
+    for (const redirection of ["<<END", "<<'END' | cat", '<< "END"', "<<-END", "<<\\END"]) {
+      const script = `{\n  cat ${redirection}\n  one\nENDLESS\n    two\nEND\n  echo $((1 << 2))\n}\n`;
+      const minified = minify("/a.sh", script);
+
+      equal(parseShell(minified), parseShell(script));
+      match(minified, /^cat [^]*^echo /m);
+    }
   });
 
   it("keeps the syntax tree of the alert script", () => {
