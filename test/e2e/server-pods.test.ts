@@ -35,7 +35,7 @@ describe("servers in pods", () => {
       "the cluster is not healthy",
       async () => {
         const { stdout, stderr } = await dev.stacks.cli("status dev");
-        match(stdout + stderr, /^dev \(datacenter dc1\): healthy/m);
+        match(stdout + stderr, /^dev \(datacenter dc1\): healthy(, \d+ items? to do)?$/m);
         return stdout;
       },
       600,

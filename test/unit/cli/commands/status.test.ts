@@ -743,7 +743,7 @@ describe("the status command", () => {
     const { code, stdout, stderr } = await runStatus(["prod-agents"]);
 
     equal(code, 0, stdout + stderr);
-    match(stdout, /^prod-agents \(datacenter \S+, servers in prod-servers\): healthy\b/);
+    match(stdout, /^prod-agents \(datacenter \S+, servers in prod-servers\): healthy, 1 item to do\n/);
   });
 
   it("reports the recovery point, also if the replica is stale or unreadable, or the servers are gone", async () => {

@@ -62,6 +62,10 @@ describe("minifyFile", () => {
     equal(unindent(parseShell(minified)), unindent(parseShell(script)));
     ok(minified.length < script.length);
 
+    const listPrograms = (text: string) => text.match(/(?<=')\s*import [^']*/g) ?? [];
+    ok(listPrograms(script).length > 0);
+    deepEqual(listPrograms(minified), listPrograms(script));
+
     // This finds a block of Python however the script passes it. The functions of jq have a `$`.
     const listBlocks = (text: string): string[] => text.match(/^[^$\n]*\S:\n( .*\n)+/gm) ?? [];
     ok(listBlocks(script).some((block) => block.includes("disk.seek")));
