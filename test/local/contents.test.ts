@@ -167,8 +167,9 @@ describe("the contents sync on three servers", function () {
       return result;
     };
 
-    await test.consul.putKeys(generate(10_000, (i) => [`config/${i % 100}/other-${i}`, noise(`other ${i}`, 2000)]));
-    edit(generate(10_000, (i) => [`main/kv/config/${i % 100}/key-${i}`, noise(`own ${i}`, 500)]));
+    // Either set of values is several times as much as ten commands can carry.
+    await test.consul.putKeys(generate(10_000, (i) => [`config/${i % 100}/other-${i}`, noise(`other ${i}`, 200)]));
+    edit(generate(10_000, (i) => [`main/kv/config/${i % 100}/key-${i}`, noise(`own ${i}`, 100)]));
     await measure("first sync", Infinity, () => sync(counting, context().desired));
     await measure("no change", 1, () => sync(counting, context().desired));
 

@@ -83,7 +83,7 @@ describe("the operation lock", function () {
 
   before(async function () {
     this.timeout(1_800_000); // Consul may have to be built first
-    local = await startLocalProject();
+    local = await startLocalProject({ agents: 1 });
     defer(() => local.stop());
 
     directory = join(local.project.workDir, ".local/cluster-local");

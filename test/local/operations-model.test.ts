@@ -17,10 +17,10 @@ const { MODEL_SEED, MODEL_LENGTH, MODEL_VERBOSE } = process.env;
 /** The default saves, revokes credentials, kills a restore while it writes, recovers, and only then undoes it. */
 const seed = MODEL_SEED ?? "15185";
 const length = Number(MODEL_LENGTH ?? kinds.length);
-/** CI leaves these slow ones to rotate.test.ts, rotate-revert.test.ts, recover.test.ts and server.test.ts. */
+/** CI leaves these slow ones to rotate.test.ts, rotate-revert.test.ts, operation-lock.test.ts and server.test.ts. */
 const skippedKinds: readonly Kind[] = isFullRun
   ? []
-  : ["rotate gossip", "rotate agent-token", "revert stack file", "replace"];
+  : ["rotate gossip", "rotate agent-token", "revert stack file", "replace", "restart"];
 
 /** Changes settings and may pass the lock on, so that every snapshot differs from the present. */
 async function useCluster(model: Model, { choose }: Operation): Promise<void> {
@@ -101,7 +101,7 @@ describe("day-two commands in a random sequence", function () {
     if (MODEL_SEED === undefined && length >= kinds.length) {
       for (const outcome of [
         ...kinds.filter((kind) => !skippedKinds.includes(kind)),
-        ...disturbances,
+        ...disturbances.filter((each) => isFullRun || each !== "second operator"),
         "up during a rotation",
       ]) {
         ok(outcome in counts, `the sequence had no ${outcome}`);

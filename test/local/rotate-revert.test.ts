@@ -22,7 +22,7 @@ describe("rotate, followed by a reverted stack file or a restart", function () {
 
   before(async () => {
     const project = new Project("local");
-    original = readStackFileAt(project, prefix).replace(/^.*agent-[23].*\n/gm, "");
+    original = readStackFileAt(project, prefix, { agents: 1 });
     writeFileSync(project.stackFile, original);
     local = await superviseProject(project, "local");
     defer(() => local.stop());

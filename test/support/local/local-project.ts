@@ -77,13 +77,15 @@ export interface LocalProject {
 }
 
 /** Returns the local stack file, with the nodes moved to addresses that start with `prefix`. */
-export function readStackFileAt({ stackFile }: Project, prefix: string): string {
-  return readFileSync(stackFile, "utf8").replaceAll("127.22.0", prefix);
+export function readStackFileAt({ stackFile }: Project, prefix: string, { agents = 3 } = {}): string {
+  return readFileSync(stackFile, "utf8")
+    .replaceAll("127.22.0", prefix)
+    .replace(/^.*agent-(\d).*\n/gm, (line, index: string) => (Number(index) <= agents ? line : ""));
 }
 
-export function startLocalProject(): Promise<LocalProject> {
+export function startLocalProject({ agents = 3 } = {}): Promise<LocalProject> {
   const project = new Project("local");
-  writeFileSync(project.stackFile, readStackFileAt(project, reservePrefix()));
+  writeFileSync(project.stackFile, readStackFileAt(project, reservePrefix(), { agents }));
 
   return superviseProject(project, "local");
 }
