@@ -8,9 +8,10 @@ const { parseArgs } = require("util");
 const { selectFiles } = require("./plan");
 const { useFastTools } = require("./support/runner/fast-tools");
 const { maxFiles } = require("./support/runner/schedule");
-const { parseShard, recordDuration, selectShard } = require("./support/runner/shards");
+const { estimateSeconds, parseShard, recordDuration, selectShard } = require("./support/runner/shards");
 const { runSlowFiles } = require("./support/runner/slow-files");
 const { selectTempRoot } = require("./support/runner/temp-root");
+const { useStaticCurl } = require("./support/system/static-curl");
 
 const usage = `usage: node test/run.js [SUITE|FILE]... [--core|--full] [--shard I/N] [--list|--prepare|--record]
 
@@ -53,10 +54,14 @@ async function runNode(args, options) {
 }
 
 /** @returns the exit code, and the path of Consul as the output */
-function prepare(files) {
+async function prepare(files, scope) {
   console.log("== preparing tools");
   const needs = new Set(files.flatMap((file) => file.needs));
-  return runNode([...prepareTools, ...needs], { stdio: ["inherit", "pipe", "inherit"] });
+  const result = await runNode([...prepareTools, ...needs], { stdio: ["inherit", "pipe", "inherit"] });
+
+  const hasGuests = needs.has("machines") || needs.has("nodes");
+  if (result.status === 0 && scope === "core" && hasGuests) await useStaticCurl();
+  return result;
 }
 
 /** Most of these take less time than starting Node, so they share Mocha's workers. @returns whether all passed */
@@ -69,7 +74,7 @@ async function runQuickFiles(files, runMocha) {
 }
 
 async function runFiles(files, scope, { record }) {
-  const prepared = await prepare(files);
+  const prepared = await prepare(files, scope);
   if (prepared.status !== 0) return prepared.status;
 
   await useFastTools();
@@ -84,7 +89,9 @@ async function runFiles(files, scope, { record }) {
   };
 
   const quick = files.filter(({ tier }) => tier === "test");
-  const slow = files.filter(({ tier }) => tier !== "test");
+  const slow = files
+    .filter(({ tier }) => tier !== "test")
+    .map((file) => ({ ...file, seconds: estimateSeconds(file, scope) }));
   const onPassed = record ? (name, seconds) => recordDuration(name, scope, seconds) : undefined;
   const passed = [await runQuickFiles(quick, runMocha), await runSlowFiles(slow, runMocha, interrupt.signal, onPassed)];
   return passed.every(Boolean) ? 0 : 1;
@@ -128,7 +135,7 @@ async function main() {
   }
 
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.once(signal, () => interrupt.abort());
-  const status = flags.prepare ? (await prepare(files)).status : await runFiles(files, scope, flags);
+  const status = flags.prepare ? (await prepare(files, scope)).status : await runFiles(files, scope, flags);
   return interrupt.signal.aborted ? 130 : status;
 }
 

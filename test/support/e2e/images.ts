@@ -3,7 +3,7 @@ import { execFile } from "child_process";
 import { createHash } from "crypto";
 import { createReadStream } from "fs";
 import { mkdir, rm, writeFile } from "fs/promises";
-import { join } from "path";
+import { dirname, join } from "path";
 import { pipeline } from "stream/promises";
 import { promisify } from "util";
 import { defaultControllerImage } from "../../../lib/controller/files";
@@ -11,6 +11,7 @@ import { defaultCacheImage } from "../../../lib/node-cache/config";
 import { testedVersion } from "../runner/consul-binary";
 import { guestGoEnv } from "../runner/go-runtime";
 import { buildRootfs } from "../system/rootfs";
+import { getStaticCurlFiles } from "../system/static-curl";
 
 const run = promisify(execFile);
 
@@ -96,12 +97,13 @@ export async function writeImageArchive(directory: string, contents: ImageConten
   const base = await writeBaseLayer(work);
   await run("sh", ["-euc", noCommandsLayerScript], { cwd: work });
 
+  const consul = await writeLayer(work, "consul", { "usr/local/bin/consul": contents.consul, ...getStaticCurlFiles() });
   const node = await writeLayer(work, "node", { "usr/local/bin/node": process.execPath });
   const apps = await writeLayer(work, "apps", { orders: contents.nodeApp, workload: join(__dirname, "pods") });
   const layersByImage: Record<keyof typeof images, readonly Layer[]> = {
     pause: [base],
     cache: [base],
-    consul: [base, await writeLayer(work, "consul", { "usr/local/bin/consul": contents.consul })],
+    consul: [base, consul],
     coredns: [base, await writeLayer(work, "coredns", { "usr/local/bin/coredns": contents.coredns })],
     controller: [base, node],
     node: [base, node, apps],
@@ -161,8 +163,11 @@ async function packImages(work: string, all: readonly Image[]): Promise<void> {
 
 /** @param files maps paths in the image to paths on the host */
 async function writeLayer(work: string, name: string, files: Readonly<Record<string, string>>): Promise<Layer> {
-  await mkdir(join(work, name, "usr/local/bin"), { recursive: true });
-  for (const [target, source] of Object.entries(files)) await run("cp", ["-RH", source, join(work, name, target)]);
+  for (const [path, source] of Object.entries(files)) {
+    const target = join(work, name, path);
+    await mkdir(dirname(target), { recursive: true });
+    await run("cp", ["-RH", source, target]);
+  }
 
   const file = `${name}.tar`;
   await run("tar", ["-cf", file, "--mode=a+rX", "-C", name, "."], { cwd: work });

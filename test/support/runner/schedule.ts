@@ -10,19 +10,31 @@ export interface TestFile {
   readonly folder: string;
   readonly alone: boolean;
   readonly optional: boolean;
+  readonly needs: readonly string[];
+  /** How long it is expected to take. */
+  readonly seconds: number;
 }
 
-const sampleMs = 2000;
+/**
+ * A cluster uses CPU time for as long as it exists, so clusters that slow each other down also add to the total work.
+ * Files are therefore mixed: those with instances or nodes, those with local clusters, and those that mostly compute.
+ */
+const groups = ["guests", "local", "compute"] as const;
+type Group = (typeof groups)[number];
+
+const sampleMs = 3000;
 const minFreeCores = 0.3;
 
 /** A local cluster typically needs a third of a core and half a gigabyte of memory. */
 export const maxFiles = Math.min(8, 3 * availableParallelism());
 
 /** Files that were waiting can all become busy at once, so their number is limited too. */
-const maxFilesByFolder: Readonly<Record<string, number>> = { e2e: 2, system: 2, engine: 3 };
+const maxFilesByGroup: Readonly<Record<Group, number>> = { guests: 2, local: maxFiles, compute: 3 };
 
-/** Their clusters use much CPU even when idle. A second file of one starts only if no other file is waiting. */
-const heavyFolders = ["e2e", "system"];
+function getGroup({ folder, needs }: TestFile): Group {
+  if (needs.includes("machines") || needs.includes("nodes")) return "guests";
+  return folder === "local" || (folder === "system" && needs.includes("kubernetes")) ? "local" : "compute";
+}
 
 async function measureCores(selectMs: (times: CpuInfo["times"]) => number): Promise<number> {
   const readMs = (): number => cpus().reduce((total, { times }) => total + selectMs(times), 0);
@@ -36,13 +48,26 @@ export const measureIdleCores = (): Promise<number> => measureCores(({ idle }) =
 /** Includes what low-priority work uses, such as ESLint in .ci/run, unless the tests have a low priority too. */
 const measureFreeCores = (): Promise<number> => measureCores(({ idle, nice }) => idle + (getPriority() > 0 ? 0 : nice));
 
-function selectNext(waiting: readonly TestFile[], running: readonly TestFile[], freeCores: number) {
-  if (running.length === 0) return waiting[0];
-  if (running.length >= maxFiles || freeCores < minFreeCores) return undefined;
+/** Prefers a group that has no running file, and then the one that would finish last. */
+export function selectNext(
+  waiting: readonly TestFile[],
+  running: readonly TestFile[],
+  freeCores: number,
+): TestFile | undefined {
+  if (running.length >= maxFiles) return undefined;
 
-  const countRunning = (folder: string): number => running.filter((file) => file.folder === folder).length;
-  const allowed = waiting.filter(({ folder }) => countRunning(folder) < (maxFilesByFolder[folder] ?? maxFiles));
-  return allowed.find(({ folder }) => !heavyFolders.includes(folder) || countRunning(folder) === 0) ?? allowed[0];
+  const queues = groups.flatMap((group) => {
+    const files = waiting.filter((file) => getGroup(file) === group);
+    const runningCount = running.filter((file) => getGroup(file) === group).length;
+    if (files.length === 0 || runningCount >= maxFilesByGroup[group]) return [];
+
+    const seconds = files.reduce((total, file) => total + file.seconds, 0);
+    return [{ next: files[0], runningCount, secondsLeft: seconds / Math.max(runningCount, 1) }];
+  });
+
+  const idle = queues.find(({ runningCount }) => runningCount === 0);
+  if (idle !== undefined) return idle.next;
+  return freeCores < minFreeCores ? undefined : queues.sort((a, b) => b.secondsLeft - a.secondsLeft)[0]?.next;
 }
 
 /**

@@ -30,6 +30,10 @@ export function parseShard(text: string): Shard {
   return { index, count };
 }
 
+export function estimateSeconds({ name, tier }: PlannedFile, scope: Scope, durations = readDurations()): number {
+  return durations[name]?.[scope] ?? durations[name]?.core ?? assumedSeconds[tier === "test" ? "quick" : "slow"];
+}
+
 /** Gives each file, longest first, to the shard that has the least work so far. Keeps the order of the files. */
 export function selectShard<File extends PlannedFile>(
   files: readonly File[],
@@ -37,8 +41,7 @@ export function selectShard<File extends PlannedFile>(
   scope: Scope,
   durations = readDurations(),
 ): File[] {
-  const getSeconds = ({ name, tier }: File): number =>
-    durations[name]?.[scope] ?? durations[name]?.core ?? assumedSeconds[tier === "test" ? "quick" : "slow"];
+  const getSeconds = (file: File): number => estimateSeconds(file, scope, durations);
 
   const totals = Array<number>(count).fill(0);
   const selected = new Set<File>();

@@ -134,7 +134,7 @@ export async function buildRootfs(
   if (existsSync(dir)) return dir;
 
   mkdirSync(cache, { recursive: true });
-  progress(`building a root file system: Debian ${release} with ${contents} (once, about a minute)`);
+  progress(`building a root file system: Debian ${release} with ${contents} (once, a few minutes)`);
 
   // The lock lets one process build while the others wait for the result. An interrupted build leaves only the .new
   // directory, which the next build removes. mmdebstrap mounts parts of the host there, so it gets a mount namespace.
