@@ -38,6 +38,10 @@ case $1 in
       kill -0 "$pid" 2>/dev/null || fail "the throwaway Consul ended: $(tail -n 1 "$directory/log")"
 
       if [ ! -e "$directory/loaded" ] && api_call GET 'acl/token/self?consistent' >/dev/null 2>&1; then
+        # The snapshot holds secrets, so it must not go to another program that has taken the port.
+        agent=$(api_call GET agent/self)
+        printf '%s' "$agent" | grep -Ff "$5/node-id" >/dev/null || fail "another program is listening on $4. Try again"
+
         response=$(request_snapshot -T "$directory/saved.snap" -w ' %{http_code}' | tr '\n' ' ')
         [ "$response" = ' 200' ] || fail "Consul cannot restore the snapshot: $response"
         : >"$directory/loaded"

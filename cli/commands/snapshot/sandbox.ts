@@ -33,8 +33,8 @@ export async function startSandbox(consul: string, snapshot: Snapshot, workspace
   const [http, server, serf] = reserved.ports;
   const dataDir = workspace.path(`sandbox-${randomUUID()}`);
   const configFile = workspace.path("sandbox.json");
-  const config = buildSandboxConfig(snapshot.summary, dataDir, token, { http, server, serf_lan: serf });
-  writeFileSync(configFile, JSON.stringify({ ...config, node_id: nodeId }), { mode: 0o600 });
+  const config = buildSandboxConfig(snapshot.summary, dataDir, { token, nodeId }, { http, server, serf_lan: serf });
+  writeFileSync(configFile, JSON.stringify(config), { mode: 0o600 });
 
   const logFile = workspace.path("sandbox.log");
   const log = openSync(logFile, "w", 0o600);
@@ -104,7 +104,7 @@ export async function checkContents({ send }: Sandbox, { id, summary }: Snapshot
 export function buildSandboxConfig(
   { datacenter }: SnapshotSummary,
   dataDir: string,
-  token: string,
+  { token, nodeId }: { token: string; nodeId: string },
   ports: Record<string, number>,
 ): object {
   return {
@@ -112,6 +112,7 @@ export function buildSandboxConfig(
     bootstrap: true,
     datacenter: datacenter || "dc1",
     node_name: "snapshot-verify",
+    node_id: nodeId,
     data_dir: dataDir,
     bind_addr: "127.0.0.1",
     ports: { dns: -1, https: -1, grpc: -1, grpc_tls: -1, serf_wan: -1, ...ports },

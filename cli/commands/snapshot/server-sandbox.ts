@@ -26,8 +26,10 @@ export async function startSandboxOnServer(context: SnapshotContext, host: Host,
   const http = randomInt(22_000, 29_000);
   const address = `http://127.0.0.1:${http}`;
   const token = randomUUID();
+  const nodeId = randomUUID();
   const ports = { http, server: http + 1, serf_lan: http + 2 };
-  const files = { token, config: JSON.stringify(buildSandboxConfig(summary, `${workDir.path}/data`, token, ports)) };
+  const config = buildSandboxConfig(summary, `${workDir.path}/data`, { token, nodeId }, ports);
+  const files = { token, "node-id": nodeId, config: JSON.stringify(config) };
   const dataBytes = memory.bytesPerStateByte * summary.meta.Size + memory.bytesPerKey * summary.counts.keys;
   const neededKib = Math.ceil((memory.baseBytes + dataBytes) / 1024);
 
