@@ -6,9 +6,6 @@ import { jsonSchema, ParsedSettings, PlainSettings, schema } from "./schema";
 import { describeUnknownKey } from "./suggestion";
 import { rule, SettingsError, toValidationIssues } from "./validation";
 
-/** Slow to build, and needed only for an unknown key. */
-let knownSettings: ReturnType<typeof jsonSchema> | undefined;
-
 /**
  * Validates settings and applies defaults.
  * @param isSecret whether to mask a top-level setting's value in errors
@@ -29,7 +26,7 @@ export function parseSettings(
   const { data, error } = schemaWithRules.safeParse(input);
   if (error) {
     const issues = toValidationIssues(schema, error, input, isSecret, (block, key) =>
-      describeUnknownKey(block, key, (knownSettings ??= jsonSchema())),
+      describeUnknownKey(block, key, jsonSchema()),
     );
     throw new SettingsError(issues);
   }

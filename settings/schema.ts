@@ -145,9 +145,12 @@ export const schema = z.strictObject({
 /** The schema's output: every block is valid on its own, and defaults are applied. */
 export type ParsedSettings = z.output<typeof schema>;
 
-/** The settings as JSON Schema, without the `consul:` prefix. Cross-field rules are not included. */
+/** Converting the schema is slow, and a command can need it several times. */
+let convertedSchema: JsonSchema | undefined;
+
+/** The settings as JSON Schema, without the `consul:` prefix. Cross-field rules are not included. Do not modify it. */
 export function jsonSchema(): JsonSchema {
-  return z.toJSONSchema(schema, { io: "input", target: "draft-7" });
+  return (convertedSchema ??= z.toJSONSchema(schema, { io: "input", target: "draft-7" }));
 }
 
 /** The last path segment of each setting that accepts a Pulumi output (stacks/component/with-outputs.ts). */

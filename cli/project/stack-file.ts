@@ -190,13 +190,9 @@ export function parseConfigValue(config: Readonly<Record<string, string>>, key: 
   }
 }
 
-/** Converting the schema is slow, and a command reads its stack file several times. */
-let topLevelSettings: JsonSchema["properties"];
-
 /** Returns the defaults of the top-level string and number settings. */
 function getScalarDefaults(): Record<string, string> {
-  topLevelSettings ??= jsonSchema().properties;
-  const settings = Object.entries(topLevelSettings ?? {}) as [string, JsonSchema][];
+  const settings = Object.entries(jsonSchema().properties ?? {}) as [string, JsonSchema][];
 
   const defaults: Record<string, string> = {};
   for (const [key, { default: value }] of settings) {
