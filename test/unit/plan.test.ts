@@ -1,8 +1,9 @@
-import { deepEqual, ok, throws } from "assert/strict";
+import { deepEqual, equal, ok, throws } from "assert/strict";
 import { execFileSync } from "child_process";
 import { existsSync, readdirSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
+import { selectNext, TestFile } from "../support/runner/schedule";
 import { parseShard, Scope, selectShard } from "../support/runner/shards";
 
 const { table } = require("../plan") as { table: Readonly<Record<string, unknown>> };
@@ -49,5 +50,27 @@ describe("the test plan", () => {
     ok(listFiles().includes("test/unit/plan.test.ts"));
     ok(listFiles("system").includes("test/local/matrix.test.ts"));
     ok(!listFiles("system", "--core").includes("test/local/matrix.test.ts"));
+  });
+});
+
+describe("the order of the slow files", () => {
+  function createFile(folder: string, seconds: number, needs: string[] = []): TestFile {
+    return { name: folder, path: folder, folder, seconds, needs, alone: false, optional: false };
+  }
+  const [nodes, machines] = [createFile("e2e", 500, ["nodes"]), createFile("system", 500, ["machines"])];
+  const [local, engine] = [createFile("local", 100), createFile("engine", 150)];
+
+  it("keeps one file of each group running, and no more on a busy host", () => {
+    equal(selectNext([machines, local, engine], [nodes, local], 0), engine);
+    equal(selectNext([machines, local], [nodes, local], 0), undefined);
+  });
+
+  it("gives a free core to the group with the most work left", () => {
+    equal(selectNext([local, engine], [local, engine], 1), engine);
+    equal(selectNext([engine, local, local], [local, engine], 1), local);
+  });
+
+  it("never runs a third cluster of instances or nodes", () => {
+    equal(selectNext([machines], [nodes, machines], 2), undefined);
   });
 });
