@@ -15,6 +15,7 @@ import { cloudAssistantLimits } from "../../lib/transport/encrypted-exchange";
 import { useContentsCluster } from "../support/local/contents-cluster";
 import { app, loadStack, StackSettings } from "../support/project/contents-project";
 import { Files, writeFiles } from "../support/project/files";
+import { isFullRun } from "../support/runner/scope";
 
 /** Text that does not compress. */
 const noise = (label: string, length: number): string =>
@@ -167,9 +168,12 @@ describe("the contents sync on three servers", function () {
       return result;
     };
 
-    // Either set of values is several times as much as ten commands can carry.
-    await test.consul.putKeys(generate(10_000, (i) => [`config/${i % 100}/other-${i}`, noise(`other ${i}`, 200)]));
-    edit(generate(10_000, (i) => [`main/kv/config/${i % 100}/key-${i}`, noise(`own ${i}`, 100)]));
+    // Even with the shorter values, either set of keys is several times as much as ten commands can carry.
+    const [ownLength, otherLength] = isFullRun ? [500, 2000] : [100, 200];
+    await test.consul.putKeys(
+      generate(10_000, (i) => [`config/${i % 100}/other-${i}`, noise(`other ${i}`, otherLength)]),
+    );
+    edit(generate(10_000, (i) => [`main/kv/config/${i % 100}/key-${i}`, noise(`own ${i}`, ownLength)]));
     await measure("first sync", Infinity, () => sync(counting, context().desired));
     await measure("no change", 1, () => sync(counting, context().desired));
 
