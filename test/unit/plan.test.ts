@@ -60,9 +60,10 @@ describe("the order of the slow files", () => {
   const [nodes, machines] = [createFile("e2e", 500, ["nodes"]), createFile("system", 500, ["machines"])];
   const [local, engine] = [createFile("local", 100), createFile("engine", 150)];
 
-  it("keeps one file of each group running, and no more on a busy host", () => {
-    equal(selectNext([machines, local, engine], [nodes, local], 0), engine);
-    equal(selectNext([machines, local], [nodes, local], 0), undefined);
+  it("mixes the groups, and starts a third file only if the CPU has room", () => {
+    equal(selectNext([machines, local], [nodes], 0), local);
+    equal(selectNext([machines, local, engine], [nodes, local], 0), undefined);
+    equal(selectNext([machines, local, engine], [nodes, local], 1), engine);
   });
 
   it("gives a free core to the group with the most work left", () => {

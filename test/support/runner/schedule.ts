@@ -25,6 +25,9 @@ type Group = (typeof groups)[number];
 const sampleMs = 3000;
 const minFreeCores = 0.3;
 
+/** This many run even if the CPU is busy. */
+const minFiles = 2;
+
 /** A local cluster typically needs a third of a core and half a gigabyte of memory. */
 export const maxFiles = Math.min(8, 3 * availableParallelism());
 
@@ -54,7 +57,8 @@ export function selectNext(
   running: readonly TestFile[],
   freeCores: number,
 ): TestFile | undefined {
-  if (running.length >= maxFiles) return undefined;
+  const hasRoom = running.length < minFiles || (running.length < maxFiles && freeCores >= minFreeCores);
+  if (!hasRoom) return undefined;
 
   const queues = groups.flatMap((group) => {
     const files = waiting.filter((file) => getGroup(file) === group);
@@ -66,8 +70,7 @@ export function selectNext(
   });
 
   const idle = queues.find(({ runningCount }) => runningCount === 0);
-  if (idle !== undefined) return idle.next;
-  return freeCores < minFreeCores ? undefined : queues.sort((a, b) => b.secondsLeft - a.secondsLeft)[0]?.next;
+  return (idle ?? queues.sort((a, b) => b.secondsLeft - a.secondsLeft)[0])?.next;
 }
 
 /**
