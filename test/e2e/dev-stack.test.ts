@@ -38,7 +38,8 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     if (!isFullRun) await removeWorkload();
   });
 
-  it("has no changes in the next preview", async () => {
+  // In CI, engine/upgrade.test.ts checks this for the same stack.
+  itInFullRun("has no changes in the next preview", async () => {
     await stacks.pulumi("preview -s dev --expect-no-changes");
   });
 

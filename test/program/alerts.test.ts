@@ -38,8 +38,13 @@ function readUserData({ resources }: Pick<ProgramRun, "resources">): string {
 describe("consul:alerts", () => {
   const { environment, servers } = readClusterArgs("prod");
 
+  /** Shared, because user data with alerts is slow to compress. */
+  let sharedRun: ReturnType<typeof runFixture> | undefined;
+  const runWithAlerts = () =>
+    (sharedRun ??= runFixture("prod-servers", (config) => (config["consul:alerts"] = JSON.stringify(alerts))));
+
   it("passes the policy pack, and keeps its secrets in a file that only root can read", async () => {
-    const run = await runFixture("prod-servers", (config) => (config["consul:alerts"] = JSON.stringify(alerts)));
+    const run = await runWithAlerts();
     const settings = readStackSettings((key) => run.config[`consul:${key}`]);
 
     deepEqual(findViolations(run.resources.map(toPolicyResource), settings), []);
@@ -48,16 +53,15 @@ describe("consul:alerts", () => {
   });
 
   it("opens the HTTPS API to the other servers, which probe it", async () => {
-    const listSources = async (edit: (config: Record<string, string>) => void): Promise<unknown[]> => {
-      const { resources } = await runFixture("prod-servers", edit);
+    const listSources = ({ resources }: Pick<ProgramRun, "resources">): unknown[] => {
       const sources = resources
         .filter(({ inputs }) => inputs.portRange === "8501/8501")
         .map(({ inputs }) => inputs.cidrIp);
       return sources.filter((cidr) => String(cidr).endsWith("/32"));
     };
 
-    equal((await listSources((config) => (config["consul:alerts"] = JSON.stringify(alerts)))).length, 3);
-    deepEqual(await listSources((config) => delete config["consul:alerts"]), []);
+    equal(listSources(await runWithAlerts()).length, 3);
+    deepEqual(listSources(await runFixture("prod-servers", (config) => delete config["consul:alerts"])), []);
   });
 
   it("accepts outputs in the component, and detects the format once they resolve", async () => {

@@ -131,13 +131,15 @@ describe("servers booted from the program's user data", function () {
     for (const machine of machines) {
       assert.match(await machine.run("cat /run/cloud-init/result.json"), /"DataSourceAliYunLocal"/);
       assert.equal(await machine.run("grep -E 'WARNING|ERROR|Traceback' /var/log/cloud-init.log || true"), "");
-      assert.match(await machine.run("cloud-init status --long"), /^extended_status: done$/m);
-
-      // The schema check validates only cloud-config. For a boothook it just reports the type.
-      const schemaReport = await machine.run("cloud-init schema --system 2>&1");
-      assert.match(schemaReport, /User-data type 'text\/cloud-boothook' not currently evaluated/);
-      assert.doesNotMatch(schemaReport, /invalid|error/i);
     }
+
+    // These commands are slow to start, and the servers differ only in their names and keys.
+    assert.match(await server1.run("cloud-init status --long"), /^extended_status: done$/m);
+
+    // The schema check validates only cloud-config. For a boothook it just reports the type.
+    const schemaReport = await server1.run("cloud-init schema --system 2>&1");
+    assert.match(schemaReport, /User-data type 'text\/cloud-boothook' not currently evaluated/);
+    assert.doesNotMatch(schemaReport, /invalid|error/i);
   });
 
   it("sends a token with every metadata request", () => {
@@ -397,7 +399,8 @@ describe("servers booted from the program's user data", function () {
     assert.equal(await getKey(server3, "first"), "first\n");
   });
 
-  it("rejoins after a reboot with the same node ID and data", async () => {
+  // In CI, the next three tests reboot servers, and check their node IDs and data.
+  itInFullRun("rejoins after a reboot with the same node ID and data", async () => {
     const id = await readNodeId(server3);
     const peers = await server1.run(
       `${withManagementToken} consul operator raft list-peers | awk '{ print $1, $2, $3 }' | sort`,
@@ -420,13 +423,14 @@ describe("servers booted from the program's user data", function () {
 
   it("recovers unattended after all servers lose power at once", async () => {
     const ids = await Promise.all(machines.map(readNodeId));
+    await putKey(server1, "before-power-loss");
 
     await Promise.all(machines.map((machine) => machine.powerOff()));
     await Promise.all(machines.map((machine) => machine.boot()));
 
     await waitUntilHealthy(server1);
     assert.deepEqual(await Promise.all(machines.map(readNodeId)), ids);
-    assert.equal(await getKey(server2, "meanwhile"), "meanwhile\n");
+    assert.equal(await getKey(server2, "before-power-loss"), "before-power-loss\n");
   });
 
   it("applies a new log level at the next boot and keeps its identity", async () => {

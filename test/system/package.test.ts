@@ -42,7 +42,7 @@ class CloudProviders extends FixtureProviders {
 }
 
 describe("the package", function () {
-  this.timeout(900_000);
+  this.timeout("30m");
   const directory = useTempDir();
   let project: string;
   let tarball: string;

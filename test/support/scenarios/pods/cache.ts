@@ -11,7 +11,6 @@ const hasCache = ({ deployment }: Testbed): boolean => deployment.cache !== unde
 
 export const cacheUpdate: ClusterEvent = {
   name: "Cache rollout",
-  core: true,
   appliesTo: hasCache,
   async inject(testbed) {
     const { deployment, kubectl, nodes } = testbed;

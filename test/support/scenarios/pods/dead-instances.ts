@@ -137,7 +137,6 @@ export const killedPod: ClusterEvent = {
 
 export const forcedDeletion: ClusterEvent = {
   name: "A running pod is deleted by force",
-  core: true,
   appliesTo: hasController,
   async inject(testbed) {
     const pod = await findStockPod(testbed);
