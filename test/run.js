@@ -7,8 +7,8 @@ const { join } = require("path");
 const { parseArgs } = require("util");
 const { selectFiles } = require("./plan");
 const { useFastTools } = require("./support/runner/fast-tools");
-const { maxFiles } = require("./support/runner/schedule");
-const { estimateSeconds, parseShard, recordDuration, selectShard } = require("./support/runner/shards");
+const { bootsInstances, maxFiles } = require("./support/runner/schedule");
+const { estimateSeconds, parseShard, readDurations, recordDuration, selectShard } = require("./support/runner/shards");
 const { runSlowFiles } = require("./support/runner/slow-files");
 const { selectTempRoot } = require("./support/runner/temp-root");
 const { useStaticCurl } = require("./support/system/static-curl");
@@ -59,8 +59,8 @@ async function prepare(files, scope) {
   const needs = new Set(files.flatMap((file) => file.needs));
   const result = await runNode([...prepareTools, ...needs], { stdio: ["inherit", "pipe", "inherit"] });
 
-  const hasGuests = needs.has("machines") || needs.has("nodes");
-  if (result.status === 0 && scope === "core" && hasGuests) await useStaticCurl();
+  const needsStaticCurl = scope === "core" && files.some(bootsInstances);
+  if (result.status === 0 && needsStaticCurl) await useStaticCurl();
   return result;
 }
 
@@ -88,10 +88,11 @@ async function runFiles(files, scope, { record }) {
     return (await runNode([...nodeFlags, mocha, ...args], options)).status;
   };
 
+  const durations = readDurations();
   const quick = files.filter(({ tier }) => tier === "test");
   const slow = files
     .filter(({ tier }) => tier !== "test")
-    .map((file) => ({ ...file, seconds: estimateSeconds(file, scope) }));
+    .map((file) => ({ ...file, seconds: estimateSeconds(file, scope, durations) }));
   const onPassed = record ? (name, seconds) => recordDuration(name, scope, seconds) : undefined;
   const passed = [await runQuickFiles(quick, runMocha), await runSlowFiles(slow, runMocha, interrupt.signal, onPassed)];
   return passed.every(Boolean) ? 0 : 1;

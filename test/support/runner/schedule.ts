@@ -19,7 +19,7 @@ export interface TestFile {
  * A cluster uses CPU time for as long as it exists, so clusters that slow each other down also add to the total work.
  * Files are therefore mixed: those with instances or nodes, those with local clusters, and those that mostly compute.
  */
-const groups = ["guests", "local", "compute"] as const;
+const groups = ["instances", "local", "compute"] as const;
 type Group = (typeof groups)[number];
 
 const sampleMs = 3000;
@@ -32,10 +32,15 @@ const minFiles = 2;
 export const maxFiles = Math.min(8, 3 * availableParallelism());
 
 /** Files that were waiting can all become busy at once, so their number is limited too. */
-const maxFilesByGroup: Readonly<Record<Group, number>> = { guests: 2, local: maxFiles, compute: 3 };
+const maxFilesByGroup: Readonly<Record<Group, number>> = { instances: 2, local: maxFiles, compute: 3 };
+
+/** Whether a file boots simulated ECS instances, as servers or as Kubernetes nodes. */
+export function bootsInstances({ needs }: Pick<TestFile, "needs">): boolean {
+  return needs.includes("machines") || needs.includes("nodes");
+}
 
 function getGroup({ folder, needs }: TestFile): Group {
-  if (needs.includes("machines") || needs.includes("nodes")) return "guests";
+  if (bootsInstances({ needs })) return "instances";
   return folder === "local" || (folder === "system" && needs.includes("kubernetes")) ? "local" : "compute";
 }
 

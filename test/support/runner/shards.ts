@@ -30,7 +30,7 @@ export function parseShard(text: string): Shard {
   return { index, count };
 }
 
-export function estimateSeconds({ name, tier }: PlannedFile, scope: Scope, durations = readDurations()): number {
+export function estimateSeconds({ name, tier }: PlannedFile, scope: Scope, durations: Durations): number {
   return durations[name]?.[scope] ?? durations[name]?.core ?? assumedSeconds[tier === "test" ? "quick" : "slow"];
 }
 
@@ -62,6 +62,6 @@ export function recordDuration(name: string, scope: Scope, seconds: number): voi
   writeFileSync(durationsFile, `${JSON.stringify(Object.fromEntries(sorted), undefined, 2)}\n`);
 }
 
-function readDurations(): Durations {
+export function readDurations(): Durations {
   return JSON.parse(readFileSync(durationsFile, "utf8")) as Durations;
 }

@@ -46,6 +46,7 @@ describe("another program on the port of the throwaway Consul", function () {
   });
 
   it("is not sent the snapshot on a server", async function () {
+    // The script reads /proc/meminfo.
     if (process.platform !== "linux") this.skip();
     const { ports, release } = await reservePorts();
     defer(release);
