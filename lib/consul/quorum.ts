@@ -53,6 +53,8 @@ export interface Sample {
    * as "disk-full". Set only if Consul does not respond.
    */
   readonly unit?: string;
+  /** The journal's message that explains `unit`, if any. */
+  readonly error?: string;
 }
 
 /** The result of probing one server: its samples, oldest first, or why the probe failed. */
@@ -147,6 +149,10 @@ const unitStateDiagnoses: Readonly<Record<string, Omit<Blocker, "server">>> = {
   "start-pre": { message: "is installing Consul", hint: journalHint },
   "auto-restart": { message: "has Consul in a restart loop", hint: journalHint },
   dead: { message: "has not started Consul yet", hint: journalHint },
+  unmounted: {
+    message: "cannot use its data disk",
+    hint: `attach the correct disk, or repair or erase this one (${formatDocsPath("runbooks/troubleshooting.md#the-data-disk-is-not-mounted")})`,
+  },
   "disk-full": {
     message: "was stopped because its data disk is full",
     hint: `free space or inodes, or expand the disk; Consul then starts automatically (${formatDocsPath("runbooks/disk-full.md")})`,
@@ -217,7 +223,9 @@ export function checkQuorum(allServers: readonly Server[], query: QuorumQuery = 
 
   const peers = servers.filter(({ name }) => name !== candidate);
   const problems = findHealthProblems(peers, servers, query);
-  if (problems.length > 0) return { ok: false, final: false, reasons: mergeByServer(problems, servers) };
+  if (problems.length > 0) {
+    return { ok: false, final: peers.some(hasRejectedDisk), reasons: mergeByServer(problems, servers) };
+  }
 
   const quorumLoss = checkRemainingMajority(peers, query);
   if (quorumLoss) return { ok: false, final: true, reasons: [quorumLoss] };
@@ -248,6 +256,10 @@ function needsManualStart(server: Server): boolean {
   const host = server.host;
   if (host?.status === "missing") return host.recreatedAutomatically !== true;
   return host?.status === "Stopped" || host?.status === "Ended";
+}
+
+function hasRejectedDisk({ view }: Server): boolean {
+  return getSamples(view).at(-1)?.unit === "unmounted";
 }
 
 function describeDownHost(server: Server): Blocker {
@@ -302,8 +314,9 @@ function checkResponsive({ name, view }: Server, sampleCount: number): Blocker |
   const completeSamples = view.samples.filter((sample) => !Object.values(sample).includes(null));
   if (completeSamples.length >= sampleCount) return undefined;
 
-  const diagnosis = unitStateDiagnoses[view.samples.at(-1)?.unit ?? ""];
-  return { server: name, message: "is running, but Consul is not responding", ...diagnosis };
+  const { unit = "", error } = view.samples.at(-1) ?? {};
+  const diagnosis = unitStateDiagnoses[unit] ?? { message: "is running, but Consul is not responding" };
+  return { server: name, ...diagnosis, message: error ? `${diagnosis.message} (${error})` : diagnosis.message };
 }
 
 /** Checks what a server reports about itself: its Raft state, its applied index, and which servers it sees alive. */

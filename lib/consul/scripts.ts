@@ -10,7 +10,7 @@ export type ScriptPath = `${string}/${string}.sh`;
  */
 export function readScript(path: ScriptPath): string {
   const text = readFileSync(join(__dirname, "..", path), "utf8");
-  return text.replace(/^# @include (\S+\.sh)\n/gm, (_line, included: ScriptPath) => readScript(included));
+  return text.replace(/^# @include (\S+\.(?:sh|py))\n/gm, (_line, included: ScriptPath) => readScript(included));
 }
 
 /** Reads a script that queries a running cluster, prepends the functions of api.sh, and strips comments. */

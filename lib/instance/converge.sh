@@ -50,6 +50,7 @@ fi
 
 if [ -n "$cannot_start" ]; then
   # The unit installs Consul from the new mirror, and waits for the watchdog and the other servers.
+  systemctl reset-failed consul-disk.service 2>/dev/null || :
   systemctl restart --no-block consul.service
   echo restarted
   exit 0

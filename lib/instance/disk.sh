@@ -1,6 +1,6 @@
 #!/bin/sh
 # disk.sh SERIAL MOUNTPOINT: mounts the data disk, which is attached during the instance's first boot. Formats the disk
-# only if it is blank. SERIAL is the disk ID without "d-".
+# only if it holds no data. SERIAL is the disk ID without "d-".
 # disk.sh grow MOUNTPOINT: only resizes the file system to fill the disk.
 set -eu
 # @include scripts/node-id.sh
@@ -36,25 +36,10 @@ find_disk_by_id() {
   return 1
 }
 
-# Prints "empty", or why the disk may hold data. A new cloud disk is all zeros, but reading all of it would take
-# minutes. This samples 1 MiB on both sides of every 32nd of the disk, and 16 KiB every 8 MiB. That covers partition
-# tables; LVM, RAID and LUKS headers; every ext2 to ext4 superblock (a block group is a multiple of 8 MiB); and the
-# default XFS superblocks.
-scan_disk() {
+inspect_disk() {
   python=$(command -v python3 || echo /usr/libexec/platform-python)
-  "$python" - "$1" 2>&1 <<'END' | tail -n 1
-import sys
-mib = 1 << 20
-disk = open(sys.argv[1], "rb", 0)
-size = disk.seek(0, 2)
-samples = [(size * n // 32 - mib, 2 * mib) for n in range(33)] + [(offset, 16384) for offset in range(0, size, 8 * mib)]
-for offset, length in samples:
-    start, end = max(offset, 0), min(offset + length, size)
-    disk.seek(start)
-    data = disk.read(end - start)
-    if len(data) < end - start: sys.exit("unreadable after byte %d" % start)
-    if data.strip(b"\0"): sys.exit("data after byte %d" % start)
-print("empty")
+  "$python" -I - "$disk" 2>&1 <<'END' | tail -n 1
+# @include instance/inspect_disk.py
 END
 }
 
@@ -67,20 +52,26 @@ record_state() {
   sync "$state_dir/$serial"
 }
 
-format_if_blank() {
+format_if_new() {
   state=$(cat "$state_dir/$serial" 2>/dev/null) || state=new
-  [ "$state" != used ] || fail "$disk was in use on this instance but has no file system now; refusing to format it"
-  # The state "begun" means that the disk was blank and formatting was interrupted, for example by a power failure.
-  scan=$(scan_disk "$disk")
-  case $scan/$state in
-    empty/* | data*/begun) ;;
-    *) fail "$disk is not known to be empty ($scan); refusing to format it" ;;
+  content=$(inspect_disk)
+  case $content/$state in
+    signature:*) fail "$disk is not a Consul data disk (${content#*: }); refusing to format it" ;;
+    new/used | remains:*/used) fail "$disk was in use on this instance but has no file system now; refusing to format it" ;;
+    # The state "begun" means that the disk was new and formatting was interrupted, for example by a power failure.
+    new/* | remains:*/begun) ;;
+    remains:*) fail "$disk holds damaged data (${content#*: }); refusing to format it" ;;
+    *) fail "cannot inspect $disk ($content); refusing to format it" ;;
   esac
 
   record_state begun
-  mkfs.ext4 -q -L "$label" "$disk"
+  # -F: noise can look like a partition table.
+  mkfs.ext4 -q -F -E nodiscard -L "$label" "$disk"
   echo "consul-disk: created a file system on $disk, which was empty"
 }
+
+# has_label [BLKID_OPTION...]
+has_label() { blkid -p -o export "$@" "$disk" | grep -qx "LABEL=$label"; }
 
 grow() {
   output=$(resize2fs "$(findmnt -no SOURCE "$mountpoint")" 2>&1) || fail "cannot resize the file system: $output"
@@ -104,20 +95,14 @@ if ! mountpoint -q "$mountpoint"; then
     sleep 1
   done
 
-  # blkid exits with 2 if it finds nothing, but also if it cannot read the disk.
-  code=0
-  content=$(blkid -p -o export "$disk") || code=$?
-  case $code in
-    0)
-      echo "$content" | grep -qx "LABEL=$label" ||
-        fail "$disk is not a Consul data disk ($(echo "$content" | tr '\n' ' ')); refusing to format it"
-      ;;
-    2) format_if_blank ;;
-    *) fail "cannot inspect $disk (blkid exit code $code); refusing to format it" ;;
-  esac
+  # The unwritten parts of the disk can match another signature, so ext4 is probed and mounted by name.
+  type=ext4
+  if ! has_label -n ext4; then
+    if has_label; then type=auto; else format_if_new; fi
+  fi
 
   mkdir -p "$mountpoint"
-  mount "$disk" "$mountpoint"
+  mount -t "$type" "$disk" "$mountpoint" || fail "cannot mount $disk: check dmesg"
   record_state used || echo "consul-disk: cannot record in $state_dir that $disk is in use" >&2
 fi
 

@@ -32,11 +32,19 @@ get_unit_state() {
   case $(systemctl show --property LoadState consul.service 2>/dev/null) in
     *not-found) case $(systemctl is-system-running) in initializing | starting) ;; *) state=absent ;; esac ;;
   esac
+  if systemctl is-failed --quiet consul-disk.service 2>/dev/null; then echo unmounted && return; fi
   # Why watchdog.sh has stopped Consul, on an instance or in a pod. Consul's user can write this file.
   cause=$(head -c 32 /run/consul-watchdog/stopped 2>/dev/null) || cause=
   case $cause in disk-full | disk-read-only | disk-error | disk-hung | stuck) echo "$cause" && return ;; esac
   if [ -e /opt/consul/left-cluster ]; then state=left; fi
   printf '%s' "${state#SubState=}"
+}
+
+# get_error STATE: prints the cause from the journal, as the content of a JSON string.
+get_error() {
+  case $1 in
+    unmounted) journalctl -b -t disk.sh -n 1 -o cat ;;
+  esac 2>/dev/null | tr -cd ' -~' | cut -c 1-600 | sed 's/["\\]/\\&/g'
 }
 
 # The digests of the configuration that Consul was started with or last reloaded.
@@ -50,7 +58,8 @@ while [ "$sample" -lt "$1" ]; do
   leader=$(get_json status/leader)
   if [ "$leader" = null ]; then
     printf '{"leader":null,"health":null,"raft":null,"members":null,"self":null,'
-    printf '"runs":"%s","minQuorum":0,"unit":"%s"}\n' "${running_digests% *}" "$(get_unit_state)"
+    unit=$(get_unit_state)
+    printf '"runs":"%s","minQuorum":0,"unit":"%s","error":"%s"}\n' "${running_digests% *}" "$unit" "$(get_error "$unit")"
     exit 0
   fi
 

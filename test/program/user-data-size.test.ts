@@ -55,12 +55,12 @@ async function readRejectedSize(config: Config): Promise<number> {
 }
 
 describe("the size of the servers' user data", () => {
-  it("is at most 28 KB with five servers, a bucket, alerts and real certificates during a rotation", async () => {
+  it("is at most 29 KB with five servers, a bucket, alerts and real certificates during a rotation", async () => {
     const { servers } = await renderProd({ ...createLargestConfig(), ...rotation }, createMockProviders());
 
     equal(servers.length, 5);
     for (const { userData, tags } of servers) {
-      ok(userData.length <= 28 * 1024, `${userData.length} bytes`);
+      ok(userData.length <= 29 * 1024, `${userData.length} bytes`);
       ok(Object.values(tags).every(({ length }) => length <= 128));
     }
   });

@@ -1,9 +1,10 @@
-import { equal, match, notEqual } from "assert/strict";
+import { deepEqual, equal, match, notEqual } from "assert/strict";
 import { execFileSync, spawnSync } from "child_process";
 import { createHash } from "crypto";
 import { closeSync, copyFileSync, mkdirSync, openSync, readSync, rmSync, truncateSync, writeFileSync } from "fs";
 import { join } from "path";
 import { readScript } from "../../lib/consul/scripts";
+import { printNoise } from "../support/system/noise";
 import { installMissingTools } from "../support/system/rootfs";
 import { useTempDir } from "../support/runner/temp-dir";
 
@@ -196,13 +197,11 @@ describe("disk.sh", function () {
     ["an LVM volume", 512 * mib, () => writeLvm(), false],
     ["an LVM volume without its label", 512 * mib, () => (writeLvm(), wipe(0, 2048)), true],
     ["a RAID member with metadata 1.0", 512 * mib, () => writeRaid(), true],
-    ["random bytes", 32 * mib, () => shell('head -c 33554432 /dev/urandom >"$1"; sync "$1"', device), true],
-    ["one sector of text in its last 4 KiB", 512 * mib, () => writeText(512 * mib - 4096), true],
-    ["one sector of text at 3 × 8 MiB", 512 * mib, () => writeText(24 * mib), true],
+    ["Minix, whose magic number has two bytes", 32 * mib, () => shell('mkfs.minix "$1"', device), false],
     [
-      "one sector of text at the end of an unaligned size",
-      512 * mib + 512 * 7,
-      () => writeText(512 * mib + 512 * 6),
+      "ext4 in a partition, without the first 100 MiB",
+      512 * mib,
+      () => (shell('mkfs.ext4 -q -E offset=1048576 "$1" 500M', device), wipe(0, 100 * mib)),
       true,
     ],
   ];
@@ -210,8 +209,6 @@ describe("disk.sh", function () {
   const writeXfs = () => shell('mkfs.xfs -q "$1"', device);
   const writeGpt = () => shell('sgdisk --new=1:2048:+64M "$1"', device);
   const writeLvm = () => shell('pvcreate -q --config "devices/use_devicesfile=0" "$1"', device);
-  const writeText = (offset: number) =>
-    shell('echo precious | dd of="$1" bs=512 seek="$2" conv=sync,fsync status=none', device, String(offset / 512));
   /** Writes md's magic number 8 KiB before the end, so that the test needs no md support in the kernel. */
   const writeRaid = () =>
     shell('printf "\\374\\116\\053\\251" | dd of="$1" bs=512 seek="$2" conv=sync,fsync status=none', device, "1048560");
@@ -231,12 +228,74 @@ describe("disk.sh", function () {
       match(
         stderr,
         hiddenFromBlkid
-          ? /not known to be empty \(data after byte \d+\); refusing to format it/
+          ? /holds damaged data \(\w+ header at byte \d+\); refusing to format it/
           : /is not a Consul data disk .*refusing to format it/,
       );
       equal(checksum(), before);
     });
   }
+
+  const writeNoise = (sizeMiB: number) => shell(`${printNoise("disk", sizeMiB)} 1<>"$1"; sync "$1"`, device);
+  const writeBytes = (offset: number, input: Buffer) =>
+    execFileSync("dd", [`of=${device}`, "bs=1M", `seek=${offset}`, "oflag=seek_bytes", "conv=fsync", "status=none"], {
+      input,
+    });
+
+  /** The disk's size, one partition, and a list of bad sectors. */
+  function writeAtariTable(): void {
+    writeBytes(0x1c2, Buffer.from("00008000" + "014c4e58" + "00000002" + "00001000", "hex"));
+    writeBytes(0x1f6, Buffer.from("00000001" + "00000001", "hex"));
+    match(shell('blkid -p "$1"', device), /PTTYPE="atari"/);
+  }
+
+  const newDisks: Readonly<Record<string, () => unknown>> = {
+    noise: () => undefined,
+    "noise after zeros": () => wipe(0, mib),
+    "noise that looks like an Atari partition table": writeAtariTable,
+    "noise that ends like a JMicron RAID member": () => writeBytes(32 * mib - 512, Buffer.from("JM")),
+    ones: () => writeBytes(0, Buffer.alloc(32 * mib, 0xff)),
+    "ext4's magic number, repeated": () => writeBytes(0, Buffer.alloc(32 * mib, "53ef", "hex")),
+    "an MBR's magic number, repeated": () => writeBytes(0, Buffer.alloc(32 * mib, "55aa", "hex")),
+  };
+
+  for (const [content, editNoise] of Object.entries(newDisks)) {
+    it(`formats a new disk that reads as ${content}, and mounts it again after an image change`, () => {
+      attach(32 * mib);
+      writeNoise(32);
+      editNoise();
+
+      const { status, stderr } = run("echo kept >data/file");
+      equal(status, 0, stderr);
+
+      rmSync(join(systemDisk, "consul-disk"), { recursive: true });
+      equal(run("cat data/file").stdout, "kept\n");
+    });
+  }
+
+  it("takes 1,000 disks of seeded noise for new, half of them with a two-byte magic number", () => {
+    const program = join(__dirname, "../support/system/noise_disks.py");
+    const env = { ...process.env, PYTHONPATH: join(__dirname, "../../lib/instance") };
+
+    const output = execFileSync("python3", ["-B", program, join(directory, "noise")], { env, encoding: "utf8" });
+
+    deepEqual(JSON.parse(output), { new: 1000 });
+  });
+
+  it("refuses its own disk after an image change if the first 100 MiB read as noise again", () => {
+    attach(256 * mib);
+    writeNoise(256);
+    equal(run("echo kept >data/file").status, 0);
+    rmSync(join(systemDisk, "consul-disk"), { recursive: true });
+    writeNoise(100);
+    writeAtariTable();
+    const before = checksum();
+
+    match(run().stderr, /holds damaged data \(ext4 header at byte \d+\); refusing to format it/);
+    equal(checksum(), before);
+
+    shell('blkdiscard -f -z "$1"', device);
+    equal(run().status, 0, "the manual's fix");
+  });
 
   it("detects ext4 by a backup superblock, as fsck does", () => {
     attach(512 * mib);
@@ -258,7 +317,7 @@ describe("disk.sh", function () {
     const { status, stderr } = run();
 
     equal(status, 1);
-    match(stderr, /not known to be empty \(.*(unreadable after byte \d+|Input\/output error)\); refusing to format it/);
+    match(stderr, /cannot inspect \S+ \(.*(unreadable after byte \d+|Input\/output error)\); refusing to format it/);
     notEqual(spawnSync("blkid", ["-p", device]).status, 0);
   });
 
@@ -278,7 +337,8 @@ describe("disk.sh", function () {
     attach(64 * mib);
     mkdirSync(join(systemDisk, "consul-disk"));
     writeFileSync(join(systemDisk, "consul-disk", "serial"), "begun\n");
-    writeText(8 * mib);
+    writeExt4();
+    wipe(0, 4096);
 
     equal(run("echo x >data/file").status, 0);
     match(shell('cat "$1"', join(systemDisk, "consul-disk", "serial")), /^used$/m);

@@ -45,6 +45,7 @@ import {
   startMetadataService,
   startMirror,
 } from "./machine-services";
+import { printNoise } from "./noise";
 import { DebianRelease, getRootfs, Progress } from "./rootfs";
 import { getStaticCurlFiles } from "./static-curl";
 
@@ -139,7 +140,7 @@ export interface Network {
   /** For adding hosts other than machines to the network. */
   readonly sandbox: SandboxContext;
   createMachine(options: MachineOptions): Promise<Machine>;
-  /** Creates an empty disk; `size` is in MiB. Two disks may share a serial, but not within one machine. */
+  /** Creates a disk that reads as noise; `size` is in MiB. Two disks may share a serial, but not within one machine. */
   createDisk(options: { serial: string; size: number }): Promise<Disk>;
   /** Stops every machine and removes all resources. Idempotent. */
   destroy(): Promise<void>;
@@ -472,7 +473,7 @@ export function findOrphanedResources(id: string): string[] {
 async function createDisk(sandbox: SandboxContext, { serial, size }: { serial: string; size: number }): Promise<Disk> {
   // The file name includes the ID, because the host sees only the path relative to the sandbox's tmpfs.
   const file = `${sandbox.directory}/disks/${sandbox.id}-${randomBytes(4).toString("hex")}`;
-  const path = await sandbox.runInSandbox(`truncate -s ${size}M "$1"; losetup --find --show "$1"`, file);
+  const path = await sandbox.runInSandbox(`${printNoise(serial, size)} >"$1"; losetup --find --show "$1"`, file);
   return {
     serial,
     device: basename(path),

@@ -321,6 +321,17 @@ describe("checkQuorum", () => {
     });
   }
 
+  it("reports a rejected data disk as final, with the server's reason and the fix", () => {
+    const [sample] = getSamples(withUnresponsiveConsul("unmounted")[1]?.view);
+    ok(sample);
+    const servers = overrideServer("consul-2", { view: { samples: [{ ...sample, error: "it holds XFS" }] } });
+
+    const result = checkQuorum(servers);
+
+    ok(!result.ok && result.final);
+    match(listBlockers(servers), /^consul-2 cannot use its data disk \(it holds XFS\): attach the correct disk, or /);
+  });
+
   it("reports a stopped or missing host as final, because waiting cannot help", () => {
     const isFinalByStatus = { Stopped: true, missing: true, Starting: false, Stopping: false };
 

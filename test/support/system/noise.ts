@@ -1,0 +1,7 @@
+import { createHash } from "crypto";
+
+/** Returns a shell command that prints what a new encrypted disk reads as: zeros, decrypted with its key. */
+export function printNoise(seed: string, sizeMiB: number): string {
+  const key = createHash("sha256").update(seed).digest("hex").slice(0, 32);
+  return `head -c ${sizeMiB}M /dev/zero | openssl enc -d -aes-128-ctr -bufsize 1048576 -K ${key} -iv ${key}`;
+}
