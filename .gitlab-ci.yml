@@ -88,7 +88,6 @@ test:
     entrypoint: [""]
   rules:
     - if: $CI_PIPELINE_SOURCE == "merge_request_event"
-    - if: $CI_COMMIT_TAG =~ /^v\d/
   parallel: 4
   variables:
     GIT_DEPTH: "0"
@@ -109,6 +108,8 @@ weekly:
     entrypoint: [""]
   rules:
     - if: $CI_PIPELINE_SOURCE == "schedule" && $WEEKLY == "yes"
+    # A release requires the same tests.
+    - if: $CI_COMMIT_TAG =~ /^v\d/
   parallel:
     matrix:
       # Scripts in .ci.

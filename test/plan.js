@@ -7,10 +7,12 @@ const { join } = require("path");
  * Each tier includes the ones before it. docs/contributing/development.md has their budgets.
  *
  * - `test` runs in `npm test`, with nothing to compile that takes long except Consul
- * - `ci` runs in `.ci/run`
- * - `full` runs in `.ci/run --full`, and in a suite that is started without `--core`
+ * - `ci` runs in `.ci/run`: only the files in `core`
+ * - `release` runs in `.ci/run --release`. It has every file that boots a server from a new disk
+ * - `full` runs in `.ci/run --full`, and in a suite that is started without a flag
  *
- * @typedef {"test" | "ci" | "full"} Tier
+ * @typedef {"test" | "ci" | "release" | "full"} Tier
+ * @typedef {"core" | "release" | "full"} Scope
  *
  * @typedef {object} Entry
  * @property {Tier} tier
@@ -20,17 +22,37 @@ const { join } = require("path");
  * @property {boolean} [optional] it may skip all of its tests even in CI
  */
 
+/** The slow files that run before every merge, by what they prove. Listing a file here moves it to the `ci` tier. */
+const core = {
+  "the first deployment": ["e2e/first-deployment", "system/disk", "program/user-data-size"],
+  "the upgrade from the previous release": ["engine/upgrade"],
+  "a rolling change and its revert": ["engine/ecs-servers", "system/machine-changes"],
+  "a crash and a labelled rollout": ["e2e/two-stacks", "unit/lib/controller/runtime/controller"],
+  "restore and recovery": ["local/snapshot-restore", "local/recover"],
+  rotation: ["local/rotate"],
+  "failed updates": ["engine/failures", "engine/data-loss"],
+  "the released surface": ["program/released", "program/library"],
+};
+const coreFiles = Object.values(core).flat();
+
+/** @type {Readonly<Record<Scope, readonly Tier[]>>} */
+const tiersByScope = {
+  core: ["test", "ci"],
+  release: ["test", "ci", "release"],
+  full: ["test", "ci", "release", "full"],
+};
+
 /**
  * The entry of every file that the table does not list, by folder. A listed file also has its folder's needs.
  * @type {Readonly<Record<string, Entry>>}
  */
 const defaults = {
-  local: { tier: "ci" },
+  local: { tier: "release" },
   program: { tier: "test" },
   unit: { tier: "test" },
-  system: { tier: "ci" },
-  engine: { tier: "ci", needs: ["pulumi"] },
-  e2e: { tier: "ci", needs: ["coredns", "pulumi", "nodes", "node-app"] },
+  system: { tier: "release" },
+  engine: { tier: "release", needs: ["pulumi"] },
+  e2e: { tier: "release", needs: ["coredns", "pulumi", "nodes", "node-app"] },
 };
 
 /**
@@ -39,33 +61,33 @@ const defaults = {
  * @type {Readonly<Record<string, Entry>>}
  */
 const table = {
-  "e2e/two-stacks": { tier: "ci", fullNeeds: ["helm"] },
-  "e2e/first-deployment": { tier: "ci", needs: ["crane"] },
-  "e2e/day-two": { tier: "full" },
+  "e2e/two-stacks": { tier: "release", fullNeeds: ["helm"] },
+  "e2e/first-deployment": { tier: "release", needs: ["crane"] },
+  "e2e/day-two": { tier: "release" },
   "e2e/server-pods": { tier: "full" },
-  "e2e/runbooks": { tier: "full" },
-  "e2e/upgrade": { tier: "full" },
-  "e2e/dev-stack": { tier: "ci" },
-  "e2e/existing-servers": { tier: "ci" },
+  "e2e/runbooks": { tier: "release" },
+  "e2e/upgrade": { tier: "release" },
+  "e2e/dev-stack": { tier: "release" },
+  "e2e/existing-servers": { tier: "release" },
 
   "system/agent-rollout-large": { tier: "full", needs: ["kubernetes"], alone: true },
-  "system/machine-day-two": { tier: "full", needs: ["machines", "pulumi"] },
+  "system/machine-day-two": { tier: "release", needs: ["machines", "pulumi"] },
   "system/alert-timelines": { tier: "full", needs: ["packaged-promtool"] },
-  "system/machine-monitoring": { tier: "full", needs: ["machines"] },
-  "system/machine-changes": { tier: "ci", needs: ["machines"] },
-  "system/machines": { tier: "ci", needs: ["machines"] },
-  "system/machine-restore": { tier: "full", needs: ["machines"] },
-  "system/quorum-lost": { tier: "full", needs: ["machines", "pulumi"] },
-  "system/machine-rollback": { tier: "full", needs: ["machines"] },
-  "system/machine-snapshots": { tier: "full", needs: ["machines"] },
-  "system/package": { tier: "ci", needs: ["node-24", "pulumi"] },
-  "system/machine-agent": { tier: "ci", needs: ["machines"] },
-  "program/user-data-size": { tier: "ci" },
-  "system/node-cache": { tier: "ci", needs: ["nodes"] },
-  "system/node-cache-rules": { tier: "ci", needs: ["nodes"] },
-  "system/manifests": { tier: "ci", needs: ["kubernetes"] },
-  "system/agent-rollout": { tier: "ci", needs: ["kubernetes"] },
-  "system/controller": { tier: "ci", needs: ["kubernetes", "node-24"] },
+  "system/machine-monitoring": { tier: "release", needs: ["machines"] },
+  "system/machine-changes": { tier: "release", needs: ["machines"] },
+  "system/machines": { tier: "release", needs: ["machines"] },
+  "system/machine-restore": { tier: "release", needs: ["machines"] },
+  "system/quorum-lost": { tier: "release", needs: ["machines", "pulumi"] },
+  "system/machine-rollback": { tier: "release", needs: ["machines"] },
+  "system/machine-snapshots": { tier: "release", needs: ["machines"] },
+  "system/package": { tier: "release", needs: ["node-24", "pulumi"] },
+  "system/machine-agent": { tier: "release", needs: ["machines"] },
+  "program/user-data-size": { tier: "release" },
+  "system/node-cache": { tier: "release", needs: ["nodes"] },
+  "system/node-cache-rules": { tier: "release", needs: ["nodes"] },
+  "system/manifests": { tier: "release", needs: ["kubernetes"] },
+  "system/agent-rollout": { tier: "release", needs: ["kubernetes"] },
+  "system/controller": { tier: "release", needs: ["kubernetes", "node-24"] },
   "system/clients": {
     tier: "full",
     needs: [
@@ -81,14 +103,14 @@ const table = {
       "patroni",
     ],
   },
-  "system/example-kustomize": { tier: "ci", needs: ["kubernetes", "kubectl", "helm"] },
-  "system/doctor-kubernetes": { tier: "ci", needs: ["kubernetes"] },
-  "system/injection": { tier: "ci", needs: ["kubernetes"] },
+  "system/example-kustomize": { tier: "release", needs: ["kubernetes", "kubectl", "helm"] },
+  "system/doctor-kubernetes": { tier: "release", needs: ["kubernetes"] },
+  "system/injection": { tier: "release", needs: ["kubernetes"] },
   "system/site": { tier: "full", needs: ["chromium"] },
   "system/kube-servers": { tier: "full", needs: ["kubernetes"] },
-  "system/machine-mirror": { tier: "full", needs: ["machines"] },
+  "system/machine-mirror": { tier: "release", needs: ["machines"] },
   // It needs a newer Consul than the one that can be built from source.
-  "system/logins": { tier: "ci", optional: true },
+  "system/logins": { tier: "release", optional: true },
   "system/example-go": { tier: "full" },
 
   "local/matrix": { tier: "full", needs: ["porcupine", "consul-previous"], alone: true },
@@ -104,10 +126,10 @@ const table = {
   "local/contents-model": { tier: "full" },
   "local/gossip": { tier: "full" },
   "local/interrupt": { tier: "full" },
-  "local/monitoring": { tier: "ci", needs: ["packaged-promtool"] },
+  "local/monitoring": { tier: "release", needs: ["packaged-promtool"] },
   "local/operations-version": { tier: "full", needs: ["consul-previous"] },
   "local/ci-maintain": { tier: "full" },
-  "local/schedule": { tier: "ci" },
+  "local/schedule": { tier: "release" },
   "local/tour": { tier: "full" },
   "local/tutorial": { tier: "full", needs: ["dig"] },
   "local/operations-move": { tier: "full" },
@@ -132,79 +154,79 @@ const table = {
   "local/mirror-image": { tier: "full", needs: ["crane"] },
   "local/html-report": { tier: "full", needs: ["chromium"], alone: true },
 
-  "local/contents-command": { tier: "ci" },
-  "local/operations-model": { tier: "ci" },
-  "local/migration-tls": { tier: "ci" },
-  "local/recover": { tier: "ci" },
-  "local/alerts": { tier: "ci" },
-  "unit/lib/alerts/model": { tier: "ci" },
-  "unit/lib/controller/runtime/controller": { tier: "ci" },
-  "local/operation-lock": { tier: "ci" },
-  "local/rotate-revert": { tier: "ci" },
-  "local/snapshot-command": { tier: "ci" },
-  "local/snapshot-restore": { tier: "ci", needs: ["consul-1.7"] },
-  "local/restore-model": { tier: "ci" },
-  "local/standby": { tier: "ci" },
-  "local/server": { tier: "ci", needs: ["pulumi"] },
-  "local/exec": { tier: "ci" },
-  "local/peering": { tier: "ci", needs: ["pulumi"], fullNeeds: ["spring-app"] },
-  "local/rotate": { tier: "ci" },
-  "local/adopt-blockers": { tier: "ci" },
-  "local/adopt-environment": { tier: "ci" },
-  "local/migration-snapshot": { tier: "ci", needs: ["consul-1.7"] },
-  "local/migration-audit": { tier: "ci" },
-  "local/example": { tier: "ci" },
-  "local/docker-register": { tier: "ci" },
-  "local/pod-hook": { tier: "ci", needs: ["busybox"] },
-  "local/login-app": { tier: "ci" },
-  "local/watchdog": { tier: "ci" },
-  "local/revoked-tokens": { tier: "ci" },
-  "local/access": { tier: "ci" },
-  "local/contents": { tier: "ci" },
-  "local/start": { tier: "ci" },
-  "program/process": { tier: "ci" },
-  "local/without-token": { tier: "ci" },
-  "local/agent-start": { tier: "ci" },
-  "local/debug": { tier: "ci" },
-  "local/example-languages": { tier: "ci" },
-  "local/status": { tier: "ci" },
-  "local/operations-tokens": { tier: "ci" },
-  "program/released": { tier: "ci" },
-  "program/policy-features": { tier: "ci" },
-  "program/preview": { tier: "ci" },
-  "program/user-folders": { tier: "ci" },
-  "program/effects": { tier: "ci" },
-  "program/reverted-stack-file": { tier: "ci" },
-  "program/example-typescript": { tier: "ci" },
-  "program/library": { tier: "ci" },
-  "program/turn-off": { tier: "ci" },
-  "program/replica": { tier: "ci" },
-  "program/pictures": { tier: "ci" },
-  "program/setting-classes": { tier: "ci" },
-  "program/policy-pack": { tier: "ci" },
-  "local/compose": { tier: "ci", needs: ["docker-compose"] },
-  "local/stub-domain": { tier: "ci", needs: ["coredns"] },
-  "local/dns": { tier: "ci", needs: ["coredns"] },
+  "local/contents-command": { tier: "release" },
+  "local/operations-model": { tier: "release" },
+  "local/migration-tls": { tier: "release" },
+  "local/recover": { tier: "release" },
+  "local/alerts": { tier: "release" },
+  "unit/lib/alerts/model": { tier: "release" },
+  "unit/lib/controller/runtime/controller": { tier: "release" },
+  "local/operation-lock": { tier: "release" },
+  "local/rotate-revert": { tier: "release" },
+  "local/snapshot-command": { tier: "release" },
+  "local/snapshot-restore": { tier: "release", needs: ["consul-1.7"] },
+  "local/restore-model": { tier: "release" },
+  "local/standby": { tier: "release" },
+  "local/server": { tier: "release", needs: ["pulumi"] },
+  "local/exec": { tier: "release" },
+  "local/peering": { tier: "release", needs: ["pulumi"], fullNeeds: ["spring-app"] },
+  "local/rotate": { tier: "release" },
+  "local/adopt-blockers": { tier: "release" },
+  "local/adopt-environment": { tier: "release" },
+  "local/migration-snapshot": { tier: "release", needs: ["consul-1.7"] },
+  "local/migration-audit": { tier: "release" },
+  "local/example": { tier: "release" },
+  "local/docker-register": { tier: "release" },
+  "local/pod-hook": { tier: "release", needs: ["busybox"] },
+  "local/login-app": { tier: "release" },
+  "local/watchdog": { tier: "release" },
+  "local/revoked-tokens": { tier: "release" },
+  "local/access": { tier: "release" },
+  "local/contents": { tier: "release" },
+  "local/start": { tier: "release" },
+  "program/process": { tier: "release" },
+  "local/without-token": { tier: "release" },
+  "local/agent-start": { tier: "release" },
+  "local/debug": { tier: "release" },
+  "local/example-languages": { tier: "release" },
+  "local/status": { tier: "release" },
+  "local/operations-tokens": { tier: "release" },
+  "program/released": { tier: "release" },
+  "program/policy-features": { tier: "release" },
+  "program/preview": { tier: "release" },
+  "program/user-folders": { tier: "release" },
+  "program/effects": { tier: "release" },
+  "program/reverted-stack-file": { tier: "release" },
+  "program/example-typescript": { tier: "release" },
+  "program/library": { tier: "release" },
+  "program/turn-off": { tier: "release" },
+  "program/replica": { tier: "release" },
+  "program/pictures": { tier: "release" },
+  "program/setting-classes": { tier: "release" },
+  "program/policy-pack": { tier: "release" },
+  "local/compose": { tier: "release", needs: ["docker-compose"] },
+  "local/stub-domain": { tier: "release", needs: ["coredns"] },
+  "local/dns": { tier: "release", needs: ["coredns"] },
 
   "local/cluster": { tier: "test" },
   "local/commands": { tier: "test" },
   "local/linearizability": { tier: "test", needs: ["porcupine"] },
   "local/workflows": { tier: "test", needs: ["actionlint"] },
 
-  "engine/contents": { tier: "ci" },
-  "engine/ecs-servers": { tier: "ci" },
-  "engine/operation-lock": { tier: "ci" },
-  "engine/kubernetes-guards": { tier: "ci", needs: ["kubernetes"] },
-  "engine/failures": { tier: "ci", needs: ["kubernetes", "pulumi-sdk"] },
-  "engine/upgrade": { tier: "ci" },
+  "engine/contents": { tier: "release" },
+  "engine/ecs-servers": { tier: "release" },
+  "engine/operation-lock": { tier: "release" },
+  "engine/kubernetes-guards": { tier: "release", needs: ["kubernetes"] },
+  "engine/failures": { tier: "release", needs: ["kubernetes", "pulumi-sdk"] },
+  "engine/upgrade": { tier: "release" },
   "engine/kubernetes-provider": { tier: "full", needs: ["kubernetes", "kubectl", "kubernetes-provider"] },
   "engine/setting-changes": { tier: "full" },
   "engine/schedule": { tier: "full" },
   "engine/lost-server": { tier: "full" },
   "engine/peers": { tier: "full" },
   "engine/quorum-lost": { tier: "full" },
-  "engine/rotate": { tier: "ci" },
-  "engine/server": { tier: "ci" },
+  "engine/rotate": { tier: "release" },
+  "engine/server": { tier: "release" },
   "engine/token-leaked": { tier: "full" },
   "engine/restore-runbooks": { tier: "full" },
   "engine/runbooks": { tier: "full" },
@@ -230,7 +252,7 @@ const table = {
  */
 
 /**
- * @param {"core" | "full"} scope decides what the files need
+ * @param {Scope} scope decides what the files need
  * @returns {TestFile[]} every test file, in the order in which they start
  */
 function listTestFiles(scope = "full") {
@@ -239,7 +261,15 @@ function listTestFiles(scope = "full") {
       const { tier, alone = false, optional = false } = { ...folderDefaults, ...table[name] };
       const needs = [...(folderDefaults.needs ?? []), ...(table[name]?.needs ?? [])];
       if (scope === "full") needs.push(...(table[name]?.fullNeeds ?? []));
-      return { name, path: `test/${name}.test.ts`, folder, tier, needs, alone, optional };
+      return {
+        name,
+        path: `test/${name}.test.ts`,
+        folder,
+        tier: coreFiles.includes(name) ? "ci" : tier,
+        needs,
+        alone,
+        optional,
+      };
     }),
   );
 
@@ -263,13 +293,13 @@ function getSuite({ folder, tier }) {
 
 /**
  * @param {readonly string[]} selectors suites (`test`, `system`, `engine`, `e2e`), and names or paths of files
- * @param {"core" | "full"} scope which files of a suite to select
+ * @param {Scope} scope which files of a suite to select
  * @returns {TestFile[]}
  * @throws if a selector matches no file
  */
 function selectFiles(selectors, scope) {
   const files = listTestFiles(scope);
-  const isInScope = (file) => scope === "full" || file.tier !== "full";
+  const isInScope = (file) => tiersByScope[scope].includes(file.tier);
   const matches = (file, selector) =>
     selector === getSuite(file) ? isInScope(file) : [file.name, file.path].includes(selector);
 
@@ -286,4 +316,4 @@ function isOptional(path) {
   return listTestFiles().some((file) => file.optional && join(__dirname, "..", file.path) === path);
 }
 
-module.exports = { isOptional, selectFiles, table };
+module.exports = { coreFiles, isOptional, selectFiles, table };

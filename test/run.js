@@ -7,17 +7,17 @@ const { join } = require("path");
 const { parseArgs } = require("util");
 const { selectFiles } = require("./plan");
 const { useFastTools } = require("./support/runner/fast-tools");
-const { bootsInstances, maxFiles } = require("./support/runner/schedule");
+const { maxFiles } = require("./support/runner/schedule");
 const { estimateSeconds, parseShard, readDurations, recordDuration, selectShard } = require("./support/runner/shards");
 const { runSlowFiles } = require("./support/runner/slow-files");
 const { selectTempRoot } = require("./support/runner/temp-root");
-const { useStaticCurl } = require("./support/system/static-curl");
 
-const usage = `usage: node test/run.js [SUITE|FILE]... [--core|--full] [--shard I/N] [--list|--prepare|--record]
+const usage = `usage: node test/run.js [SUITE|FILE]... [--core|--release|--full] [--shard I/N] [--list|--prepare|--record]
 
   SUITE      test (the default), system, engine or e2e
   FILE       a test file, such as local/restore or test/local/restore.test.ts
   --core     runs the part that CI runs; the default of \`npm test\`
+  --release  runs the part that must pass before a release
   --full     runs everything; the default otherwise
   --shard    runs only the Ith of N parts, which take about equally long
   --record   saves the duration of each slow file that passes in test/durations.json, for --shard
@@ -54,14 +54,10 @@ async function runNode(args, options) {
 }
 
 /** @returns the exit code, and the path of Consul as the output */
-async function prepare(files, scope) {
+async function prepare(files) {
   console.log("== preparing tools");
   const needs = new Set(files.flatMap((file) => file.needs));
-  const result = await runNode([...prepareTools, ...needs], { stdio: ["inherit", "pipe", "inherit"] });
-
-  const needsStaticCurl = scope === "core" && files.some(bootsInstances);
-  if (result.status === 0 && needsStaticCurl) await useStaticCurl();
-  return result;
+  return runNode([...prepareTools, ...needs], { stdio: ["inherit", "pipe", "inherit"] });
 }
 
 /** Most of these take less time than starting Node, so they share Mocha's workers. @returns whether all passed */
@@ -70,11 +66,11 @@ async function runQuickFiles(files, runMocha) {
 
   console.log(`== ${files.length} files, ${maxFiles} at a time`);
   const args = ["--parallel", `--jobs=${maxFiles}`, ...files.map(({ path }) => path)];
-  return (await runMocha(args, "inherit", workerFlags)) === 0;
+  return (await runMocha(args, "inherit", workerFlags, { TEST_PATCH_SDK: "true" })) === 0;
 }
 
 async function runFiles(files, scope, { record }) {
-  const prepared = await prepare(files, scope);
+  const prepared = await prepare(files);
   if (prepared.status !== 0) return prepared.status;
 
   await useFastTools();
@@ -83,8 +79,8 @@ async function runFiles(files, scope, { record }) {
   if (scope === "core") env.TMPDIR = selectTempRoot();
 
   // Linux shares the CPU by session. In its own, a file's fake services are not starved by the other files.
-  const runMocha = async (args, output, nodeFlags = []) => {
-    const options = { env, stdio: ["ignore", output, output], detached: output !== "inherit" };
+  const runMocha = async (args, output, nodeFlags = [], extraEnv = {}) => {
+    const options = { env: { ...env, ...extraEnv }, stdio: ["ignore", output, output], detached: output !== "inherit" };
     return (await runNode([...nodeFlags, mocha, ...args], options)).status;
   };
 
@@ -103,6 +99,7 @@ function parseCommandLine() {
   const flag = { type: "boolean" };
   const options = {
     core: flag,
+    release: flag,
     full: flag,
     list: flag,
     prepare: flag,
@@ -111,12 +108,14 @@ function parseCommandLine() {
     shard: { type: "string" },
   };
   const { values, positionals } = parseArgs({ options, allowPositionals: true });
-  if (values.core && values.full) throw new Error("--core and --full cannot be combined");
+  const scopeFlags = ["core", "release", "full"].filter((name) => values[name]);
+  if (scopeFlags.length > 1) throw new Error(`--${scopeFlags.join(" and --")} cannot be combined`);
 
   const selectors = positionals.length > 0 ? positionals : ["test"];
-  const isCore = values.core ?? (selectors.join() === "test" && !values.full);
-  const scope = isCore ? "core" : "full";
-  const files = selectShard(selectFiles(selectors, scope), parseShard(values.shard ?? "1/1"), scope);
+  const fileScope = scopeFlags[0] ?? (selectors.join() === "test" ? "core" : "full");
+  // The release tier adds files, but not the tests that a file leaves to the full run.
+  const scope = fileScope === "full" ? "full" : "core";
+  const files = selectShard(selectFiles(selectors, fileScope), parseShard(values.shard ?? "1/1"), scope);
   return { flags: values, scope, files };
 }
 
@@ -136,7 +135,7 @@ async function main() {
   }
 
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.once(signal, () => interrupt.abort());
-  const status = flags.prepare ? (await prepare(files, scope)).status : await runFiles(files, scope, flags);
+  const status = flags.prepare ? (await prepare(files)).status : await runFiles(files, scope, flags);
   return interrupt.signal.aborted ? 130 : status;
 }
 

@@ -11,7 +11,7 @@ concurrency:
 
 jobs:
   test:
-    uses: ./.github/workflows/test.yml
+    uses: ./.github/workflows/weekly.yml
     permissions:
       contents: read
 

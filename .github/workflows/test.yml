@@ -1,8 +1,7 @@
-# Runs .ci/run in shards, for every pull request and before a release. Needs no secrets, so it also runs for forks.
+# Runs .ci/run in shards, for every pull request. Needs no secrets, so it also runs for forks.
 name: test
 on:
   pull_request:
-  workflow_call:
 permissions: {}
 concurrency:
   group: test-${{ github.ref }}

@@ -1,5 +1,5 @@
 # Runs `.ci/run --full` every week, plus the tests against HashiCorp's official Consul releases, to give early warning of
-# an approaching expiry date or a breaking Consul release.
+# an approaching expiry date or a breaking Consul release. The release workflow requires the same tests.
 #
 # If a run fails, GitHub notifies the user who last changed `cron`. See docs/contributing/assumptions/pipelines.md for what GitHub
 # documents about schedules.
@@ -8,9 +8,10 @@ on:
   schedule:
     - cron: "41 18 * * 0"
   workflow_dispatch:
+  workflow_call:
 permissions: {}
 concurrency:
-  group: weekly
+  group: weekly-${{ github.ref }}
   cancel-in-progress: false
 
 jobs:

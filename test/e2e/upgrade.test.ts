@@ -20,7 +20,7 @@ import { useCleanups } from "../support/runner/cleanup";
 import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
 import { useTempDir } from "../support/runner/temp-dir";
 
-const release = "462ee582";
+const release = "502ee5d0";
 const stack = "prod";
 
 describe(`the stack that \`init\` of ${release} writes, for a team that has only the package`, function () {

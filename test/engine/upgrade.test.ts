@@ -23,10 +23,13 @@ const releases = {
   "5c2ef59b": "before the guards read the state",
   "7216899b": "before the controller",
   "462ee582": "before the guard of application tokens",
+  "502ee5d0": "before disks could read as noise",
 };
 
-/** The release that defines the first format of stored data. The others are left to the full run. */
-const firstFormatRelease = "7557ffd";
+const previousRelease = "502ee5d0";
+
+/** The first of these defines the first format of stored data. Other releases are left to the full run. */
+const coreReleases = ["7557ffd", previousRelease];
 
 /** Entries of the region's log that neither stop an instance nor restart Consul. */
 const nonDisruptiveEvent =
@@ -79,10 +82,10 @@ describe("upgrading a stack from an earlier release", function () {
 
   // test/e2e/upgrade.test.ts does this on real nodes, and runs `verify`.
   itInFullRun(
-    "keeps everything stateful in the stack that `init` of 462ee582 writes, with an application",
+    "keeps everything stateful in the stack that `init` of the previous release writes, with an application",
     async function () {
       const before = { "consul:cluster": { context: "fake" } };
-      const events = await deployAndUpgrade(this, "462ee582", initStack, { before });
+      const events = await deployAndUpgrade(this, previousRelease, initStack, { before });
 
       deepEqual(
         events.filter((event) => !nonDisruptiveEvent.test(event)),
@@ -92,7 +95,7 @@ describe("upgrading a stack from an earlier release", function () {
   );
 
   for (const [commit, description] of Object.entries(releases)) {
-    const describeRelease = commit === firstFormatRelease ? describe : describeInFullRun;
+    const describeRelease = coreReleases.includes(commit) ? describe : describeInFullRun;
 
     describeRelease(`${commit}, ${description}`, () => {
       it("keeps ECS instances, disks and keys, and only reloads the servers", async function () {

@@ -19,7 +19,17 @@ import { describeInFullRun } from "../support/runner/scope";
 // - Positional arguments, the flags of development tasks, and the signatures of exports.
 // - Resource names and stored data, which test/engine/upgrade.test.ts covers.
 
-const releases = ["d12c139", "7557ffd", "59dd39f", "7a516f8", "0c71f1e", "5c2ef59b", "7216899b", "462ee582"];
+const releases = [
+  "d12c139",
+  "7557ffd",
+  "59dd39f",
+  "7a516f8",
+  "0c71f1e",
+  "5c2ef59b",
+  "7216899b",
+  "462ee582",
+  "502ee5d0",
+];
 
 /** Errors for values that early releases accepted, but that cannot be deployed. */
 const corrections: readonly RegExp[] = [

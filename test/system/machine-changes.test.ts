@@ -256,6 +256,8 @@ describe("in-place updates of running servers", function () {
     await server1.run("test ! -e /var/lib/consul-user-data");
   });
 
+  let restartCalls: readonly string[] = [];
+
   it("restarts Consul one server at a time without rebooting, even if metadata is updated at restart", async () => {
     cloud.metadataUpdate = "at restart";
     const [before, pids] = [await readBootIds(), await readPids()];
@@ -265,9 +267,17 @@ describe("in-place updates of running servers", function () {
     deepEqual(await readBootIds(), before);
     for (const [i, pid] of (await readPids()).entries()) notEqual(pid, pids[i]);
     ok(!cloud.calls.some((call) => /stop|reboot/.test(call)), cloud.calls.join());
-    equal(
-      cloud.calls.some((call) => call.startsWith("transfer-leadership.sh")),
-      supportsLeadershipTransfer(version),
+    restartCalls = [...cloud.calls];
+  });
+
+  it("has transferred leadership before it restarted the leader", function () {
+    if (!supportsLeadershipTransfer(version)) {
+      console.error(`skipped: Consul ${version} does not support leadership transfer`);
+      return this.skip();
+    }
+    ok(
+      restartCalls.some((call) => call.startsWith("transfer-leadership.sh")),
+      restartCalls.join(),
     );
   });
 

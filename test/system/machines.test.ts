@@ -513,7 +513,7 @@ describe("servers booted from the program's user data", function () {
     }
   });
 
-  itInFullRun("keeps its node ID after a system disk replacement", async () => {
+  it("keeps its node ID after a system disk replacement", async () => {
     const id = await readNodeId(server3);
 
     await server3.shutdown();
@@ -597,7 +597,7 @@ describe("servers booted from the program's user data", function () {
     assert.equal(await readNodeId(server3), id);
   });
 
-  itInFullRun("does not touch a disk with a foreign file system", async () => {
+  it("does not touch a disk with a foreign file system", async () => {
     const [, , disk] = disks as [Disk, Disk, Disk];
     const foreign = await network.createDisk({ serial: disk.serial, size: 64 });
     await server2.attach(foreign);

@@ -6,7 +6,10 @@ import { programDir } from "../../cli/project/paths";
 import { selectNext, TestFile } from "../support/runner/schedule";
 import { parseShard, Scope, selectShard } from "../support/runner/shards";
 
-const { table } = require("../plan") as { table: Readonly<Record<string, unknown>> };
+const { coreFiles, table } = require("../plan") as {
+  coreFiles: readonly string[];
+  table: Readonly<Record<string, { tier: string; needs?: readonly string[] }>>;
+};
 
 function listFiles(...args: string[]): string[] {
   const output = execFileSync(process.execPath, ["test/run.js", ...args, "--list"], { cwd: programDir });
@@ -15,7 +18,9 @@ function listFiles(...args: string[]): string[] {
 
 describe("the test plan", () => {
   it("lists only files that exist", () => {
-    const stale = Object.keys(table).filter((name) => !existsSync(join(programDir, "test", `${name}.test.ts`)));
+    const stale = [...coreFiles, ...Object.keys(table)].filter(
+      (name) => !existsSync(join(programDir, "test", `${name}.test.ts`)),
+    );
     deepEqual(stale, []);
   });
 
@@ -27,6 +32,20 @@ describe("the test plan", () => {
     const planned = ["test", "system", "engine", "e2e"].flatMap((suite) => listFiles(suite, "--full"));
 
     deepEqual(planned.sort(), testFiles.sort());
+  });
+
+  it("runs no slow file in CI that the core does not list", () => {
+    const expected = coreFiles.map((name) => `test/${name}.test.ts`);
+
+    deepEqual(listFiles("system", "engine", "e2e", "--core").sort(), expected.sort());
+  });
+
+  it("runs unlisted slow files and those that boot instances before a release", () => {
+    const release = listFiles("system", "--release");
+    const booting = Object.keys(table).filter((name) => table[name]?.needs?.includes("machines"));
+
+    for (const name of [...booting, "local/ui"]) ok(release.includes(`test/${name}.test.ts`), name);
+    ok(!release.includes("test/local/matrix.test.ts"));
   });
 
   it("puts every file in exactly one shard", () => {

@@ -11,7 +11,6 @@ import { defaultCacheImage } from "../../../lib/node-cache/config";
 import { testedVersion } from "../runner/consul-binary";
 import { guestGoEnv } from "../runner/go-runtime";
 import { buildRootfs } from "../system/rootfs";
-import { getStaticCurlFiles } from "../system/static-curl";
 
 const run = promisify(execFile);
 
@@ -97,7 +96,7 @@ export async function writeImageArchive(directory: string, contents: ImageConten
   const base = await writeBaseLayer(work);
   await run("sh", ["-euc", noCommandsLayerScript], { cwd: work });
 
-  const consul = await writeLayer(work, "consul", { "usr/local/bin/consul": contents.consul, ...getStaticCurlFiles() });
+  const consul = await writeLayer(work, "consul", { "usr/local/bin/consul": contents.consul });
   const node = await writeLayer(work, "node", { "usr/local/bin/node": process.execPath });
   const apps = await writeLayer(work, "apps", { orders: contents.nodeApp, workload: join(__dirname, "pods") });
   const layersByImage: Record<keyof typeof images, readonly Layer[]> = {

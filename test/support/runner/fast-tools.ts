@@ -6,7 +6,7 @@ import { findOnPath } from "../../../cli/tools/consul-binary";
 import { logToStderr } from "../../../cli/tools/progress";
 import { installCondaPackage } from "../../../hack/tools/conda";
 
-export function prependToPath(directory: string): void {
+function prependToPath(directory: string): void {
   process.env.PATH = [directory, process.env.PATH].join(delimiter);
 }
 

@@ -13,6 +13,10 @@ const v8Flags = [
 if (process.versions.node.startsWith("20.")) require("v8").setFlagsFromString(v8Flags.join(" "));
 
 require("./compile-cache");
-require("./lazy-sdk-imports");
 require("./relative-imports");
-require("./sdk-promise-stacks");
+
+// Only for the quick files of `npm test`. With these patches, a failed update cannot hang as it can for users.
+if (process.env.TEST_PATCH_SDK) {
+  require("./lazy-sdk-imports");
+  require("./sdk-promise-stacks");
+}

@@ -35,7 +35,7 @@ export const maxFiles = Math.min(8, 3 * availableParallelism());
 const maxFilesByGroup: Readonly<Record<Group, number>> = { instances: 2, local: maxFiles, compute: 3 };
 
 /** Whether a file boots simulated ECS instances, as servers or as Kubernetes nodes. */
-export function bootsInstances({ needs }: Pick<TestFile, "needs">): boolean {
+function bootsInstances({ needs }: Pick<TestFile, "needs">): boolean {
   return needs.includes("machines") || needs.includes("nodes");
 }
 

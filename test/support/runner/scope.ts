@@ -1,6 +1,6 @@
 /**
- * False in `npm test` and in a suite that runs with `--core`, where test/run.js sets TEST_SCOPE=core. A file that runs
- * there can leave its slowest tests to the full run. Running a file directly with Mocha runs all of them.
+ * False in `npm test` and in a suite that runs with `--core` or `--release`, where TEST_SCOPE is "core". A file that
+ * runs there can leave its slowest tests to the full run. Running a file directly with Mocha runs all of them.
  */
 export const isFullRun = process.env.TEST_SCOPE !== "core";
 

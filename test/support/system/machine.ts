@@ -28,7 +28,7 @@
 import { ChildProcess, execFile, spawn } from "child_process";
 import { randomBytes } from "crypto";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "fs";
-import { appendFile, copyFile, mkdir, writeFile } from "fs/promises";
+import { appendFile, mkdir, writeFile } from "fs/promises";
 import { tmpdir } from "os";
 import { basename, dirname, join } from "path";
 import { logToStderr } from "../../../cli/tools/progress";
@@ -47,7 +47,6 @@ import {
 } from "./machine-services";
 import { printNoise } from "./noise";
 import { DebianRelease, getRootfs, Progress } from "./rootfs";
-import { getStaticCurlFiles } from "./static-curl";
 
 export interface ExecResult {
   readonly code: number;
@@ -514,9 +513,6 @@ async function createMachine(
       const file = `${sandbox.root}${home}/root${path}`;
       await mkdir(dirname(file), { recursive: true });
       await appendFile(file, text);
-    }
-    for (const [path, source] of Object.entries(getStaticCurlFiles())) {
-      await copyFile(source, `${sandbox.root}${home}/root/${path}`);
     }
   };
 

@@ -127,17 +127,18 @@ describe("the GitHub and GitLab pipelines", () => {
     }
   });
 
-  it("run every shard of .ci/run for a pull request, and before a release", () => {
+  it("run every shard of .ci/run for a pull request, and of the full tier before a release", () => {
     const { on, jobs } = getWorkflow("test.yml");
     const { test, release } = getWorkflow("release.yml").jobs;
 
     ok("pull_request" in on);
     deepEqual(jobs.tests?.strategy?.matrix.shard, ["1/4", "2/4", "3/4", "4/4"]);
     match(jobs.tests.steps?.at(-1)?.run ?? "", /^sudo .* CI=true \.ci\/run --shard "\$SHARD"$/);
-    deepEqual([test?.uses, release?.needs], ["./.github/workflows/test.yml", "test"]);
+    deepEqual([test?.uses, release?.needs], ["./.github/workflows/weekly.yml", "test"]);
 
     match(gitlabJobs.test?.script?.at(-1) ?? "", /\.ci\/run --shard "\$CI_NODE_INDEX\/\$CI_NODE_TOTAL"$/);
-    deepEqual(gitlabJobs.test?.rules, [gitlabJobs.offline?.rules, gitlabJobs.release?.rules].flat());
+    deepEqual(gitlabJobs.test?.rules, gitlabJobs.offline?.rules);
+    deepEqual(gitlabJobs.weekly?.rules?.slice(1), gitlabJobs.release?.rules);
   });
 
   it("build the site for every pull request", () => {

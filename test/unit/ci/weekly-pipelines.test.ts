@@ -220,6 +220,10 @@ describe(".ci/run", () => {
       "npm test -- --core --shard 1/1",
       "npm test -- system engine e2e --core --shard 1/1",
     ]);
+    deepEqual(listTestCommands("--release"), [
+      "npm test -- --release --shard 1/1",
+      "npm test -- system engine e2e --release --shard 1/1",
+    ]);
     deepEqual(listTestCommands("--full"), [
       "npm test -- --full --shard 1/1",
       "npm run test:ahead",
@@ -272,6 +276,6 @@ describe(".ci/run", () => {
 
   it("rejects an unknown argument before it runs anything", () => {
     const { status, stdout, stderr } = runCi({}, ["--ful"]);
-    deepEqual([status, stdout, stderr], [2, "", "usage: .ci/run [--full] [--shard I/N]\n"]);
+    deepEqual([status, stdout, stderr], [2, "", "usage: .ci/run [--release|--full] [--shard I/N]\n"]);
   });
 });
