@@ -26,6 +26,18 @@ const maxOutputBytes = 17_900;
 const maxConcurrentReads = 8;
 const readTimeoutSeconds = 60;
 
+/** How long a command that has timed out may clean up. */
+const killAfterSeconds = 3;
+
+/** Cloud Assistant's own timeout is this much later, so that it reports no result while the command still runs. */
+const agentGraceSeconds = 10;
+
+/** The exit codes of `timeout`. What such a command has done is unknown. */
+const interruptions: Readonly<Partial<Record<number, string>>> = {
+  124: "the command timed out",
+  137: "the command was killed after its timeout, or for lack of memory",
+};
+
 /**
  * Runs a command on each instance and returns its complete standard output. That takes one invocation, unless the
  * output exceeds `maxOutputBytes` even when it is compressed.
@@ -38,7 +50,8 @@ export async function runCommand(
   timeoutSeconds: number,
 ): Promise<Map<string, CommandResult>> {
   const name = `consul-output.${randomUUID()}`;
-  const invocations = await invoke(ids, renderCapturedCommand(command, name), timeoutSeconds);
+  const script = renderCapturedCommand(command, name, timeoutSeconds);
+  const invocations = await invoke(ids, script, timeoutSeconds + agentGraceSeconds);
 
   const results = ids.map(async (id) => {
     const result = toCommandResult(invocations.get(id));
@@ -49,11 +62,11 @@ export async function runCommand(
 }
 
 /** @param name the directory in /run that holds the output */
-function renderCapturedCommand(command: Command, name: string): string {
+function renderCapturedCommand(command: Command, name: string, timeoutSeconds: number): string {
   const script = [
     "#!/bin/sh",
     `directory=/run/${name} limit=${maxOutputBytes}`,
-    `run_command() (\n${renderInstanceCommand(command)})`,
+    `run_command() (\n${renderWithTimeout(renderInstanceCommand(command), timeoutSeconds)})`,
     stripComments(readScript("instance/capture.sh")),
   ].join("\n");
 
@@ -64,6 +77,20 @@ function renderCapturedCommand(command: Command, name: string): string {
     );
   }
   return script;
+}
+
+/**
+ * The agent's timeout kills one process, whose children would run on beside a retry. `timeout` starts a process group,
+ * and signals all of it. The trap lets the script's EXIT trap run, and `kill` ends what outlives a failed script.
+ */
+function renderWithTimeout(script: string, seconds: number): string {
+  return [
+    "cat >$directory/sh <<'END_SH' || exit",
+    "trap 'exit 1' TERM",
+    `${script}END_SH`,
+    `timeout -k ${killAfterSeconds} ${seconds} sh $directory/sh &`,
+    "wait $! || { s=$?; kill -9 -$! 2>&-; exit $s; }\n",
+  ].join("\n");
 }
 
 /** @param printed what capture.sh printed: the directory's name and the total length, then the first piece */
@@ -109,6 +136,9 @@ function toCommandResult(invocation: Invocation = { problem: "no response" }): C
   const details = [invocation.ErrorCode, invocation.ErrorInfo, lastLine].filter(Boolean).join(", ");
   // The agent also reports an exit code for a command that it has killed.
   if (status !== "Failed" || !exitCode) return { problem: `the command ended with status ${status}: ${details}` };
+
+  const interruption = interruptions[exitCode];
+  if (interruption !== undefined) return { problem: interruption };
 
   const cause = lastLine === "" ? details : lastLine;
   return { problem: `the command ended with status Failed (exit code ${exitCode}): ${cause}`, ran: true };

@@ -17,7 +17,10 @@ export function reportInvocation(exitCode: number | "timeout", output: Buffer): 
   return { ...common, InvocationStatus: "Failed", ExitCode: exitCode, ErrorCode: "ExitCodeNonzero" };
 }
 
-/** Runs a script in a local shell as the agent would: with one stream for stdout and stderr, and killed on timeout. */
+/**
+ * Runs a script in a local shell as the agent would, with one stream for stdout and stderr. A timeout kills that shell,
+ * but none of its children.
+ */
 export function runAsAgent(script: string, timeoutSeconds: number): Promise<InvocationResult> {
   return new Promise((resolve) => {
     // Under libfaketime, `find -mmin` would take every new file for an old one.
@@ -25,7 +28,7 @@ export function runAsAgent(script: string, timeoutSeconds: number): Promise<Invo
     const child = spawn("sh", ["-c", "exec sh 2>&1"], { env, stdio: ["pipe", "pipe", "ignore"], detached: true });
     const chunks: Buffer[] = [];
     const timeout = setTimeout(() => {
-      if (child.pid !== undefined) process.kill(-child.pid, "SIGKILL");
+      child.kill("SIGKILL");
       resolve(reportInvocation("timeout", Buffer.concat(chunks)));
     }, timeoutSeconds * 1000);
 

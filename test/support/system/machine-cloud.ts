@@ -12,7 +12,7 @@ import { Machine } from "./machine";
 /** Runs before and after each cloud call. Throw from it to inject a failure. */
 export type CallHook = (call: string, when: "before" | "after") => Promise<void> | void;
 
-/** The exit code of `Machine.exec` after a timeout. */
+/** The exit code of `timeout`. */
 const timedOut = 124;
 
 /** Backs the instances of the simulated cloud with test machines. Commands run as root. */
@@ -82,7 +82,9 @@ export class MachineCloud extends SimulatedCloud {
   }
 
   protected async execute({ id }: SimulatedInstance, { script, timeoutSeconds }: Job): Promise<InvocationResult> {
-    const { code, stdout } = await this.getMachine(id).exec("sh 2>&1", { input: script, timeout: timeoutSeconds });
+    // Like the agent, this ends only the shell, and none of its children.
+    const shell = `timeout --foreground ${timeoutSeconds} sh 2>&1`;
+    const { code, stdout } = await this.getMachine(id).exec(shell, { input: script, timeout: 2 * timeoutSeconds });
     return reportInvocation(code === timedOut ? "timeout" : code, Buffer.from(stdout));
   }
 

@@ -104,7 +104,29 @@ describe("runCommand", () => {
   });
 
   it("reports a timeout as an unknown result", async () => {
-    deepEqual(await runScript("sleep 60", 0.2), { problem: "the command ended with status Timeout: ExecutionTimeout" });
+    deepEqual(await runScript("sleep 60", 0.2), { problem: "the command timed out" });
+    deepEqual(listOrphanedFiles(), []);
+  });
+
+  for (const [name, body] of Object.entries({
+    "a child": "sh -c 'sleep 60; :'",
+    "a background process that ignores SIGTERM": "(trap '' TERM; sleep 60) & wait",
+    "a command that ignores SIGTERM": "trap '' TERM; sleep 60",
+  })) {
+    it(`does not leave ${name} running beside the retry of a command that timed out`, async () => {
+      // Every process of the command inherits the lock.
+      const lock = `exec 9>${directory}/lock; flock -w 1 9`;
+
+      deepEqual(Object.keys((await runScript(`${lock}; ${body}`, 0.5)) ?? {}), ["problem"]);
+      deepEqual(await runScript(`${lock}; echo alone`), { output: "alone\n" });
+    });
+  }
+
+  it("lets a command that times out remove its secret files", async () => {
+    const result = await runScript("trap 'rm -f /run/secret' EXIT; touch /run/secret; sleep 60", 0.5);
+
+    deepEqual(result, { problem: "the command timed out" });
+    deepEqual(listOrphanedFiles(), []);
   });
 
   it("rejects a command that is too long before it is sent", async () => {
