@@ -10,6 +10,7 @@ import { readTrustedCas } from "../util/https-agent";
 import { findProxy } from "../util/proxy";
 import { findKubeconfigFile } from "./kubectl";
 import { ConnectOptions, listDefaultKubeconfigs } from "./kubeconfig";
+import { nameTlsError } from "./tls-error";
 
 const loadClient = require("./load-client") as () => Promise<typeof import("@kubernetes/client-node")>;
 
@@ -88,7 +89,12 @@ export async function loadEndpoint({ kubeconfig, context }: ConnectOptions): Pro
   }
   config.clusters = [applyEnvironment(cluster)];
 
-  return { server: cluster.server.replace(/\/$/, ""), authorize: (request) => config.applyToHTTPSOptions(request) };
+  const authorize = (request: https.RequestOptions): Promise<void> => {
+    // Like kubectl, trust the cluster's CA even if it is an intermediate.
+    request.allowPartialTrustChain = true;
+    return config.applyToHTTPSOptions(request);
+  };
+  return { server: cluster.server.replace(/\/$/, ""), authorize };
 }
 
 /** @param kubeconfig the contents or the path of a kubeconfig. Defaults to the files that kubectl reads. */
@@ -151,7 +157,7 @@ function send(url: URL, options: https.RequestOptions, payload: string): Promise
   return new Promise((onResponse, reject) => {
     const request = (url.protocol === "http:" ? http : https).request(url, options, onResponse);
     request.on("timeout", () => request.destroy(new Error(`no response from ${url.host}`)));
-    request.on("error", reject);
+    request.on("error", (error) => reject(nameTlsError(error)));
     request.end(payload);
   });
 }

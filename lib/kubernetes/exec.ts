@@ -5,6 +5,7 @@ import type { RequestOptions } from "https";
 import { ClientOptions, WebSocket } from "ws";
 import { loadEndpoint, readResponse } from "./api";
 import { ConnectOptions } from "./kubeconfig";
+import { nameTlsError } from "./tls-error";
 
 export interface ContainerRef {
   readonly namespace: string;
@@ -76,7 +77,7 @@ function exchange(socket: WebSocket, input: string): Promise<(channel: number) =
 
     socket.on("open", () => socket.send(Buffer.concat([Buffer.of(channels.stdin), Buffer.from(input)])));
     socket.on("message", (message: Buffer) => messages.push(message));
-    socket.on("error", reject);
+    socket.on("error", (error) => reject(nameTlsError(error)));
     socket.on("unexpected-response", (_, response) => {
       readResponse(response).then(() => fail(new Error("a proxy or the API server does not support WebSockets")), fail);
     });

@@ -35,8 +35,9 @@ export function getHttpsAgent(): https.Agent {
   const ca = readTrustedCas();
 
   if (shared === undefined || shared.ca !== ca) {
-    // With `ca` in place of a context, every connection would parse the certificates again.
-    const secureContext = tls.createSecureContext({ ca });
+    // With `ca` in place of a context, every connection would parse the certificates again. As in Go, a CA in
+    // the bundle may be an intermediate.
+    const secureContext = tls.createSecureContext({ ca, allowPartialTrustChain: ca !== undefined });
     shared = { ca, agent: new TunnelingAgent({ secureContext, keepAlive: true, timeout: maxIdleMs }) };
   }
   return shared.agent;

@@ -1,6 +1,7 @@
 import { escapeControlCharacters } from "../../../lib/util/escape";
 import { connectToApi, hasStatus, KubernetesApi } from "../../../lib/kubernetes/api";
 import { ConnectOptions } from "../../../lib/kubernetes/kubeconfig";
+import { TlsError } from "../../../lib/kubernetes/tls-error";
 import type { RegisteredResource } from "../../offline/resource-recorder";
 import { Check, fail, Finding, ok, unknown } from "../../report/finding";
 import { KubernetesContext, orUnknown } from "./kubernetes-context";
@@ -80,16 +81,26 @@ async function connect(access: ConnectOptions, signal: AbortSignal | undefined):
   return api;
 }
 
-function describeNoConnection(error: Error): Check[] {
-  const failure = hasStatus(error, 401, 403)
-    ? fail(`the API server rejects the credentials: ${error.message}`, "Renew the kubeconfig, and check consul:cluster")
-    : fail(
-        `cannot reach the API server: ${error.message}`,
-        "Check consul:cluster. For a private endpoint, run this from a network that reaches the cluster's VPC",
-      );
+function describeConnectionError(error: Error): Finding {
+  const { message } = error;
+  if (hasStatus(error, 401, 403)) {
+    return fail(`the API server rejects the credentials: ${message}`, "Renew the kubeconfig, and check consul:cluster");
+  }
+  if (error instanceof TlsError) {
+    return fail(
+      message,
+      "Check the kubeconfig's CA and server, and this machine's clock. If a proxy inspects TLS, add the server to NO_PROXY",
+    );
+  }
+  return fail(
+    `cannot reach the API server: ${message}`,
+    "Check consul:cluster. For a private endpoint, run this from a network that reaches the cluster's VPC",
+  );
+}
 
+function describeNoConnection(error: Error): Check[] {
   return [
-    toCheck(connectionCheckId, failure),
+    toCheck(connectionCheckId, describeConnectionError(error)),
     ...checks.map(([id, subject]) => toCheck(id, unknown(`cannot check ${subject}`, `Fix ${connectionCheckId} first`))),
   ];
 }

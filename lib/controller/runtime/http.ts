@@ -33,13 +33,20 @@ export async function send(
 
     request.on("timeout", () => request.destroy(new Error(`no response within ${timeoutMs / 1000} s`)));
     if (connectTimeoutMs !== undefined) limitConnectTime(request, connectTimeoutMs);
-    request.on("error", reject);
+    request.on("error", (error) => reject(nameTlsError(error)));
     request.end(body === undefined ? undefined : JSON.stringify(body));
   });
 
   response.setEncoding("utf8");
   if (response.statusCode !== 200) throw new HttpError(response.statusCode ?? 0, await readText(response));
   return response;
+}
+
+/** As in lib/kubernetes/tls-error.ts, which the controller's pod does not have. */
+const tlsErrorCodes = /CERT|^UNABLE_TO_|^INVALID_(CA|PURPOSE)$|^PATH_LENGTH_EXCEEDED$|^ERR_(TLS|SSL)_|^EPROTO$/;
+
+function nameTlsError(error: NodeJS.ErrnoException): Error {
+  return tlsErrorCodes.test(error.code ?? "") ? new Error(`TLS error: ${error.message.trim()}`) : error;
 }
 
 function limitConnectTime(request: http.ClientRequest, timeoutMs: number): void {

@@ -49,7 +49,8 @@ const listTimeoutMs = 15_000;
 /** @param accountDir has the service account's `token` and `ca.crt` */
 export function connectToKubernetes(url: string, accountDir: string): Kubernetes & PodSource {
   const ca = readFileSync(join(accountDir, "ca.crt"));
-  const agent = new Agent({ ca, keepAlive: true, maxFreeSockets: 4, timeout: 30_000 });
+  // The cluster's CA can be an intermediate.
+  const agent = new Agent({ ca, allowPartialTrustChain: true, keepAlive: true, maxFreeSockets: 4, timeout: 30_000 });
 
   function request(namespace: string, path: string, options: Partial<Request> = {}): Promise<IncomingMessage> {
     // The kubelet replaces the token every hour.
