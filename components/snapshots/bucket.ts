@@ -61,17 +61,12 @@ export function createBackupBucket(settings: Settings, scope: Scope): BackupBuck
 
   const { bucket, prefix, redundancy, replica } = backups;
   const tags = uploader.bucketTags;
-  const resource = createPrivateBucket(
-    name,
-    backups,
-    { bucket, tags, redundancyType: redundancy },
-    { parent, protect },
-  );
+  const created = createPrivateBucket(name, backups, { bucket, tags, redundancyType: redundancy }, { parent, protect });
 
   if (replica) {
     const region = getServersRegion(settings);
     if (region === undefined) throw new Error("consul:backups.replica requires alicloud:region");
-    createReplica(name, { backups, replica, source: { resource, bucket, region }, ramNames, tags, protect }, parent);
+    createReplica(name, { backups, replica, source: { ...created, bucket, region }, ramNames, tags, protect }, parent);
   }
 
   return grantUpload(name, uploader, `acs:oss:*:*:${bucket}/${prefix}*`, parent);

@@ -3,6 +3,12 @@ import { BucketPublicAccessBlock } from "@pulumi/alicloud/oss/bucketPublicAccess
 import * as pulumi from "@pulumi/pulumi";
 import { BackupsSettings } from "../../settings";
 
+export interface PrivateBucket {
+  readonly resource: Bucket;
+  /** OSS rejects concurrent changes to a bucket, so any other change must depend on this. */
+  readonly accessBlock: pulumi.Resource;
+}
+
 /**
  * Creates a private, encrypted and versioned bucket. Expiry after `bucketDays` only hides a snapshot behind a delete
  * marker. OSS deletes the data `noncurrentDays` later.
@@ -12,7 +18,7 @@ export function createPrivateBucket(
   { prefix, bucketDays, noncurrentDays = bucketDays }: BackupsSettings,
   args: Pick<BucketArgs, "bucket" | "redundancyType" | "tags" | "transferAcceleration">,
   { protect, ...opts }: pulumi.CustomResourceOptions,
-): Bucket {
+): PrivateBucket {
   const bucket = new Bucket(
     name,
     {
@@ -39,10 +45,10 @@ export function createPrivateBucket(
 
   // Buckets are private by default. This prevents anyone from making it public later. The block ends with its
   // bucket. Deleting it first would leave the snapshots without it, because OSS does not delete a bucket with objects.
-  new BucketPublicAccessBlock(
+  const accessBlock = new BucketPublicAccessBlock(
     `${name}-private`,
     { bucket: bucket.bucket, blockPublicAccess: true },
     { ...opts, retainOnDelete: true },
   );
-  return bucket;
+  return { resource: bucket, accessBlock };
 }

@@ -1,4 +1,3 @@
-import { Bucket } from "@pulumi/alicloud/oss/bucket";
 import { BucketReplication } from "@pulumi/alicloud/oss/bucketReplication";
 import { Role } from "@pulumi/alicloud/ram/role";
 import * as pulumi from "@pulumi/pulumi";
@@ -6,7 +5,7 @@ import { isMainlandChina } from "../../lib/alicloud/regions";
 import { BackupsSettings } from "../../settings";
 import { RamNames } from "../../settings/backups";
 import { createRegionalProvider } from "../pulumi/providers";
-import { createPrivateBucket } from "./private-bucket";
+import { createPrivateBucket, PrivateBucket } from "./private-bucket";
 import { attachPolicy, createPolicy, renderServiceTrustPolicy } from "./ram";
 
 // See "Cross-region replication" in docs/contributing/assumptions/cloud.md.
@@ -14,7 +13,7 @@ import { attachPolicy, createPolicy, renderServiceTrustPolicy } from "./ram";
 export interface ReplicaArgs {
   readonly backups: BackupsSettings;
   readonly replica: NonNullable<BackupsSettings["replica"]>;
-  readonly source: { readonly resource: Bucket; readonly bucket: string; readonly region: string };
+  readonly source: PrivateBucket & { readonly bucket: string; readonly region: string };
   readonly ramNames: RamNames;
   readonly tags: Readonly<Record<string, string>>;
   readonly protect: boolean;
@@ -28,7 +27,7 @@ export function createReplica(name: string, args: ReplicaArgs, parent: pulumi.Re
   const { backups, replica, source } = args;
   const needsAcceleration = isMainlandChina(source.region) !== isMainlandChina(replica.region);
 
-  const bucket = createReplicaBucket(name, args, needsAcceleration, parent);
+  const destination = createReplicaBucket(name, args, needsAcceleration, parent);
   const { roleName, attachment } = createReplicationRole(`${name}-replication`, args, parent);
 
   new BucketReplication(
@@ -40,7 +39,7 @@ export function createReplica(name: string, args: ReplicaArgs, parent: pulumi.Re
       action: "PUT",
       historicalObjectReplication: "enabled",
       destination: {
-        bucket: bucket.bucket,
+        bucket: destination.resource.bucket,
         location: `oss-${replica.region}`,
         transferType: needsAcceleration ? "oss_acc" : undefined,
       },
@@ -48,7 +47,7 @@ export function createReplica(name: string, args: ReplicaArgs, parent: pulumi.Re
     },
     // A rule cannot be edited. If the old one still exists, the provider can adopt it instead of creating the new one,
     // and then delete it, which would leave no rule at all.
-    { parent, dependsOn: [attachment], deleteBeforeReplace: true },
+    { parent, dependsOn: [attachment, source.accessBlock, destination.accessBlock], deleteBeforeReplace: true },
   );
 
   grantRead(`${name}-replica-read`, args, parent);
@@ -59,7 +58,7 @@ function createReplicaBucket(
   { backups, replica, source, tags, protect }: ReplicaArgs,
   needsAcceleration: boolean,
   parent: pulumi.Resource,
-): Bucket {
+): PrivateBucket {
   // A bucket cannot move, and a provider with a changed region would keep its resources. New names replace both.
   const regionalName = `${name}-replica-${replica.region}`;
   const provider = createRegionalProvider(regionalName, { from: source.region, to: replica.region }, parent);

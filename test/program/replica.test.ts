@@ -75,6 +75,7 @@ describe("consul:backups.replica", () => {
     });
     deepEqual([options.provider, options.deleteBeforeReplace], ["", true]);
     ok(options.dependsOn.includes(getResource(run, "consul-backups-replication-attachment").urn));
+    equal(options.dependsOn.filter((urn) => urn.includes("BucketPublicAccessBlock")).length, 2);
 
     deepEqual(getStatements(run, "consul-backups-replication-role", "assumeRolePolicyDocument"), [
       { Action: "sts:AssumeRole", Effect: "Allow", Principal: { Service: ["oss.aliyuncs.com"] } },
