@@ -15,6 +15,8 @@ print_section() {
     boot)
       journalctl --no-pager -o short-iso -n 500 -u 'cloud-*'
       tail -n 500 /var/log/cloud-init-output.log
+      # cloud-init 23.2 has the output of a failed boothook only here.
+      grep -E -A 40 'WARNING|ERROR' /var/log/cloud-init.log | tail -n 300
       ;;
     units)
       systemctl --failed --no-pager
