@@ -14,6 +14,7 @@ export interface RetryOptions {
  */
 const busyErrorCodes = new Set([
   "CloudAssistant.NotReady",
+  "IdempotentProcessing",
   "IncorrectInstanceStatus.Initializing",
   "InstanceNotReady",
   "InvalidOperation.Conflict",

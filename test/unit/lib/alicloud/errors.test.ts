@@ -16,6 +16,7 @@ const documentedErrors = [
   [403, "InvalidUser.Unauthorized", "denied"],
   [404, "OperationDenied.CreatingConflict", "temporary"],
   [403, "InstanceNotReady", "temporary"],
+  [403, "IdempotentProcessing", "temporary"],
   [400, "Throttling", "temporary"],
 ] as const;
 
