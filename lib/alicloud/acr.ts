@@ -12,6 +12,11 @@ export function isOnAcr(reference: string): boolean {
   return hostPatterns.some((pattern) => pattern.test(reference));
 }
 
+/** A Personal Edition instance from September 2024 or later allows no anonymous pulls, even from a public repository. */
+export function requiresLogin(reference: string): boolean {
+  return isOnAcr(reference) && reference.startsWith("crpi-");
+}
+
 /** Leaves a reference to any other registry as it is. */
 export function toPublicEndpoint(reference: string): string {
   const pattern = hostPatterns.find((candidate) => candidate.test(reference));

@@ -158,7 +158,7 @@ function listLoginNotes(
   stackRef: string,
 ): string[] {
   if (imagePullSecrets.length > 0) return [];
-  if (registryCredentials === undefined) return formatLoginHint(stackRef);
+  if (registryCredentials === undefined) return formatLoginHint(stackRef, imageRegistry);
 
   const host = getRegistryHost(`${imageRegistry}/consul`);
   const { server = host } = registryCredentials;

@@ -46,7 +46,7 @@ export async function mirror(options: MirrorOptions, progress: Progress, key = h
     const digest = await copyImage(`${imageFrom}:${version}`, `${registry}/consul:${version}`, progress);
     settings.push(`consul:imageRegistry: ${registry}`, `consul:imageDigest: ${digest}`);
     for (const addOnImage of addOnImages) settings.push(...(await copyAddOnImage(addOnImage, registry, progress)));
-    settings.push(...formatLoginHint("STACK").map((line) => `# ${line}`));
+    settings.push(...formatLoginHint("STACK", registry).map((line) => `# ${line}`));
   }
   return settings;
 }

@@ -1,7 +1,7 @@
 import { writeFileSync } from "fs";
 import { join } from "path";
 
-// test/local/mirror-image.test.ts runs these two subcommands with the real crane.
+// test/local/mirror-image.test.ts runs these subcommands with the real crane.
 const script = `#!/bin/sh
 images="$(dirname "$0")/images"
 digest=$(awk -v image="$2" '$1 == image || $1 "@" $2 == image { found = $2 } END { print found }' "$images")
@@ -9,6 +9,7 @@ digest=$(awk -v image="$2" '$1 == image || $1 "@" $2 == image { found = $2 } END
 case "$1 $3" in
   *-vpc.*) echo "Error: a VPC endpoint is unreachable from here" >&2; exit 1 ;;
   copy*) echo "$3 $digest" >>"$images" ;;
+  manifest*) echo "{}" ;;
   digest*) echo "$digest" ;;
   *) exit 1 ;;
 esac
