@@ -2,6 +2,7 @@
 // the manual's links requires to exist.
 import { readFileSync } from "fs";
 import { join } from "path";
+import { imageTagCheckId } from "../../cli/commands/doctor/checks/image-tag";
 import { cloudCheckIds } from "../../cli/commands/doctor/cloud";
 import { checkIds } from "../../cli/commands/doctor/doctor";
 import { imagePullCheckId } from "../../cli/commands/doctor/image-pull/check";
@@ -35,7 +36,7 @@ const hopDescriptions: Readonly<Record<Hop, string>> = {
 };
 
 function formatChecks(): string {
-  const onlineIds = new Set<string>([...cloudCheckIds, ...kubernetesCheckIds, imagePullCheckId]);
+  const onlineIds = new Set<string>([...cloudCheckIds, ...kubernetesCheckIds, imageTagCheckId, imagePullCheckId]);
   const offlineIds = checkIds.filter((id) => !onlineIds.has(id));
   const formatItem = (subject: string, ids: readonly string[]): string =>
     `- **${subject}:** ${ids.map((id) => `[\`${id}\`](#${id})`).join(", ")}`;
@@ -44,6 +45,7 @@ function formatChecks(): string {
     formatItem("The stack file", offlineIds),
     formatItem("Alibaba Cloud", cloudCheckIds),
     formatItem("Kubernetes", kubernetesCheckIds),
+    formatItem("Registries", [imageTagCheckId]),
     formatItem("With `--pull-images`", [imagePullCheckId]),
   ].join("\n");
 }

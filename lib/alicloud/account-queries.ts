@@ -50,6 +50,16 @@ export async function findPolicyDocument(api: CloudApi, name: string): Promise<s
   }
 }
 
+export async function hasRole(api: CloudApi, name: string): Promise<boolean> {
+  try {
+    await api.call("ram:GetRole", { RoleName: name });
+    return true;
+  } catch (error) {
+    if (error instanceof ApiError && error.code === "EntityNotExist.Role") return false;
+    throw error;
+  }
+}
+
 /** Cash plus credit. Negative if the account is overdue. */
 export async function getBalance(api: CloudApi): Promise<Money> {
   const action = "bss:QueryAccountBalance";

@@ -52,6 +52,8 @@ interface ClusterResponse {
   current_version?: string;
   vpc_id?: string;
   vswitch_ids?: string[] | null;
+  /** Separated by commas. */
+  vswitch_id?: string;
   security_group_id?: string;
   container_cidr?: string;
   service_cidr?: string;
@@ -100,7 +102,10 @@ export function listClusters(api: CloudApi): Promise<AckCluster[]> {
   });
 }
 
+/** An older cluster may have its networks only in the deprecated `vswitch_id` and `parameters`. */
 function toCluster(response: ClusterResponse): AckCluster {
+  const vswitchIds = response.vswitch_ids?.length ? response.vswitch_ids : omitEmpty(response.vswitch_id)?.split(",");
+
   return {
     id: response.cluster_id,
     name: response.name ?? "",
@@ -109,10 +114,10 @@ function toCluster(response: ClusterResponse): AckCluster {
     profile: omitEmpty(response.profile) ?? "Default",
     version: response.current_version ?? "",
     vpcId: response.vpc_id ?? "",
-    vswitchIds: response.vswitch_ids ?? [],
+    vswitchIds: vswitchIds ?? [],
     securityGroupId: response.security_group_id ?? "",
-    podCidr: omitEmpty(response.container_cidr),
-    serviceCidr: response.service_cidr ?? "",
+    podCidr: omitEmpty(response.container_cidr) ?? omitEmpty(response.parameters?.ContainerCIDR),
+    serviceCidr: omitEmpty(response.service_cidr) ?? response.parameters?.ServiceCIDR ?? "",
   };
 }
 

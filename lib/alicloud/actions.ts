@@ -44,6 +44,7 @@ export const actions = {
   "vpc:DescribeVSwitchAttributes": {},
   "vpc:DescribeVSwitches": {},
   "ram:GetPolicy": {},
+  "ram:GetRole": {},
   "cs:DescribeClusterDetail": { path: "/clusters/{ClusterId}" },
   "cs:DescribeClusterNodePools": { path: "/clusters/{ClusterId}/nodepools" },
   "cs:DescribeClustersForRegion": { path: "/regions/{RegionId}/clusters" },

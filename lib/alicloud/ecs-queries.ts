@@ -187,6 +187,8 @@ export async function findSecurityGroup(api: CloudApi, id: string): Promise<Secu
 
   const ingressRules = pages
     .flatMap(({ Permissions }) => Permissions?.Permission ?? [])
+    // Consul uses only IPv4.
+    .filter(({ Ipv6SourceCidrIp }) => !Ipv6SourceCidrIp)
     .map(({ Policy = "", Priority = "1", IpProtocol = "", PortRange = "", SourceCidrIp = "", SourceGroupId = "" }) => ({
       policy: Policy,
       priority: Number(Priority),

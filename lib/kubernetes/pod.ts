@@ -66,6 +66,7 @@ export interface Container {
 
 interface Volume {
   readonly name: string;
+  readonly configMap?: Reference;
   readonly persistentVolumeClaim?: object;
   readonly secret?: { readonly secretName?: string };
   readonly projected?: { readonly sources?: readonly { readonly secret?: Reference }[] };

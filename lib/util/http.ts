@@ -73,7 +73,7 @@ export async function openResponse(first: WebRequest, onSent?: () => void): Prom
 
 function findRedirect(request: WebRequest, { statusCode = 0, headers }: http.IncomingMessage): WebRequest | undefined {
   // The other codes turn a write into a GET request, whose success would say nothing about the write.
-  const codes = request.method === "GET" ? [301, 302, 303, 307, 308] : [307, 308];
+  const codes = ["GET", "HEAD"].includes(request.method) ? [301, 302, 303, 307, 308] : [307, 308];
   if (headers.location === undefined || !codes.includes(statusCode)) return undefined;
 
   const { href, origin } = new URL(headers.location, request.url);

@@ -11,6 +11,7 @@ import { dryRunCheck } from "./checks/dry-run";
 import { instanceChecks } from "./checks/instances";
 import { mirrorCheck } from "./checks/mirror";
 import { networkChecks } from "./checks/network";
+import { releaseCheck } from "./checks/release";
 import { securityGroupCheck } from "./checks/security-group";
 import { cacheCalls, CloudCheck, Context, createUnusableError } from "./context";
 import { attempt, createBlockedError, reportBlocked, withId } from "./findings";
@@ -25,6 +26,7 @@ const checks: readonly CloudCheck[] = [
   ...instanceChecks,
   ...networkChecks,
   mirrorCheck,
+  releaseCheck,
   ...clusterChecks,
   securityGroupCheck,
   dryRunCheck,

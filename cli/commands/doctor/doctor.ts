@@ -1,8 +1,9 @@
 import { UsageError } from "../../framework/command";
+import { checkImageTags, imageTagCheckId } from "./checks/image-tag";
 import { checkPlaceholders, checkSettings, findPlaceholders } from "./checks/settings";
 import { checkCloud, cloudCheckIds } from "./cloud";
 import { checkApiServer } from "./api-server";
-import { createBlockedError, reportBlocked, withId } from "./findings";
+import { attempt, createBlockedError, reportBlocked, withId } from "./findings";
 import { imagePullCheckId } from "./image-pull/check";
 import type { PullOptions } from "./image-pull/wait";
 import { kubernetesCheckIds } from "./kubernetes";
@@ -24,6 +25,7 @@ export const checkIds: readonly string[] = [
   "placeholders",
   ...cloudCheckIds,
   ...kubernetesCheckIds,
+  imageTagCheckId,
   imagePullCheckId,
 ];
 
@@ -50,9 +52,11 @@ export async function runDoctor(
   for (const path of placeholders.keys()) unusable.set(path, "placeholder");
   const target = { ...original, unusable };
 
-  const [cloud, kubernetes] = await Promise.all([
+  const [cloud, kubernetes, imageTags] = await Promise.all([
     checkCloud(target, skip, context),
     checkApiServer(stack, target, context, skip, pull),
+    // A pull proves more, and works if only the nodes reach the registry.
+    pull || skip.includes(imageTagCheckId) ? [] : attempt(() => checkImageTags(target)),
   ]);
 
   const checks = [
@@ -62,6 +66,7 @@ export async function runDoctor(
       : reportBlocked(["placeholders"], createBlockedError("settings"))),
     ...cloud.checks,
     ...kubernetes,
+    ...withId(imageTagCheckId, imageTags),
   ].filter(({ id }) => !skip.includes(id));
 
   const { monthlyCost } = cloud;

@@ -4,11 +4,13 @@ import { PlainSettings } from "../../../settings";
 import type { MirrorUser } from "../../../settings/mirror-hint";
 import { Finding, unknown } from "../../report/finding";
 import { PlannedObject } from "./kubernetes-objects";
+import type { PlannedStack } from "./target";
 
 /** What every Kubernetes check gets. */
 export interface KubernetesContext extends MirrorUser {
   readonly api: KubernetesApi;
   readonly settings: PlainSettings;
+  readonly unusable?: PlannedStack["unusable"] | undefined;
   readonly cluster: NonNullable<PlainSettings["cluster"]>;
   readonly objects: readonly PlannedObject[];
 }
@@ -28,17 +30,6 @@ export async function findObject<T = object>(
     if (hasStatus(error, 404)) return undefined;
     throw error;
   }
-}
-
-/** Holds one page at a time, because a large cluster's pods take gigabytes. */
-export async function* listObjects<T>(api: KubernetesApi, path: string): AsyncGenerator<T & { metadata: ObjectMeta }> {
-  let next = "";
-  do {
-    const { body } = await api("GET", `${path}?${new URLSearchParams({ limit: "500", continue: next }).toString()}`);
-    const page = JSON.parse(body) as { metadata: { continue?: string }; items: (T & { metadata: ObjectMeta })[] };
-    yield* page.items;
-    next = page.metadata.continue ?? "";
-  } while (next !== "");
 }
 
 /** Returns the plural name of each kind in an API version. Empty if the cluster does not serve that version. */
@@ -72,6 +63,12 @@ export async function orUnknown(subject: string, check: () => Promise<Finding[]>
     const message = `cannot check ${subject} without the Kubernetes permission to ${permission}`;
     return [{ ...unknown(message, `Grant this identity the permission to ${permission}`), permission }];
   }
+}
+
+/** For a check that lists nodes. A deployment does not need that permission, so its lack must not fail `doctor`. */
+export async function orWarning(subject: string, check: () => Promise<Finding[]>): Promise<Finding[]> {
+  const findings = await orUnknown(subject, check);
+  return findings.map((finding): Finding => (finding.permission ? { ...finding, status: "warn" } : finding));
 }
 
 export function unique<T>(items: readonly (T | undefined)[]): T[] {

@@ -1,7 +1,8 @@
 import { dnsServiceName } from "../../../components/kubernetes/dns";
+import { listObjects } from "../../../lib/kubernetes/list";
 import { formatDocsPath } from "../../../lib/util/hints";
 import { fail, Finding, ok, unknown, warn } from "../../report/finding";
-import { ConfigMap, findObject, KubernetesContext, listObjects } from "./kubernetes-context";
+import { ConfigMap, findObject, KubernetesContext } from "./kubernetes-context";
 
 /** In `snippet` mode, the stack needs nothing from CoreDNS. */
 export async function checkCorednsImport({ api, settings, objects }: KubernetesContext): Promise<Finding[]> {

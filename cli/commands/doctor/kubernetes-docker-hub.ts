@@ -1,13 +1,14 @@
 // Docker Hub limits anonymous pulls by address, and the nodes of a cluster usually share that of a NAT gateway. See
 // "Docker Hub" in docs/contributing/assumptions/kubernetes.md.
 
+import { listObjects } from "../../../lib/kubernetes/list";
+import { runsAgent } from "../../../lib/kubernetes/node";
 import { formatDocsPath } from "../../../lib/util/hints";
 import { isOnDockerHub } from "../../../lib/kubernetes/pull-secret";
 import { formatImageMirrorHint } from "../../../settings/mirror-hint";
 import { Finding, ok, warn } from "../../report/finding";
-import { KubernetesContext, listObjects, orUnknown, unique } from "./kubernetes-context";
+import { KubernetesContext, orWarning, unique } from "./kubernetes-context";
 import { PlannedObject } from "./kubernetes-objects";
-import { runsAgent } from "./kubernetes-pod-room";
 
 /** In six hours. */
 const anonymousPullLimit = 100;
@@ -25,9 +26,7 @@ export async function checkDockerHub(context: KubernetesContext): Promise<Findin
     );
   if (images.length === 0 && replicaImages.length === 0) return [];
 
-  // A deployment does not need to list nodes, so the lack of that permission must not fail `doctor`.
-  const findings = await orUnknown("the pulls from Docker Hub", () => checkPulls(context, images, replicaImages));
-  return findings.map((finding): Finding => (finding.permission ? { ...finding, status: "warn" } : finding));
+  return orWarning("the pulls from Docker Hub", () => checkPulls(context, images, replicaImages));
 }
 
 /** The images that these workloads pull from Docker Hub without logging in. */

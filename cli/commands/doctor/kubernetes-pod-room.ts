@@ -1,10 +1,12 @@
 // Terway limits a node's pods by its instance type. A pod on the host network needs no address, but counts too.
 
-import { hasPodEnded, ObjectMeta, Pod } from "../../../lib/kubernetes/pod";
+import { listObjects } from "../../../lib/kubernetes/list";
+import { runsAgent } from "../../../lib/kubernetes/node";
+import { hasPodEnded, Pod } from "../../../lib/kubernetes/pod";
 import { listFollowedNamespaces } from "../../../settings/controller";
 import { isCacheEnabled } from "../../../settings/node-cache";
 import { Finding, ok, warn } from "../../report/finding";
-import { KubernetesContext, listObjects } from "./kubernetes-context";
+import { KubernetesContext } from "./kubernetes-context";
 
 interface Node {
   readonly status: { readonly allocatable?: { readonly pods?: string } };
@@ -59,10 +61,6 @@ async function readPodLimits({ api }: KubernetesContext): Promise<Map<string, nu
     if (runsAgent(metadata)) limits.set(metadata.name, Number(status.allocatable?.pods?.replace("k", "000") ?? 0));
   }
   return limits;
-}
-
-export function runsAgent({ labels = {} }: ObjectMeta): boolean {
-  return labels.type !== "virtual-kubelet" && labels["kubernetes.io/os"] !== "windows";
 }
 
 /** By node, without the agents and caches that are already deployed. */

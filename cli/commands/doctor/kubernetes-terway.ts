@@ -1,12 +1,13 @@
 // Finds a Terway that ignores `internalTrafficPolicy: Local`, or whose nodes are full
 // (docs/contributing/assumptions/kubernetes.md).
 
+import { listObjects } from "../../../lib/kubernetes/list";
 import type { KubernetesApi } from "../../../lib/kubernetes/api";
 import type { Pod } from "../../../lib/kubernetes/pod";
 import { cacheName } from "../../../lib/node-cache/config";
 import { isCacheEnabled } from "../../../settings/node-cache";
 import { Finding, ok, unknown, warn } from "../../report/finding";
-import { ConfigMap, findObject, KubernetesContext, listObjects, orUnknown, unique } from "./kubernetes-context";
+import { ConfigMap, findObject, KubernetesContext, orWarning, unique } from "./kubernetes-context";
 import { checkPodRoom } from "./kubernetes-pod-room";
 
 const kubeSystem = "/api/v1/namespaces/kube-system";
@@ -20,13 +21,8 @@ export async function checkTerway(context: KubernetesContext): Promise<Finding[]
   if (images.length === 0) return [];
 
   const traffic = await checkLocalTraffic(context, images);
-  const room = await orUnknown("the room for pods", () => checkPodRoom(context));
-
-  // A deployment does not need to list nodes, so the lack of that permission must not fail `doctor`.
-  return [
-    ...traffic,
-    ...room.map((finding): Finding => (finding.permission ? { ...finding, status: "warn" } : finding)),
-  ];
+  const room = await orWarning("the room for pods", () => checkPodRoom(context));
+  return [...traffic, ...room];
 }
 
 async function checkLocalTraffic({ api, settings }: KubernetesContext, images: readonly string[]): Promise<Finding[]> {

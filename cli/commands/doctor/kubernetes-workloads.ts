@@ -1,10 +1,11 @@
+import { listObjects } from "../../../lib/kubernetes/list";
 import { groupBy } from "../../../lib/util/collections";
 import { formatDocsPath } from "../../../lib/util/hints";
 import { hasPodEnded, ObjectMeta, Pod, PodSpec } from "../../../lib/kubernetes/pod";
 import { cacheName, cachePort } from "../../../lib/node-cache/config";
 import { isCacheEnabled } from "../../../settings/node-cache";
 import { fail, Finding, ok, warn } from "../../report/finding";
-import { discoverKinds, findObject, KubernetesContext, listObjects, unique } from "./kubernetes-context";
+import { ConfigMap, discoverKinds, findObject, KubernetesContext, unique } from "./kubernetes-context";
 
 /** For a pod on the host network, the API server copies each `containerPort` to `hostPort`. */
 function listHostPorts({ containers, initContainers = [] }: PodSpec): string[] {
@@ -13,7 +14,8 @@ function listHostPorts({ containers, initContainers = [] }: PodSpec): string[] {
     .flatMap(({ hostPort, protocol = "TCP" }) => (hostPort ? `${hostPort}/${protocol}` : []));
 }
 
-export async function checkHostPorts({ api, cluster, objects, settings }: KubernetesContext): Promise<Finding[]> {
+export async function checkHostPorts(context: KubernetesContext): Promise<Finding[]> {
+  const { api, cluster, objects, settings } = context;
   const agent = objects.find(({ kind, name }) => kind === "DaemonSet" && name !== cacheName);
   if (agent?.podTemplate === undefined) return [];
 
@@ -22,13 +24,25 @@ export async function checkHostPorts({ api, cluster, objects, settings }: Kubern
   const neededPorts = isCacheEnabled(settings) ? [...agentPorts, `${cachePort}/TCP`] : agentPorts;
   const ownName = `DaemonSet ${cluster.namespace}/${agent.name}`;
   const conflicts: { owner: string; ports: string[] }[] = [];
+  let deployedAgent: Pod | undefined;
 
   for await (const pod of listObjects<Pod>(api, "/api/v1/pods")) {
     const { metadata, spec } = pod;
     const ports = listHostPorts(spec).filter((port) => neededPorts.includes(port));
     const owner = describeOwner(metadata);
     const isOwn = owner === ownName && metadata.labels?.["app.kubernetes.io/component"] === "agent";
+    if (isOwn) deployedAgent = pod;
     if (ports.length > 0 && !hasPodEnded(pod) && !isOwn) conflicts.push({ owner, ports });
+  }
+
+  const otherDatacenter = deployedAgent && (await findOtherDatacenter(context, deployedAgent));
+  if (otherDatacenter !== undefined) {
+    return [
+      fail(
+        `${ownName} runs the agents of the datacenter ${otherDatacenter}, not ${settings.datacenter}`,
+        `Set consul:agents in only one stack (${formatDocsPath("tutorials/first-deployment.md#share-a-kubernetes-cluster")})`,
+      ),
+    ];
   }
 
   if (conflicts.length === 0) return [ok(`no other pod declares the host ports ${neededPorts.join(", ")}`)];
@@ -42,6 +56,22 @@ export async function checkHostPorts({ api, cluster, objects, settings }: Kubern
       `Move it to other ports or remove it. If it is a Consul agent, see ${formatDocsPath("operations/existing-servers.md")}`,
     );
   });
+}
+
+/** The agents of all stacks have the same name and labels. */
+async function findOtherDatacenter(
+  { api, cluster, settings, unusable }: KubernetesContext,
+  agent: Pod,
+): Promise<string | undefined> {
+  // An agent stack learns its datacenter only in an update.
+  if (settings.servers === undefined || unusable?.has("datacenter")) return undefined;
+
+  for (const name of unique(agent.spec.volumes?.map(({ configMap }) => configMap?.name) ?? [])) {
+    const configMap = await findObject<ConfigMap>(api, `/api/v1/namespaces/${cluster.namespace}/configmaps/${name}`);
+    const { datacenter } = JSON.parse(configMap?.data?.["consul.json"] ?? "{}") as { datacenter?: string };
+    if (datacenter !== undefined && datacenter !== settings.datacenter) return datacenter;
+  }
+  return undefined;
 }
 
 function describeOwner({ namespace, name, ownerReferences: [owner] = [] }: ObjectMeta): string {

@@ -1,10 +1,12 @@
-import { AckClusterDetail, listNodePools, NodePool } from "../../../lib/alicloud/ack-queries";
+import { AckClusterDetail, getKubeconfig, listNodePools, NodePool } from "../../../lib/alicloud/ack-queries";
 import { CloudApi } from "../../../lib/alicloud/api";
 import { AccessDeniedError } from "../../../lib/alicloud/errors";
 import * as vpc from "../../../lib/alicloud/vpc-queries";
+import { connectToApi, KubernetesApi } from "../../../lib/kubernetes/api";
 import { formatDocsPath } from "../../../lib/util/hints";
 import { cidrContains } from "../../../lib/util/ip";
 import { Network, VSwitch, Warn } from "./model";
+import { findNodeVswitchIds } from "./node-vswitches";
 import { findPodVswitchIds } from "./pod-vswitches";
 
 /** Describes the VPC of a cluster, and the addresses and security group of its nodes. */
@@ -13,12 +15,9 @@ export async function discoverNetwork(api: CloudApi, cluster: AckClusterDetail, 
   const available = found.filter(({ status }) => status === "Available");
   const reachesInternet = await checkInternetAccess(api, cluster.vpcId, available, warn);
 
-  const poolVswitchIds = pools.flatMap(({ vswitchIds }) => vswitchIds);
-  if (poolVswitchIds.length === 0) {
-    warn("the cluster has no node pool, so allowedCidrs.nodes lists the vSwitches of its control plane");
-  }
-  const nodeVswitchIds = poolVswitchIds.length > 0 ? poolVswitchIds : cluster.vswitchIds;
-  const podVswitchIds = await findPodVswitchIds(api, cluster, warn);
+  const kubernetes = connectOnDemand(api, cluster);
+  const nodeVswitchIds = await findNodeVswitchIds({ cluster, pools, vswitches: found, kubernetes }, warn);
+  const podVswitchIds = await findPodVswitchIds(api, cluster, kubernetes, warn);
 
   const vswitches = available.map((vswitch): VSwitch => {
     const { id, zone, cidr, freeAddressCount } = vswitch;
@@ -43,6 +42,17 @@ export async function discoverNetwork(api: CloudApi, cluster: AckClusterDetail, 
     nodeCidrs: listCidrs("nodes"),
     podCidrs: podVswitchIds === undefined ? [] : choosePodCidrs(cluster, listCidrs("pods")),
     nodeSecurityGroupId: chooseSecurityGroup(cluster, pools, warn),
+  };
+}
+
+/** If ACK supplies no kubeconfig, each request fails with the reason. */
+function connectOnDemand(api: CloudApi, { id, publicEndpoint }: AckClusterDetail): KubernetesApi {
+  const options = { privateEndpoint: publicEndpoint === undefined, minutes: 15 };
+  let connection: Promise<KubernetesApi> | undefined;
+
+  return async (...request) => {
+    connection ??= getKubeconfig(api, id, options).then((kubeconfig) => connectToApi({ kubeconfig }));
+    return (await connection)(...request);
   };
 }
 

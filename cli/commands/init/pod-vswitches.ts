@@ -1,6 +1,6 @@
-import { AckClusterDetail, getKubeconfig, usesTerway } from "../../../lib/alicloud/ack-queries";
+import { AckClusterDetail, usesTerway } from "../../../lib/alicloud/ack-queries";
 import { CloudApi } from "../../../lib/alicloud/api";
-import { connectToApi } from "../../../lib/kubernetes/api";
+import type { KubernetesApi } from "../../../lib/kubernetes/api";
 import { readTerwayConfig } from "../../../lib/kubernetes/terway";
 import { Warn } from "./model";
 
@@ -12,12 +12,13 @@ import { Warn } from "./model";
 export async function findPodVswitchIds(
   api: CloudApi,
   cluster: AckClusterDetail,
+  kubernetes: KubernetesApi,
   warn: Warn,
 ): Promise<readonly string[] | undefined> {
   if (cluster.podVswitchIds.length > 0) return cluster.podVswitchIds;
 
   try {
-    return (await usesTerway(api, cluster)) ? await readTerwayVswitchIds(api, cluster) : [];
+    return (await usesTerway(api, cluster)) ? (await readTerwayConfig(kubernetes)).vswitchIds : [];
   } catch (error) {
     const reason = (error as Error).message;
     warn(
@@ -26,13 +27,4 @@ export async function findPodVswitchIds(
     );
     return undefined;
   }
-}
-
-async function readTerwayVswitchIds(
-  api: CloudApi,
-  { id, publicEndpoint }: AckClusterDetail,
-): Promise<readonly string[]> {
-  const kubeconfig = await getKubeconfig(api, id, { privateEndpoint: publicEndpoint === undefined, minutes: 15 });
-  const { vswitchIds } = await readTerwayConfig(await connectToApi({ kubeconfig }));
-  return vswitchIds;
 }

@@ -18,6 +18,8 @@ export interface Account {
   /** Undefined if the API does not report the quota. */
   maxVcpus: number | undefined;
   maxDailyCommands?: number | undefined;
+  /** Defaults to the documented limit. */
+  maxUserDataBytes?: number;
   /** The vCPUs of instances other than those in `instances`. */
   otherVcpus: number;
   vpcs: Mutable<Vpc>[];
@@ -69,6 +71,8 @@ export interface FakeCluster extends Mutable<AckClusterDetail> {
   nodePools: Mutable<NodePool>[];
   /** What DescribeClusterUserKubeconfig returns. Set it to the kubeconfig of an API server that the test runs. */
   kubeconfig: string;
+  /** Whether ACK reports its networks only in `parameters` and `vswitch_id`. */
+  hasOnlyDeprecatedFields?: boolean;
 }
 
 export const ackClusterId = "c7f3a9e1b5d24c68a0e4f2b6d8c1a3e57";

@@ -17,6 +17,7 @@ export const ackHandlers: Handlers<"cs"> = {
       ...renderCluster(cluster),
       // The field is deprecated.
       ...(cluster.podVswitchIds.length > 0 && { parameters: { PodVswitchIds: JSON.stringify(cluster.podVswitchIds) } }),
+      ...(cluster.hasOnlyDeprecatedFields && renderDeprecatedFields(cluster)),
       rrsa_config: { enabled: cluster.rrsaEnabled },
       master_url: JSON.stringify({
         api_server_endpoint: cluster.publicEndpoint ?? "",
@@ -66,5 +67,15 @@ function renderCluster(cluster: FakeCluster): object {
     security_group_id: cluster.securityGroupId,
     container_cidr: cluster.podCidr ?? "",
     service_cidr: cluster.serviceCidr,
+  };
+}
+
+function renderDeprecatedFields({ podCidr = "", serviceCidr, vswitchIds }: FakeCluster): object {
+  return {
+    container_cidr: "",
+    service_cidr: "",
+    vswitch_ids: [],
+    vswitch_id: vswitchIds.join(),
+    parameters: { ContainerCIDR: podCidr, ServiceCIDR: serviceCidr },
   };
 }

@@ -172,7 +172,7 @@ export const otherDefects: Readonly<Record<string, Defect>> = {
   "a missing RAM role": defect(/^fail dry-run: .*consul-\d: .*InvalidRamRole/, (_, s) => (s.servers.roleName = "gone")),
   "a vulnerable version": defect(/^warn settings: .*CVE/, (_, s) => (s.version = "1.21.5")),
   "a registry without a login": defect(
-    /^warn settings: .* has no login/,
+    /^warn settings: .* has no login, and allows no anonymous pulls/,
     (_, s) => (s.imageRegistry = "crpi-a1-vpc.eu-central-1.personal.cr.aliyuncs.com/team"),
   ),
   "a registry that relies on ACK's credential helper": defect(

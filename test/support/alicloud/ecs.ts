@@ -95,7 +95,8 @@ export const ecsHandlers: Handlers<"ecs"> = {
       Priority: String(rule.priority),
       IpProtocol: rule.protocol,
       PortRange: rule.portRange,
-      SourceCidrIp: rule.sourceCidr,
+      SourceCidrIp: rule.sourceCidr.includes(":") ? "" : rule.sourceCidr,
+      Ipv6SourceCidrIp: rule.sourceCidr.includes(":") ? rule.sourceCidr : "",
       SourceGroupId: rule.sourceGroupId ?? "",
     }));
     const InnerAccessPolicy = group.allowsMembers ? "Accept" : "Drop";

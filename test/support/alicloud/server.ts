@@ -50,6 +50,10 @@ const handlers: Handlers<string> = {
     if (PolicyDocument === undefined) throw new ErrorResponse(404, "EntityNotExist.Policy");
     return { Policy: { PolicyName }, DefaultPolicyVersion: { PolicyDocument } };
   },
+  "ram:GetRole": ({ ramRoles }, { RoleName = "" }) => {
+    if (!ramRoles.includes(RoleName)) throw new ErrorResponse(404, "EntityNotExist.Role");
+    return { Role: { RoleName } };
+  },
   "bss:QueryAccountBalance": ({ balance, currency }) => ({
     Code: "200",
     Success: true,

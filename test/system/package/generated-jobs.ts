@@ -27,6 +27,8 @@ useFakeTransports(({ version }) => ({ pods: (count) => createFakePodTransport(co
 new ConsulCluster("consul", {
   environment: "dev",
   cluster: { context: "nowhere" },
+  // Keeps doctor from querying Docker Hub.
+  imageDigest: "sha256:${"a".repeat(64)}",
   servers: { platform: "kubernetes" },
   maintenance: { timeZone: "UTC", days: ["mon"], from: "02:00", to: "05:00" },
 });

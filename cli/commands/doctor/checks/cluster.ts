@@ -1,7 +1,7 @@
 // Checks of an ACK cluster through the ACK API. Those that use its API server are in ../kubernetes.ts.
 
 import { AckClusterDetail, findCluster, listAddons, listNodePools } from "../../../../lib/alicloud/ack-queries";
-import { findVSwitch, listRoutes, VSwitch } from "../../../../lib/alicloud/vpc-queries";
+import { findVSwitch, listRoutes, Route, VSwitch } from "../../../../lib/alicloud/vpc-queries";
 import { isNewer } from "../../../../lib/consul/versions/releases";
 import { formatDocsPath } from "../../../../lib/util/hints";
 import type { PlainSettings } from "../../../../settings";
@@ -90,16 +90,35 @@ async function checkClusterVpc(context: ServersContext): Promise<Finding | Findi
   const different = `${cluster.name} is in ${cluster.vpcId} and the servers are in ${vpcId}`;
   return attemptEach(context.servers, async (server) => {
     const { routeTableId } = await getVSwitch(context, server);
-    const remoteCidrs = (await listRoutes(context.api, routeTableId))
+    const routes = await listRoutes(context.api, routeTableId);
+    const remoteCidrs = routes
       .filter(({ destination, nextHop }) => isCidr(destination) && /Peer|Attachment|Router|Vpn|CEN/i.test(nextHop.type))
       .map(({ destination }) => destination);
 
     if (nodeCidrs.length > 0 && nodeCidrs.every((cidr) => isCovered(cidr, remoteCidrs))) {
       return ok(`${different}, which has a route to the nodes`);
     }
+
+    const unclear = routes.find((route) =>
+      mayLeadTo(
+        route,
+        nodeCidrs.filter((cidr) => !isCovered(cidr, remoteCidrs)),
+      ),
+    );
+    if (unclear) {
+      const message = `${different}, whose route from ${unclear.destination} to ${unclear.nextHop.id} doctor cannot follow`;
+      return unknown(message, "Check that it leads to the nodes, and pass --skip cluster-vpc.");
+    }
+
     const fix = `Move the servers to ${cluster.vpcId}, or connect the VPCs with a peering connection or CEN.`;
     return fail(`${different}, which has no route to the nodes`, fix);
   });
+}
+
+/** A destination can be a prefix list, and a next hop can be a firewall or a router on an instance. */
+function mayLeadTo({ destination, nextHop }: Route, cidrs: readonly string[]): boolean {
+  if (/^(local|service|NatGateway|Ipv4Gateway|GatewayEndpoint)$/i.test(nextHop.type)) return false;
+  return !isCidr(destination) || cidrs.some((cidr) => cidrContains(destination, cidr));
 }
 
 async function checkAllowedCidrs(context: ServersContext): Promise<Finding[]> {

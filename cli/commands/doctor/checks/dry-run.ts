@@ -1,9 +1,12 @@
+import type { CloudApi } from "../../../../lib/alicloud/api";
 import { getChargeType } from "../../../../lib/alicloud/billing";
 import { listSecurityGroupIds } from "../../../../lib/alicloud/ecs-queries";
 import { ApiError, riskControlCode, riskControlFix } from "../../../../lib/alicloud/errors";
+import { findKmsFix } from "../../../../lib/alicloud/kms";
 import { getRetryWindowMs } from "../../../../lib/alicloud/retry";
 import { RpcParams } from "../../../../lib/alicloud/rpc";
-import { fail, Finding, ok, unknown } from "../../../report/finding";
+import { userDataLimit } from "../../../../lib/instance/boothook";
+import { fail, Finding, ok, unknown, warn } from "../../../report/finding";
 import { CloudCheck, requireSettings } from "../context";
 import { attemptEach } from "../findings";
 import { defineServersCheck, findInstance, getDisks, Server, ServersContext } from "./servers";
@@ -17,7 +20,7 @@ export const dryRunCheck: CloudCheck = {
   ],
 };
 
-async function checkServer(context: ServersContext, server: Server): Promise<Finding> {
+async function checkServer(context: ServersContext, server: Server): Promise<Finding | Finding[]> {
   const { api, shared } = context;
   if (await findInstance(context, server)) return ok(`${server.name} already exists`);
 
@@ -46,29 +49,48 @@ async function checkServer(context: ServersContext, server: Server): Promise<Fin
     return unknown(`a dry run needs a security group, and ${shared.vpcId} has none`, fix);
   }
 
-  try {
-    await api.call("ecs:RunInstances", createRequest(context, server, groupId));
-  } catch (error) {
-    const isRejection = error instanceof ApiError && getRetryWindowMs(error) === 0;
-    if (!isRejection) throw error;
-    if (error.code === "DryRunOperation") return ok(`ECS accepts ${server.name}`);
-    if (error.code === riskControlCode) {
-      return fail(`risk control does not let this account create instances (${error.code})`, `${riskControlFix}.`);
-    }
+  const request = createRequest(context, server, groupId);
+  // The real user data holds secrets. This has its largest size.
+  const response = await sendDryRun(api, { ...request, UserData: btoa("#".repeat(userDataLimit)) });
+  if (!response.code.includes("UserData")) return [describeResponse(context, server, response)];
 
-    const fix =
-      error.code === "InvalidUser.PassRoleForbidden"
-        ? `Allow ram:PassRole on acs:ram:*:*:role/${shared.roleName} in a RAM policy of these credentials.`
-        : `Look up ${error.code} in the error codes of RunInstances, and change the setting that it names.`;
-    return fail(`ECS would not create ${server.name}: ${error.message}`, fix);
+  return [
+    warn(
+      `ECS rejects the ${userDataLimit} bytes of user data that it documents (${response.code})`,
+      "The stack may need less. If `pulumi up` fails with this code, ask Alibaba Cloud's support about the limit.",
+    ),
+    describeResponse(context, server, await sendDryRun(api, request)),
+  ];
+}
+
+/** ECS reports a success as an error too. */
+async function sendDryRun(api: CloudApi, request: RpcParams): Promise<ApiError> {
+  try {
+    await api.call("ecs:RunInstances", request);
+  } catch (error) {
+    if (error instanceof ApiError && getRetryWindowMs(error) === 0) return error;
+    throw error;
   }
   throw new Error("the API reported success instead of DryRunOperation");
 }
 
-/**
- * The instance of components/ecs/servers.ts, without its user data, which holds secrets. CreateDisk has no dry run, so
- * the data disk is part of this request.
- */
+function describeResponse({ shared }: ServersContext, { name }: Server, { code, message }: ApiError): Finding {
+  if (code === "DryRunOperation") return ok(`ECS accepts ${name}`);
+  if (code === riskControlCode) {
+    return fail(`risk control does not let this account create instances (${code})`, `${riskControlFix}.`);
+  }
+
+  const kmsFix = findKmsFix(code);
+  if (kmsFix !== undefined) return fail(`ECS cannot encrypt the servers' disks (${code})`, `${kmsFix}.`);
+
+  const fix =
+    code === "InvalidUser.PassRoleForbidden"
+      ? `Allow ram:PassRole on acs:ram:*:*:role/${shared.roleName} in a RAM policy of these credentials.`
+      : `Look up ${code} in the error codes of RunInstances. The cause can be a setting or the account.`;
+  return fail(`ECS would not create ${name}: ${message}`, fix);
+}
+
+/** The instance of components/ecs/servers.ts. CreateDisk has no dry run, so the data disk is part of this request. */
 function createRequest({ api, shared, settings }: ServersContext, server: Server, securityGroupId: string): RpcParams {
   const { systemDisk, dataDisk } = getDisks(shared, server);
   const tags = { ...shared.tags, "consul-datacenter": settings.datacenter };

@@ -1,3 +1,4 @@
+import { hasRole } from "../../../../lib/alicloud/account-queries";
 import { getChargeType } from "../../../../lib/alicloud/billing";
 import {
   describeInstanceTypes,
@@ -8,6 +9,7 @@ import {
   listImageInstanceTypes,
 } from "../../../../lib/alicloud/ecs-queries";
 import { AccessDeniedError } from "../../../../lib/alicloud/errors";
+import { diskEncryptionRole, diskEncryptionRoleFix } from "../../../../lib/alicloud/kms";
 import { canEncryptSystemDisk } from "../../../../lib/alicloud/regions";
 import { formatResizeFix, listResizeTargets } from "../../../../lib/alicloud/resize";
 import {
@@ -152,14 +154,16 @@ async function checkResize(context: ServersContext, server: Server): Promise<Fin
     if (targets.includes(instanceType)) return [ok(`ECS can change ${change}`)];
     return [fail(`ECS cannot change ${change}`, `${formatResizeFix(instanceType, targets)}.`)];
   } catch (error) {
-    if (!(error instanceof AccessDeniedError)) throw error;
-
-    // An unknown result would fail the pipelines of a role that has an earlier release's policy.
-    const { permission } = error;
-    return [
-      { ...warn(`not checked whether ECS can change ${change}`, `Allow ${permission} in a RAM policy.`), permission },
-    ];
+    return [warnIfDenied(error, `ECS can change ${change}`)];
   }
+}
+
+/** An unknown result would fail the pipelines of a role that has an earlier release's policy. */
+function warnIfDenied(error: unknown, question: string): Finding {
+  if (!(error instanceof AccessDeniedError)) throw error;
+
+  const { permission } = error;
+  return { ...warn(`not checked whether ${question}`, `Allow ${permission} in a RAM policy.`), permission };
 }
 
 /** Suggests general-purpose types of the same size and CPU architecture. */
@@ -188,7 +192,25 @@ async function checkDataDiskStock(context: ServersContext, server: Server): Prom
   return [await reportCreateProblem(context, server, problem)];
 }
 
-async function checkEncryption(context: ServersContext, server: Server): Promise<Finding> {
+async function checkEncryption(context: ServersContext, server: Server): Promise<Finding[]> {
+  return attemptEach([checkSystemDiskEncryption, checkKeyRole], (check) => check(context, server));
+}
+
+/** ECS does not promise that a dry run finds this. */
+async function checkKeyRole(context: ServersContext, server: Server): Promise<Finding[]> {
+  if (context.shared.dataDisk.kmsKeyId === undefined || (await findInstance(context, server))) return [];
+
+  try {
+    if (await hasRole(context.api, diskEncryptionRole)) return [ok(`${diskEncryptionRole} exists`)];
+
+    const message = `ECS cannot use consul:servers.dataDisk.kmsKeyId, because ${diskEncryptionRole} does not exist`;
+    return [fail(message, `${diskEncryptionRoleFix}.`)];
+  } catch (error) {
+    return [warnIfDenied(error, `${diskEncryptionRole} exists`)];
+  }
+}
+
+async function checkSystemDiskEncryption(context: ServersContext, server: Server): Promise<Finding> {
   const { name, zone, path, systemDiskEncrypted } = server;
   requireSettings(context, `${path}.systemDiskEncrypted`);
 

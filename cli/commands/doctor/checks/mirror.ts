@@ -44,7 +44,7 @@ async function checkMirror(context: ServersContext): Promise<Finding[]> {
 }
 
 /** What lib/instance/install.sh downloads. */
-function listFiles(context: ServersContext, server: Server): string[] {
+export function listFiles(context: ServersContext, server: Server): string[] {
   requireSettings(context, server.sources.instanceType);
   const { version, downloadSha256 } = context.settings;
 

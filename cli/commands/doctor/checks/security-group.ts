@@ -2,7 +2,7 @@ import { findSecurityGroup, SecurityGroup } from "../../../../lib/alicloud/ecs-q
 import { admitsAsMember, evaluateIngress, Source, Traffic } from "../../../../lib/alicloud/security-group-rules";
 import { ports } from "../../../../lib/consul/config/node-config";
 import { getNodeSecurityGroupId } from "../../../../settings/ownership";
-import { fail, Finding, ok, unknown, warn } from "../../../report/finding";
+import { fail, Finding, hasFailure, ok, unknown, warn } from "../../../report/finding";
 import { CloudCheck, Context, requireSettings } from "../context";
 import { attempt, attemptEach } from "../findings";
 import { getCluster, hasAckAgents } from "./cluster";
@@ -49,11 +49,6 @@ async function checkNodePools(context: Context, managed: SecurityGroup | undefin
   const pools = await listPools(context);
 
   const usedIds = [...new Set(pools.flatMap(({ groupIds }) => groupIds))];
-  if (managed && !usedIds.includes(managed.id)) {
-    const fix = `Set nodeSecurityGroupId to ${usedIds.join(" or ")}.`;
-    return [fail(`no node pool of ${cluster.name} uses the security group ${managed.id}`, fix)];
-  }
-
   if (managed && managed.vpcId !== cluster.vpcId) {
     const fix = `Set nodeSecurityGroupId to a security group of the node pools in ${cluster.vpcId}.`;
     return [fail(`${managed.id} is in ${managed.vpcId}, and the cluster is in ${cluster.vpcId}`, fix)];
@@ -66,6 +61,14 @@ async function checkNodePools(context: Context, managed: SecurityGroup | undefin
     const betweenNodes = await attempt(() => checkNodeGossip(context, pool.label, groups, pools));
     return [...betweenNodes, checkServerGossip(context, pool.label, planned, usedIds)];
   });
+
+  if (managed && !usedIds.includes(managed.id)) {
+    const message = `no node pool of ${cluster.name} uses the security group ${managed.id}`;
+    const fix = `Set nodeSecurityGroupId to ${usedIds.join(" or ")}`;
+    if (hasFailure(findings)) return [fail(message, `${fix}.`)];
+
+    findings.push(warn(message, `${fix}, unless it is for other nodes, such as Karpenter's.`));
+  }
   return [...findings, ...(await attempt(() => checkControllerTraffic(context, pools)))];
 }
 

@@ -1,4 +1,4 @@
-import { isOnAcr } from "../../../../lib/alicloud/acr";
+import { isOnAcr, requiresLogin } from "../../../../lib/alicloud/acr";
 import { formatCommand, formatDocsPath } from "../../../../lib/util/hints";
 import type { PlainSettings } from "../../../../settings";
 import { collectWarnings } from "../../../../settings/warnings";
@@ -47,8 +47,12 @@ function checkRegistryLogin({
   const hasLogin = registryCredentials !== undefined || imagePullSecrets.length > 0;
   if (!cluster || !isOnAcr(imageRegistry) || hasLogin) return [];
 
-  const fix = `Unless the repository is public, set consul:registryCredentials: by default, ACK's credential helper does not serve these pods. See ${formatDocsPath("operations/mainland-china.md")}.`;
-  return [warn(`consul:imageRegistry ${imageRegistry} has no login`, fix)];
+  const message = `consul:imageRegistry ${imageRegistry} has no login`;
+  const login = `consul:registryCredentials: by default, ACK's credential helper does not serve these pods. See ${formatDocsPath("operations/mainland-china.md")}.`;
+
+  // Not a failure, because the nodes may have a login of their own.
+  if (requiresLogin(imageRegistry)) return [warn(`${message}, and allows no anonymous pulls`, `Set ${login}`)];
+  return [warn(message, `Unless the repository is public, set ${login}`)];
 }
 
 /** The settings that still have an example value, or a `<placeholder>` from `adopt`, by path. */

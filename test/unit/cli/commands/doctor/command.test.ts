@@ -6,12 +6,14 @@ import { listVersionWarnings } from "../../../../../lib/consul/versions/advisori
 import { pinnedVersion } from "../../../../../lib/consul/versions/releases";
 import { createAccount } from "../../../../support/alicloud/account";
 import { useFakeAlicloud } from "../../../../support/alicloud/hooks";
+import { usePublicSites } from "../../../../support/fakes/public-sites";
 import { runCommand } from "../../../../support/cli/run-command";
 
 // These use the committed stack files, whose IDs are examples.
 describe("the doctor command", function () {
   this.timeout(120_000);
   const getFake = useFakeAlicloud();
+  usePublicSites(getFake);
 
   beforeEach(() => {
     getFake().account = createAccount("cn-hangzhou", ["h", "i", "j"]);

@@ -22,6 +22,7 @@ import {
   StackSettings,
 } from "../../../../support/alicloud/stack";
 import { FakeBucket } from "../../../../support/fakes/bucket";
+import { privateRegistry, usePublicSites } from "../../../../support/fakes/public-sites";
 import { readProjectFile } from "../../../../support/project/project-files";
 import { useTempDirPerTest } from "../../../../support/runner/temp-dir";
 
@@ -29,6 +30,7 @@ import { useTempDirPerTest } from "../../../../support/runner/temp-dir";
 describe("doctor", function () {
   this.timeout(120_000);
   const getFake = useFakeAlicloud();
+  const sites = usePublicSites(getFake);
   const directory = useTempDirPerTest();
   let account: Account;
   let settings: StackSettings;
@@ -161,14 +163,14 @@ describe("doctor", function () {
       deepEqual(report.monthlyCost, { amount: 280.32, currency: "USD" });
     });
 
-    it("only reads, repeats no request, and sends no user data", async () => {
+    it("only reads, repeats no request, and sends only filler as user data", async () => {
       await doctor({ ...settings, gossip: { existingKey: Buffer.alloc(32, 7).toString("base64") } });
       const { calls } = getFake();
 
       const writes = calls.filter(({ action }) => !/:(Describe|List|Get|Query|Check)/.test(action));
       deepEqual(
-        writes.map(({ action, params }) => [action, params.DryRun, params.UserData]),
-        Array(3).fill(["ecs:RunInstances", "true", undefined]),
+        writes.map(({ action, params }) => [action, params.DryRun, /^#{32768}$/.test(atob(params.UserData ?? ""))]),
+        Array(3).fill(["ecs:RunInstances", "true", true]),
       );
       equal(new Set(calls.map((call) => JSON.stringify(call))).size, calls.length);
     });
@@ -204,6 +206,12 @@ describe("doctor", function () {
         }
         account.otherRoutes.push({ destination: "10.16.0.0/22", nextHop: { type: "VpcPeer", id: "pcc-1" } });
       },
+      "a rule that drops IPv6": () =>
+        account.securityGroups[0]?.ingressRules.push(createRule({ policy: "Drop", sourceCidr: "::/0" })),
+      "an older cluster, whose networks are only in deprecated fields": () => {
+        Object.assign(account.clusters[0] ?? {}, { hasOnlyDeprecatedFields: true, nodePools: [] });
+        settings.agents = { controller: { enabled: true } };
+      },
       "managed CoreDNS and a pinned address": () => {
         account.clusters[0]?.addons.push({ name: "managed-coredns", version: "v1.11.3.2" });
         settings.dns = { clusterIp: "172.21.0.53" };
@@ -213,6 +221,114 @@ describe("doctor", function () {
       it(`reports nothing with ${name}`, async () => {
         apply();
         deepEqual(listAllButOk(await doctor()), []);
+      });
+    }
+  });
+
+  describe("with a KMS key", () => {
+    beforeEach(() => (settings.servers.dataDisk = { kmsKeyId: "key-1" }));
+
+    it("needs the role through which ECS uses it", async () => {
+      match(listProblems(await doctor()).join("\n"), /^fail disk-encryption: .*AliyunECSDiskEncryptDefaultRole.*$/);
+
+      account.ramRoles.push("AliyunECSDiskEncryptDefaultRole");
+      deepEqual(listAllButOk(await doctor()), []);
+    });
+
+    it("only warns if it may not read that role", async () => {
+      account.denied = ["ram:GetRole"];
+      match(listAllButOk(await doctor()).join("\n"), /^warn disk-encryption: not checked .*$/);
+    });
+  });
+
+  describe("for the version", () => {
+    const findings = async () => listAllButOk(await doctor()).join("\n");
+
+    it("looks up each file and image once, and downloads none", async () => {
+      settings.version = "2.1.1";
+      equal(await findings(), "");
+
+      deepEqual(sites.requests.sort(), [
+        "GET auth.docker.io/token",
+        // Without the token, and with it.
+        ...Array<string>(2).fill("HEAD registry-1.docker.io/v2/hashicorp/consul/manifests/2.1.1"),
+        "HEAD releases.hashicorp.com/consul/2.1.1/consul_2.1.1_SHA256SUMS",
+        "HEAD releases.hashicorp.com/consul/2.1.1/consul_2.1.1_linux_amd64.zip",
+      ]);
+    });
+
+    it("fails for each missing download and image", async () => {
+      settings.agents = { cache: { enabled: true, image: "nginx:9.9.9" }, controller: { enabled: true } };
+      sites.statuses = { "amd64.zip": 404, "hashicorp/consul/manifests": 404, "library/nginx/manifests/9.9.9": 404 };
+
+      match(await findings(), /^fail release: \S+zip .*\nfail image-tag: .*consul:.*\nfail image-tag: .*nginx:.*$/);
+    });
+
+    it("is unknown for any other response, and without a connection", async () => {
+      for (const status of [403, 429, 503]) {
+        sites.statuses = { consul: status };
+        match(await findings(), new RegExp(`^unknown release: .*${status}\\nunknown image-tag: .*${status}$`));
+      }
+
+      sites.proxy.status = "502 Bad Gateway";
+      match(await findings(), /^unknown release: .*\nunknown image-tag: .*$/);
+    });
+
+    it("only warns about the download if the servers have that version", async () => {
+      deployServers(account, settings);
+      for (const { tags } of account.instances) Object.assign(tags, { "consul-version": settings.version });
+
+      for (const status of [404, 503]) {
+        sites.statuses = { "amd64.zip": status };
+        match(await findings(), /^warn release: .*$/);
+      }
+    });
+
+    it("uses ACR's public endpoint, and sends the login to no other registry", async () => {
+      const { host, username, password } = privateRegistry;
+      settings.imageRegistry = `${host.replace(".", "-vpc.")}/team`;
+      settings.agents = { cache: { enabled: true } };
+      match(await findings(), /\nunknown image-tag: .*401$/);
+
+      // A stack file would have to encrypt the password.
+      const target = await readTarget("trial", undefined, directory);
+      ok(target.settings);
+      const withLogin = { ...target, settings: { ...target.settings, registryCredentials: { username, password } } };
+      deepEqual(listAllButOk(await runDoctor("trial", withLogin, { skip: kubernetesCheckIds })), []);
+    });
+
+    it("does not look up an image that `mirror` has pinned", async () => {
+      Object.assign(settings, { imageRegistry: "registry.internal/team", imageDigest: `sha256:${"a".repeat(64)}` });
+      ok(!listIds(await doctor()).includes("image-tag"));
+    });
+  });
+
+  describe("on an unusual account", () => {
+    it("only warns if ECS accepts less user data than it documents, and still finishes the dry run", async () => {
+      account.maxUserDataBytes = 16 * 1024;
+      match(listAllButOk(await doctor()).join("\n"), /^warn dry-run: .*InvalidUserData\.SizeExceeded.*$/);
+
+      settings.servers.roleName = "gone";
+      deepEqual(listIds(await doctor(), "fail"), ["dry-run"]);
+    });
+
+    it("only warns about the security group of nodes without a pool, if the pools admit the servers", async () => {
+      account.securityGroups[0]?.ingressRules.push(createRule());
+      account.securityGroups.push({ id: "sg-karpenter", vpcId, allowsMembers: true, ingressRules: [] });
+      settings.servers.nodeSecurityGroupId = "sg-karpenter";
+
+      match(listAllButOk(await doctor()).join("\n"), /^warn node-security-group: no node pool .*$/);
+    });
+
+    for (const [destination, type] of [
+      ["pl-nodes", "VpcPeer"],
+      ["10.16.0.0/22", "NetworkInterface"],
+    ] as const) {
+      it(`cannot tell where the route from ${destination} to a ${type} leads`, async () => {
+        Object.assign(account.clusters[0] ?? {}, { vpcId: "vpc-bp1peer" });
+        account.otherRoutes.push({ destination, nextHop: { type, id: "hop-1" } });
+
+        ok(listIds(await doctor(), "unknown").includes("cluster-vpc"));
       });
     }
   });
@@ -286,6 +402,10 @@ describe("doctor", function () {
     for (const [status, code, fix] of [
       [400, "InvalidParameter.Conflict", /^Look up InvalidParameter\.Conflict/],
       [403, "Forbidden.RiskControl", /^The account needs verification/],
+      [400, "InvalidParameter.KmsNotEnabled", /^Activate Key Management Service/],
+      [400, "InvalidParameter.Encrypted.KmsNotEnable", /^Activate Key Management Service/],
+      [403, "InvalidParameter.KMSKeyId.KMSUnauthorized", /AliyunECSDiskEncryptDefaultRole/],
+      [403, "InvalidParameter.KMSKeyId.CMKNotEnabled", /consul:servers\.dataDisk\.kmsKeyId/],
       [403, "InvalidUser.PassRoleForbidden", /^Allow ram:PassRole on acs:ram:\*:\*:role\/servers /],
     ] as const) {
       it(`fails a dry run that returns ${code}, without a retry`, async () => {
@@ -319,7 +439,7 @@ describe("doctor", function () {
       const report = await doctor();
 
       deepEqual(listIds(report, "fail"), ["settings", "cluster"]);
-      deepEqual(listIds(report, "ok"), ["placeholders", "identity", "coredns"]);
+      deepEqual(listIds(report, "ok"), ["placeholders", "identity", "coredns", "image-tag"]);
     });
   });
 
@@ -456,7 +576,7 @@ describe("doctor", function () {
       const report = await doctor();
 
       deepEqual(listIds(report, "fail"), ["identity"]);
-      deepEqual(listIds(report, "ok"), ["settings", "placeholders"]);
+      deepEqual(listIds(report, "ok"), ["settings", "placeholders", "image-tag"]);
       equal(getFake().calls.length, 1);
     });
   });
@@ -684,7 +804,7 @@ describe("doctor", function () {
 
   describe("on other kinds of stack", () => {
     const always = ["settings", "placeholders"];
-    const ackAgents = [...always, "identity", "cluster", "coredns", "node-security-group"];
+    const ackAgents = [...always, "identity", "cluster", "coredns", "node-security-group", "image-tag"];
 
     async function expectChecks(stackSettings: Record<string, unknown>, ids: readonly string[]): Promise<void> {
       const report = await doctor({ environment: "staging", version: recommendedVersion, ...stackSettings });
@@ -711,7 +831,8 @@ describe("doctor", function () {
     });
 
     it("does not call Alibaba Cloud for a stack that does not use it", async () => {
-      await expectChecks({ servers: { platform: "kubernetes" }, cluster: { context: "dev" }, agents: {} }, always);
+      const inPods = { servers: { platform: "kubernetes" }, cluster: { context: "dev" }, agents: {} };
+      await expectChecks(inPods, [...always, "image-tag"]);
       deepEqual(getFake().calls, []);
     });
   });

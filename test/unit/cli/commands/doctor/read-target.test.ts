@@ -13,6 +13,7 @@ import { outputsVersion } from "../../../../../stacks/outputs";
 import { useFakeTransports } from "../../../../../stacks/component/transports";
 import { vpcId } from "../../../../support/alicloud/account";
 import { useFakeAlicloud } from "../../../../support/alicloud/hooks";
+import { usePublicSites } from "../../../../support/fakes/public-sites";
 import {
   createHealthyAccount,
   createStackSettings,
@@ -25,6 +26,7 @@ import { createTempDir } from "../../../../support/runner/temp-dir";
 describe("the settings that doctor checks", function () {
   this.timeout(180_000);
   const getFake = useFakeAlicloud();
+  usePublicSites(getFake);
   const region = "eu-central-1";
   const encrypted = { secure: "v1:abc:def" };
   const originalPath = process.env.PATH;
@@ -93,7 +95,7 @@ describe("the settings that doctor checks", function () {
       const { config } = JSON.parse(renderStackFile(region, settings)) as { config: object };
       write("Pulumi.trial.yaml", JSON.stringify({ config: { ...config, "alicloud:secretKey": encrypted } }));
 
-      const report = await checkStackFile([]);
+      const report = await checkStackFile(["image-tag"]);
       deepEqual([report.summary.ok, report.summary.fail, getFake().calls], [1, 0, []]);
     });
 

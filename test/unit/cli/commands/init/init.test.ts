@@ -16,6 +16,8 @@ import { recommendedVersion } from "../../../../../lib/consul/versions/releases"
 import { elementAt } from "../../../../support/harness/health";
 import { Account, ackClusterId, createAccount, createImage, imageId } from "../../../../support/alicloud/account";
 import { useFakeAlicloud } from "../../../../support/alicloud/hooks";
+import { usePublicSites } from "../../../../support/fakes/public-sites";
+import { buildAckNode } from "../../../../support/fixtures/nodes";
 import { readProjectFile } from "../../../../support/project/project-files";
 import { runCommand } from "../../../../support/cli/run-command";
 import { useTempDirPerTest } from "../../../../support/runner/temp-dir";
@@ -25,17 +27,38 @@ import { useTempDirPerTest } from "../../../../support/runner/temp-dir";
 describe("init", function () {
   this.timeout(120_000);
   const getFake = useFakeAlicloud();
+  usePublicSites(getFake);
   let account: Account;
   const directory = useTempDirPerTest();
 
-  const useRegion = (...args: Parameters<typeof createAccount>) =>
-    (account = getFake().account = createAccount(...args));
+  /** What the cluster's API server lets the user read, by the path after /api/v1/. */
+  let objects: Partial<Record<string, object>>;
+  const apiServer = createServer(({ url = "" }, response) => {
+    const object = objects[url.replace(/^\/api\/v1\/|\?.*/g, "")];
+    response.writeHead(object ? 200 : 403).end(JSON.stringify(object));
+  });
+
+  function useRegion(...args: Parameters<typeof createAccount>): void {
+    account = getFake().account = createAccount(...args);
+
+    const server = `http://127.0.0.1:${(apiServer.address() as AddressInfo).port}`;
+    getCluster().kubeconfig = JSON.stringify({
+      "current-context": "ack",
+      contexts: [{ name: "ack", context: { cluster: "ack" } }],
+      clusters: [{ name: "ack", cluster: { server, "insecure-skip-tls-verify": true } }],
+    });
+  }
+
+  const useNodes = (...items: object[]) => (objects = { nodes: { metadata: {}, items } });
   const getCluster = () => elementAt(account.clusters);
   const getVswitch = (i: number) => elementAt(account.vswitches, i);
   const getStock = (zone: string) => account.stock[zone] ?? fail(`no stock in ${zone}`);
   const listZones = ({ servers }: InitReport) => servers.map(({ zone }) => zone.at(-1)).join("");
 
+  before(() => once(apiServer.listen(0, "127.0.0.1"), "listening"));
+  after(() => void apiServer.close());
   beforeEach(() => {
+    useNodes();
     useRegion("ap-southeast-5");
     cpSync(join(programDir, "Pulumi.yaml"), join(directory, "Pulumi.yaml"));
   });
@@ -257,13 +280,7 @@ describe("init", function () {
     describe("if ACK does not report Terway's vSwitches", () => {
       // The format is that of ACK's "Customize Terway configuration parameters".
       const eniConf = { version: "1", vswitches: { "ap-southeast-5a": ["vsw-pods"] }, ip_stack: "ipv4" };
-      const apiServer = createServer(({ url }, response) => {
-        const status = url === "/api/v1/namespaces/kube-system/configmaps/eni-config" ? 200 : 404;
-        response.writeHead(status).end(JSON.stringify({ data: { eni_conf: JSON.stringify(eniConf) } }));
-      });
 
-      before(() => once(apiServer.listen(0, "127.0.0.1"), "listening"));
-      after(() => void apiServer.close());
       beforeEach(() => {
         addVswitch(0, "vsw-pods", "10.16.64.0/19");
         addVswitch(1, "vsw-quiet", "10.16.250.0/28");
@@ -271,12 +288,7 @@ describe("init", function () {
       });
 
       it("reads them from the cluster", async () => {
-        const server = `http://127.0.0.1:${(apiServer.address() as AddressInfo).port}`;
-        getCluster().kubeconfig = JSON.stringify({
-          "current-context": "ack",
-          contexts: [{ name: "ack", context: { cluster: "ack" } }],
-          clusters: [{ name: "ack", cluster: { server, "insecure-skip-tls-verify": true } }],
-        });
+        objects["namespaces/kube-system/configmaps/eni-config"] = { data: { eni_conf: JSON.stringify(eniConf) } };
         const { servers, podCidrs, warnings } = await init();
 
         deepEqual(
@@ -295,6 +307,25 @@ describe("init", function () {
         );
         match(warnings.join(), /^cannot find the vSwitches of Terway's pods/);
       });
+    });
+
+    it("covers nodes outside the pools' vSwitches, except those that run no agent", async () => {
+      addVswitch(0, "vsw-karpenter", "10.16.8.0/24");
+      addVswitch(0, "vsw-eci", "10.16.9.0/24");
+      const virtualNode = buildAckNode("10.16.9.5", { type: "virtual-kubelet" });
+      useNodes(buildAckNode("10.16.0.5"), buildAckNode("10.16.8.5"), virtualNode);
+      const { nodeCidrs, warnings } = await init();
+
+      deepEqual(nodeCidrs, ["10.16.0.0/24", "10.16.1.0/24", "10.16.2.0/24", "10.16.8.0/24"]);
+      match(warnings.join("\n"), /^there are nodes in vsw-karpenter, which no node pool lists.*$/);
+    });
+
+    it("warns about nodes outside the VPC, and if it cannot list the nodes", async () => {
+      useNodes(buildAckNode("192.168.1.5"));
+      match((await init()).warnings.join("\n"), /^there are nodes outside .* 192\.168\.1\.5.*$/);
+
+      objects = {};
+      match((await init()).warnings.join("\n"), /^cannot list the cluster's nodes .*$/);
     });
 
     it("covers every node pool, and names those in another security group", async () => {
