@@ -172,7 +172,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
   });
 
   itInFullRun("names each image that the nodes cannot pull from Docker Hub", async () => {
-    const { status, stdout } = await stacks.cli(`doctor ${stack} --pull-images`);
+    const { status, stdout } = await stacks.cli(`doctor ${stack} --pull-images --skip release`);
 
     assert.equal(status, 1);
     for (const name of ["consul", "nginx", "node"]) {
