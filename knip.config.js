@@ -24,7 +24,7 @@ module.exports = {
     "test/support/alert-model/real-cluster.ts",
     "test/support/e2e/pods/*.js",
     "test/support/e2e/trust-release-signer.js",
-    "test/support/program/{dynamic-resource,failing-chain,failing-update,misspelled-app}.ts",
+    "test/support/program/{dynamic-resource,failing-chain,failing-update,misspelled-app,user-unit-test}.ts",
   ],
   project: [
     "{cli,components,hack,lib,plugin,policy,settings,stacks,test}/**/*.{ts,js}",

@@ -8,9 +8,13 @@ import type { Send } from "../lib/consul/api/client";
 import { readInheritedLocks } from "../lib/consul/lock/operation-lock";
 import { UpdateLock } from "../lib/update/lock";
 import type { UpdateLog } from "../lib/update/log";
-import { failOnInterrupt, keepErrorsOnScreen } from "./pulumi/error-reporting";
-import { cleanUpOnFailure, createRunError, failUpdate, finishOnFailure, getFailure } from "./pulumi/failure";
-import { getOperation, usesPlan } from "./pulumi/operation";
+import { withPollSignal } from "../lib/util/poll";
+import { keepErrorsOnScreen } from "./pulumi/error-reporting";
+import { createRunError, failUpdate } from "./pulumi/failure";
+import { usesPlan } from "./pulumi/operation";
+import { applyEvenIfUnknown } from "./pulumi/resolve-output";
+import { getOperation, getRun, Run } from "./pulumi/run";
+import { createMockHook } from "./pulumi/sdk";
 
 export interface Hook<Args = pulumi.ResourceHookArgs> {
   /** Runs first, in previews too. It must change nothing. */
@@ -23,6 +27,7 @@ export interface Hook<Args = pulumi.ResourceHookArgs> {
 
 /** @param name Pulumi's state refers to hooks by name, so it must never change */
 export function createHook(name: string, { check, preview, apply, lock }: Hook): pulumi.ResourceHook {
+  const run = getRun();
   const action = pulumi.runtime.isDryRun() ? preview : apply;
 
   const callback = (args: pulumi.ResourceHookArgs): Promise<void> => {
@@ -30,8 +35,10 @@ export function createHook(name: string, { check, preview, apply, lock }: Hook):
       await check?.(args);
       await action?.(args);
     };
-    return runTask(() => failOnInterrupt(() => lock?.releaseOnFailure(work) ?? work()), { isReported: true });
+    return runTask(run, () => lock?.releaseOnFailure(work) ?? work(), { isReported: true });
   };
+  if (run.isMocked) return createMockHook(name, run.isUnitTest ? () => undefined : callback);
+
   // A plugin runs several programs in one process, so the callback is bound to the async context of this one.
   return new pulumi.ResourceHook(name, AsyncResource.bind(callback), { onDryRun: true });
 }
@@ -47,9 +54,9 @@ export function skipInRefresh(name: string, opts: pulumi.ComponentResourceOption
   return { ...opts, dependsOn: new pulumi.Stash(`${name}-awaits-update`, { input: "" }) };
 }
 
-/** False in a preview, and in a refresh or a destroy that runs the program. */
+/** False in a preview, in a user's unit test, and in a refresh or a destroy that runs the program. */
 export function isUpdating(): boolean {
-  return !pulumi.runtime.isDryRun() && getOperation() === "update";
+  return !pulumi.runtime.isDryRun() && !getRun().isUnitTest && getOperation() === "update";
 }
 
 /**
@@ -57,16 +64,16 @@ export function isUpdating(): boolean {
  * nothing in the state that the next update could mistake for success.
  */
 export function runAfter<T>(inputs: pulumi.Output<T>, work: (inputs: T) => Promise<unknown>): pulumi.Output<void> {
+  const run = getRun();
   const isUpdate = isUpdating();
 
   return inputs.apply(async (resolved) => {
     if (!isUpdate) return;
 
     // With `--continue-on-error`, the inputs resolve even if their resource's hook has failed.
-    const failure = getFailure();
-    if (failure) throw failure;
+    if (run.failure) throw run.failure;
 
-    await runTask(() => work(resolved), { isReported: false });
+    await runTask(run, () => work(resolved), { isReported: false });
   });
 }
 
@@ -78,19 +85,24 @@ export function applyInPreviewToo<T>(
   inputs: pulumi.Output<unknown>,
   callback: () => pulumi.Input<T>,
 ): pulumi.Output<T> {
-  const output = inputs as unknown as { apply(func: typeof callback, runWithUnknowns: boolean): pulumi.Output<T> };
-  return output.apply(callback, pulumi.runtime.isDryRun());
+  return pulumi.runtime.isDryRun() ? applyEvenIfUnknown(inputs, callback) : inputs.apply(callback);
 }
 
 /** For a value that the update may find to be different, such as a number of days. That would violate its plan. */
 export function unknownInPlan<T>(value: pulumi.Output<T>): pulumi.Output<T> {
-  const isPlanned = pulumi.runtime.isDryRun() && usesPlan();
+  const isPlanned = pulumi.runtime.isDryRun() && usesPlan(getRun().cli);
   return isPlanned ? (pulumi.output(pulumi.unknown) as pulumi.Output<unknown> as pulumi.Output<T>) : value;
 }
 
 /** For a query or a check that only an update needs. Any other operation gets undefined, and waits for nothing. */
 export function onlyInUpdate<T>(read: () => T): T | undefined {
-  return isUpdating() ? read() : undefined;
+  return isUpdating() ? stopWithRun(read) : undefined;
+}
+
+/** Ends the waits and the retries of `work` when the run ends. */
+export function stopWithRun<T>(work: () => T): T {
+  const { isMocked, signal } = getRun();
+  return isMocked ? work() : withPollSignal(signal, work);
 }
 
 /** Call this before rejecting an update that has not changed any of the cluster's resources. */
@@ -110,25 +122,33 @@ export function createLog(resource?: pulumi.Resource): UpdateLog {
 /** @param cluster names the cluster in messages */
 export function createUpdateLock(send: Send, cluster = pulumi.getStack()): UpdateLock {
   const activity = `pulumi up -s ${pulumi.getStack()}`;
-  return new UpdateLock({ send, cluster, activity, inherited: readInheritedLocks(), log: createLog() });
+  // The release must still be sent after the run has ended, even if a step asks for it.
+  const sendOutsideSteps = AsyncResource.bind(send);
+  return new UpdateLock({
+    send: sendOutsideSteps,
+    cluster,
+    activity,
+    inherited: readInheritedLocks(),
+    log: createLog(),
+  });
 }
 
-/** Releases the lock when the update has finished, failed or been interrupted. */
+/** Releases the lock when the update has finished, or however else it ends. */
 export async function releaseLockAfter(lock: UpdateLock, finished: pulumi.Output<unknown>): Promise<void> {
   // After a failure, `finished` may never settle.
   let ended: Promise<void> | undefined;
   const end = (): Promise<void> => (ended ??= lock.end());
-  cleanUpOnFailure(end);
+  getRun().onEnd(end);
 
   // isSecret is the public way to get a promise that settles with an output.
-  await failOnInterrupt(() => pulumi.isSecret(finished)).catch(() => undefined);
+  await pulumi.isSecret(finished).catch(() => undefined);
   await end();
 }
 
 /** If `work` throws, fails the update with the error's message and no stack trace. */
-async function runTask(work: () => Promise<unknown>, options: { isReported: boolean }): Promise<void> {
+async function runTask(run: Run, work: () => Promise<unknown>, options: { isReported: boolean }): Promise<void> {
   try {
-    await finishOnFailure(work());
+    await run.track(() => stopWithRun(work));
   } catch (cause) {
     const error = createRunError((cause as Error).message);
     failUpdate(error, options);

@@ -3,8 +3,8 @@
 import * as pulumi from "@pulumi/pulumi";
 import { shellQuote } from "../lib/consul/commands";
 import { ClusterState, getName, hasKind, StoredResource } from "../lib/update/guards/state";
-import { hasCliFlag, isCliSwitchOn } from "./pulumi/operation";
-import { Scope } from "./scope";
+import { readFlag } from "./pulumi/operation";
+import { getRun } from "./pulumi/run";
 import type { Preflight } from "./update-guard";
 
 /** Leaves out the parent and the API version, which an alias can change. */
@@ -14,14 +14,13 @@ const identify = (type: string, name: string): string => `${type.split(":").at(-
 const mayBeDeclaredLate = (resource: StoredResource): boolean =>
   hasKind(resource, "ConfigMap") || hasKind(resource, "Secret");
 
-/** Rejects an update that lacks a protected resource. Create every resource of the cluster in the returned scope. */
-export function createProtectionGuard(scope: Scope): { scope: Scope; preflight: Preflight } {
-  const declared = new Set<string>();
-  const record: pulumi.ResourceTransformation = ({ type, name }) => void declared.add(identify(type, name));
-
+/** Rejects an update that lacks a protected resource. */
+export function createProtectionPreflight(): Preflight {
   function check({ resources }: ClusterState): void {
-    if (isCliSwitchOn("--ignore-protect") || hasCliFlag("--target", "-t")) return;
+    const run = getRun();
+    if (readFlag(run.cli, "--ignore-protect") || readFlag(run.cli, "--target", "t")) return;
 
+    const declared = new Set(run.resources.map(({ type, name }) => identify(type, name)));
     const removed = resources
       .filter((old) => old.protect && !mayBeDeclaredLate(old))
       .filter((old) => !declared.has(identify(old.type, getName(old))));
@@ -37,7 +36,5 @@ export function createProtectionGuard(scope: Scope): { scope: Scope; preflight: 
   }
 
   // A preview gets the engine's own error.
-  const preflight: Preflight = { triggers: {}, check };
-  const transformations = [...(scope.opts.transformations ?? []), record];
-  return { scope: { ...scope, opts: { ...scope.opts, transformations } }, preflight };
+  return { triggers: {}, check };
 }

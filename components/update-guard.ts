@@ -10,10 +10,9 @@ import { formatDocsPath } from "../lib/util/hints";
 import { Settings } from "../settings";
 import { listConflicts, listRecordEntries, mergeRecordWithState } from "../settings/deployment-record";
 import { readClusterState } from "./cluster-state";
-import { createHook, isUpdating, reportRejection } from "./lifecycle";
+import { createHook, isUpdating, reportRejection, stopWithRun } from "./lifecycle";
 import { createRunError } from "./pulumi/failure";
-import { isMocked } from "./pulumi/mocks";
-import { getOperation } from "./pulumi/operation";
+import { getOperation, getRun } from "./pulumi/run";
 import { watchRegistration } from "./pulumi/rejections";
 import { resolveIfKnown } from "./pulumi/resolve-output";
 import { Scope } from "./scope";
@@ -56,14 +55,18 @@ export function createUpdateGuard(settings: Settings, scope: Scope): UpdateGuard
   const { servers } = settings;
   const preflights: Preflight[] = [];
   const addPreflights = (added: readonly Preflight[]): void => void preflights.push(...added);
+  const { isMocked, resources } = getRun();
+  const record: pulumi.ResourceTransformation = ({ type, name, props }) =>
+    void resources.push({ cluster: scope.name, type, name, props });
   // `npm start` has no Pulumi state.
-  if (servers?.platform === "local" && isMocked()) return { scope, addPreflights };
+  if (servers?.platform === "local" && isMocked) return { scope: transformScope(scope, record), addPreflights };
 
   const vpc = pulumi.output(servers?.platform === "ecs" ? servers.vpcId : undefined);
   const guard = getOperation() === "update" ? guardUpdate : guardOtherOperation;
   const approved = guard({ name: scope.name, settings, vpc, preflights }, scope);
 
-  return { scope: isMocked() ? scope : delayScope(scope, approved), addPreflights };
+  const delays = isMocked ? [] : [delayUntil(approved), watchRegistration];
+  return { scope: transformScope(scope, record, ...delays), addPreflights };
 }
 
 async function guardUpdate(guarded: Guarded, scope: Scope): Promise<void> {
@@ -77,7 +80,7 @@ async function guardUpdate(guarded: Guarded, scope: Scope): Promise<void> {
   // The hook keeps the record of a rejected update out of the state. But it does not run if the record is the same, or if
   // a flag such as `--target` leaves the Stash out, and `--continue-on-error` ignores it.
   const last = await storeRecord(scope, record, decide);
-  if (!isMocked()) await decide(last);
+  if (!getRun().isMocked) await stopWithRun(() => decide(last));
 }
 
 /**
@@ -162,12 +165,15 @@ function rejectOnError({ name }: Scope, checked: Promise<void>): Promise<void> {
 }
 
 /** A plain `dependsOn` would be stored in the state, where it would tie every resource to the Stash. */
-function delayScope(scope: Scope, approved: Promise<void>): Scope {
-  const delay: pulumi.ResourceTransformation = ({ props, opts }) => {
+function delayUntil(approved: Promise<void>): pulumi.ResourceTransformation {
+  return ({ props, opts }) => {
     const dependsOn = approved.then(() => opts.dependsOn ?? []) as Promise<pulumi.Resource[]>;
     return { props, opts: { ...opts, dependsOn } };
   };
-  return { ...scope, opts: { ...scope.opts, transformations: [delay, watchRegistration] } };
+}
+
+function transformScope(scope: Scope, ...transformations: pulumi.ResourceTransformation[]): Scope {
+  return { ...scope, opts: { ...scope.opts, transformations } };
 }
 
 function describeKept({ cluster, servers, gate }: Settings): Kept {

@@ -8,8 +8,8 @@ import { createInjectionPreflight } from "../components/kubernetes/injection-gua
 import { createNamespaceGuard } from "../components/kubernetes/namespace-guard";
 import { createTokenPreflight } from "../components/kubernetes/token-guard";
 import { releaseLockAfter } from "../components/lifecycle";
-import { createProtectionGuard } from "../components/protection-guard";
-import { getOperation } from "../components/pulumi/operation";
+import { createProtectionPreflight } from "../components/protection-guard";
+import { getOperation } from "../components/pulumi/run";
 import { failUpdateOnRejection } from "../components/pulumi/rejections";
 import { Scope } from "../components/scope";
 import { createUpdateGuard, Preflight } from "../components/update-guard";
@@ -43,8 +43,7 @@ export function createConsulStack(
   // The quorum gate runs in resource hooks. Older CLIs may treat a failed hook as only a warning.
   const cliVersionChecked = pulumi.requirePulumiVersion(">=3.238.0");
 
-  const guard = createUpdateGuard(settings, parentScope);
-  const { scope, preflight: protection } = createProtectionGuard(guard.scope);
+  const { scope, addPreflights } = createUpdateGuard(settings, parentScope);
 
   const contents = loadContents(settings, scope);
   const cluster = settings.cluster && connectToCluster(settings, settings.cluster, scope);
@@ -52,7 +51,7 @@ export function createConsulStack(
 
   const servers = createServers(stack);
   const namespaces = cluster && createNamespaceGuard(cluster);
-  guard.addPreflights(listPreflights(stack, servers, namespaces?.preflight, protection));
+  addPreflights(listPreflights(stack, servers, namespaces?.preflight));
 
   const nodeSecurityGroupId = getNodeSecurityGroupId(settings);
   if (nodeSecurityGroupId !== undefined) allowGossipFromServers(scope, nodeSecurityGroupId, servers.addresses);
@@ -100,7 +99,6 @@ function listPreflights(
   { settings, cluster }: Stack,
   servers: Servers,
   namespaces: Preflight | undefined,
-  protection: Preflight,
 ): Preflight[] {
   const hasServerPods = settings.servers?.platform === "kubernetes";
   const inEveryOperation = hasServerPods && cluster ? [createClusterPreflight(settings, cluster.fingerprint)] : [];
@@ -115,6 +113,6 @@ function listPreflights(
     cluster && createTokenPreflight(cluster),
     servers.preflight,
     // Last, because the others have more specific advice.
-    protection,
+    createProtectionPreflight(),
   ].filter((preflight) => preflight !== undefined);
 }

@@ -6,6 +6,7 @@ import type { AccessTokens } from "../components/kubernetes/access-tokens";
 import { applyInPreviewToo } from "../components/lifecycle";
 import { createRunError } from "../components/pulumi/failure";
 import { resolveOutput } from "../components/pulumi/resolve-output";
+import { getRun } from "../components/pulumi/run";
 import type { Scope } from "../components/scope";
 import type { ConsulClient } from "../lib/consul/api/client";
 import { configuredFolders, DesiredState, loadDesiredState } from "../lib/contents/desired";
@@ -30,7 +31,14 @@ export function loadContents(settings: Settings, scope: Scope): DesiredState | u
   const owner = ownerOf(pulumi.getProject(), stack, scope.name);
   try {
     const otherDirectories = findRelatedContentsFolders(projectDir, stack, settings);
-    const desired = loadDesiredState({ stack, owner, settings, sources, otherDirectories });
+    const desired = loadDesiredState({
+      stack,
+      owner,
+      settings,
+      sources,
+      otherDirectories,
+      skipsGit: getRun().isUnitTest,
+    });
     // For a local cluster, `npm start` prints them.
     if (desired.warnings.length > 0 && settings.servers?.platform !== "local") {
       void pulumi.log.warn(`${scope.name}-contents: check these files:\n${formatList(desired.warnings, 20)}`);

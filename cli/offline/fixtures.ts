@@ -1,6 +1,7 @@
 import { createHash } from "crypto";
 import { isNewer, pinnedVersion } from "../../lib/consul/versions/releases";
 import { formatTokenUuid } from "../../lib/consul/config/secrets";
+import { buildFakeOutputs, fakePem } from "../../stacks/component/mock-outputs";
 import { secretOutputs } from "../../stacks/outputs";
 import { stackConfig } from "../project/stack-file";
 import { validateCloudInputs } from "./cloud-validation";
@@ -27,29 +28,20 @@ export class FixtureProviders implements MockProviders {
     const inputs = args.inputs as Record<string, unknown>;
     if (type.startsWith("alicloud:")) validateCloudInputs(name, unwrapSecrets(inputs) as Record<string, unknown>);
 
+    const computed = buildFakeOutputs(type, name, inputs);
+    const state = { ...inputs, ...computed };
+
     switch (type) {
       case "random:index/randomPassword:RandomPassword": {
-        const length = Number(inputs.length);
-        const result = createHash("sha512").update(name).digest("hex").slice(0, length);
+        const result = String(state.result);
         this.secrets.add(result);
         this.secrets.add(Buffer.from(result, "hex").toString("base64"));
         this.secrets.add(formatTokenUuid(result));
-        return { id: "none", state: { ...inputs, result } };
+        return { id: "none", state };
       }
-      case "random:index/randomUuid7:RandomUuid7":
-        return { id: `${name}-id`, state: { ...inputs, result: "047a33a8-7800-7000-8000-000000000000" } };
-      case "tls:index/privateKey:PrivateKey": {
-        const privateKeyPem = `-----BEGIN FIXTURE KEY-----\n${name}\n-----END FIXTURE KEY-----\n`;
-        this.secrets.add(privateKeyPem);
-        return { id: `${name}-id`, state: { ...inputs, privateKeyPem } };
-      }
-      case "tls:index/certRequest:CertRequest":
-        return { id: `${name}-id`, state: { ...inputs, certRequestPem: fakePem("REQUEST", name) } };
-      case "tls:index/selfSignedCert:SelfSignedCert":
-      case "tls:index/locallySignedCert:LocallySignedCert": {
-        const dates = { validityStartTime: "2026-11-21T00:00:00Z", validityEndTime: "2126-11-19T00:00:00Z" };
-        return { id: `${name}-id`, state: { ...inputs, certPem: fakePem("CERTIFICATE", name), ...dates } };
-      }
+      case "tls:index/privateKey:PrivateKey":
+        this.secrets.add(String(state.privateKeyPem));
+        break;
       case "pulumi:pulumi:StackReference": {
         const secretOutputNames = [...secretOutputs];
         return { id: name, state: { name, outputs: this.stackOutputs, secretOutputNames } };
@@ -58,24 +50,15 @@ export class FixtureProviders implements MockProviders {
         return { id: `${name}-id`, state: inputs };
       case "alicloud:ecs/ecsDisk:EcsDisk":
         return { id: `d-${createHash("sha256").update(name).digest("hex").slice(0, 20)}`, state: inputs };
-      case "alicloud:ram/role:Role":
-        return {
-          id: `${name}-id`,
-          state: { ...inputs, arn: `acs:ram::1234567890123456:role/${String(inputs.roleName)}` },
-        };
       case "kubernetes:core/v1:Service": {
         const spec = { clusterIP: "10.96.0.53", ...(inputs.spec as object) };
         return { id: `${name}-id`, state: { ...inputs, spec } };
       }
-      case "kubernetes:core/v1:Secret": {
-        if (inputs.type !== "kubernetes.io/service-account-token") break;
-        const token = `fixture token of ${name}`;
-        this.secrets.add(token);
-        return { id: `${name}-id`, state: { ...inputs, data: fakeServiceAccountData(token) } };
-      }
+      case "kubernetes:core/v1:Secret":
+        if (computed) this.secrets.add(Buffer.from((state.data as { token: string }).token, "base64").toString());
     }
 
-    if (/^(alicloud|kubernetes|pulumi:providers):/.test(type)) return { id: `${name}-id`, state: inputs };
+    if (computed || /^(alicloud|kubernetes|pulumi:providers):/.test(type)) return { id: `${name}-id`, state };
     throw new UnsupportedFixtureError(`no fixture for resource type ${type} (${name})`);
   }
 
@@ -86,18 +69,6 @@ export class FixtureProviders implements MockProviders {
     }
     throw new UnsupportedFixtureError(`no fixture for the function ${token}`);
   }
-}
-
-/** Returns the data that Kubernetes adds to a service account token Secret. */
-export function fakeServiceAccountData(token: string): Record<string, string> {
-  return {
-    token: Buffer.from(token).toString("base64"),
-    "ca.crt": Buffer.from(fakePem("CERTIFICATE", "cluster")).toString("base64"),
-  };
-}
-
-function fakePem(label: string, name: string): string {
-  return `-----BEGIN ${label}-----\n${name}\n-----END ${label}-----\n`;
 }
 
 /** Fake outputs of the prod stack. */

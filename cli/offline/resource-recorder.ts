@@ -1,4 +1,4 @@
-import * as pulumi from "@pulumi/pulumi";
+import { getMonitor } from "../../components/pulumi/sdk";
 import { stableJson } from "../../lib/consul/node";
 import { digest } from "../../lib/consul/config/secrets";
 import { containsSecret, unwrapSecrets } from "./secret-values";
@@ -69,7 +69,7 @@ const hookTypes = ["BeforeCreate", "AfterCreate", "BeforeUpdate", "AfterUpdate",
  */
 export function recordResources(): RegisteredResource[] {
   const resources: RegisteredResource[] = [];
-  const monitor = (pulumi.runtime as unknown as { getMonitor(): ResourceMonitor }).getMonitor();
+  const monitor = getMonitor() as unknown as ResourceMonitor;
   const registerResource = monitor.registerResource.bind(monitor);
 
   monitor.registerResource = (request, callback) =>

@@ -1,6 +1,8 @@
 import * as pulumi from "@pulumi/pulumi";
 import { MockMonitor } from "@pulumi/pulumi/runtime/mocks";
 import { skipPromiseStackTraces } from "../../components/pulumi/promise-stacks";
+import { resolveIfKnown } from "../../components/pulumi/resolve-output";
+import { getRun } from "../../components/pulumi/run";
 import { Cloud } from "../../lib/alicloud/cloud";
 import { expandConfigTags } from "../../lib/instance/tags";
 import { Transport } from "../../lib/transport/transport";
@@ -35,17 +37,11 @@ export interface ProgramRun {
   readonly outputs: Readonly<Record<string, { readonly value: unknown; readonly secret: boolean }>>;
 }
 
-/** The internal members of `pulumi.Output` that expose its resolved value. */
-interface OutputInternals {
-  promise(): Promise<unknown>;
-  readonly isSecret: Promise<boolean>;
-}
-
 const project = readProject();
 
 skipPromiseStackTraces();
 
-// The mock monitor advertises support for hooks but lacks these two methods, so registering a hook would fail.
+// The mock monitor advertises support for hooks but lacks these two methods, so a user's own hook would fail.
 Object.assign(MockMonitor.prototype, {
   registerResourceHook: acknowledgeRequest,
   registerErrorHook: acknowledgeRequest,
@@ -128,6 +124,7 @@ export async function runProgram(
   };
   await pulumi.runtime.setMocks(mocks, project.name, stack, dryRun, "organization");
   pulumi.runtime.setAllConfig({ ...config });
+  getRun().hasFakeServers = true;
   const resources = recordResources();
 
   /** The same as index.ts, but with fake clients. */
@@ -176,11 +173,11 @@ async function resolveOutputs(
 ): Promise<ProgramRun["outputs"]> {
   const outputs: Record<string, { value: unknown; secret: boolean }> = {};
   for (const [name, exported] of Object.entries(stackExports)) {
-    const output = pulumi.output(exported) as unknown as OutputInternals;
-    const value = await failures.waitUnlessFailed(output.promise());
+    const output = pulumi.output(exported);
+    const value = await failures.waitUnlessFailed(resolveIfKnown(output));
     if (failures.hasFailed) break;
 
-    outputs[name] = { value, secret: await output.isSecret };
+    outputs[name] = { value, secret: await pulumi.isSecret(output) };
   }
   return outputs;
 }

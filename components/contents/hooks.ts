@@ -1,6 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { createHook, Hook } from "../lifecycle";
-import { getOperation } from "../pulumi/operation";
+import { resolveIfKnown } from "../pulumi/resolve-output";
+import { getOperation } from "../pulumi/run";
 
 type Change<Inputs> = Readonly<Record<"old" | "next", Partial<Inputs>>>;
 
@@ -25,8 +26,10 @@ export function beforeChange<Inputs>(
 /** A hook receives each input that contains a secret as an Output. `apply` would never run if part of it is unknown. */
 async function unwrap(inputs: Record<string, unknown> = {}): Promise<Record<string, unknown>> {
   const fields = Object.entries(inputs).map(async ([field, value]) => {
-    const output = value as { promise(withUnknowns: boolean): Promise<unknown> };
-    return [field, pulumi.Output.isInstance(value) ? await output.promise(true) : value] as const;
+    return [
+      field,
+      pulumi.Output.isInstance(value) ? await resolveIfKnown(value, { evenInPart: true }) : value,
+    ] as const;
   });
   return Object.fromEntries(await Promise.all(fields));
 }

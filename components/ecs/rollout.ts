@@ -19,6 +19,7 @@ import type { EcsUpdate } from "../../lib/update/update";
 import { applyInPreviewToo, createHook, createLog, isUpdating, runAfter, onlyInUpdate } from "../lifecycle";
 import { usesPlan } from "../pulumi/operation";
 import { resolveOutput } from "../pulumi/resolve-output";
+import { getRun } from "../pulumi/run";
 import { createTrustReaders, retireCredentialsAfter, RolloutArgs } from "../servers/rollout";
 import { logPlannedEffect, readInstanceDiff, readTags } from "./instance-diff";
 
@@ -93,7 +94,7 @@ export class EcsRollout {
     void onlyInUpdate(() => update.certificates.getStatuses());
 
     // The order is recorded as dependencies, which are part of a plan.
-    const missing = isUpdating() || usesPlan() ? listMissingServers(update) : [];
+    const missing = isUpdating() || usesPlan(getRun().cli) ? listMissingServers(update) : [];
     return pulumi.output(missing).apply((names) => sortServers(update, names));
   }
 

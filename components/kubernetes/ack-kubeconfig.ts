@@ -11,7 +11,7 @@ import { findActiveContext, renderExecCredential, renderExecKubeconfig } from ".
 import { cloudKeys, loadCloudConfig } from "../../settings/cloud";
 import { getCloudSettings } from "../cloud-settings";
 import { createRunError } from "../pulumi/failure";
-import { isMocked } from "../pulumi/mocks";
+import { getRun } from "../pulumi/run";
 import { explicitProviders } from "../pulumi/providers";
 import { Scope } from "../scope";
 
@@ -31,7 +31,7 @@ export function getAckKubeconfig(
   { opts }: Scope,
 ): pulumi.Output<string> {
   // The provider's data source can only request the public endpoint.
-  if (privateEndpoint && !isMocked()) {
+  if (privateEndpoint && !getRun().isMocked) {
     const kubeconfig = pulumi.all([clusterId, getCloudSettings(opts.parent)]).apply(([id, settings]) =>
       getKubeconfig(createCloudApi(loadCloudConfig(settings)), id, { privateEndpoint }).catch((error: unknown) => {
         throw createRunError(`cannot get the kubeconfig of ACK cluster ${id}: ${(error as Error).message}`);
@@ -48,7 +48,7 @@ export function getAckKubeconfig(
 /** Replaces the credentials in ACK's kubeconfig with a plugin that fetches the caller's, if that plugin can work. */
 export async function useCredentialPlugin(kubeconfig: string, endpoint: AckEndpoint, { opts }: Scope): Promise<string> {
   // A user's program can have its own providers and working directory, which the plugin does not know.
-  if (opts.parent !== undefined || isMocked()) return kubeconfig;
+  if (opts.parent !== undefined || getRun().isMocked) return kubeconfig;
 
   // Credentials in the stack's configuration are the same for everyone, and must not become arguments.
   const stackConfig = formatCloudSettings();

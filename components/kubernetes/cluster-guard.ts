@@ -6,7 +6,7 @@ import { getProviderName } from "../../lib/update/resource-names";
 import { withTimeout } from "../../lib/util/poll";
 import { Settings } from "../../settings";
 import { formatUndoHint } from "../../settings/locations";
-import { getOperation } from "../pulumi/operation";
+import { getOperation } from "../pulumi/run";
 import { resolveIfKnown } from "../pulumi/resolve-output";
 import type { Preflight } from "../update-guard";
 import type { ClusterAccess } from "./cluster";

@@ -10,7 +10,6 @@ import { ClusterSettings, Settings } from "../../settings";
 import { resolveOutput } from "../pulumi/resolve-output";
 import { Scope } from "../scope";
 import { getAckKubeconfig } from "./ack-kubeconfig";
-import { DeclaredObject, recordObjects } from "./declared-objects";
 import { createNamespace, relinquishNamespace } from "./namespace";
 import { createProviderConfig } from "./provider-config";
 
@@ -30,8 +29,6 @@ export interface ClusterAccess {
   /** Labels and annotations for every pod. */
   readonly podMetadata: PodMetadataSettings;
   readonly fingerprint: pulumi.Output<ClusterFingerprint>;
-  /** Complete by the time a preflight runs. */
-  readonly declared: readonly DeclaredObject[];
   readonly provider: Provider;
   readonly opts: pulumi.ComponentResourceOptions;
   readonly getKubectlOptions: () => Promise<KubectlOptions>;
@@ -42,8 +39,7 @@ export interface ClusterAccess {
 }
 
 /** Creates the Kubernetes providers, the namespace unless `createNamespace` is false, and the pull secret if any. */
-export function connectToCluster(settings: Settings, cluster: ClusterSettings, parent: Scope): ClusterAccess {
-  const { scope, declared } = recordObjects(parent);
+export function connectToCluster(settings: Settings, cluster: ClusterSettings, scope: Scope): ClusterAccess {
   const { servers } = settings;
   const { context, namespace } = cluster;
 
@@ -65,7 +61,6 @@ export function connectToCluster(settings: Settings, cluster: ClusterSettings, p
     namespace,
     podMetadata: cluster,
     fingerprint: config.fingerprint,
-    declared,
     provider,
     adoptingProvider,
     getSecretUpdater: () => (secretUpdater ??= createProvider("-secrets", { enableSecretMutable: true })),

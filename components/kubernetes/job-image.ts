@@ -3,6 +3,7 @@ import { connectToApi } from "../../lib/kubernetes/api";
 import { runStep } from "../../lib/update/run";
 import { steps } from "../../lib/update/steps";
 import { createHook, createLog } from "../lifecycle";
+import { getRun } from "../pulumi/run";
 import { ClusterAccess } from "./cluster";
 import { Component } from "./objects";
 
@@ -17,6 +18,8 @@ const pollSeconds = 10;
 export function createImagePullHooks({ name, labels }: Component, cluster: ClusterAccess): pulumi.ResourceHookBinding {
   const failingSince = new Map<string, number>();
   let isCreating = false;
+  // Pulumi calls no hook after a Job that has failed.
+  getRun().onEnd(() => (isCreating = false));
 
   async function check(): Promise<void> {
     const options = await cluster.getKubectlOptions();

@@ -9,9 +9,8 @@ import { ClusterState, selectClusterState } from "../../lib/update/guards/state"
 import { Pending, poll } from "../../lib/util/poll";
 import { Settings } from "../../settings";
 import { createLog, isUpdating } from "../lifecycle";
-import { listDeclaredResources } from "../pulumi/declared-resources";
-import { isMocked } from "../pulumi/mocks";
-import { getOperation } from "../pulumi/operation";
+import { listDescendants } from "../pulumi/sdk";
+import { getOperation, getRun } from "../pulumi/run";
 import { resolveIfKnown, waitUntilRegistered } from "../pulumi/resolve-output";
 import { exportStack } from "../pulumi/stack-state";
 import type { Preflight } from "../update-guard";
@@ -60,7 +59,8 @@ export function createNamespaceGuard(cluster: ClusterAccess): NamespaceGuard | u
     return state.resources.length === 0 ? [] : check(state, []);
   }
 
-  const canDefer = !isMocked() && getOperation() === "update" && listAccessConfigMaps(settings, scope).length > 0;
+  const canDefer =
+    !getRun().isMocked && getOperation() === "update" && listAccessConfigMaps(settings, scope).length > 0;
   const deferredConfigMaps = canDefer ? pulumi.output(listDeferred()) : undefined;
 
   const triggers = Object.fromEntries(
@@ -184,7 +184,7 @@ function watchDeclaredNamespaces(ownResource: string): () => { created: Readonly
   const names = new Map<pulumi.Resource, string | undefined>();
 
   return () => {
-    for (const resource of listDeclaredResources().filter((declared) => Namespace.isInstance(declared))) {
+    for (const resource of listDescendants().filter((declared) => Namespace.isInstance(declared))) {
       if (watched.has(resource) || pulumi.resourceName(resource) === ownResource) continue;
 
       watched.add(resource);

@@ -1,13 +1,14 @@
 // Which namespaces an update writes to. The state decides, not the last settings: a release can change an object, and
 // an update can fail before it has written one.
+import * as pulumi from "@pulumi/pulumi";
 import { isDeepStrictEqual } from "util";
 import { ClusterFingerprint } from "../../lib/kubernetes/cluster-identity";
 import { readDeployedTokens } from "../../lib/update/guards/app-tokens";
 import { ClusterState, getName, readNamespace, StoredResource } from "../../lib/update/guards/state";
+import { getRun } from "../pulumi/run";
 import { AccessConfigMap, listAccessConfigMaps } from "./app-environment";
 import type { ClusterAccess } from "./cluster";
 import { isInOtherCluster } from "./cluster-guard";
-import { DeclaredObject, matchesStored } from "./declared-objects";
 
 const configMapType = "kubernetes:core/v1:ConfigMap";
 
@@ -18,16 +19,16 @@ export function writesToNamespace(
   name: string,
   fingerprint: ClusterFingerprint | undefined,
 ): boolean {
-  const { settings, scope, declared } = cluster;
+  const { settings, scope } = cluster;
   const isHere = ({ namespace }: { namespace?: string | undefined }): boolean => namespace === name;
 
   const stored = state.resources.filter((resource) => readNamespace(resource) === name);
   if (stored.length === 0) return true;
   if (fingerprint && stored.some((object) => isInOtherCluster(state, object, fingerprint))) return true;
 
-  const hasNewObject = declared
-    .filter(isHere)
-    .some((object) => !matchesStored(object.inputs, findStored(state, object)?.inputs));
+  const hasNewObject = getRun()
+    .resources.filter((object) => object.cluster === scope.name && isHere((object.props.metadata ?? {}) as object))
+    .some((object) => !matchesStored(object.props, findStored(state, { ...object, namespace: name })?.inputs));
 
   // The data of the Secrets and the ConfigMaps are outputs.
   const hasNewToken = (settings.apps ?? [])
@@ -62,7 +63,17 @@ function findStoredConfigMap(
 
 function findStored(
   state: ClusterState,
-  { type, name, namespace }: Omit<DeclaredObject, "inputs">,
+  { type, name, namespace }: Record<"type" | "name" | "namespace", string>,
 ): StoredResource | undefined {
   return state.resources.find((old) => old.type === type && getName(old) === name && readNamespace(old) === namespace);
+}
+
+/** Ignores outputs, which may wait for the preflight, and fields that only the state has, which may be defaults. */
+function matchesStored(input: unknown, stored: unknown): boolean {
+  if (input === undefined || input instanceof Promise || pulumi.Output.isInstance(input)) return true;
+  if (input === null || typeof input !== "object") return input === stored;
+  if (Array.isArray(input) && input.length !== (Array.isArray(stored) ? stored.length : 0)) return false;
+
+  const fields = (stored ?? {}) as Readonly<Record<string, unknown>>;
+  return Object.entries(input).every(([key, value]) => matchesStored(value, fields[key]));
 }

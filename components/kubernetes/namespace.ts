@@ -4,7 +4,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { connectToApi, hasStatus } from "../../lib/kubernetes/api";
 import { ConnectOptions } from "../../lib/kubernetes/kubeconfig";
 import type { Settings } from "../../settings";
-import { isMocked } from "../pulumi/mocks";
+import { getRun } from "../pulumi/run";
 import { resolveIfKnown, waitUntilRegistered } from "../pulumi/resolve-output";
 import { Scope } from "../scope";
 
@@ -46,7 +46,7 @@ export async function relinquishNamespace(
   connection: pulumi.Output<ConnectOptions>,
   { scope, provider }: NamespaceArgs,
 ): Promise<string> {
-  const options = isMocked() ? undefined : await resolveIfKnown(connection);
+  const options = getRun().isMocked ? undefined : await resolveIfKnown(connection);
   if (options && (await mayOwnNamespace(name, options))) {
     await waitUntilRegistered(Namespace.get(getResourceName(scope), name, { ...scope.opts, provider }));
   }

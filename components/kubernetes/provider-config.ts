@@ -12,7 +12,7 @@ import { ConnectOptions, selectContext } from "../../lib/kubernetes/kubeconfig";
 import { ClusterSettings } from "../../settings";
 import { recordFirstValue } from "../pulumi/first-value";
 import { createHook } from "../lifecycle";
-import { isMocked } from "../pulumi/mocks";
+import { getRun } from "../pulumi/run";
 import { resolveIfKnown } from "../pulumi/resolve-output";
 import { Scope } from "../scope";
 import { useCredentialPlugin } from "./ack-kubeconfig";
@@ -33,7 +33,7 @@ export function createProviderConfig(
   const inputs = pulumi.all([kubeconfig, ackClusterId]);
 
   const fingerprint = inputs.apply(([kubeconfig, ackClusterId]): ClusterFingerprint => {
-    if (isMocked() && kubeconfig === undefined) return { localContext: context, digests: [] };
+    if (getRun().isMocked && kubeconfig === undefined) return { localContext: context, digests: [] };
     return readFingerprint({ kubeconfig, context }, ackClusterId);
   });
   const recorded = recordFirstValue(`${scope.name}-kubernetes-cluster`, pulumi.unsecret(fingerprint), scope.opts);

@@ -3,7 +3,7 @@ import { AsyncResource } from "async_hooks";
 import { formatCommand, formatDocsPath } from "../../lib/util/hints";
 import { suggestRamPrefix } from "../../settings/backups";
 import { keepErrorsOnScreen } from "./error-reporting";
-import { getMonitor } from "./mocks";
+import { getRun } from "./run";
 
 /** Errors from Kubernetes, ECS (RunInstances), RAM and OSS for a name or an IP address that is already in use. */
 const conflictError = /already ?exist|already allocated|AlreadyUsed|Duplicated/i;
@@ -15,12 +15,6 @@ const unavailableError = /InvalidImageId|InvalidResourceType|InvalidInstanceType
 const diskInUseError = /IncorrectDiskStatus(?!\.Initializing)|InvalidDisk\.InUse|DiskId\.StatusNotSupported/;
 
 /**
- * One hook per program run, keyed by the run's resource monitor. The engine accepts each hook name only once, and a
- * plugin runs several programs in one process.
- */
-const hooksByMonitor = new WeakMap<object, pulumi.ErrorHook>();
-
-/**
  * Adds an error hook that prints a fix if a resource cannot be created because it is unavailable or already exists. A
  * killed `pulumi up` orphans the resources that it was creating, and `pulumi refresh` does not import them (tested with
  * 3.260). Engines before 3.244 do not pass every error to hooks.
@@ -29,22 +23,13 @@ const hooksByMonitor = new WeakMap<object, pulumi.ErrorHook>();
  * `deleteBeforeReplace` (tested with 3.248), which makes it impossible to replace an explicitly named Service.
  */
 export const explainCreateFailures: pulumi.ResourceTransformation = ({ type, props, opts }) => {
-  if (!/^(alicloud|kubernetes):/.test(type)) return undefined;
+  const run = getRun();
+  if (run.isMocked || !/^(alicloud|kubernetes):/.test(type)) return undefined;
 
-  const onError = [...(opts.hooks?.onError ?? []), getErrorHook()];
+  run.errorHook ??= new pulumi.ErrorHook("consul-leftovers", AsyncResource.bind(logHint));
+  const onError = [...(opts.hooks?.onError ?? []), run.errorHook];
   return { props, opts: { ...opts, hooks: { ...opts.hooks, onError } } };
 };
-
-function getErrorHook(): pulumi.ErrorHook {
-  const monitor = getMonitor();
-
-  let hook = hooksByMonitor.get(monitor);
-  if (hook === undefined) {
-    hook = new pulumi.ErrorHook("consul-leftovers", AsyncResource.bind(logHint));
-    hooksByMonitor.set(monitor, hook);
-  }
-  return hook;
-}
 
 const logHint: pulumi.ErrorHookFunction = async ({ type, name, newInputs, failedOperation, errors }) => {
   const hint = formatCreateHint(type, name, newInputs ?? {}, errors[0] ?? "");

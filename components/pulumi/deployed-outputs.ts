@@ -2,7 +2,7 @@
 // deployed, such as a Consul version, so those operations keep the outputs of the last update.
 
 import * as pulumi from "@pulumi/pulumi";
-import { getOperation } from "./operation";
+import { getOperation } from "./run";
 
 type Outputs = Record<string, pulumi.Output<unknown>>;
 

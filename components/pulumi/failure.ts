@@ -4,11 +4,15 @@
 // See docs/contributing/assumptions/pulumi.md, "Failing an update". The outputs package includes this file.
 
 import * as pulumi from "@pulumi/pulumi";
-import { abortEngine } from "./abort";
-import { getMonitor, hasEngine } from "./mocks";
+import { AsyncResource } from "async_hooks";
+import { findRun, getRun } from "./run";
+import { abortEngine } from "./sdk";
 
 /** The exit code that tells Pulumi's language host to add no error message of its own. */
 export const errorReportedExitCode = 32;
+
+/** The SDK sends messages in order, and never sends one about a resource that it could not register. */
+const logTimeoutMs = 5_000;
 
 /** An error that Pulumi prints as one line (docs/contributing/assumptions/pulumi.md, "Loading the program"). */
 export function createRunError(message: string): Error {
@@ -19,43 +23,32 @@ export function createRunError(message: string): Error {
   return Object.defineProperty(error, "message", { get: () => message, set: () => undefined });
 }
 
-interface Run {
-  failure?: Error;
-  readonly tasks: Promise<unknown>[];
-  readonly cleanups: (() => Promise<void>)[];
-}
-
-/** By resource monitor, because the Automation API and the plugin run several programs in one process. */
-const runs = new WeakMap<object, Run>();
-
-/** Undefined under mocks, where an error deletes nothing. */
-function getRun(): Run | undefined {
-  if (!hasEngine()) return undefined;
-
-  const run = runs.get(getMonitor()) ?? { tasks: [], cleanups: [] };
-  runs.set(getMonitor(), run);
-  return run;
-}
-
 /**
  * Makes the operation end with an error, before the engine deletes anything. Only the first call has an effect.
  * @param isReported whether Pulumi prints the error anyway, as it does for a hook
  */
 export function failUpdate(error: unknown, { isReported = false } = {}): void {
   const run = getRun();
-  if (run === undefined || run.failure !== undefined) return;
+  // Under mocks, an error deletes nothing.
+  if (run.isMocked || run.failure !== undefined) return;
 
   // The SDK adds a prefix to an error's message for each resource that it reaches, so this keeps the original apart.
   const cause = error instanceof Error ? error : createRunError(String(error));
-  const message = isReported ? undefined : cause.message;
-  run.failure = isReported ? createRunError("stopping after an error") : cause;
+  const message = pulumi.RunError.isInstance(error) ? cause.message : cause.stack;
+  const consequence = createRunError("stopping after an error");
+  run.failure = isReported ? consequence : cause;
 
   // Until this is called, the SDK cannot report an inline program as finished.
   const release = pulumi.runtime.rpcKeepAlive();
-  const stopped = stopRun(run);
+  const ended = run.waitForTasks().then(() => run.end(consequence));
 
-  if (ownsProcess()) exitWithError(isReported ? undefined : cause);
-  else void stopped.then(() => abortEngine(message)).then(release);
+  // Aborting the engine would be safe here too, but noisy.
+  if (run.ownsProcess) return exitWithError(isReported ? undefined : cause);
+
+  confineRejections();
+  const timeout = new Promise((resolve) => setTimeout(resolve, logTimeoutMs).unref());
+  const logged = isReported ? undefined : Promise.race([pulumi.log.error(message ?? cause.message), timeout]);
+  void Promise.all([ended, logged]).then(abortEngine).then(release);
 }
 
 /** Fails the update if `create` throws, even if the user's program catches the error. */
@@ -68,54 +61,37 @@ export function failUpdateOnThrow<T>(create: () => T): T {
   }
 }
 
-const watchedErrors = new Set<Error>();
+const unhandledCallbacks = new WeakMap<Error, () => void>();
 
 /** For an error that is about to reject an output, which the user's program may pass to `pulumi.recover`. */
 export function failUpdateIfUnhandled(error: Error): void {
-  // The launcher needs no help with an unhandled rejection. Many outputs share an error.
-  if (!hasEngine() || ownsProcess() || watchedErrors.has(error)) return;
-  watchedErrors.add(error);
+  // The launcher needs no help with an unhandled rejection.
+  if (getRun().isMocked || getRun().ownsProcess) return;
 
+  confineRejections();
+  const fail = AsyncResource.bind(() => failUpdate(error));
+  unhandledCallbacks.set(error, fail);
   // Node reports unhandled rejections before it runs the next immediate.
-  const release = pulumi.runtime.rpcKeepAlive();
-  const unhandled = new Set<unknown>();
-  const record = (reason: unknown): void => void unhandled.add(reason);
-  process.on("unhandledRejection", record);
-
-  setImmediate(() => {
-    watchedErrors.delete(error);
-    process.off("unhandledRejection", record);
-    if (unhandled.has(error)) failUpdate(error);
-    release();
-  });
+  setImmediate(pulumi.runtime.rpcKeepAlive());
 }
 
-/** If this operation has failed, the error for the work that must no longer start. */
-export function getFailure(): Error | undefined {
-  return getRun()?.failure;
-}
+let areRejectionsConfined = false;
 
-/** Lets a task that changes the cluster finish, if something else fails meanwhile. */
-export function finishOnFailure<T>(task: Promise<T>): Promise<T> {
-  getRun()?.tasks.push(task);
-  return task;
-}
+/**
+ * One error rejects promises inside the SDK that nobody can handle, and each inline program fails on every unhandled
+ * rejection in the process. This withholds those of a run that `failUpdate` has failed. A listener could not.
+ */
+function confineRejections(): void {
+  if (areRejectionsConfined) return;
+  areRejectionsConfined = true;
 
-/** After a failure, calls `cleanup` when the running tasks have finished, and before the program is ended. */
-export function cleanUpOnFailure(cleanup: () => Promise<void>): void {
-  getRun()?.cleanups.push(cleanup);
-}
+  const emit = process.emit.bind(process) as (event: string, ...args: unknown[]) => boolean;
+  process.emit = ((event: string, ...args: unknown[]): boolean => {
+    if (event !== "unhandledRejection") return emit(event, ...args);
 
-async function stopRun({ tasks, cleanups }: Run): Promise<void> {
-  while (tasks.length > 0) await Promise.allSettled(tasks.splice(0));
-  await Promise.allSettled(cleanups.map((cleanup) => cleanup()));
-}
-
-/** Whether Pulumi's launcher has started this process for this run. Aborting the engine is safe there too, but noisy. */
-function ownsProcess(): boolean {
-  const monitor = getMonitor() as { getChannel(): { getTarget(): string } };
-  const address = process.env.PULUMI_NODEJS_MONITOR;
-  return address ? monitor.getChannel().getTarget().endsWith(address) : false;
+    unhandledCallbacks.get(args[0] as Error)?.();
+    return findRun()?.failure !== undefined || emit(event, ...args);
+  }) as typeof process.emit;
 }
 
 function exitWithError(unreported: Error | undefined): void {

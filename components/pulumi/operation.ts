@@ -1,10 +1,8 @@
 // With `--run-program`, `refresh` and `destroy` run the program exactly as `up` does, and the engine does not tell it
 // which one it is (docs/contributing/assumptions/pulumi.md#other-operations). So this reads the CLI's command line.
 
-import * as pulumi from "@pulumi/pulumi";
 import { basename } from "path";
-import { hasExactArgs, listProcesses, ProcessEntry } from "../../lib/util/process-list";
-import { getMonitor, hasEngine } from "./mocks";
+import { hasExactArgs, listProcesses, ProcessEntry, readProcessContext } from "../../lib/util/process-list";
 
 /** Each of these can be a preview too. */
 export type Operation = "update" | "refresh" | "destroy";
@@ -34,57 +32,58 @@ export const globalSwitches: readonly string[] = [
   "--non-interactive",
 ];
 
-/** By resource monitor, because the Automation API runs several inline programs in one process. */
-const argsByMonitor = new WeakMap<object, readonly string[]>();
+/** The `pulumi` process that runs a program. */
+export interface Cli {
+  /** In any doubt, this is an update: one that skipped its health checks would be unsafe. */
+  readonly operation: Operation;
+  /** Empty if they are unknown. */
+  readonly args: readonly string[];
+  readonly env: NodeJS.ProcessEnv;
+  /** Set for an inline program, which does not run in its project. */
+  readonly cwd?: string;
+}
 
-/** In any doubt, this is an update: one that skipped its health checks would be unsafe. */
-export function getOperation(): Operation {
-  return hasExactArgs() ? parseOperation(getCliArgs()) : parseSplitOperation(getCliArgs());
+/** @param stack undefined under mocks, which have no CLI */
+export function findCli(stack: string | undefined): Cli {
+  if (stack === undefined) return { operation: "update", args: [], env: {} };
+
+  const [cli, ...others] = findCliProcesses(listProcesses(), process.pid, stack);
+  const args = cli?.args.slice(1) ?? [];
+  const operation = hasExactArgs() ? parseOperation(args) : parseSplitOperation(args);
+
+  // A workspace gives its `envVars`, such as the backend, only to the CLI.
+  const isOwnChild = cli !== undefined && others.length === 0 && runsInlineProgram(cli, stack);
+  return { operation, args, env: process.env, ...(isOwnChild && readProcessContext(cli.pid)) };
 }
 
 /** Whether the CLI saves or follows a plan, which the update must match exactly. */
-export function usesPlan(): boolean {
-  const isRequested = hasCliFlag("--save-plan", "--plan") || isCliSwitchOn("--strict");
-  const isExperimental = /^(1|true)$/i.test(process.env.PULUMI_EXPERIMENTAL ?? "");
-  const isUp = getCliArgs().some((arg) => arg === "up" || arg === "update");
+export function usesPlan(cli: Cli): boolean {
+  const isRequested = ["--save-plan", "--plan", "--strict"].some((flag) => readFlag(cli, flag));
+  const isExperimental = /^(1|true)$/i.test(cli.env.PULUMI_EXPERIMENTAL ?? "");
+  const isUp = cli.args.some((arg) => arg === "up" || arg === "update");
 
   return isRequested || (isExperimental && isUp);
 }
 
-/** Whether the CLI has one of these flags, with any value. False if its command line is unknown. */
-export function hasCliFlag(...flags: string[]): boolean {
-  return getCliArgs().some((arg) => flags.some((flag) => isFlag(arg, flag)));
+/**
+ * As in the CLI, the last occurrence counts, and then the flag's environment variable.
+ * @param letter its short form, which can follow other switches, as in `-yr`
+ * @returns undefined if it is not set, and false if its value is false for Go's `strconv.ParseBool`
+ */
+export function readFlag({ args, env }: Pick<Cli, "args" | "env">, flag: string, letter?: string): boolean | undefined {
+  const pattern = new RegExp(`^${flag}(=|$)` + (letter ? `|^-[defjQry]*${letter}` : ""));
+  const variable = `PULUMI_OPTION_${flag.slice(2).replaceAll("-", "_").toUpperCase()}`;
+
+  const value = args.filter((arg) => pattern.test(arg)).at(-1) ?? env[variable];
+  return value ? !/(^|=)(0|f|false)$/i.test(value) : undefined;
 }
 
-/** False if the CLI's command line is unknown. */
-export function isCliSwitchOn(flag: string): boolean {
-  return parseSwitch(getCliArgs(), flag);
-}
+/** As in the CLI, even a flag counts as the value of the one before it: `--yes --skip-preview refresh`. */
+export function parseOperation([first, ...rest]: readonly string[]): Operation {
+  if (first === undefined) return "update";
 
-/** As in the CLI, the last occurrence counts, and its value is one of Go's `strconv.ParseBool`. */
-export function parseSwitch(args: readonly string[], flag: string): boolean {
-  const last = args.filter((arg) => isFlag(arg, flag)).at(-1);
-  return last !== undefined && !/=(0|f|false)$/i.test(last);
-}
-
-function isFlag(arg: string, flag: string): boolean {
-  return arg === flag || arg.startsWith(`${flag}=`);
-}
-
-function getCliArgs(): readonly string[] {
-  if (!hasEngine()) return [];
-
-  const monitor = getMonitor();
-  const args = argsByMonitor.get(monitor) ?? findCliArgs(listProcesses(), process.pid, pulumi.getStack());
-  argsByMonitor.set(monitor, args);
-  return args;
-}
-
-export function parseOperation(args: readonly string[]): Operation {
-  const takesValue = (arg = "") => /^(--[^=]+|-[^-])$/.test(arg) && !globalSwitches.includes(arg);
-  const command = args.find((arg, i) => operationsByCommand.has(arg) && !takesValue(args[i - 1]));
-
-  return operationsByCommand.get(command ?? "") ?? "update";
+  const takesValue = /^(--[^=]+|-[^-])$/.test(first) && !globalSwitches.includes(first);
+  return operationsByCommand.get(first) ?? parseOperation(takesValue ? rest.slice(1) : rest);
 }
 
 /** For a command line that was split at every space. After a flag with a value, any word may be part of that value. */
@@ -96,8 +95,8 @@ export function parseSplitOperation(words: readonly string[]): Operation {
   return others.length === 0 ? only : "update";
 }
 
-/** @returns the arguments of the CLI that runs the program with this process ID. Empty if that is uncertain. */
-export function findCliArgs(processes: readonly ProcessEntry[], pid: number, stack: string): readonly string[] {
+/** @returns the CLIs that may be running the program with this process ID. Empty if their operations differ. */
+export function findCliProcesses(processes: readonly ProcessEntry[], pid: number, stack: string): ProcessEntry[] {
   const byPid = new Map(processes.map((entry) => [entry.pid, entry]));
 
   function listAncestors(start: number): ProcessEntry[] {
@@ -114,11 +113,11 @@ export function findCliArgs(processes: readonly ProcessEntry[], pid: number, sta
   const started = processes
     .filter((entry) => isCli(entry) && runsInlineProgram(entry, stack))
     .filter((entry) => listAncestors(entry.pid).some((ancestor) => ancestor.pid === pid));
-  if (started.length === 0) return listAncestors(pid).find(isCli)?.args.slice(1) ?? [];
+  if (started.length === 0) return listAncestors(pid).filter(isCli).slice(0, 1);
 
   // Stacks of different projects can have the same name.
   const operations = new Set(started.map(({ args }) => parseOperation(args.slice(1))));
-  return operations.size === 1 ? (started[0]?.args.slice(1) ?? []) : [];
+  return operations.size === 1 ? started : [];
 }
 
 function isCli({ args: [program = ""] }: ProcessEntry): boolean {

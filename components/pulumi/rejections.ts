@@ -2,8 +2,8 @@
 
 import * as pulumi from "@pulumi/pulumi";
 import { failUpdate } from "./failure";
-import { hasEngine } from "./mocks";
 import { resolveIfKnown } from "./resolve-output";
+import { getRun } from "./run";
 
 /** Fails the update if a resource cannot be registered. */
 export const watchRegistration: pulumi.ResourceTransformation = ({ resource, props, opts }) => {
@@ -15,7 +15,7 @@ export const watchRegistration: pulumi.ResourceTransformation = ({ resource, pro
 
 /** Fails the update if a promise or an output anywhere in `value` is rejected. */
 export function failUpdateOnRejection(value: unknown): void {
-  if (typeof value !== "object" || value === null || !hasEngine()) return;
+  if (typeof value !== "object" || value === null || getRun().isMocked) return;
 
   if (pulumi.Output.isInstance(value)) resolveIfKnown(value).catch(failUpdate);
   else if (value instanceof Promise) value.then(failUpdateOnRejection, failUpdate);

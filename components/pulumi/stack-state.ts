@@ -1,16 +1,11 @@
 // The SDK gives a program no access to its state, so this asks the CLI or the engine (docs/contributing/assumptions/pulumi.md).
 import * as pulumi from "@pulumi/pulumi";
-import type { InvokeResponse } from "@pulumi/pulumi/proto/provider_pb";
-import { ResourceInvokeRequest } from "@pulumi/pulumi/proto/resource_pb";
 import { execFile } from "child_process";
 import { Struct } from "google-protobuf/google/protobuf/struct_pb";
 import { promisify } from "util";
 import { inferParents, StoredResource } from "../../lib/update/guards/state";
-import { getMonitor } from "./mocks";
-
-interface Monitor {
-  invoke(request: ResourceInvokeRequest, respond: (error: Error | null, response: InvokeResponse) => void): void;
-}
+import { getRun } from "./run";
+import { invokeEngine } from "./sdk";
 
 type OutputsByUrn = Record<string, { type: string; outputs: Record<string, unknown> }>;
 
@@ -25,9 +20,12 @@ function getQualifiedStackName(): string {
  * @throws if the CLI is not on PATH, or is not logged in to the stack's backend
  */
 export async function exportStack(): Promise<readonly StoredResource[]> {
+  const { cli, signal } = getRun();
   const args = ["stack", "export", "--stack", getQualifiedStackName(), "--non-interactive"];
   const { stdout } = await promisify(execFile)("pulumi", args, {
-    env: { ...process.env, PULUMI_SKIP_UPDATE_CHECK: "true" },
+    cwd: cli.cwd,
+    signal,
+    env: { ...cli.env, PULUMI_SKIP_UPDATE_CHECK: "true" },
     timeout: timeoutMs,
     maxBuffer: Infinity,
   });
@@ -43,15 +41,9 @@ export async function exportStack(): Promise<readonly StoredResource[]> {
 export async function queryStack(): Promise<readonly StoredResource[]> {
   // A self-managed backend has no organizations, and one with the old layout rejects a qualified name.
   const stackName = pulumi.getOrganization() === "organization" ? pulumi.getStack() : getQualifiedStackName();
-  const request = new ResourceInvokeRequest()
-    .setTok("pulumi:pulumi:readStackResourceOutputs")
-    .setArgs(Struct.fromJavaScript({ stackName }));
+  const result = await invokeEngine("pulumi:pulumi:readStackResourceOutputs", Struct.fromJavaScript({ stackName }));
 
-  // The SDK's `invoke` would unwrap the secrets, and look up every resource that an output refers to.
-  const monitor = getMonitor() as Monitor;
-  const response = await promisify(monitor.invoke.bind(monitor))(request);
-
-  const byUrn = response.getReturn()?.toJavaScript().outputs as OutputsByUrn;
+  const byUrn = result?.outputs as OutputsByUrn;
   const resources = Object.entries(byUrn).map(([urn, { type, outputs }]) => {
     const id = typeof outputs.id === "string" ? outputs.id : undefined;
     return { urn, type, id, inputs: outputs, outputs };

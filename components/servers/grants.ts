@@ -4,7 +4,7 @@ import type { GrantsArgs } from "../../lib/update/changes/acl";
 import { runStep } from "../../lib/update/run";
 import { steps } from "../../lib/update/steps";
 import { createHook, createLog, skipInRefresh } from "../lifecycle";
-import { getOperation } from "../pulumi/operation";
+import { getOperation } from "../pulumi/run";
 import { resolveOutput } from "../pulumi/resolve-output";
 
 /**

@@ -74,6 +74,8 @@ export interface LoadArgs extends Pick<DesiredState, "stack" | "owner"> {
   readonly otherDirectories: readonly string[];
   /** For `pull`, which creates folders and reports ignored files itself. */
   readonly isPull?: boolean;
+  /** For a unit test, which syncs nothing and must start no process. */
+  readonly skipsGit?: boolean;
 }
 
 /** Reads and validates all folders. Secrets are not inserted yet, because they may be unknown in a preview. */
@@ -84,14 +86,16 @@ export function loadDesiredState({
   sources,
   otherDirectories,
   isPull,
+  skipsGit,
 }: LoadArgs): DesiredState {
   const items = new Map<string, DeclaredItem>();
   const warnings: string[] = [];
+  const inspect = skipsGit ? (): Checkout => ({ ignored: [], missing: [] }) : inspectCheckout;
 
   const folders = sources.map((source) => {
     const content = readFolder(source.directory);
     const files = content.items.map(({ file }) => file);
-    const checkout = isPull ? undefined : inspectCheckout(source.directory, files);
+    const checkout = isPull ? undefined : inspect(source.directory, files);
     const folder = { ...source, ...content, checkout };
     const errors = [...folder.errors, ...checkoutErrors(folder)];
 

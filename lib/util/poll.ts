@@ -1,5 +1,6 @@
 // Waiting for a condition, retrying and time limits.
 
+import { AsyncLocalStorage } from "async_hooks";
 import { setTimeout as sleep } from "timers/promises";
 
 /** The result of a check whose condition does not hold yet. */
@@ -25,11 +26,19 @@ export interface PollOptions<T> {
   readonly onTimeout?: (last: Pending) => T | Promise<T>;
 }
 
+const outerSignal = new AsyncLocalStorage<AbortSignal>();
+
+/** Gives the signal to every `poll` and `retry` that `work` starts, however indirectly, unless that has its own. */
+export function withPollSignal<T>(signal: AbortSignal, work: () => T): T {
+  return outerSignal.run(signal, work);
+}
+
 /** Calls `check` at least once, until it throws or returns anything but `Pending`. */
 export async function poll<T>(
   check: () => T | Pending | Promise<T | Pending>,
   { timeoutMs, maxAttempts = Infinity, intervalMs, signal, onWait, onTimeout = throwReason }: PollOptions<NoInfer<T>>,
 ): Promise<T> {
+  signal ??= outerSignal.getStore();
   // Monotonic, because a step of the system clock must not end a wait, such as the one for a lease to expire.
   const deadline = performance.now() + timeoutMs;
 

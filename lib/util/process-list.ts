@@ -1,5 +1,5 @@
 import { spawnSync } from "child_process";
-import { readdirSync, readFileSync } from "fs";
+import { readdirSync, readFileSync, readlinkSync } from "fs";
 
 export interface ProcessEntry {
   readonly pid: number;
@@ -20,6 +20,19 @@ export function listProcesses(): ProcessEntry[] {
     return hasExactArgs() ? listFromProc() : listFromPs();
   } catch {
     return [];
+  }
+}
+
+/** The directory and the initial environment of a process. Undefined without /proc, and for another user's process. */
+export function readProcessContext(pid: number): { cwd: string; env: NodeJS.ProcessEnv } | undefined {
+  if (process.platform !== "linux") return undefined;
+
+  try {
+    const variables = [...readFileSync(`/proc/${pid}/environ`, "utf8").matchAll(/([^=\0]+)=([^\0]*)/g)];
+    const env = Object.fromEntries(variables.map(([, name = "", value]) => [name, value]));
+    return { cwd: readlinkSync(`/proc/${pid}/cwd`), env };
+  } catch {
+    return undefined;
   }
 }
 

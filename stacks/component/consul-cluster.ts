@@ -3,12 +3,14 @@ import { explainCreateFailures } from "../../components/pulumi/create-failures";
 import { keepComponentOutputs, selectComponentOutputs } from "../../components/pulumi/deployed-outputs";
 import { withRejectionHandlers } from "../../components/pulumi/error-reporting";
 import { failUpdateOnThrow } from "../../components/pulumi/failure";
+import { getRun } from "../../components/pulumi/run";
 import { parseSettings } from "../../settings";
 import { collectWarnings } from "../../settings/warnings";
 import { createConsulStack } from "../consul";
 import type { ConsulOutputs } from "../outputs";
 import type { ConsulClusterArgs } from "./args";
 import { createCloudClient } from "./cloud-client";
+import { completeUserMocks } from "./mock-outputs";
 import { notifyClusterObserver } from "./observer";
 import { getFakeTransports, Transports } from "./transports";
 import { parseWithOutputs } from "./with-outputs";
@@ -51,10 +53,13 @@ function createChildren(
   args: ConsulClusterArgs,
   transports: Transports,
 ): ConsulOutputs {
+  if (getRun().isUnitTest) completeUserMocks(name);
+
   const region = pulumi.runtime.allConfig()["alicloud:region"];
   const settings = parseWithOutputs({ ...args }, (plainArgs) => parseSettings(plainArgs, undefined, region));
   const warnings = collectWarnings(settings, region, { hasExternalSettings: true });
-  for (const warning of warnings) void pulumi.log.warn(warning, component);
+  // A message about a resource that is never registered would hold up those of every later run in this process.
+  component.urn.apply(() => warnings.forEach((warning) => void pulumi.log.warn(warning, component)));
   notifyClusterObserver({ name, settings, component });
 
   const { cloud, pods } = { ...getFakeTransports(settings), ...transports };

@@ -1,4 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
+import { getRun } from "../../components/pulumi/run";
 import { unresolvedHost } from "../../lib/alerts/formats";
 import { OutputSettingKey, SettingsError } from "../../settings";
 import { unresolvedCaKey } from "../../settings/migration";
@@ -49,6 +50,9 @@ export function parseWithOutputs<Settings>(args: Args, parse: (args: Args) => Se
   if (placeholders.size === 0) return settings;
 
   function validateResolvedValue(placeholder: string, resolved: string): string {
+    // Mocks do not return IDs in the format of the cloud.
+    if (getRun().isUnitTest) return resolved || placeholder;
+
     try {
       parse(mapLeaves(plainArgs, (value) => (value === placeholder ? resolved : value)) as Args);
     } catch (error) {

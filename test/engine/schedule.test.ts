@@ -112,7 +112,7 @@ describe("the pipelines' commands, with the Pulumi CLI", function () {
   });
 
   it("do not revert code or settings that were deployed without a commit", async () => {
-    const addResource = `echo 'new pulumi.ComponentResource("a:b:C", "urgent");' >>index.ts`;
+    const addResource = `echo 'new (require("@pulumi/pulumi").ComponentResource)("a:b:C", "urgent");' >>index.ts`;
     await project.expectSuccess(`${addResource} && ${project.up} && git checkout --quiet .`);
     match(await project.expectFailure(applyDue), /the deployed resources differ from their commit: urgent\./);
 

@@ -139,6 +139,9 @@ class Lease implements OperationLock {
   }
 
   async release(): Promise<void> {
+    // A retry in this process need not wait for a renewal that is still under way.
+    if (this.self) heldIds.delete(this.self.id);
+
     const removal = this.enqueue(() => this.remove()).catch((error: unknown) => (error as Error).message);
     const failure = await withTimeout(removal, releaseTimeoutMs, "no response");
 

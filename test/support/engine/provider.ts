@@ -126,8 +126,8 @@ export class FakeProvider implements Provider {
       return { id: (inputs.metadata as { name: string }).name, outs: inputs };
     }
     if (inputs.type === "kubernetes.io/service-account-token") {
-      // It loads the whole program, which would slow the start of every provider.
-      const { fakeServiceAccountData } = await import("../../../cli/offline/fixtures");
+      // It loads the Pulumi SDK, which would slow the start of every provider.
+      const { fakeServiceAccountData } = await import("../../../stacks/component/mock-outputs");
       return { id: getName(urn), outs: { ...inputs, data: fakeServiceAccountData("token") } };
     }
 

@@ -5,6 +5,7 @@ import { ok } from "assert/strict";
 import { EcsRollout, EcsRolloutArgs } from "../../../components/ecs/rollout";
 import { createUpdateLock } from "../../../components/lifecycle";
 import { resolveIfKnown } from "../../../components/pulumi/resolve-output";
+import { getRun } from "../../../components/pulumi/run";
 import { Tags } from "../../../lib/instance/tags";
 import { UserData } from "../../../lib/instance/user-data";
 import { createEcsTransport } from "../../../lib/alicloud/ecs-transport";
@@ -14,6 +15,7 @@ export function createLockingRollout(
   args: Omit<EcsRolloutArgs, "name" | "transport" | "lock">,
   datacenter: string,
 ): EcsRollout {
+  getRun().hasFakeServers = true;
   const servers = args.trust.servers.map(({ name }) => name);
   const tag = { key: "consul-datacenter", value: datacenter };
   const transport = createEcsTransport({ cloud: args.cloud, servers, vpcId: "vpc", tag });

@@ -4,7 +4,7 @@ import { createHash } from "crypto";
 import { tmpdir } from "os";
 import { join } from "path";
 import { LocalProviders } from "../../../cli/local-cluster/providers";
-import { fakeServiceAccountData } from "../../../cli/offline/fixtures";
+import { fakeServiceAccountData } from "../../../stacks/component/mock-outputs";
 import { MockProviders, runProgram } from "../../../cli/offline/run-program";
 import { stackConfig } from "../../../cli/project/stack-file";
 import { EcsRollout } from "../../../components/ecs/rollout";

@@ -9,6 +9,7 @@ import {
   summarizeCommand,
 } from "../../../../cli/offline/fake-cloud";
 import { EcsRollout } from "../../../../components/ecs/rollout";
+import { getRun } from "../../../../components/pulumi/run";
 import { assistantOfflineMessage, MustBeStoppedError } from "../../../../lib/alicloud/cloud";
 import { certificateDates, Command, renderInstanceCommand } from "../../../../lib/consul/commands";
 import { getConfigTags } from "../../../../lib/instance/tags";
@@ -266,9 +267,10 @@ function retireCredentials(rollout: EcsRollout): Promise<void> {
   return toPromise(rollout.retireCredentials("done"));
 }
 
-function setMocks({ preview }: { preview: boolean }): Promise<void> {
+async function setMocks({ preview }: { preview: boolean }): Promise<void> {
   const mocks: pulumi.runtime.Mocks = { newResource: ({ name }) => ({ id: name, state: {} }), call: () => ({}) };
-  return pulumi.runtime.setMocks(mocks, "p", "s", preview);
+  await pulumi.runtime.setMocks(mocks, "p", "s", preview);
+  getRun().hasFakeServers = true;
 }
 
 const restartSteps = (server: string) => [`store on ${server}`, `restart ${server}`];

@@ -6,6 +6,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { createHealthySamples, isQuorumProbe, summarizeCommand } from "../../../../cli/offline/fake-cloud";
 import "../../../../cli/offline/run-program"; // Adds support for hooks to the mock monitor.
 import { PodRollout } from "../../../../components/kubernetes/rollout";
+import { getRun } from "../../../../components/pulumi/run";
 import { resolveIfKnown } from "../../../../components/pulumi/resolve-output";
 import { aclOwners, buildPolicy } from "../../../../lib/consul/acl/objects";
 import { Command, podCertificateDates, renderPlainCommand } from "../../../../lib/consul/commands";
@@ -104,6 +105,7 @@ describe("PodRollout", () => {
   });
 
   function createRollout({ count = 3, gossipGeneration = 1, skip = [] as string[] } = {}): PodRollout {
+    getRun().hasFakeServers = true;
     return new PodRollout({
       transport: pods.createTransport(count),
       pollIntervalMs: 1,

@@ -7,7 +7,7 @@ describe("error reporting", () => {
     const script = `
       const print = (error) => console.log(error.stack, error.cause.stack);
       process.on("uncaughtException", print).on("unhandledRejection", print);
-      require("./components/pulumi/error-reporting").repairUncaughtStackTraces();
+      require("./components/pulumi/program").adjustProcess();
 
       const create = (cause) => Object.assign(new Error(), { cause, stack: "/node_modules/@pulumi/output.ts:1:2" });
       Promise.reject(create(create()));
@@ -22,11 +22,11 @@ describe("error reporting", () => {
 
   it("fails a running hook with a plain message on Ctrl-C, then exits", () => {
     const script = `
-      const { exitWhenInterrupted, failOnInterrupt } = require("./components/pulumi/error-reporting");
-      exitWhenInterrupted();
+      require("./components/pulumi/program").adjustProcess();
+      const run = require("./components/pulumi/run").getRun();
 
       const hook = () => new Promise((resolve) => setTimeout(resolve, 600_000));
-      failOnInterrupt(hook).catch((error) => console.log(error.message));
+      run.track(hook).catch((error) => console.log(error.message));
       process.kill(process.pid, "SIGINT");
     `;
     const args = ["--require", "./lib/typescript-loader.js", "--eval", script];

@@ -1,12 +1,12 @@
 import { deepEqual, equal } from "assert/strict";
 import fc from "fast-check";
 import {
-  findCliArgs,
+  findCliProcesses,
   globalSwitches,
   operationsByCommand,
   parseOperation,
   parseSplitOperation,
-  parseSwitch,
+  readFlag,
 } from "../../../../components/pulumi/operation";
 
 describe("parseOperation", () => {
@@ -14,7 +14,8 @@ describe("parseOperation", () => {
     const commands = [...operationsByCommand.keys()];
     const flag = fc.oneof(
       fc.tuple(fc.constantFrom(...globalSwitches, "-v=3", "-Cdestroy", "--stack=refresh")),
-      fc.tuple(fc.constantFrom("-s", "--stack", "-C", "--message"), fc.constantFrom(...commands, "prod", "")),
+      fc.tuple(fc.constantFrom("-s", "--stack", "-C", "--message"), fc.constantFrom(...commands, "prod", "", "--diff")),
+      fc.tuple(fc.constantFrom("--yes", "-y"), fc.constantFrom("--skip-preview", "-f", "--non-interactive")),
     );
 
     const property = fc.property(
@@ -32,9 +33,9 @@ describe("parseOperation", () => {
   });
 });
 
-describe("parseSwitch", () => {
+describe("readFlag", () => {
   const cases = {
-    up: false,
+    up: undefined,
     "up --strict": true,
     "up --strict=true": true,
     "up --strict=1": true,
@@ -43,12 +44,26 @@ describe("parseSwitch", () => {
     "up --strict=0": false,
     "up --strict --strict=false": false,
     "up --strict=false --strict": true,
-    "up --strictly": false,
+    "up --strictly": undefined,
   };
 
   for (const [line, isOn] of Object.entries(cases)) {
-    it(`is ${isOn} for ${line}`, () => equal(parseSwitch(line.split(" "), "--strict"), isOn));
+    it(`is ${String(isOn)} for ${line}`, () => equal(readFlag({ args: line.split(" "), env: {} }, "--strict"), isOn));
   }
+
+  it("finds a letter among other switches, but not in a value", () => {
+    const args = ["-r", "-yr", "-ry", "-r=true", "-r=false", "-sprod", "--run-program"];
+    const found = args.filter((arg) => readFlag({ args: [arg], env: {} }, "--refresh", "r"));
+
+    deepEqual(found, ["-r", "-yr", "-ry", "-r=true"]);
+  });
+
+  it("reads the flag's variable, unless the command line has the flag", () => {
+    const env = { PULUMI_OPTION_IGNORE_PROTECT: "true" };
+
+    equal(readFlag({ args: [], env }, "--ignore-protect"), true);
+    equal(readFlag({ args: ["--ignore-protect=false"], env }, "--ignore-protect"), false);
+  });
 });
 
 describe("parseSplitOperation", () => {
@@ -71,7 +86,7 @@ describe("parseSplitOperation", () => {
   });
 });
 
-describe("findCliArgs", () => {
+describe("findCliProcesses", () => {
   const programPid = 10;
 
   /** @param lines for each process its ID, its parent's ID and its command line */
@@ -80,7 +95,7 @@ describe("findCliArgs", () => {
       const [pid, parentPid, ...args] = line.split(" ");
       return { pid: Number(pid), parentPid: Number(parentPid), args };
     });
-    return findCliArgs(processes, programPid, "prod").join(" ");
+    return findCliProcesses(processes, programPid, "prod")[0]?.args.slice(1).join(" ") ?? "";
   }
 
   it("takes the nearest CLI that has started the program", () => {
