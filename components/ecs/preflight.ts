@@ -7,6 +7,7 @@ import { isUpdating } from "../lifecycle";
 import type { Preflight } from "../update-guard";
 import { describeBilling } from "./billing";
 import { readTags } from "./instance-diff";
+import type { Ownership } from "./ownership";
 import { PlacementGuard } from "./placement-guard";
 import { EcsRollout } from "./rollout";
 
@@ -15,6 +16,7 @@ export function createEcsPreflight(
   servers: EcsServersSettings,
   placement: PlacementGuard,
   rollout: EcsRollout,
+  ownership: Ownership,
 ): Preflight {
   const { update } = rollout;
   const { instanceChargeType } = describeBilling(servers.subscription).inputs;
@@ -24,6 +26,8 @@ export function createEcsPreflight(
   }));
 
   async function check(state: ClusterState, changed: readonly string[]): Promise<void> {
+    await ownership.load(state);
+
     const group = { oldInputs: listStored(state, "SecurityGroup", "sg")[0]?.inputs };
     placement.check(group);
 

@@ -9,7 +9,6 @@ import { ServerConfig } from "../../lib/consul/config/node-config";
 import { addConfigTags, expandConfigTags, Tags } from "../../lib/instance/tags";
 import { encodeUserData, UserData } from "../../lib/instance/user-data";
 import { getEcsResourceNames, getDiskName } from "../../lib/update/resource-names";
-import { createEcsTransport } from "../../lib/alicloud/ecs-transport";
 import { createServerSend } from "../../lib/transport/server-requests";
 import { Transport } from "../../lib/transport/transport";
 import type { UpdateLock } from "../../lib/update/lock";
@@ -22,6 +21,7 @@ import { resolveOutput, waitUntilRegistered } from "../pulumi/resolve-output";
 import { Trust } from "../trust";
 import type { Preflight } from "../update-guard";
 import { createPurchaseHooks, describeBilling } from "./billing";
+import { trackOwnership } from "./ownership";
 import { createPlacementGuard, getSystemDiskCategory } from "./placement-guard";
 import { createEcsPreflight } from "./preflight";
 import { EcsRollout } from "./rollout";
@@ -84,13 +84,9 @@ export function createEcsServers(
   const datacenterTag = { key: "consul-datacenter", value: datacenter };
   const tags = { ...servers.tags, [datacenterTag.key]: datacenterTag.value };
 
-  const vpcId = resolveOutput(pulumi.output(servers.vpcId));
-  const transport = createEcsTransport({
-    cloud,
-    servers: servers.nodes.map((node) => node.name),
-    vpcId,
-    tag: datacenterTag,
-  });
+  const names = servers.nodes.map((node) => node.name);
+  const ownership = trackOwnership({ cloud, servers: names, tag: datacenterTag }, pulumi.output(servers.vpcId), parent);
+  const { transport } = ownership;
   const lock = createUpdateLock(createServerSend(transport));
   const rollout = new EcsRollout({
     name,
@@ -121,6 +117,7 @@ export function createEcsServers(
   );
   const deploymentSet = createDeploymentSet(name, args, parent);
   const resources = createServersInOrder({ ...args, name, parent, rollout, securityGroup, deploymentSet, tags });
+  for (const { instance } of resources) resolveOutput(instance.id).then(ownership.add, () => undefined);
 
   const ready = rollout.converge(
     resources.map(({ upToDate }) => upToDate),
@@ -129,7 +126,7 @@ export function createEcsServers(
   return {
     transport,
     lock,
-    preflight: createEcsPreflight(servers, guard, rollout),
+    preflight: createEcsPreflight(servers, guard, rollout, ownership),
     exist: pulumi.output<pulumi.Resource[]>([parent]),
     ready: ready.apply((): pulumi.Resource[] => [parent]),
     retire: (after) => rollout.retireCredentials(pulumi.all([ready, after])),

@@ -1,12 +1,15 @@
 import { assistantOfflineMessage, Cloud } from "./cloud";
 import { Host, Transport } from "../transport/transport";
+import { formatDocsPath } from "../util/hints";
 
 export interface EcsTransportArgs {
   readonly cloud: Pick<Cloud, "machines" | "run">;
   readonly servers: readonly string[];
   readonly vpcId: string | Promise<string>;
-  /** Identifies the servers' instances. Their IDs are not available until Pulumi has processed each instance. */
+  /** Finds the servers' instances, together with their names. */
   readonly tag: { readonly key: string; readonly value: string };
+  /** If set, any other instance counts as missing, so that nothing is sent to it. The set may grow. */
+  readonly ownIds?: Promise<ReadonlySet<string>> | undefined;
 }
 
 /** See "Cloud Assistant" in docs/contributing/assumptions/cloud.md. */
@@ -15,14 +18,23 @@ const outdatedAssistantHint =
   "tokens: set consul:servers.metadataTokens to optional";
 
 /** Creates a transport that reaches servers on ECS through Cloud Assistant, so it needs no route into the VPC. */
-export function createEcsTransport({ cloud, servers, vpcId, tag }: EcsTransportArgs): Transport {
+export function createEcsTransport({ cloud, servers, vpcId, tag, ownIds }: EcsTransportArgs): Transport {
   return {
     names: servers,
 
     list: async () => {
       const resolvedVpcId = await vpcId;
       const instances = await cloud.machines(resolvedVpcId, tag);
-      return servers.map((server) => selectInstance(server, instances, resolvedVpcId, tag));
+      const ids = await ownIds;
+      const isOwn = ({ id }: Host): boolean => ids?.has(id) ?? true;
+
+      return servers.map((server) => {
+        const named = instances.filter(({ name }) => name === server);
+        const own = named.filter(isOwn);
+        return named[0] && own.length === 0
+          ? describeForeign(named[0])
+          : selectInstance(server, own, resolvedVpcId, tag);
+      });
     },
 
     run: async (hosts, command, timeoutSeconds) => {
@@ -41,9 +53,15 @@ export function createEcsTransport({ cloud, servers, vpcId, tag }: EcsTransportA
   };
 }
 
+function describeForeign({ id, name }: Host): Host {
+  const missingReason =
+    `the instance ${id} has this name and tag, but is not in this stack's state. Another stack or an interrupted ` +
+    `update created it, or the state is outdated (${formatDocsPath("runbooks/up-interrupted.md#delete-orphaned-resources")})`;
+  return { id: "", name, status: "missing", missingReason };
+}
+
 /** Returns the server's instance. Unless exactly one instance has its name, returns a "missing" host that says why. */
-function selectInstance(server: string, instances: readonly Host[], vpcId: string, tag: EcsTransportArgs["tag"]): Host {
-  const matches = instances.filter(({ name }) => name === server);
+function selectInstance(server: string, matches: readonly Host[], vpcId: string, tag: EcsTransportArgs["tag"]): Host {
   const [instance] = matches;
 
   if (!instance) {

@@ -28,6 +28,8 @@ export interface ClusterState {
   readonly resources: readonly StoredResource[];
   /** What a failed update has replaced, but not deleted. Undefined if the state could not be exported. */
   readonly replaced: readonly StoredResource[] | undefined;
+  /** Of its ECS instances, including replaced ones. */
+  readonly instanceIds: readonly string[];
 }
 
 /** The names of a cluster's components after its prefix, by type. A user's program cannot add children to them. */
@@ -68,7 +70,16 @@ export function selectClusterState(stack: readonly StoredResource[], name: strin
     name,
     resources: [...own, ...configMaps].filter((resource) => !resource.delete),
     replaced: own.filter((resource) => resource.delete),
+    instanceIds: listInstanceIds(own),
   };
+}
+
+/** Without an export, an instance has an ID only if its provider repeats that in the outputs. Its attachment has it too. */
+export function listInstanceIds(resources: readonly StoredResource[]): string[] {
+  return resources.flatMap((resource) => {
+    if (hasKind(resource, "Instance")) return resource.id ?? [];
+    return hasKind(resource, "EcsDiskAttachment") ? (readInput(resource, "instanceId") ?? []) : [];
+  });
 }
 
 function isComponentOf(resource: StoredResource, cluster: string): boolean {

@@ -16,6 +16,8 @@ const names = servers?.platform === "ecs" ? servers.nodes.map(({ name }) => name
 
 const cloud = new FakeCloud({ names, version });
 cloud.run = denyCommand;
+// With the IDs that the fixtures give the instances.
+cloud.machines = () => Promise.resolve(names.map((name) => ({ id: `consul-${name}-id`, name, status: "Running" })));
 
 // `mock.method` throws if the export does not exist, so a rename cannot leave the real client in place.
 mock.method(require("../../../lib/alicloud/ecs-api") as typeof ecsApiModule, "ecsApi", () => cloud);
