@@ -27,7 +27,7 @@ export interface Preflight {
    */
   readonly check: (state: ClusterState, changed: readonly string[]) => unknown;
   /** Whether it runs in a preview, if a trigger differs. If not, a resource's own hook does, and sees `--refresh` too. */
-  readonly runsInPreview?: boolean;
+  readonly runsInPreview?: boolean | "always";
 }
 
 export interface UpdateGuard {
@@ -35,6 +35,8 @@ export interface UpdateGuard {
   readonly scope: Scope;
   /** Call it while the program creates its resources, not from a callback. */
   readonly addPreflights: (preflights: readonly Preflight[]) => void;
+  /** The state that the checks have passed with. Undefined if none needed it, or if it cannot be read. */
+  readonly deployed: Promise<ClusterState | undefined>;
 }
 
 /** What the last update stored in the guard's Stash. Empty for a new stack, one from before 0.3.0, and with `--replace`. */
@@ -59,19 +61,21 @@ export function createUpdateGuard(settings: Settings, scope: Scope): UpdateGuard
   const record: pulumi.ResourceTransformation = ({ type, name, props }) =>
     void resources.push({ cluster: scope.name, type, name, props });
   // `npm start` has no Pulumi state.
-  if (servers?.platform === "local" && isMocked) return { scope: transformScope(scope, record), addPreflights };
+  if (servers?.platform === "local" && isMocked) {
+    return { scope: transformScope(scope, record), addPreflights, deployed: Promise.resolve(undefined) };
+  }
 
   const vpc = pulumi.output(servers?.platform === "ecs" ? servers.vpcId : undefined);
   const guard = getOperation() === "update" ? guardUpdate : guardOtherOperation;
-  const approved = guard({ name: scope.name, settings, vpc, preflights }, scope);
+  const deployed = guard({ name: scope.name, settings, vpc, preflights }, scope);
 
-  const delays = isMocked ? [] : [delayUntil(approved), watchRegistration];
-  return { scope: transformScope(scope, record, ...delays), addPreflights };
+  const delays = isMocked ? [] : [delayUntil(deployed), watchRegistration];
+  return { scope: transformScope(scope, record, ...delays), addPreflights, deployed };
 }
 
-async function guardUpdate(guarded: Guarded, scope: Scope): Promise<void> {
-  let verdict: Promise<void> | undefined;
-  const decide = (last: LastUpdate): Promise<void> => (verdict ??= rejectOnError(scope, checkUpdate(guarded, last)));
+async function guardUpdate(guarded: Guarded, scope: Scope): UpdateGuard["deployed"] {
+  let verdict: UpdateGuard["deployed"] | undefined;
+  const decide = (last: LastUpdate) => (verdict ??= rejectOnError(scope, checkUpdate(guarded, last)));
 
   // Unknown in a preview if one of its sources is, so that a saved plan does not fix a provisional value.
   const triggers = Promise.resolve().then(() => guarded.preflights.map(({ triggers }) => triggers));
@@ -80,14 +84,14 @@ async function guardUpdate(guarded: Guarded, scope: Scope): Promise<void> {
   // The hook keeps the record of a rejected update out of the state. But it does not run if the record is the same, or if
   // a flag such as `--target` leaves the Stash out, and `--continue-on-error` ignores it.
   const last = await storeRecord(scope, record, decide);
-  if (!getRun().isMocked) await stopWithRun(() => decide(last));
+  return getRun().isMocked ? undefined : stopWithRun(() => decide(last));
 }
 
 /**
  * A refresh or a destroy applies no settings, so they are not checked. The engine has to confirm that this is one: in an
  * update, it would call the hook for this record, which differs from every stored one.
  */
-async function guardOtherOperation({ name, preflights }: Guarded, scope: Scope): Promise<void> {
+async function guardOtherOperation({ name, preflights }: Guarded, scope: Scope): Promise<undefined> {
   const mistake = new Error(
     `this is an update, but the nearest process named pulumi runs a ${getOperation()}. Give the CLI a name that ` +
       `starts with pulumi, and a path without spaces (${formatDocsPath("reference/pulumi-flags.md")})`,
@@ -102,19 +106,23 @@ async function guardOtherOperation({ name, preflights }: Guarded, scope: Scope):
   if (state) await rejectOnError(scope, runPreflights(preflights, state, last));
 }
 
-async function checkUpdate(guarded: Guarded, last: LastUpdate): Promise<void> {
+async function checkUpdate(guarded: Guarded, last: LastUpdate): UpdateGuard["deployed"] {
   const { name, settings, vpc, preflights } = guarded;
   const hasNewRecord = stableJson(last.record) !== stableJson(await buildRecord(guarded));
   // A targeted update changes the state but not the record, so only a preview can rely on the record.
-  if (!hasNewRecord && !isUpdating()) return;
+  const mayConflict = hasNewRecord || isUpdating();
+  if (!mayConflict && !preflights.some(({ runsInPreview }) => runsInPreview === "always")) return undefined;
 
   const state = await readClusterState(name, last.stashId, { isRequired: hasNewRecord && isUpdating() });
-  if (state) checkPendingDeletions(state, describeKept(settings));
+  if (mayConflict) {
+    if (state) checkPendingDeletions(state, describeKept(settings));
 
-  const conflicts = listConflicts(mergeRecordWithState(last.record, state), settings, await resolveIfKnown(vpc));
-  if (conflicts.length > 0) throw new Error(conflicts.join("\n"));
+    const conflicts = listConflicts(mergeRecordWithState(last.record, state), settings, await resolveIfKnown(vpc));
+    if (conflicts.length > 0) throw new Error(conflicts.join("\n"));
+  }
 
   if (state) await runPreflights(preflights, state, last);
+  return state;
 }
 
 async function runPreflights(preflights: readonly Preflight[], state: ClusterState, last: LastUpdate): Promise<void> {
@@ -123,7 +131,8 @@ async function runPreflights(preflights: readonly Preflight[], state: ClusterSta
     for (const [name, value] of Object.entries(triggers)) {
       if (!last.record.includes(await formatTrigger(name, value))) changed.push(name);
     }
-    if (isUpdating() || (runsInPreview && changed.length > 0)) await check(state, changed);
+    const isPreviewed = runsInPreview === "always" || (runsInPreview && changed.length > 0);
+    if (isUpdating() || isPreviewed) await check(state, changed);
   }
 }
 
@@ -143,7 +152,7 @@ async function formatTrigger(name: string, value: pulumi.Input<unknown>): Promis
 async function storeRecord(
   scope: Scope,
   input: pulumi.Input<string[]>,
-  beforeChange: (last: LastUpdate) => Promise<void>,
+  beforeChange: (last: LastUpdate) => Promise<unknown>,
 ): Promise<LastUpdate> {
   const name = `${scope.name}-owned-objects`;
   const hook = createHook(name, { check: ({ id, oldInputs }) => beforeChange(parseLastUpdate(id, oldInputs?.input)) });
@@ -157,7 +166,7 @@ function parseLastUpdate(stashId: string | undefined, record: unknown): LastUpda
   return stashId && Array.isArray(record) ? { stashId, record: record as string[] } : { record: [] };
 }
 
-function rejectOnError({ name }: Scope, checked: Promise<void>): Promise<void> {
+function rejectOnError<T>({ name }: Scope, checked: Promise<T>): Promise<T> {
   return checked.catch(async (error: unknown) => {
     await reportRejection(name);
     throw createRunError((error as Error).message);
@@ -165,7 +174,7 @@ function rejectOnError({ name }: Scope, checked: Promise<void>): Promise<void> {
 }
 
 /** A plain `dependsOn` would be stored in the state, where it would tie every resource to the Stash. */
-function delayUntil(approved: Promise<void>): pulumi.ResourceTransformation {
+function delayUntil(approved: Promise<unknown>): pulumi.ResourceTransformation {
   return ({ props, opts }) => {
     const dependsOn = approved.then(() => opts.dependsOn ?? []) as Promise<pulumi.Resource[]>;
     return { props, opts: { ...opts, dependsOn } };

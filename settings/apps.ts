@@ -95,11 +95,13 @@ const app = z.strictObject({
     .describe(
       "Folder of KV keys to sync with the application's own token. Every key must be under a `kv.write` prefix. See docs/operations/contents.md.",
     ),
-  tokenGeneration: generation.describe("Increment to rotate the token. The previous token stays valid."),
+  tokenGeneration: generation.describe(
+    "Increment to rotate the token. The previous token stays valid. Remove `revokeOldToken` in the same edit.",
+  ),
   revokeOldToken: flag
     .default(false)
     .describe(
-      "Revokes the previous generation's token. Rejected while pods still use it, unless the same update increments `tokenGeneration`, as for a leaked token.",
+      "Revokes the previous generation's token. Rejected while pods still use it, unless one edit sets it and increments `tokenGeneration`, as for a leaked token. If it is already set, add two for a leak: adding one is rejected.",
     ),
 });
 

@@ -1,9 +1,8 @@
-import { existsSync, readdirSync, readFileSync } from "fs";
+import { existsSync, readdirSync } from "fs";
 import { join, resolve } from "path";
 import { parseDocument } from "yaml";
 import { z } from "zod";
-import { decodeText } from "../lib/contents/folder/text";
-import { findProjectFile } from "./project-file";
+import { findProjectFile, readPulumiFile } from "./project-file";
 
 /** The settings that identify the Consul cluster of a stack. */
 interface ClusterSettings {
@@ -57,12 +56,6 @@ function findStackConfigDir(projectDir: string): string {
 
   const { stackConfigDir, config } = readPulumiFile(join(projectDir, projectFile));
   return join(projectDir, [stackConfigDir, config].find((value) => typeof value === "string") ?? ".");
-}
-
-function readPulumiFile(file: string): { stackConfigDir?: unknown; config?: unknown } {
-  // Pulumi reads a lone CR as a line break, and the YAML library does not.
-  const text = decodeText(readFileSync(file))?.replace(/\r\n?/g, "\n");
-  return (parseDocument(text ?? "", { merge: true }).toJS() as object | null) ?? {};
 }
 
 function readOtherSettings(file: string): z.output<typeof otherSettings> {

@@ -4,8 +4,9 @@ import { createCachePreflight } from "../components/kubernetes/cache-guard";
 import { connectToCluster, getJobImage } from "../components/kubernetes/cluster";
 import { createClusterPreflight } from "../components/kubernetes/cluster-guard";
 import { createControllerPreflight } from "../components/kubernetes/controller-guard";
+import { listDeferredConfigMaps } from "../components/kubernetes/deferred-config-maps";
 import { createInjectionPreflight } from "../components/kubernetes/injection-guard";
-import { createNamespaceGuard } from "../components/kubernetes/namespace-guard";
+import { createNamespacePreflight } from "../components/kubernetes/namespace-guard";
 import { createTokenPreflight } from "../components/kubernetes/token-guard";
 import { releaseLockAfter } from "../components/lifecycle";
 import { createProtectionPreflight } from "../components/protection-guard";
@@ -43,15 +44,14 @@ export function createConsulStack(
   // The quorum gate runs in resource hooks. Older CLIs may treat a failed hook as only a warning.
   const cliVersionChecked = pulumi.requirePulumiVersion(">=3.238.0");
 
-  const { scope, addPreflights } = createUpdateGuard(settings, parentScope);
+  const { scope, addPreflights, deployed } = createUpdateGuard(settings, parentScope);
 
   const contents = loadContents(settings, scope);
   const cluster = settings.cluster && connectToCluster(settings, settings.cluster, scope);
   const stack: Stack = { settings, scope, cluster, cloud, podTransportFactory };
 
   const servers = createServers(stack);
-  const namespaces = cluster && createNamespaceGuard(cluster);
-  addPreflights(listPreflights(stack, servers, namespaces?.preflight));
+  addPreflights(listPreflights(stack, servers));
 
   const nodeSecurityGroupId = getNodeSecurityGroupId(settings);
   if (nodeSecurityGroupId !== undefined) allowGossipFromServers(scope, nodeSecurityGroupId, servers.addresses);
@@ -61,7 +61,7 @@ export function createConsulStack(
 
   const access = createTokens(stack, servers);
   const contentsSynced = contents && createContents(stack, contents, { servers, agents, access, retired });
-  createAddOns(stack, servers, agents, access, namespaces?.deferredConfigMaps);
+  createAddOns(stack, servers, agents, access, cluster && listDeferredConfigMaps(cluster, deployed));
   const leader = protectData(stack, servers, [retired, access?.tokens]);
   const peersSynced = createPeers(stack, servers, { leader, contentsSynced });
   const updated = pulumi.all([retired, leader, peersSynced]);
@@ -95,11 +95,7 @@ export function createConsulStack(
   return stackOutputs;
 }
 
-function listPreflights(
-  { settings, cluster }: Stack,
-  servers: Servers,
-  namespaces: Preflight | undefined,
-): Preflight[] {
+function listPreflights({ settings, cluster }: Stack, servers: Servers): Preflight[] {
   const hasServerPods = settings.servers?.platform === "kubernetes";
   const inEveryOperation = hasServerPods && cluster ? [createClusterPreflight(settings, cluster.fingerprint)] : [];
   if (getOperation() !== "update") return inEveryOperation;
@@ -109,10 +105,10 @@ function listPreflights(
     settings.agents?.platform === "kubernetes" ? createCachePreflight(settings) : undefined,
     cluster && createInjectionPreflight(cluster),
     cluster && createControllerPreflight(cluster),
-    namespaces,
-    cluster && createTokenPreflight(cluster),
+    cluster && createNamespacePreflight(cluster),
+    createTokenPreflight(settings, cluster),
     servers.preflight,
     // Last, because the others have more specific advice.
-    createProtectionPreflight(),
+    createProtectionPreflight(settings),
   ].filter((preflight) => preflight !== undefined);
 }

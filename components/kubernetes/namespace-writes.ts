@@ -5,6 +5,8 @@ import { isDeepStrictEqual } from "util";
 import { ClusterFingerprint } from "../../lib/kubernetes/cluster-identity";
 import { readDeployedTokens } from "../../lib/update/guards/app-tokens";
 import { ClusterState, getName, readNamespace, StoredResource } from "../../lib/update/guards/state";
+import { alwaysRefreshes } from "../../settings/project-file";
+import { readFlag } from "../pulumi/operation";
 import { getRun } from "../pulumi/run";
 import { AccessConfigMap, listAccessConfigMaps } from "./app-environment";
 import type { ClusterAccess } from "./cluster";
@@ -12,7 +14,7 @@ import { isInOtherCluster } from "./cluster-guard";
 
 const configMapType = "kubernetes:core/v1:ConfigMap";
 
-/** Does not count the ConfigMaps of `listDeferrableConfigMaps`. */
+/** Does not count the ConfigMaps of `listDeferredConfigMaps`. */
 export function writesToNamespace(
   cluster: ClusterAccess,
   state: ClusterState,
@@ -23,7 +25,7 @@ export function writesToNamespace(
   const isHere = ({ namespace }: { namespace?: string | undefined }): boolean => namespace === name;
 
   const stored = state.resources.filter((resource) => readNamespace(resource) === name);
-  if (stored.length === 0) return true;
+  if (stored.length === 0 || recreatesDeletedObjects()) return true;
   if (fingerprint && stored.some((object) => isInOtherCluster(state, object, fingerprint))) return true;
 
   const hasNewObject = getRun()
@@ -44,17 +46,15 @@ export function writesToNamespace(
   return hasNewObject || hasNewToken || hasNewData;
 }
 
-/** The ConfigMaps that an upgrade adds to applications that are already deployed. */
-export function listDeferrableConfigMaps({ settings, scope }: ClusterAccess, state: ClusterState): AccessConfigMap[] {
-  return listAccessConfigMaps(settings, scope).filter(
-    (configMap) =>
-      configMap.addedFor !== undefined &&
-      readDeployedTokens(state, configMap.addedFor)?.namespace === configMap.namespace &&
-      findStoredConfigMap(state, configMap) === undefined,
-  );
+/** The state that a preflight reads may still have the objects that this update's refresh finds deleted. */
+function recreatesDeletedObjects(): boolean {
+  const { cli } = getRun();
+  if (readFlag(cli, "--target", "t")) return false;
+
+  return readFlag(cli, "--refresh", "r") ?? alwaysRefreshes(cli.cwd ?? pulumi.getRootDirectory());
 }
 
-function findStoredConfigMap(
+export function findStoredConfigMap(
   state: ClusterState,
   { resourceName, namespace }: AccessConfigMap,
 ): StoredResource | undefined {

@@ -17,8 +17,7 @@ type App = NonNullable<Settings["apps"]>[number];
 const allowedBy = "app-tokens";
 
 /** Rejects an update that would revoke a rotated token that running pods still use. */
-export function createTokenPreflight(cluster: ClusterAccess): Preflight {
-  const { apps = [], gate } = cluster.settings;
+export function createTokenPreflight({ apps = [], gate }: Settings, cluster: ClusterAccess | undefined): Preflight {
   const isAllowed = gate.allowDeletion?.includes(allowedBy) ?? false;
   const getTriggerName = ({ name }: App): string => `token ${name}`;
 
@@ -43,15 +42,24 @@ export function createTokenPreflight(cluster: ClusterAccess): Preflight {
 }
 
 async function findProblem(
-  cluster: ClusterAccess,
+  cluster: ClusterAccess | undefined,
   state: ClusterState,
   app: App,
   isRetry: boolean,
 ): Promise<string | undefined> {
   const deployed = readDeployedTokens(state, app.name);
   const revocation = deployed && findRevocation(deployed, app, isRetry);
-  const namespace = deployed?.namespace ?? app.namespace;
-  if (deployed === undefined || revocation === undefined || namespace === undefined) return undefined;
+  if (deployed === undefined || revocation === undefined) return undefined;
+
+  if (revocation.isUnintended) {
+    return (
+      `this update would revoke the current token of ${app.name} at once, because revokeOldToken is still set from ` +
+      `the last rotation. Remove it. If the token has leaked, set tokenGeneration to ${app.tokenGeneration + 1} instead`
+    );
+  }
+
+  const namespace = deployed.namespace ?? app.namespace;
+  if (cluster === undefined || namespace === undefined) return undefined;
 
   const secret = { namespace, name: getAppSecretName(app.name) };
   if (revocation.isImmediate) {

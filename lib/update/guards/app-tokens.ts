@@ -23,6 +23,8 @@ export interface Revocation {
   readonly current: boolean;
   /** One edit both issues a token and revokes the others, as the runbook for a leaked token describes. */
   readonly isImmediate: boolean;
+  /** The edit only increments the generation, and `revokeOldToken` is left over from the last rotation. */
+  readonly isUnintended: boolean;
 }
 
 /** @returns undefined for a new application */
@@ -65,5 +67,7 @@ export function findRevocation(
   if (!previous && !current) return undefined;
 
   const issuesToken = tokenGeneration > (isRetry ? published : Math.max(...generations));
-  return { previous, current, isImmediate: revokeOldToken && issuesToken };
+  const hadRevoked = published > 1 && generations.length === 1;
+  const isUnintended = revokeOldToken && hadRevoked && tokenGeneration === published + 1 && !isRetry;
+  return { previous, current, isUnintended, isImmediate: revokeOldToken && issuesToken && !isUnintended };
 }

@@ -124,38 +124,44 @@ export function describeTokenGuard(stack: GuardedStack): void {
       await expectRejection(stack.project, /still use: shop\/stock-.* set tokenGeneration to 2,/);
     });
 
-    it("takes effect at once after a leak", async () => {
-      match(await deploy(withToken(3, true)), /warning: this update revokes the token of stock at once/);
+    it("is rejected if the generation is incremented, and the rotation's flag is still set", async () => {
+      configure(withToken(3, true));
 
-      deepEqual(await listGenerations(), ["3"]);
+      await expectRejection(stack.project, /revokeOldToken is still set .* set tokenGeneration to 4/);
+    });
+
+    it("takes effect at once after a leak", async () => {
+      match(await deploy(withToken(4, true)), /warning: this update revokes the token of stock at once/);
+
+      deepEqual(await listGenerations(), ["4"]);
     });
 
     itInFullRun("resumes after a leak, if the update stopped before it wrote the Secret", async () => {
       const { project } = stack;
-      configure(withToken(4, true));
-      await project.expectSuccess(`${project.up} -t '**::consul-owned-objects' -t '**::consul-access-stock-4'`);
-      deepEqual(await listGenerations(), ["3", "4"]);
+      configure(withToken(6, true));
+      await project.expectSuccess(`${project.up} -t '**::consul-owned-objects' -t '**::consul-access-stock-6'`);
+      deepEqual(await listGenerations(), ["4", "6"]);
 
       match(await project.expectSuccess(project.up), /revokes the token of stock at once/);
-      deepEqual(await listGenerations(), ["4"]);
+      deepEqual(await listGenerations(), ["6"]);
     });
 
     itInFullRun("succeeds once something else has restarted the pods", async () => {
-      await deploy(withToken(5));
+      await deploy(withToken(7));
       await publishToken();
       await getCoreApi().deleteCollectionNamespacedPod(pods);
       await waitForPod();
 
-      await deploy(withToken(5, true));
-      deepEqual(await listGenerations(), ["5"]);
+      await deploy(withToken(7, true));
+      deepEqual(await listGenerations(), ["7"]);
     });
 
     itInFullRun("can be allowed while pods use it", async () => {
-      await deploy(withToken(6));
+      await deploy(withToken(8));
       await publishToken();
 
-      await deploy({ ...withToken(6, true), gate: { allowDeletion: ["app-tokens"] } });
-      deepEqual(await listGenerations(), ["6"]);
+      await deploy({ ...withToken(8, true), gate: { allowDeletion: ["app-tokens"] } });
+      deepEqual(await listGenerations(), ["8"]);
     });
 
     it("is not begun if the protected Job would be deleted, unless protection is ignored", async () => {

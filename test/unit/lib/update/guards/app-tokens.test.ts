@@ -8,7 +8,7 @@ interface Case {
   readonly to: number;
   readonly revoke?: boolean;
   readonly isRetry?: boolean;
-  readonly revokes: "nothing" | "previous" | "current" | "previous and current" | "at once";
+  readonly revokes: "nothing" | "previous" | "current" | "previous and current" | "at once" | "by mistake";
 }
 
 const cases: Record<string, Case> = {
@@ -30,6 +30,9 @@ const cases: Record<string, Case> = {
   },
   "a failed revert, repeated": { deployed: [1, 2], to: 1, isRetry: true, revokes: "current" },
   "a leak": { deployed: [1], to: 2, revoke: true, revokes: "at once" },
+  "the first step after a finished rotation": { deployed: [2], to: 3, revokes: "nothing" },
+  "the same, with the flag left over": { deployed: [2], to: 3, revoke: true, revokes: "by mistake" },
+  "a leak after a finished rotation": { deployed: [2], to: 4, revoke: true, revokes: "at once" },
   "a leak during a rotation": { deployed: [1, 2], to: 3, revoke: true, revokes: "at once" },
   "a leak, repeated before the Secret changed": {
     deployed: [1, 2],
@@ -55,7 +58,8 @@ describe("the tokens of an application that an update revokes", () => {
       const found = findRevocation(tokens, { tokenGeneration: to, revokeOldToken: revoke }, isRetry);
 
       const revoked = [found?.previous && "previous", found?.current && "current"].filter(Boolean).join(" and ");
-      deepEqual(found?.isImmediate ? "at once" : revoked || "nothing", revokes);
+      const intended = found?.isImmediate ? "at once" : revoked || "nothing";
+      deepEqual(found?.isUnintended ? "by mistake" : intended, revokes);
     });
   }
 });
