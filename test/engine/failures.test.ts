@@ -2,16 +2,18 @@
 // through the combination that forgives least. FAILURES=all runs every combination of every row.
 import type { UpOptions } from "@pulumi/pulumi/automation";
 import { deepEqual, doesNotMatch, equal, match, notEqual, ok } from "assert/strict";
-import { readFileSync, symlinkSync, writeFileSync } from "fs";
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "fs";
 import { join } from "path";
 import { parse, stringify } from "yaml";
 import { findOnPath } from "../../cli/tools/consul-binary";
 import { buildExample } from "../../hack/tools/examples";
 import { dependencies } from "../../hack/tools/pulumi-sdk/package.json";
 import { Deployment } from "../support/engine/failures/deployment";
-import { Host, hosts, injectedMessage } from "../support/engine/failures/scenario";
-import { Failure, failures } from "../support/engine/failures/table";
+import { getLockFile, readLockStore } from "../support/engine/failures/lock-store";
+import { Host, hosts, injectedMessage, Scenario } from "../support/engine/failures/scenario";
+import { endings, Failure, failures, loseNamespace } from "../support/engine/failures/table";
 import { requirePulumi } from "../support/engine/project";
+import { drainLog, readRegion, updateRegion } from "../support/engine/region";
 import { useCleanups } from "../support/runner/cleanup";
 import { isFullRun, itInFullRun } from "../support/runner/scope";
 import { findToolOrSkip } from "../support/runner/tools";
@@ -74,8 +76,8 @@ describe("a failed update", function () {
   async function assertDeletesNothing(
     failure: Failure,
     { host, sdk, options }: Combination,
-    cli?: string,
-  ): Promise<void> {
+    { cli, ...overrides }: Partial<Scenario> & { cli?: string } = {},
+  ): Promise<string> {
     const { hasServerPods, prepare, change, behavior, fault, error = new RegExp(injectedMessage) } = failure;
     const deployment = hasServerPods ? await getPods() : instances;
     deployment.reset();
@@ -83,7 +85,7 @@ describe("a failed update", function () {
     const before = deployment.listResources();
 
     const scenario = { host, args: deployment.getArgs(change), options: optionSets[options], behavior, fault };
-    const { status, text } = await deployment.update(scenario, { sdkDir: getSdkDir(sdk), cli });
+    const { status, text } = await deployment.update({ ...scenario, ...overrides }, { sdkDir: getSdkDir(sdk), cli });
 
     const after = deployment.listResources();
     const gone = before.filter((resource) => !after.includes(resource));
@@ -91,9 +93,10 @@ describe("a failed update", function () {
     notEqual(status, null, `it hangs:\n${text}`);
     notEqual(status, 0, text);
     match(text, error);
-    doesNotMatch(text, /error serializing property/);
+    doesNotMatch(text, /error serializing property|the host got a rejection/);
     if (host === "inline" || host === "local") match(text, /^up\(\) failed/m);
     if (host === "cli" || host === "local") doesNotMatch(text, /stopped-after-an-error/);
+    return text;
   }
 
   before(async function () {
@@ -117,6 +120,108 @@ describe("a failed update", function () {
         assertDeletesNothing(failure, combination));
     }
   }
+
+  const inline = { host: "inline", sdk: "newest", options: "no options" } as const;
+  const readLock = () => readLockStore(getLockFile(instances.project.regionFile));
+
+  for (const [name, ending] of Object.entries(endings)) {
+    for (const sdk of sdks) {
+      const define = ending.isRoute && sdk === "newest" ? it : itInFullRun;
+
+      define(`frees the lock for an immediate retry after ${name}: ${sdk} SDK`, async () => {
+        const retry = { isFirst: true, retryArgs: instances.getArgs({ raftMultiplier: 3 }) };
+        const text = await assertDeletesNothing(ending, { ...inline, sdk }, retry);
+
+        match(text, /the lock was written [1-9][^]*the second update succeeded/);
+        equal(readLock().entry, undefined);
+      });
+    }
+
+    if (ending.fault) continue;
+    itInFullRun(`frees the lock after ${name}: cli`, async () => {
+      await assertDeletesNothing(ending, { ...inline, host: "cli" });
+
+      ok(readLock().writes > 0);
+      equal(readLock().entry, undefined);
+    });
+  }
+
+  it("does not fail another stack that the same process is updating", async () => {
+    const failure = { sites: [], change: { datacenter: "other" }, error: /a cluster cannot be renamed/ };
+
+    match(await assertDeletesNothing(failure, inline, { hasOtherStack: true }), /the other stack succeeded/);
+  });
+
+  it("changes no server if its refresh finds a namespace deleted", async () => {
+    instances.reset();
+    loseNamespace(instances.project);
+    drainLog(instances.project.regionFile);
+
+    const args = instances.getArgs({ raftMultiplier: 2 });
+    const { text } = await instances.update({ host: "inline", args, options: { refresh: true } });
+
+    deepEqual(drainLog(instances.project.regionFile), []);
+    match(text, /up\(\) failed[^]*the namespace shop in consul:apps/);
+  });
+
+  describe("with its backend only in the workspace's variables", () => {
+    const removal = {
+      sites: [],
+      prepare: () => instances.update({ host: "inline", args: instances.getArgs({ "servers.protect": true }) }),
+      change: { "servers.protect": true, apps: undefined },
+      error: /would delete protected resources/,
+    };
+
+    for (const hasNoProc of [false, true]) {
+      itInFullRun(`keeps what depends on a protected resource, ${hasNoProc ? "without" : "with"} /proc`, async () => {
+        const empty = join(instances.project.workDir, "empty");
+        mkdirSync(empty, { recursive: true });
+
+        const text = await assertDeletesNothing(removal, inline, {
+          fault: { hasNoProc },
+          hostBackend: `file://${empty}`,
+        });
+        equal(text.includes("only if `pulumi stack export` works"), hasNoProc);
+      });
+    }
+  });
+
+  describe("that finds the servers of another state", () => {
+    async function assertLeavesServers(error: RegExp, overrides: Partial<Scenario> = {}): Promise<void> {
+      const { regionFile } = instances.project;
+      const before = readRegion(regionFile);
+      const args = instances.getArgs({ apps: [], "tokens.agentGeneration": 2 });
+
+      const { text } = await instances.update({
+        host: "inline",
+        args,
+        options: { continueOnError: true },
+        ...overrides,
+      });
+
+      deepEqual(readRegion(regionFile), before);
+      match(text, error);
+    }
+
+    it("sends them nothing if its own state is lost, even if the process is logged in to the other one", async () => {
+      const { project } = instances;
+      instances.reset();
+      await project.expectSuccess(`echo '{"version":3,"deployment":{}}' | pulumi stack import`);
+
+      const overrides = { fault: { hasNoProc: true }, hostBackend: `file://${project.backend}.deployed` };
+      await assertLeavesServers(/already has servers of the datacenter .* consul-1 \(i-/, overrides);
+    });
+
+    it("sends them nothing if they have replaced its own", async () => {
+      instances.reset();
+      updateRegion(instances.project.regionFile, (region) => {
+        const others = Object.entries(region.instances).map(([id, instance]) => [`${id}0`, instance] as const);
+        Object.assign(region, { instances: Object.fromEntries(others) });
+      });
+
+      await assertLeavesServers(/has this name and tag, but is not in this stack's state/);
+    });
+  });
 
   for (const sdk of sdks) {
     itInFullRun(`can be followed by one that succeeds and deletes, in the same process: ${sdk} SDK`, async () => {
@@ -160,7 +265,7 @@ describe("a failed update", function () {
 
     it("is rejected if `ps` splits its message", async () => {
       const failure = { ...move, fault: { hasNoProc: true }, error: /consul:cluster\.namespace/ };
-      await assertDeletesNothing(failure, combination, "pulumi --message 'scale down staging'");
+      await assertDeletesNothing(failure, combination, { cli: "pulumi --message 'scale down staging'" });
     });
 
     itInFullRun("is rejected if the program finds another CLI than its own", async () => {
@@ -169,7 +274,9 @@ describe("a failed update", function () {
       symlinkSync("/bin/sh", join(workDir, "pulumi-wrapper"));
       writeFileSync(join(workDir, "destroy"), './renamed "$@"\nexit $?\n');
 
-      await assertDeletesNothing({ ...move, error: /this is an update, but/ }, combination, "./pulumi-wrapper destroy");
+      await assertDeletesNothing({ ...move, error: /this is an update, but/ }, combination, {
+        cli: "./pulumi-wrapper destroy",
+      });
     });
   });
 });

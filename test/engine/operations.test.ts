@@ -148,7 +148,7 @@ describe("Pulumi's other operations", function () {
       editInstance("consul-1", { configDigest: "drifted" });
       change({ "certificates.caAlsoTrusted": [2], "gossip.lifetimeDays": 100, apps: [{ name: "new" }] });
 
-      deepEqual(await recordCommand(`pulumi --cwd . refresh --run-program ${unattended}`), []);
+      deepEqual(await recordCommand("pulumi --cwd . --yes --skip-preview refresh --run-program"), []);
       equal(await readOutputs(), before);
     });
 

@@ -11,7 +11,7 @@ import { useTempDir } from "../support/runner/temp-dir";
 describe("`pulumi new` with the project template", function () {
   this.timeout(300_000);
   const directory = useTempDir();
-  const files = [".gitignore", "Pulumi.yaml", "index.ts", "package.json", "tsconfig.json"];
+  const files = [".gitignore", "Pulumi.yaml", "index.test.ts", "index.ts", "package.json", "tsconfig.json"];
   let project: Project;
   let gitServer: GitServer;
   const defer = useCleanups();
@@ -32,7 +32,7 @@ describe("`pulumi new` with the project template", function () {
     return target;
   };
 
-  it("creates a project of five files from a directory", async () => {
+  it("creates a project of six files from a directory", async () => {
     const target = await createProject("local", join(programDir, "templates"));
     deepEqual(readdirSync(target).sort(), files);
     const { name, template } = parse(readFileSync(join(target, "Pulumi.yaml"), "utf8")) as Record<string, unknown>;
@@ -57,9 +57,10 @@ describe("`pulumi new` with the project template", function () {
   it("uses the dependency versions that this repository is tested with", () => {
     const read = (file: string) => JSON.parse(readFileSync(join(programDir, file), "utf8")) as Record<string, object>;
     const { dependencies = {}, devDependencies } = read("templates/typescript/package.json");
-    const { peerDependencies = {}, devDependencies: repoDevDependencies = {} } = read("package.json");
+    const { peerDependencies = {}, ...repo } = read("package.json");
+    const tools = { ...repo.dependencies, ...repo.devDependencies };
     deepEqual({ ...peerDependencies, ...dependencies }, peerDependencies);
-    deepEqual({ ...repoDevDependencies, ...devDependencies }, repoDevDependencies);
+    deepEqual({ ...tools, ...devDependencies }, tools);
     match(
       readFileSync(join(programDir, "templates/typescript/Pulumi.yaml"), "utf8"),
       /npm install --allow-git=root git\+https:/,

@@ -6,7 +6,7 @@ import { applyToJson, Change } from "../support/program/setting-changes";
 
 const cases: Record<string, [string, Change]> = {
   "ECS servers": ["prod", {}],
-  "server pods": ["dev", { environment: "prod" }],
+  "server pods": ["dev", { environment: "prod", "servers.ui": true }],
   "tokens without a cluster": ["prod-servers", { apps: [{ name: "orders" }] }],
   "an empty list of applications": ["prod-servers", { apps: [] }],
 };

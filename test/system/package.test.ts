@@ -1,6 +1,6 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { execFile, spawnSync } from "child_process";
-import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, renameSync, writeFileSync } from "fs";
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, renameSync, writeFileSync } from "fs";
 import { delimiter, dirname, join, resolve } from "path";
 import ts from "typescript";
 import { promisify } from "util";
@@ -203,7 +203,9 @@ ${change}`;
   };
 
   const page = readFileSync(join(programDir, "docs/operations/library.md"), "utf8");
-  const examples = [...page.matchAll(/```ts\n([\s\S]*?)```/g)].map(([, text = ""]) => text);
+  const blocks = [...page.matchAll(/```ts\n([\s\S]*?)```/g)].map(([, text = ""]) => text);
+  const unitTest = readFileSync(join(programDir, "templates/typescript/index.test.ts"), "utf8");
+  const examples = blocks.filter((text) => text !== unitTest);
 
   it("has types that accept a stack's settings and the manual's examples, and reject a typo", () => {
     equal(examples.length, 2);
@@ -239,6 +241,27 @@ ${change}`;
 
   it("has the manual's first example as its template", () => {
     equal(readFileSync(join(programDir, "templates/typescript/index.ts"), "utf8"), examples[0]);
+  });
+
+  it("passes the unit test of the manual and the template, and sends no request although it has credentials", async () => {
+    const cwd = join(project, "template");
+    cpSync(join(programDir, "templates/typescript"), cwd, { recursive: true });
+    const fake = await startFakeAlicloud(createAccount("eu-central-1"));
+    // Only Mocha comes from this checkout.
+    const modules = join(programDir, "node_modules");
+    const env = {
+      ...fake.env,
+      PATH: [process.env.PATH, join(modules, ".bin")].join(delimiter),
+      NODE_PATH: modules,
+      PULUMI_CONFIG: JSON.stringify({ "alicloud:region": "eu-central-1" }),
+    };
+
+    const args = ["test", "--no-update-notifier"];
+    const { stdout } = await promisify(execFile)("npm", args, { cwd, env }).finally(() => fake.stop());
+
+    match(stdout, /1 passing/);
+    deepEqual(fake.calls, []);
+    ok(blocks.includes(unitTest));
   });
 
   itInFullRun("creates a cluster with that example", async () => {

@@ -243,6 +243,11 @@ async function attachDisk(regionFile: string, diskId: string, instanceId: string
 }
 
 function updateInstance(regionFile: string, id: string, keys: readonly string[], inputs: InstanceInputs) {
+  if (readRegion(regionFile).throttlesNextUpdate) {
+    updateRegion(regionFile, (region) => (region.throttlesNextUpdate = false));
+    throw new Error("ErrorCode: Throttling");
+  }
+
   updateRegion(regionFile, ({ instances, log }) => {
     const instance = instances[id];
     if (!instance) return;

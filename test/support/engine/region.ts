@@ -48,6 +48,8 @@ export interface Region {
   scriptOutputs?: Record<string, string>;
   /** Images and instance types that the region no longer offers. */
   unavailable?: string[];
+  /** Fails the provider's next update of an instance. */
+  throttlesNextUpdate?: boolean;
   /** The IDs of the disks that were deleted outside Pulumi. */
   deletedDisks?: string[];
   /** Kubernetes namespaces whose objects a refresh no longer finds. */

@@ -10,6 +10,7 @@ import { applyChange, Change } from "../../program/setting-changes";
 import { Project } from "../project";
 import { readRegion } from "../region";
 import { formatStackInit } from "../vault";
+import { getLockFile } from "./lock-store";
 import { Scenario } from "./scenario";
 
 const node = `node --require ${shellQuote(require.resolve("../../../../lib/typescript-loader"))}`;
@@ -61,6 +62,7 @@ export class Deployment {
     rmSync(backend, { recursive: true });
     cpSync(`${backend}.deployed`, backend, { recursive: true });
     writeFileSync(regionFile, this.region);
+    rmSync(getLockFile(regionFile), { force: true });
   }
 
   getArgs(change: Change = {}): Scenario["args"] {

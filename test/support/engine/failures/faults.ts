@@ -1,12 +1,17 @@
 import { setTimeout as sleep } from "timers/promises";
+import { listProcesses } from "../../../../lib/util/process-list";
 import { useFakeTransports } from "../../../../stacks/component/transports";
 import { createFakeTransports } from "../region";
+import { transact } from "./lock-store";
 import { Fault, injectedMessage, Scenario } from "./scenario";
 
 // An import would be a read-only copy.
 const lifecycle = require("../../../../components/lifecycle") as typeof import("../../../../components/lifecycle");
 const guard = require("../../../../components/update-guard") as typeof import("../../../../components/update-guard");
 const polling = require("../../../../lib/util/poll") as typeof import("../../../../lib/util/poll");
+
+/** Without `skipWaits`. */
+const { poll } = polling;
 
 const fail = (): Promise<never> => Promise.reject(new Error(injectedMessage));
 
@@ -17,7 +22,7 @@ export function injectFaults({ fault = {}, host }: Scenario): void {
   useFakeServers(fault);
   skipWaits();
   replaceHooks(fault, work);
-  if (fault.runAfter) replaceRunAfter(fault.runAfter, work);
+  if (fault.runAfter) replaceRunAfter(fault.runAfter, fault.signalsCli ? signalCliOnce(fault.signalsCli) : work);
   if (fault.preflight) failPreflight(fault.preflight);
   if (fault.hasNoProc) Object.defineProperty(process, "platform", { value: "darwin" });
 }
@@ -25,13 +30,19 @@ export function injectFaults({ fault = {}, host }: Scenario): void {
 function useFakeServers({ script }: Fault): void {
   const [cloud, pods] = createFakeTransports();
   const run = cloud.run.bind(cloud);
-  cloud.run = (ids, command, seconds) => (command[0]?.script === script ? fail() : run(ids, command, seconds));
+  cloud.run = async (ids, command, seconds) => {
+    const [call] = command;
+    if (call?.script === script) return fail();
+
+    const results = await run(ids, command, seconds);
+    const isLock = call?.script === "scripts/request.sh" && call.args[1] === "txn?consistent";
+    return isLock ? new Map(ids.map((id) => [id, { output: transact(call.args[2] ?? "") }])) : results;
+  };
   useFakeTransports(() => ({ cloud, pods }));
 }
 
 /** The gate waits for at least a minute, and nothing here heals meanwhile. */
 function skipWaits(): void {
-  const { poll } = polling;
   polling.poll = (check, options) => poll(check, { ...options, intervalMs: 1, maxAttempts: 5 });
 }
 
@@ -54,9 +65,9 @@ function replaceRunAfter(file: string, work: () => Promise<unknown>): void {
 function failPreflight(trigger: string): void {
   const { createUpdateGuard } = guard;
   guard.createUpdateGuard = (...args) => {
-    const { scope, addPreflights } = createUpdateGuard(...args);
+    const { addPreflights, ...rest } = createUpdateGuard(...args);
     return {
-      scope,
+      ...rest,
       addPreflights: (all) =>
         addPreflights(all.map((one) => (trigger in one.triggers ? { ...one, check: fail } : one))),
     };
@@ -67,4 +78,17 @@ function failPreflight(trigger: string): void {
 function interrupt({ keepsAlive }: { keepsAlive: boolean }): Promise<void> {
   process.kill(-Number(process.env.UPDATE_PROCESS_GROUP), "SIGINT");
   return sleep(3_600_000, undefined, { ref: keepsAlive });
+}
+
+function signalCliOnce(signal: NodeJS.Signals): () => Promise<void> {
+  let isSent = false;
+
+  return async () => {
+    const cli = listProcesses().find(({ parentPid, args }) => parentPid === process.pid && args.includes("up"));
+    if (isSent || cli === undefined) return;
+
+    isSent = true;
+    process.kill(cli.pid, signal);
+    await poll(() => new polling.Pending("for ever"), { timeoutMs: Infinity, intervalMs: 1000 });
+  };
 }

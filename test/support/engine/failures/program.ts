@@ -1,5 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
+import { setTimeout as sleep } from "timers/promises";
 import { consulOutputs } from "../../../../stacks/outputs";
+import { readLockStore } from "./lock-store";
 import { readScenario, Scenario } from "./scenario";
 
 type Cluster = Record<"retryJoin" | "consulVersion", pulumi.Output<unknown>>;
@@ -12,6 +14,7 @@ export function runProgram(scenario = readScenario()): Partial<Cluster> {
   const { isFirst, behavior } = scenario;
   if (isFirst) new pulumi.Stash("obsolete", { input: "" });
   new pulumi.Stash("application", { input: readApplicationInput(scenario) });
+  if (behavior === "has a failing resource") void failDuringRollout();
 
   try {
     const { retryJoin, consulVersion } = createCluster(scenario);
@@ -21,6 +24,13 @@ export function runProgram(scenario = readScenario()): Partial<Cluster> {
     if (behavior !== "catches errors") throw error;
     return {};
   }
+}
+
+async function failDuringRollout(): Promise<void> {
+  while (readLockStore().entry === undefined) await sleep(20);
+
+  const { Instance } = await import("@pulumi/alicloud/ecs/instance");
+  new Instance("own", { imageId: "withdrawn" });
 }
 
 function readApplicationInput({ behavior }: Scenario): pulumi.Input<string> {

@@ -15,6 +15,8 @@ export interface Fault {
   readonly runAfter?: string;
   /** Presses Ctrl-C there instead. */
   readonly interrupts?: boolean;
+  /** Or sends this to the CLI of an inline program, once, and waits there. */
+  readonly signalsCli?: NodeJS.Signals;
   /** Fails the preflight with this trigger. */
   readonly preflight?: string;
   /** Fails every command on an instance that runs this script. */
@@ -24,7 +26,8 @@ export interface Fault {
 }
 
 /** What the user's program does besides creating the cluster. */
-export type Behavior = "catches errors" | "passes an invalid output" | "reads a missing output" | "recovers";
+export type Behavior =
+  "catches errors" | "passes an invalid output" | "reads a missing output" | "recovers" | "has a failing resource";
 
 /** One update. The test passes it to the processes of that update in the environment. */
 export interface Scenario {
@@ -35,6 +38,10 @@ export interface Scenario {
   readonly behavior?: Behavior | undefined;
   /** Declares a resource that later updates no longer do, so that any of them deletes it if it gets that far. */
   readonly isFirst?: boolean;
+  /** Whether the same process updates another stack meanwhile. */
+  readonly hasOtherStack?: boolean;
+  /** What the process is logged in to. The stack's backend is then only in the workspace's `envVars`. */
+  readonly hostBackend?: string;
   /** The arguments of a second update in the same process, which must succeed. */
   readonly retryArgs?: Readonly<Record<string, unknown>> | undefined;
 }

@@ -23,9 +23,13 @@ function stopServer({ regionFile }: Project): void {
   setInstanceStatus(regionFile, Object.keys(readRegion(regionFile).instances).at(-1) ?? "", "Stopped");
 }
 
-/** The test has deleted the namespace from the API server. */
+/** The test has deleted it from the API server. */
+export function loseNamespace({ regionFile }: Project): void {
+  updateRegion(regionFile, (region) => (region.deletedNamespaces = ["shop"]));
+}
+
 async function refreshWithoutNamespace(project: Project): Promise<void> {
-  updateRegion(project.regionFile, (region) => (region.deletedNamespaces = ["shop"]));
+  loseNamespace(project);
   await project.expectSuccess("pulumi refresh --yes --skip-preview");
 }
 
@@ -169,5 +173,33 @@ export const failures: Readonly<Record<string, Failure>> = {
     sites: ["components/contents/sync.ts runAfter"],
     change: withContents,
     fault: { runAfter: "components/contents/sync.ts", skippedHooks: "-contents" },
+  },
+};
+
+const rollout = { sites: [], change: { raftMultiplier: 2 } };
+
+/** The ways in which an update ends while it holds the lock, although nothing of ours has failed. */
+export const endings: Readonly<Record<string, Failure>> = {
+  "an error of the provider": {
+    ...rollout,
+    isRoute: true,
+    prepare: ({ regionFile }) => updateRegion(regionFile, (region) => (region.throttlesNextUpdate = true)),
+    error: /Throttling/,
+  },
+  "an error of the user's own resource": {
+    ...rollout,
+    prepare: ({ regionFile }) => updateRegion(regionFile, (region) => (region.unavailable = ["withdrawn"])),
+    behavior: "has a failing resource",
+    error: /InvalidImageId/,
+  },
+  "a cancellation": {
+    ...rollout,
+    fault: { runAfter: "components/ecs/rollout.ts", signalsCli: "SIGINT" },
+    error: /cancel/,
+  },
+  "a killed CLI": {
+    ...rollout,
+    fault: { runAfter: "components/ecs/rollout.ts", signalsCli: "SIGKILL" },
+    error: /SIGKILL/,
   },
 };
