@@ -12,7 +12,7 @@ import { exportStack, queryStack } from "./pulumi/stack-state";
 export async function readClusterState(
   name: string,
   knownId: string | undefined,
-  { isRequired }: { isRequired: boolean },
+  { isRequired = false, warns = true } = {},
 ): Promise<ClusterState | undefined> {
   // An update stores the stack's root resource first.
   const skipsCheckpoints = /^(1|true)$/i.test(getRun().cli.env.PULUMI_SKIP_CHECKPOINTS ?? "");
@@ -47,6 +47,6 @@ export async function readClusterState(
 
   const hint = `Make \`pulumi stack export\` work in the program's environment: ${exportError}`;
   if (isRequired) throw new Error(`cannot read the state to check that this update keeps the data. ${hint}`);
-  await pulumi.log.warn(`cannot read the state, so some checks were skipped. ${hint}`);
+  if (warns) await pulumi.log.warn(`cannot read the state, so some checks were skipped. ${hint}`);
   return undefined;
 }

@@ -37,10 +37,11 @@ export function createHook(name: string, { check, preview, apply, lock }: Hook):
     };
     return runTask(run, () => lock?.releaseOnFailure(work) ?? work(), { isReported: true });
   };
-  if (run.isMocked) return createMockHook(name, run.isUnitTest ? () => undefined : callback);
+  const opts = { onDryRun: true };
+  if (run.isMocked) return createMockHook({ name, callback: run.isUnitTest ? () => undefined : callback, opts });
 
   // A plugin runs several programs in one process, so the callback is bound to the async context of this one.
-  return new pulumi.ResourceHook(name, AsyncResource.bind(callback), { onDryRun: true });
+  return new pulumi.ResourceHook(name, AsyncResource.bind(callback), opts);
 }
 
 /**

@@ -102,7 +102,7 @@ async function guardOtherOperation({ name, preflights }: Guarded, scope: Scope):
   await verdict;
   if (preflights.length === 0) return;
 
-  const state = await readClusterState(name, last.stashId, { isRequired: false });
+  const state = await readClusterState(name, last.stashId);
   if (state) await rejectOnError(scope, runPreflights(preflights, state, last));
 }
 
@@ -113,7 +113,8 @@ async function checkUpdate(guarded: Guarded, last: LastUpdate): UpdateGuard["dep
   const mayConflict = hasNewRecord || isUpdating();
   if (!mayConflict && !preflights.some(({ runsInPreview }) => runsInPreview === "always")) return undefined;
 
-  const state = await readClusterState(name, last.stashId, { isRequired: hasNewRecord && isUpdating() });
+  const isRequired = hasNewRecord && isUpdating();
+  const state = await readClusterState(name, last.stashId, { isRequired, warns: mayConflict });
   if (mayConflict) {
     if (state) checkPendingDeletions(state, describeKept(settings));
 

@@ -58,8 +58,8 @@ export async function abortEngine(): Promise<void> {
 }
 
 /** A hook that resources can name under mocks. The SDK's own would start a server, and then fail to register. */
-export function createMockHook(name: string, callback: pulumi.ResourceHookFunction): pulumi.ResourceHook {
-  return { name, callback, __registered: Promise.resolve(), __pulumiResourceHook: true } as pulumi.ResourceHook;
+export function createMockHook(hook: Pick<pulumi.ResourceHook, "name" | "callback" | "opts">): pulumi.ResourceHook {
+  return { ...hook, __registered: Promise.resolve(), __pulumiResourceHook: true } as pulumi.ResourceHook;
 }
 
 /** What the program has constructed so far, including the user's own resources unless it calls the plugin. */

@@ -1,5 +1,5 @@
 import { equal, match } from "assert/strict";
-import { formatCreateHint } from "../../../../components/pulumi/create-failures";
+import { formatCreateHint } from "../../../components/create-hints";
 
 const instanceResourceType = "alicloud:ecs/instance:Instance";
 
