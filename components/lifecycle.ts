@@ -86,7 +86,7 @@ export function applyInPreviewToo<T>(
   inputs: pulumi.Output<unknown>,
   callback: () => pulumi.Input<T>,
 ): pulumi.Output<T> {
-  return pulumi.runtime.isDryRun() ? applyEvenIfUnknown(inputs, callback) : inputs.apply(callback);
+  return pulumi.runtime.isDryRun() ? applyEvenIfUnknown(inputs, callback) : inputs.apply(callback as () => T);
 }
 
 /** For a value that the update may find to be different, such as a number of days. That would violate its plan. */

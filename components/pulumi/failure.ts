@@ -75,23 +75,30 @@ export function failUpdateIfUnhandled(error: Error): void {
   setImmediate(pulumi.runtime.rpcKeepAlive());
 }
 
-let areRejectionsConfined = false;
+type Emit = (event: string, ...args: unknown[]) => boolean;
+let filteredEmit: Emit | undefined;
 
 /**
  * One error rejects promises inside the SDK that nobody can handle, and each inline program fails on every unhandled
  * rejection in the process. This withholds those of a run that `failUpdate` has failed. A listener could not.
  */
 function confineRejections(): void {
-  if (areRejectionsConfined) return;
-  areRejectionsConfined = true;
+  const current = Reflect.get(process, "emit") as Emit;
+  if (current === filteredEmit) return;
 
-  const emit = process.emit.bind(process) as (event: string, ...args: unknown[]) => boolean;
-  process.emit = ((event: string, ...args: unknown[]): boolean => {
-    if (event !== "unhandledRejection") return emit(event, ...args);
+  function wrap(emit: Emit): void {
+    filteredEmit = (event, ...args) => {
+      if (event === "unhandledRejection") {
+        unhandledCallbacks.get(args[0] as Error)?.();
+        if (findRun()?.failure) return true;
+      }
+      return emit.call(process, event, ...args);
+    };
+  }
 
-    unhandledCallbacks.get(args[0] as Error)?.();
-    return findRun()?.failure !== undefined || emit(event, ...args);
-  }) as typeof process.emit;
+  wrap(current);
+  // The Automation API assigns `process.emit` around each command, through signal-exit.
+  Object.defineProperty(process, "emit", { configurable: true, get: () => filteredEmit, set: wrap });
 }
 
 function exitWithError(unreported: Error | undefined): void {

@@ -44,7 +44,7 @@ function check([stored, kept]: Case, { isExported = true } = {}): void {
   const defaults = { namespace: "consul", mayDeleteVolumes: false, servers: ["a"] };
   const resources = stored.filter((resource) => !resource.delete);
   const old = isExported ? stored.filter((resource) => resource.delete) : undefined;
-  checkPendingDeletions({ name: "consul", resources, replaced: old }, { ...defaults, ...kept });
+  checkPendingDeletions({ name: "consul", instanceIds: [], resources, replaced: old }, { ...defaults, ...kept });
 }
 
 describe("resources that a failed update has replaced", () => {
