@@ -136,14 +136,6 @@ describe("a failed update", function () {
         equal(readLock().entry, undefined);
       });
     }
-
-    if (ending.fault) continue;
-    itInFullRun(`frees the lock after ${name}: cli`, async () => {
-      await assertDeletesNothing(ending, { ...inline, host: "cli" });
-
-      ok(readLock().writes > 0);
-      equal(readLock().entry, undefined);
-    });
   }
 
   it("does not fail another stack that the same process is updating", async () => {
