@@ -43,7 +43,10 @@ export function failUpdate(error: unknown, { isReported = false } = {}): void {
   const ended = run.waitForTasks().then(() => run.end(consequence));
 
   // Aborting the engine would be safe here too, but noisy.
-  if (run.ownsProcess) return exitWithError(isReported ? undefined : cause);
+  if (run.ownsProcess) {
+    exitWithError(isReported ? undefined : cause);
+    return;
+  }
 
   confineRejections();
   const timeout = new Promise((resolve) => setTimeout(resolve, logTimeoutMs).unref());

@@ -59,7 +59,7 @@ export async function abortEngine(): Promise<void> {
 
 /** A hook that resources can name under mocks. The SDK's own would start a server, and then fail to register. */
 export function createMockHook(hook: Pick<pulumi.ResourceHook, "name" | "callback" | "opts">): pulumi.ResourceHook {
-  return { ...hook, __registered: Promise.resolve(), __pulumiResourceHook: true } as pulumi.ResourceHook;
+  return { ...hook, __registered: Promise.resolve(), __pulumiResourceHook: true } as never;
 }
 
 /** What the program has constructed so far, including the user's own resources unless it calls the plugin. */

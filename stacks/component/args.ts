@@ -985,11 +985,11 @@ export interface ConsulClusterArgs {
      */
     contents?: string;
     /**
-     * Increment to rotate the token. The previous token stays valid. Default: 1.
+     * Increment to rotate the token. The previous token stays valid. Remove `revokeOldToken` in the same edit. Default: 1.
      */
     tokenGeneration?: number;
     /**
-     * Revokes the previous generation's token. Rejected while pods still use it, unless the same update increments `tokenGeneration`, as for a leaked token. Default: false.
+     * Revokes the previous generation's token. Rejected while pods still use it, unless one edit sets it and increments `tokenGeneration`, as for a leaked token. If it is already set, add two for a leak: adding one is rejected. Default: false.
      */
     revokeOldToken?: boolean;
   }[];
