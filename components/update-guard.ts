@@ -123,6 +123,8 @@ async function checkUpdate(guarded: Guarded, last: LastUpdate): UpdateGuard["dep
   }
 
   if (state) await runPreflights(preflights, state, last);
+  // A check that the end of the run has cut short may only have warned.
+  if (isUpdating()) getRun().signal.throwIfAborted();
   return state;
 }
 
