@@ -1,17 +1,11 @@
 // For the standalone program, which owns its process and its stack. The component must do none of this.
-// See docs/contributing/assumptions/pulumi.md, "Loading the program".
 
 import * as pulumi from "@pulumi/pulumi";
 import { explainCreateFailures } from "./create-failures";
 import { keepComponentOutputs, selectStackOutputs } from "./deployed-outputs";
-import { keepErrorsOnScreen, repairStackTrace, withRejectionHandlers } from "./error-reporting";
-import { createRunError, errorReportedExitCode } from "./failure";
-import { skipPromiseStackTraces } from "./promise-stacks";
+import { withRejectionHandlers } from "./error-reporting";
+import { adjustProcess } from "./process";
 import { replaceDefaultProviders } from "./providers";
-import { getRun } from "./run";
-
-/** Shorter than the five seconds after which the language host kills an interrupted program. */
-const interruptGraceMs = 3_000;
 
 /** @returns what the stack exports */
 export function runStandalone<T extends object>(program: () => T): T {
@@ -22,25 +16,4 @@ export function runStandalone<T extends object>(program: () => T): T {
   replaceDefaultProviders();
 
   return withRejectionHandlers(selectStackOutputs(program()));
-}
-
-export function adjustProcess(): void {
-  // Source maps make stack traces slow. Only Pulumi's own TypeScript loader needs them, because it moves lines.
-  if (process.env.PULUMI_NODEJS_TYPESCRIPT !== "true") Reflect.deleteProperty(Error, "prepareStackTrace");
-  skipPromiseStackTraces();
-
-  // After Ctrl-C, Pulumi still waits for hooks. If the program has exited, each fails with a raw RPC error.
-  const run = getRun();
-  process.once("SIGINT", () => {
-    void run.end(createRunError("interrupted. Run `pulumi up` again to resume."));
-    setTimeout(() => process.exit(errorReportedExitCode), interruptGraceMs);
-  });
-
-  // If the CLI was killed, the SDK reports that on standard error, and then the broken pipe, in an endless loop.
-  process.stderr.once("error", () => process.exit(1));
-
-  process.once("uncaughtExceptionMonitor", () => void keepErrorsOnScreen());
-  process.once("unhandledRejection", () => void keepErrorsOnScreen());
-  process.on("uncaughtExceptionMonitor", (error: unknown) => repairStackTrace(error));
-  process.prependListener("unhandledRejection", (error: unknown) => repairStackTrace(error));
 }

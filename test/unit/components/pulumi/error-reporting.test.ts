@@ -7,7 +7,7 @@ describe("error reporting", () => {
     const script = `
       const print = (error) => console.log(error.stack, error.cause.stack);
       process.on("uncaughtException", print).on("unhandledRejection", print);
-      require("./components/pulumi/program").adjustProcess();
+      require("./components/pulumi/process").adjustProcess();
 
       const create = (cause) => Object.assign(new Error(), { cause, stack: "/node_modules/@pulumi/output.ts:1:2" });
       Promise.reject(create(create()));
@@ -22,7 +22,7 @@ describe("error reporting", () => {
 
   it("fails a running hook with a plain message on Ctrl-C, then exits", () => {
     const script = `
-      require("./components/pulumi/program").adjustProcess();
+      require("./components/pulumi/process").adjustProcess();
       const run = require("./components/pulumi/run").getRun();
 
       const hook = () => new Promise((resolve) => setTimeout(resolve, 600_000));

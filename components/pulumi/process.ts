@@ -1,0 +1,29 @@
+import { keepErrorsOnScreen, repairStackTrace } from "./error-reporting";
+import { createRunError, errorReportedExitCode } from "./failure";
+import { skipPromiseStackTraces } from "./promise-stacks";
+import { getRun } from "./run";
+
+/** Shorter than the five seconds after which the language host kills an interrupted program. */
+const interruptGraceMs = 3_000;
+
+/** For the standalone program only. See docs/contributing/assumptions/pulumi.md, "Loading the program". */
+export function adjustProcess(): void {
+  // Source maps make stack traces slow. Only Pulumi's own TypeScript loader needs them, because it moves lines.
+  if (process.env.PULUMI_NODEJS_TYPESCRIPT !== "true") Reflect.deleteProperty(Error, "prepareStackTrace");
+  skipPromiseStackTraces();
+
+  // After Ctrl-C, Pulumi still waits for hooks. If the program has exited, each fails with a raw RPC error.
+  const run = getRun();
+  process.once("SIGINT", () => {
+    void run.end(createRunError("interrupted. Run `pulumi up` again to resume."));
+    setTimeout(() => process.exit(errorReportedExitCode), interruptGraceMs);
+  });
+
+  // If the CLI was killed, the SDK reports that on standard error, and then the broken pipe, in an endless loop.
+  process.stderr.once("error", () => process.exit(1));
+
+  process.once("uncaughtExceptionMonitor", () => void keepErrorsOnScreen());
+  process.once("unhandledRejection", () => void keepErrorsOnScreen());
+  process.on("uncaughtExceptionMonitor", (error: unknown) => repairStackTrace(error));
+  process.prependListener("unhandledRejection", (error: unknown) => repairStackTrace(error));
+}
