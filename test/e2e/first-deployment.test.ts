@@ -14,7 +14,7 @@ import { eventually } from "../support/harness/health";
 import { testedVersion } from "../support/runner/consul-binary";
 import { extractCommands, extractSection } from "../support/docs/documents";
 import { RunningCommand, startCommand } from "../support/docs/shell";
-import { Cluster, startCluster, waitForNode } from "../support/e2e/cluster";
+import { Cluster, getNodeName, startCluster, waitForNode } from "../support/e2e/cluster";
 import { IsolatedVpc, isolateVpc, mirrorBucketName } from "../support/e2e/isolated-vpc";
 import { requireCluster } from "../support/e2e/prerequisites";
 import { findAgentPid } from "../support/scenarios/pods/faults";
@@ -32,6 +32,7 @@ import { appNamespace, createAppNamespace } from "../support/e2e/workload";
 import { isFullRun, itInFullRun } from "../support/runner/scope";
 
 const stack = "prod";
+const [node1, node2, node3] = [getNodeName(1), getNodeName(2), getNodeName(3)];
 
 /** With a production stack in place of the trial, because that has every default. */
 const tutorial = readFileSync(join(programDir, "docs/tutorials/first-deployment.md"), "utf8")
@@ -135,7 +136,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
   /** Starts a run that waits for DNS, and so keeps all of its resources, and sends it a signal. */
   async function interruptVerify(signal: NodeJS.Signals): Promise<RunningCommand> {
     const verify = stacks.start(
-      `exec node_modules/.bin/consul-alicloud verify ${stack} --json --timeout 90 --node node-1 --node node-2`,
+      `exec node_modules/.bin/consul-alicloud verify ${stack} --json --timeout 90 --node ${node1} --node ${node2}`,
     );
 
     await whileDropping(cluster.nodes[1], "INPUT -p udp --dport 8600", async () => {
@@ -176,7 +177,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
 
     assert.equal(status, 1);
     for (const name of ["consul", "nginx", "node"]) {
-      assert.match(stdout, new RegExp(`^fail +image-pull +node-\\d cannot pull \\S+/${name}:.* dial tcp`, "m"));
+      assert.match(stdout, new RegExp(`^fail +image-pull +\\S+ cannot pull \\S+/${name}:.* dial tcp`, "m"));
     }
   });
 
@@ -198,10 +199,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     const printed = await followStep("2. Check the account", "--pull-images");
 
     for (const name of ["consul", "nginx", "node"]) {
-      assert.match(
-        printed,
-        toPattern(`ok image-pull node-… pulled ${vpc.registry.vpcHost}/platform/${name}:…@sha256:`),
-      );
+      assert.match(printed, toPattern(`ok image-pull … pulled ${vpc.registry.vpcHost}/platform/${name}:…@sha256:`));
     }
   });
 
@@ -319,15 +317,20 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
         stacks,
         stack,
         "gossip",
-        /^gossip: UDP 8301 is blocked, although TCP works, from node-3 to consul-\d, /,
+        new RegExp(`^gossip: UDP 8301 is blocked, although TCP works, from ${node3} to consul-\\d, `),
       ),
     );
   });
 
   itInFullRun("names TCP 8300, and tests the other hops on the other nodes", async () => {
     await whileDropping(cluster.nodes[0], "OUTPUT -p tcp --dport 8300", async () => {
-      const report = await expectBrokenHop(stacks, stack, "agent-to-servers", /TCP 8300 is blocked from node-1 to /);
-      assert.ok(listChecks(report, "ok").includes("pods: started on node-2, node-3"));
+      const report = await expectBrokenHop(
+        stacks,
+        stack,
+        "agent-to-servers",
+        new RegExp(`TCP 8300 is blocked from ${node1} to `),
+      );
+      assert.ok(listChecks(report, "ok").includes(`pods: started on ${node2}, ${node3}`));
     });
   });
 
@@ -341,7 +344,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     // The liveness probe restarts a hung agent, so each attempt stops it again.
     const stopAndRun = (args: string) => signalAgent("STOP").then(() => stacks.cli(args));
     try {
-      const message = /the agent on node-3 does not respond/;
+      const message = new RegExp(`the agent on ${node3} does not respond`);
       await expectBrokenHop({ cli: stopAndRun }, stack, "agents", message);
     } finally {
       await signalAgent("CONT");
@@ -403,7 +406,12 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
       const servers = stacks.region.machines.map(({ address }) => address).join();
 
       await whileDropping(cluster.nodes[1], `INPUT -s ${servers} -p udp --dport 8301`, async () => {
-        const report = await expectBrokenHop(stacks, stack, "gossip", /UDP 8301 is blocked.* from a server to node-2$/);
+        const report = await expectBrokenHop(
+          stacks,
+          stack,
+          "gossip",
+          new RegExp(`UDP 8301 is blocked.* from a server to ${node2}$`),
+        );
         assert.match(JSON.stringify(report), /nodeSecurityGroupId/);
       });
     });
@@ -411,7 +419,12 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     itInFullRun("names pod to agent", async () => {
       const [node] = cluster.nodes;
       await whileDropping(node, `INPUT -s ${node.podSubnet} -p tcp --dport 8500`, () =>
-        expectBrokenHop(stacks, stack, "pod-to-agent", /a pod on node-1 cannot reach its agent on TCP 8500/),
+        expectBrokenHop(
+          stacks,
+          stack,
+          "pod-to-agent",
+          new RegExp(`a pod on ${node1} cannot reach its agent on TCP 8500`),
+        ),
       );
     });
 
@@ -429,7 +442,9 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
       const ctr = "ctr --namespace k8s.io images";
 
       await node.run(`${ctr} remove $(${ctr} list --quiet | grep /platform/consul)`);
-      await withChangedRegistryPassword(() => expectBrokenHop(stacks, stack, "pods", /node-1 cannot pull .*consul:/));
+      await withChangedRegistryPassword(() =>
+        expectBrokenHop(stacks, stack, "pods", new RegExp(`${node1} cannot pull .*consul:`)),
+      );
     });
 
     itInFullRun("names an anonymous token that can write", async () => {
@@ -465,11 +480,11 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
           JSON.stringify({ spec: { template: { spec: { nodeSelector } } } }),
         );
 
-      await kubectl("label", "node", "node-1", "node-2", "agent=yes");
+      await kubectl("label", "node", node1, node2, "agent=yes");
       await setSelector({ agent: "yes" });
       try {
         await cluster.kubectl.waitForRollout(consulNamespace, "daemonset/consul-agent");
-        await expectBrokenHop(stacks, stack, "agents", /no agent on node-3$/);
+        await expectBrokenHop(stacks, stack, "agents", new RegExp(`no agent on ${node3}$`));
       } finally {
         await setSelector(null);
         await cluster.kubectl.waitForRollout(consulNamespace, "daemonset/consul-agent");
@@ -484,9 +499,9 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
         const report = await expectVerified(stacks, stack);
 
         assert.deepEqual(listChecks(report, "warning"), [
-          "agents: not tested, because they are NotReady: node-2, node-3",
+          `agents: not tested, because they are NotReady: ${node2}, ${node3}`,
         ]);
-        assert.ok(listChecks(report, "ok").includes("pods: started on node-1"));
+        assert.ok(listChecks(report, "ok").includes(`pods: started on ${node1}`));
       } finally {
         for (const node of others) await node.powerOn();
         for (const node of others) await waitForNode(cluster, node, "Ready");

@@ -29,9 +29,15 @@ export const serverPlacements = [1, 2, 3].map((n) => ({
 
 const initialNodeCount = 3;
 
+const getNodeAddress = (n: number): string => `10.18.1.${n}`;
+
+/** As ACK names a node. The first is number 1. */
+export const getNodeName = (n: number): string => `ap-southeast-5.${getNodeAddress(n)}`;
+
 const nodePlacements = [1, 2, 3, 4, 5].map((n) => ({
-  name: `node-${n}`,
-  address: `10.18.1.${n}`,
+  name: getNodeName(n),
+  hostname: `node-${n}`,
+  address: getNodeAddress(n),
   podSubnet: `10.244.${n}.0/24`,
 }));
 

@@ -3,8 +3,9 @@ import { ChildProcess, spawn } from "child_process";
 import { randomBytes } from "crypto";
 import { once } from "events";
 import { closeSync, openSync } from "fs";
-import { readFile, writeFile } from "fs/promises";
+import { writeFile } from "fs/promises";
 import { findTool } from "../../../hack/tools/find";
+import { createClusterCertificate } from "../fixtures/cluster-certificate";
 import { goEnv } from "../runner/go-runtime";
 import { findChild, SandboxContext } from "../system/machine";
 
@@ -31,14 +32,14 @@ export async function startControlPlane(
 ): Promise<ControlPlane> {
   const onHost = `${sandbox.root}${directory}`;
   const [key, certificate, kubeconfig] = [`${directory}/key`, `${directory}/certificate`, `${directory}/kubeconfig`];
+  const caFile = `${directory}/ca`;
 
-  await sandbox.runInSandbox(
-    'openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=kubernetes -keyout "$1" -out "$2" -addext "$3"',
-    key,
-    certificate,
-    `subjectAltName=IP:${address},IP:${apiServiceAddress},IP:127.0.0.1`,
-  );
-  const ca = await readFile(`${sandbox.root}${certificate}`, "base64");
+  const serving = await createClusterCertificate([address, apiServiceAddress, "127.0.0.1"]);
+  await writeFile(`${sandbox.root}${key}`, serving.key, { mode: 0o600 });
+  await writeFile(`${sandbox.root}${certificate}`, serving.cert);
+  await writeFile(`${sandbox.root}${caFile}`, serving.ca);
+
+  const ca = btoa(serving.ca);
   const token = randomBytes(16).toString("hex");
   await writeFile(`${onHost}/tokens`, `${token},admin,1,system:masters\n`);
   await writeFile(`${sandbox.root}${kubeconfig}`, renderKubeconfig(`https://${address}:${apiServerPort}`, ca, token));
@@ -60,7 +61,7 @@ export async function startControlPlane(
     `--tls-private-key-file=${key}`,
     `--token-auth-file=${directory}/tokens`,
     "--authorization-mode=RBAC",
-    `--service-account-key-file=${key}`,
+    `--service-account-key-file=${certificate}`,
     `--service-account-signing-key-file=${key}`,
     "--service-account-issuer=https://kubernetes.default.svc",
     `--service-cluster-ip-range=${serviceCidr}`,
@@ -73,7 +74,7 @@ export async function startControlPlane(
     const child = await start("kube-apiserver", apiServerArgs);
     await sandbox.runInSandbox(
       'for _ in $(seq 600); do curl -sf --noproxy "*" --cacert "$1" "$2" && exit; sleep 0.3; done; tail "$3" >&2; exit 1',
-      certificate,
+      caFile,
       `https://${address}:${apiServerPort}/readyz`,
       `${directory}/kube-apiserver.log`,
     );
@@ -88,7 +89,7 @@ export async function startControlPlane(
   await start("kube-scheduler", clientArgs);
   await start("kube-controller-manager", [
     ...clientArgs,
-    `--root-ca-file=${certificate}`,
+    `--root-ca-file=${caFile}`,
     `--service-account-private-key-file=${key}`,
   ]);
 

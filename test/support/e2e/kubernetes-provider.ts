@@ -33,6 +33,11 @@ async function apply(kubectl: Kubectl, urn: string, news: unknown): Promise<Stat
   return { ...live, __inputs: inputs };
 }
 
+async function exists(kubectl: Kubectl, object: KubeObject): Promise<boolean> {
+  const args = ["get", "--ignore-not-found", "--output=name", "--filename=-"];
+  return (await kubectl.run(args, JSON.stringify(object))).trim() !== "";
+}
+
 async function waitUntilReady(
   kubectl: Kubectl,
   { kind, metadata: { name, namespace = "" } }: KubeObject,
@@ -54,12 +59,16 @@ async function waitUntilReady(
 export function createKubectlProvider(env: NodeJS.ProcessEnv): Provider {
   const kubectl = new Kubectl(env.KUBECTL ?? "", env.KUBECONFIG ?? "");
   const fake = new FakeProvider("kubernetes", env);
+  let mayOverwrite = false;
 
   return {
     name: fake.name,
     version: fake.version,
     env: fake.env,
-    configure: (config) => fake.configure(config),
+    configure(config) {
+      mayOverwrite = config.upsertExistingObjects === "true";
+      fake.configure(config);
+    },
     invoke: (token) => fake.invoke(token),
     check: (...args) => fake.check(...args),
 
@@ -74,6 +83,11 @@ export function createKubectlProvider(env: NodeJS.ProcessEnv): Provider {
     },
 
     async create(urn, news) {
+      const inputs = unwrapSecrets(news) as KubeObject;
+      if (!mayOverwrite && !isPatch(urn) && (await exists(kubectl, inputs))) {
+        throw new Error(`${inputs.kind} "${inputs.metadata.name}" already exists`);
+      }
+
       const outs = await apply(kubectl, urn, news);
       return { id: [outs.metadata.namespace, outs.metadata.name].filter(Boolean).join("/"), outs };
     },
@@ -83,11 +97,7 @@ export function createKubectlProvider(env: NodeJS.ProcessEnv): Provider {
       const { __inputs: inputs } = unwrapSecrets(props) as Partial<State>;
       if (inputs === undefined) return { id, props };
 
-      const name = await kubectl.run(
-        ["get", "--ignore-not-found", "--output=name", "--filename=-"],
-        JSON.stringify(inputs),
-      );
-      return name.trim() === "" ? { id: "", props: {} } : { id, props };
+      return (await exists(kubectl, inputs)) ? { id, props } : { id: "", props: {} };
     },
 
     update: async (_id, urn, _olds, news) => ({ outs: await apply(kubectl, urn, news) }),

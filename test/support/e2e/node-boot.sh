@@ -1,8 +1,8 @@
 # shellcheck shell=sh
-# node-boot.sh HOME ROOTFS SHARED NAME ADDRESS: the first process of a node, in new namespaces. Mounts the node's disks,
+# node-boot.sh HOME ROOTFS SHARED HOSTNAME ADDRESS NODE: the first process of a node, in new namespaces. Mounts the node's disks,
 # then runs containerd, kube-proxy and the kubelet. HOME survives a power failure. SHARED is mounted at /cluster.
 set -eu
-home=$1 rootfs=$2 shared=$3 name=$4 address=$5
+home=$1 rootfs=$2 shared=$3 name=$4 address=$5 node=$6
 root=$home/root
 
 cd "$home"
@@ -66,8 +66,8 @@ hostname "$name"
 containerd --config "/cluster/$name/containerd.toml" >>/var/log/containerd.log 2>&1 &
 until ctr version >/dev/null 2>&1; do sleep 0.2; done
 
-kube-proxy --kubeconfig /cluster/kubeconfig --hostname-override "$name" --oom-score-adj 0 --conntrack-max-per-core 0 \
+kube-proxy --kubeconfig /cluster/kubeconfig --hostname-override "$node" --oom-score-adj 0 --conntrack-max-per-core 0 \
   >>/var/log/kube-proxy.log 2>&1 &
-kubelet --kubeconfig /cluster/kubeconfig --config /cluster/kubelet.json --hostname-override "$name" --node-ip "$address" \
+kubelet --kubeconfig /cluster/kubeconfig --config /cluster/kubelet.json --hostname-override "$node" --node-ip "$address" \
   --node-labels "topology.kubernetes.io/zone=zone-of-$name" >>/var/log/kubelet.log 2>&1 &
 exec tini -- sleep infinity

@@ -17,7 +17,10 @@ export const podCidr = "10.244.0.0/16";
 const ociRuntime = isFullRun ? "runc" : "crun";
 
 export interface NodeOptions {
+  /** In Kubernetes. */
   readonly name: string;
+  /** Also names its network interface, and so has at most 15 characters. */
+  readonly hostname: string;
   readonly address: string;
   /** A /24 in `podCidr`. */
   readonly podSubnet: string;
@@ -53,19 +56,19 @@ export async function importImages({ sandbox, sharedDir }: Pick<NodeNetwork, "sa
 
 export async function createNode(network: NodeNetwork, options: NodeOptions): Promise<KubeNode> {
   const { sandbox, sharedDir } = network;
-  const { name, address } = options;
-  const home = `${sandbox.directory}/nodes/${name}`;
+  const { name, hostname, address } = options;
+  const home = `${sandbox.directory}/nodes/${hostname}`;
   const rootfs = await getNodeRootfs();
   let power: ChildProcess | undefined;
   let output = "";
 
   await mkdir(`${sandbox.root}${home}`, { recursive: true });
-  await writeRuntimeConfig(`${sandbox.root}${sharedDir}/${name}`, options);
+  await writeRuntimeConfig(`${sandbox.root}${sharedDir}/${hostname}`, options);
 
   /** The chain of processes is node-power.sh, nsenter, unshare, and the node's PID 1. */
   const getInitPid = (): number => {
     const pid = [1, 2, 3].reduce((parent) => parent && findChild(parent), power?.pid);
-    if (pid === undefined) throw new Error(`${name} is not running; console output: ${output.slice(-2000)}`);
+    if (pid === undefined) throw new Error(`${hostname} is not running; console output: ${output.slice(-2000)}`);
     return pid;
   };
 
@@ -76,10 +79,10 @@ export async function createNode(network: NodeNetwork, options: NodeOptions): Pr
     async powerOn() {
       await connect(network, options);
 
-      const enter = ["nsenter", "-t", String(sandbox.pid), "-m", "-p", "--", "nsenter", `--net=/run/netns/${name}`];
+      const enter = ["nsenter", "-t", String(sandbox.pid), "-m", "-p", "--", "nsenter", `--net=/run/netns/${hostname}`];
       const unshare = ["unshare", "--mount", "--pid", "--uts", "--ipc", "--cgroup", "--fork", "--kill-child"];
-      const boot = ["sh", join(__dirname, "node-boot.sh"), home, rootfs, sharedDir, name, address];
-      const argv = [join(__dirname, "node-power.sh"), `${sandbox.id}-${name}`, ...enter, ...unshare, ...boot];
+      const boot = ["sh", join(__dirname, "node-boot.sh"), home, rootfs, sharedDir, hostname, address, name];
+      const argv = [join(__dirname, "node-power.sh"), `${sandbox.id}-${hostname}`, ...enter, ...unshare, ...boot];
 
       // Detached and without the test run's environment, so that it can remove the cgroups after the tests are killed.
       const env = { PATH: `${process.env.PATH}:/usr/sbin:/sbin`, ...goEnv, POD_CIDR: podCidr };
@@ -94,19 +97,19 @@ export async function createNode(network: NodeNetwork, options: NodeOptions): Pr
       if (power === undefined) return;
 
       // Unplug it first, or the kernel would reset the node's connections as its processes die.
-      await sandbox.runInSandbox('ip link delete "$1"', name);
+      await sandbox.runInSandbox('ip link delete "$1"', hostname);
       const stopped = once(power, "close");
       process.kill(getInitPid(), "SIGKILL");
       await stopped;
       power = undefined;
-      await sandbox.runInSandbox('ip netns delete "$1"', name);
+      await sandbox.runInSandbox('ip netns delete "$1"', hostname);
     },
 
     async run(command) {
       const shell = ["env", "-i", "PATH=/usr/sbin:/usr/bin", "sh", "-euc", command];
       const namespaces = ["-t", String(getInitPid()), "-m", "-p", "-n", "-u", "-r", "-w"];
       const { code, stdout, stderr } = await execute("nsenter", [...namespaces, "--", ...shell]);
-      if (code !== 0) throw new Error(`"${command}" on ${name} failed (${code}): ${stderr.trim()}`);
+      if (code !== 0) throw new Error(`"${command}" on ${hostname} failed (${code}): ${stderr.trim()}`);
       return stdout;
     },
 
@@ -115,26 +118,29 @@ export async function createNode(network: NodeNetwork, options: NodeOptions): Pr
 }
 
 /** Creates the node's network namespace, with routes to the pods of the other nodes, and from the API server to its own. */
-async function connect({ sandbox, bridge, gateway, nodes }: NodeNetwork, { name, address, podSubnet }: NodeOptions) {
+async function connect(
+  { sandbox, bridge, gateway, nodes }: NodeNetwork,
+  { hostname, address, podSubnet }: NodeOptions,
+) {
   // A fixed MAC address keeps the neighbors' ARP caches valid across a reboot.
   const octets = address.split(".").map((octet) => Number(octet).toString(16).padStart(2, "0"));
   const podRoutes = nodes
-    .filter((peer) => peer.name !== name)
-    .map((peer) => `ip -n ${name} route add ${peer.podSubnet} via ${peer.address}`);
+    .filter((peer) => peer.hostname !== hostname)
+    .map((peer) => `ip -n ${hostname} route add ${peer.podSubnet} via ${peer.address}`);
 
   await sandbox.runInSandbox(`
-    ip netns add ${name}
-    ip link add ${name} master ${bridge} type veth peer name eth0 address 02:00:${octets.join(":")} netns ${name}
-    ip link set ${name} up
-    ip -n ${name} link set lo up
-    ip -n ${name} link set eth0 up
-    ip -n ${name} address add ${address}/24 dev eth0
-    ip -n ${name} route add default via ${gateway}
+    ip netns add ${hostname}
+    ip link add ${hostname} master ${bridge} type veth peer name eth0 address 02:00:${octets.join(":")} netns ${hostname}
+    ip link set ${hostname} up
+    ip -n ${hostname} link set lo up
+    ip -n ${hostname} link set eth0 up
+    ip -n ${hostname} address add ${address}/24 dev eth0
+    ip -n ${hostname} route add default via ${gateway}
     ip route replace ${podSubnet} via ${address}
     ${podRoutes.join("\n")}`);
 }
 
-async function writeRuntimeConfig(directory: string, { name, podSubnet }: NodeOptions): Promise<void> {
+async function writeRuntimeConfig(directory: string, { hostname, podSubnet }: NodeOptions): Promise<void> {
   const ipam = { type: "host-local", dataDir: "/run/ipam", subnet: podSubnet, routes: [{ dst: "0.0.0.0/0" }] };
   const cni = { cniVersion: "1.0.0", name: "pods", plugins: [{ type: "ptp", ipam }] };
   const containerd = `version = 2
@@ -147,7 +153,7 @@ runtime_type = "io.containerd.runc.v2"
 options = { BinaryName = "${ociRuntime}" }
 [plugins."io.containerd.grpc.v1.cri".cni]
 bin_dir = "/usr/lib/cni"
-conf_dir = "/cluster/${name}"
+conf_dir = "/cluster/${hostname}"
 `;
 
   await mkdir(directory, { recursive: true });

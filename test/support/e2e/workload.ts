@@ -7,6 +7,7 @@ import { AppAccess, ControllerFields, EnvVar } from "../../../components/kuberne
 import { buildAppAccess, buildFieldRefEnvVar } from "../../../components/kubernetes/app-environment";
 import { SpringDiscovery } from "../../../lib/apps/spring-environment";
 import { agentEndpoint, cacheEndpoint } from "../../../lib/apps/endpoint";
+import { getNodeName } from "./cluster";
 import { images } from "./images";
 import { Kubectl } from "./kubectl";
 
@@ -122,7 +123,7 @@ function buildServiceContainer(name: string, options: WorkloadOptions) {
 export function buildStock(options: WorkloadOptions, changes: StockChanges = {}): object {
   const labels = { app: "stock" };
   const hostname = "kubernetes.io/hostname";
-  const preference = { matchExpressions: [{ key: hostname, operator: "NotIn", values: ["node-1"] }] };
+  const preference = { matchExpressions: [{ key: hostname, operator: "NotIn", values: [getNodeName(1)] }] };
   const sameRevision = { labelSelector: { matchLabels: labels }, matchLabelKeys: ["pod-template-hash"] };
 
   const container = { ...buildServiceContainer("stock", options), ...changes.container };

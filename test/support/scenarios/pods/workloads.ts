@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "timers/promises";
-import { waitForNode } from "../../e2e/cluster";
+import { getNodeName, waitForNode } from "../../e2e/cluster";
 import { KubeNode } from "../../e2e/node";
 import { installSpringJar, findJavaHome } from "../../e2e/spring-jar";
 import { findLeader, runConsul, Testbed } from "../../e2e/testbed";
@@ -127,7 +127,7 @@ export const hooksRollout: ClusterEvent = {
   targets: expectNoImpact,
 };
 
-const newNodeNames = ["node-4", "node-5"];
+const newNodeNames = [4, 5].map(getNodeName);
 
 export const newNodes: ClusterEvent = {
   name: "New nodes start pending pods",
