@@ -8,6 +8,7 @@ import { createInterface } from "readline";
 import { Readable } from "stream";
 import { buffer } from "stream/consumers";
 import { promisify } from "util";
+import { hasImage } from "../../cli/commands/doctor/registry";
 import { mirror } from "../../cli/commands/mirror/mirror";
 import { logToStderr } from "../../cli/tools/progress";
 import { findTool } from "../../hack/tools/find";
@@ -123,6 +124,13 @@ describe("npm run mirror -- --image", function () {
       deepEqual((await runCrane("manifest", copy)).match(/(?<="architecture":")\w+/g), ["amd64", "arm64"]);
       equal(settings[1], `consul:imageDigest: ${await runCrane("digest", copy)}`);
       match(settings.join("\n"), /allows no anonymous pulls/);
+    });
+
+    it("copies a tag that doctor then finds", async () => {
+      await copyTo(personal);
+
+      equal(await hasImage(`${personal}/acr/consul:${pinnedVersion}`, undefined), true);
+      equal(await hasImage(`${personal}/acr/consul:9.9.9`, undefined), false);
     });
 
     it("names the repository that the Enterprise Edition does not create", () =>
