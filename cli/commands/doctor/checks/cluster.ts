@@ -95,16 +95,12 @@ async function checkClusterVpc(context: ServersContext): Promise<Finding | Findi
       .filter(({ destination, nextHop }) => isCidr(destination) && /Peer|Attachment|Router|Vpn|CEN/i.test(nextHop.type))
       .map(({ destination }) => destination);
 
-    if (nodeCidrs.length > 0 && nodeCidrs.every((cidr) => isCovered(cidr, remoteCidrs))) {
+    const unrouted = nodeCidrs.filter((cidr) => !isCovered(cidr, remoteCidrs));
+    if (nodeCidrs.length > 0 && unrouted.length === 0) {
       return ok(`${different}, which has a route to the nodes`);
     }
 
-    const unclear = routes.find((route) =>
-      mayLeadTo(
-        route,
-        nodeCidrs.filter((cidr) => !isCovered(cidr, remoteCidrs)),
-      ),
-    );
+    const unclear = routes.find((route) => mayLeadTo(route, unrouted));
     if (unclear) {
       const message = `${different}, whose route from ${unclear.destination} to ${unclear.nextHop.id} doctor cannot follow`;
       return unknown(message, "Check that it leads to the nodes, and pass --skip cluster-vpc.");
