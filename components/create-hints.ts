@@ -1,4 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
+import { findKmsFix } from "../lib/alicloud/kms";
 import { formatCommand, formatDocsPath } from "../lib/util/hints";
 import { suggestRamPrefix } from "../settings/backups";
 
@@ -21,6 +22,9 @@ const mistakenMoveHint =
 
 /** Explains how to fix a failed create. Undefined if the provider's own error needs no explanation. */
 export function formatCreateHint(type: string, name: string, inputs: Inputs, error: string): string | undefined {
+  const kmsFix = findKmsFix(error);
+  if (kmsFix !== undefined) return `ECS cannot encrypt a disk for ${name}. ${kmsFix}. Then run \`pulumi up\` again.`;
+
   if (type === instanceResourceType && unavailableError.test(error)) return formatUnavailableHint(inputs);
   if (type === attachmentResourceType) return formatAttachmentHint(inputs, error);
   if (!conflictError.test(error)) return undefined;

@@ -4,6 +4,16 @@ import { formatCreateHint } from "../../../components/create-hints";
 const instanceResourceType = "alicloud:ecs/instance:Instance";
 
 describe("formatCreateHint", () => {
+  for (const type of [instanceResourceType, "alicloud:ecs/ecsDisk:EcsDisk"]) {
+    it(`names the fix if KMS cannot encrypt an ${type}`, () => {
+      const getHint = (code: string) => formatCreateHint(type, "thing", {}, `SDKError:\n Code: ${code}\n`) ?? "";
+
+      match(getHint("InvalidParameter.Encrypted.KmsNotEnabled"), /Activate Key Management Service/);
+      match(getHint("InvalidParameter.KMSKeyId.KMSUnauthorized"), /AliyunECSDiskEncryptDefaultRole/);
+      match(getHint("InvalidOperation.KMSKeyIdNotFound"), /dataDisk\.kmsKeyId/);
+    });
+  }
+
   describe("for a resource that an interrupted `pulumi up` orphaned", () => {
     const daemonSet = { metadata: { name: "consul-agent", namespace: "consul" } };
     const cases = [
