@@ -25,7 +25,7 @@ export class Run {
   /** Those of every cluster, as far as the program has constructed them. */
   readonly resources: DeclaredResource[] = [];
   /** Aborts when the run ends. */
-  readonly signal = this.ending.signal;
+  readonly signal: AbortSignal = this.ending.signal;
   private readonly ended = once(this.signal, "abort");
 
   /** Set by whoever has mocked the servers as well as the providers, as `consul-alicloud preview` does. */

@@ -139,7 +139,7 @@ describe("a failed update", function () {
   }
 
   it("does not fail another stack that the same process is updating", async () => {
-    const failure = { sites: [], change: { datacenter: "other" }, error: /a cluster cannot be renamed/ };
+    const failure = { sites: [], fault: { runAfter: "components/ecs/rollout.ts" } };
 
     match(await assertDeletesNothing(failure, inline, { hasOtherStack: true }), /the other stack succeeded/);
   });
