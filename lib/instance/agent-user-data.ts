@@ -1,4 +1,6 @@
+import { readFileSync } from "fs";
 import { isIPv4 } from "net";
+import { join } from "path";
 import { AgentConfig, AgentSecrets, buildAgentNode } from "../consul/config/node-config";
 import { ConsulFile, publicFile } from "../consul/node";
 import { addSweepScript, getCommandWrapper } from "../consul/acl/sweep";
@@ -6,14 +8,14 @@ import { checkUserDataSize, renderBoothookBody } from "./boothook";
 import {
   buildMirrorFile,
   ConsulDownload,
-  dataMount,
   etcDir,
   getInstanceLayout,
   scriptDir,
   scriptFile,
-  unitFile,
 } from "../consul/config/instance-layout";
-import { renderServiceSection } from "./units";
+import { digest } from "../consul/config/secrets";
+import { stripComments } from "../consul/scripts";
+import { buildAgentUnits } from "./agent-units";
 
 export interface AgentInstanceConfig extends ConsulDownload {
   readonly config: Omit<AgentConfig, "version" | "listen">;
@@ -23,7 +25,10 @@ export interface AgentInstanceConfig extends ConsulDownload {
   readonly dns: boolean;
 }
 
-/** A systemd-resolved drop-in that forwards .consul queries to the agent. Other domains are unaffected. */
+/**
+ * A systemd-resolved drop-in that forwards .consul queries to the agent. Other domains are unaffected. agent-dns.sh
+ * recognizes it by its content, also if an earlier release wrote it.
+ */
 const resolvedConfigFile = publicFile(
   "/etc/systemd/resolved.conf.d/consul.conf",
   "0644",
@@ -46,14 +51,15 @@ export function renderAgentUserData(agent: AgentInstanceConfig): string {
 
   const { consul, dataDir } = getInstanceLayout(agent.version);
   const setup = [
-    `etc=${etcDir} dns=${resolvedConfigFile.path} consul=${consul}`,
-    `install -d -m 0755 ${dataMount}`,
-    `install -d -m 0700 -o consul -g consul ${dataDir}`,
+    `etc=${etcDir} lib=${scriptDir} data=${dataDir} consul=${consul} version=${agent.version}`,
+    `dns=${resolvedConfigFile.path} dns_sha256=${digest(resolvedConfigFile.content)}`,
   ];
   const userData = [
     "#cloud-boothook",
     "#!/bin/sh",
-    "# Consul agent. Runs at every boot, and by hand as root; changes made to its files by hand are lost.",
+    // agent-backup.sh finds the boothook by the first two words.
+    "# Consul agent. Runs at every boot, and manually as root.",
+    `etc_permissions=$(stat -Lc '%a %u:%g' ${etcDir} 2>/dev/null) || :`,
     ...renderBoothookBody(buildAgentFiles(agent), ["instance/staged-files.sh", "instance/agent.sh"], setup),
   ].join("\n");
 
@@ -71,30 +77,30 @@ function buildAgentFiles(agent: AgentInstanceConfig): ConsulFile[] {
   const node = addSweepScript(baseNode, layout);
 
   const files = [
-    ...node.files,
+    ...node.files.map(bypassProxy),
     scriptFile("instance/install.sh"),
     scriptFile("instance/identity.sh"),
+    scriptFile("instance/agent-ready.sh"),
+    scriptFile("instance/agent-rollback.sh"),
+    scriptFile("instance/agent-boot-guard.sh"),
+    publicFile(
+      `${scriptDir}/agent_plan.py`,
+      "0644",
+      stripComments(readFileSync(join(__dirname, "agent_plan.py"), "utf8")),
+    ),
     buildMirrorFile(agent),
-    unitFile("consul.service", renderAgentUnit(agent, [...getCommandWrapper(node), ...node.command])),
+    ...buildAgentUnits(version, config.retryJoin[0] ?? "", [...getCommandWrapper(node), ...node.command]),
   ];
   if (dns) files.push(resolvedConfigFile);
 
   return files;
 }
 
-function renderAgentUnit({ config, version }: AgentInstanceConfig, command: readonly string[]): string {
-  const commandLine = command.map((arg) => (arg.includes(" ") ? `"${arg}"` : arg)).join(" ");
-  const writeIdentity = `${scriptDir}/identity.sh ${config.retryJoin[0] ?? ""} ${getInstanceLayout(version).dataDir}`;
-  const serviceSection = renderServiceSection(version, commandLine, `ExecStartPre=+${writeIdentity}`, [
-    "EnvironmentFile=-/run/consul.identity",
-  ]);
-
-  return `[Unit]
-Description=Consul agent
-Documentation=https://developer.hashicorp.com/consul/docs
-Wants=network-online.target
-After=network-online.target
-StartLimitIntervalSec=0
-
-${serviceSection}`;
+/**
+ * A VM can have a system-wide proxy, which must not receive the tokens that sweep.sh sends to the agent. The unit's
+ * environment stays as it is, because the download and the owner's health checks may need the proxy.
+ */
+function bypassProxy(file: ConsulFile): ConsulFile {
+  if (!file.path.endsWith("/sweep.sh")) return file;
+  return { ...file, content: `curl() { command curl --noproxy '*' "$@"; }\n${file.content}` };
 }

@@ -16,6 +16,9 @@ import {
   renderProd,
   withManagementToken,
 } from "../support/system/prod-servers";
+import { AgentTestbed, createAgentTestbed } from "./machine-agent/testbed";
+import { describeTakeover } from "./machine-agent/takeover";
+import { describeUpdates } from "./machine-agent/updates";
 
 // Client agents on machines outside Kubernetes, set up from the `machineUserData` output, next to the servers of
 // Pulumi.prod.yaml. One machine boots with it as user data. The other already exists and runs it as a script.
@@ -312,8 +315,22 @@ describe("client agent on a machine", function () {
     assert.equal(await servers[0]?.run("cat /etc/consul.d/consul.json"), before);
   });
 
-  it("leaves no orphaned resources after destroy", async () => {
-    await network.destroy();
-    assert.deepEqual(findOrphanedResources(network.id), []);
+  describe("that belongs to someone else", () => {
+    let testbed: AgentTestbed;
+
+    before(async () => {
+      await Promise.all([app, existing].map((machine) => machine.powerOff()));
+      testbed = await createAgentTestbed(network, servers, await render());
+    });
+
+    describeTakeover(() => testbed);
+    describeUpdates(() => testbed);
+  });
+
+  describe("after destroy", () => {
+    it("leaves no orphaned resources", async () => {
+      await network.destroy();
+      assert.deepEqual(findOrphanedResources(network.id), []);
+    });
   });
 });

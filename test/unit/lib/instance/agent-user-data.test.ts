@@ -31,9 +31,9 @@ describe("renderAgentUserData", () => {
   const text = renderAgentUserData(args);
   const decompressed = decompressUserData(text);
 
-  it("renders a boothook that is a valid shell script and stays under half of the ECS size limit", () => {
+  it("renders a boothook that is a valid shell script and leaves 8 KB for settings", () => {
     match(text, /^#cloud-boothook\n#!\/bin\/sh\n/);
-    ok(Buffer.byteLength(text) < userDataLimit / 2);
+    ok(Buffer.byteLength(text) < userDataLimit - 8 * 1024);
     for (const shell of [text, decompressed]) equal(spawnSync("sh", ["-n"], { input: shell }).status, 0);
   });
 

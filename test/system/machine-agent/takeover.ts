@@ -1,0 +1,221 @@
+import { deepEqual, doesNotMatch, equal, match, notEqual } from "assert/strict";
+import { AgentInstanceConfig, renderAgentUserData } from "../../../lib/instance/agent-user-data";
+import { itInFullRun } from "../../support/runner/scope";
+import { Machine } from "../../support/system/machine";
+import {
+  AgentTestbed,
+  api,
+  applyUserData,
+  checkLeader,
+  listServices,
+  quoteManual,
+  reboot,
+  runUserData,
+  withConfig,
+  writeFiles,
+} from "./testbed";
+
+const services = ["exporter", "mysql", "orders"];
+const readPid = "systemctl show -P MainPID consul";
+const describeFiles = `find /etc/consul.d /etc/systemd/system /usr/local/bin -printf '%p %m %u %g %l\\n' | sort
+  cat /etc/consul.d/*`;
+
+/** Installs an agent with the paths of HashiCorp's package, three kinds of service, and a unit that requires it. */
+async function installPackagedAgent(vm: Machine, { agent, token }: AgentTestbed): Promise<void> {
+  await writeFiles(vm, {
+    "/etc/consul.d/ca.pem": agent.ca,
+    "/etc/consul.d/mysql.json": JSON.stringify({ service: { name: "mysql", port: 3306, token } }),
+    "/etc/consul.d/consul.hcl": `datacenter = "${agent.config.datacenter}"
+      data_dir = "/opt/consul"
+      bind_addr = "${vm.address}"
+      retry_join = ${JSON.stringify(agent.config.retryJoin)}
+      encrypt = "${agent.secrets.gossipKeys[0]}"
+      auto_encrypt { tls = true }
+      tls { defaults { ca_file = "/etc/consul.d/ca.pem", verify_outgoing = true } }
+      acl { enabled = true, tokens { agent = "${token}" } }
+      service { name = "exporter", token = "${token}" }\n`,
+    "/usr/lib/systemd/system/consul.service": `[Unit]
+      Wants=network-online.target
+      After=network-online.target
+      [Service]
+      User=consul
+      ExecStart=/usr/bin/consul agent -config-dir=/etc/consul.d/
+      [Install]
+      WantedBy=multi-user.target\n`,
+    "/etc/systemd/system/consul.service.d/notify.conf": "[Service]\nType=notify\n",
+    "/etc/systemd/system/orders.service": "[Unit]\nRequires=consul.service\n[Service]\nExecStart=sleep infinity\n",
+  });
+
+  const directory = `${agent.downloadMirror}/${agent.version}`;
+  await vm.run(
+    `set -e
+    zip=$(curl -sSf ${directory}/consul_${agent.version}_SHA256SUMS | cut -d ' ' -f 3)
+    curl -sSf -o /root/consul.zip ${directory}/$zip
+    python3 -m zipfile -e /root/consul.zip /usr/bin; rm /root/consul.zip; chmod 755 /usr/bin/consul
+    useradd --system consul; mkdir /opt/consul; chown -R consul:consul /opt/consul /etc/consul.d
+    ip address add 172.17.0.1/16 dev eth0
+    systemctl enable --now consul; systemctl start orders`,
+    { timeout: 180 },
+  );
+
+  const orders = JSON.stringify({ Name: "orders", Check: { TTL: "1h" } });
+  await vm.waitUntil(`curl -sSf -X PUT -H 'X-Consul-Token: ${token}' -d '${orders}' ${api}/agent/service/register`);
+}
+
+export function describeTakeover(getTestbed: () => AgentTestbed): void {
+  describe("with an agent from the package", () => {
+    let vm: Machine;
+    let agent: AgentInstanceConfig;
+    let originalFiles: string;
+
+    /** Passes `consul validate`, and makes the agent exit. */
+    const getCrashingAgent = () => withConfig(agent, { extraConfig: { log_file: "/var/log/consul.log" } });
+
+    async function assertRejected(config: AgentInstanceConfig, message: RegExp): Promise<void> {
+      const before = await vm.run(`${readPid}; ${describeFiles}`);
+
+      const { code, stderr } = await runUserData(vm, config);
+
+      match(stderr, message);
+      equal(code, 1);
+      equal(await vm.run(`${readPid}; ${describeFiles}`), before);
+    }
+
+    async function assertRolledBack(): Promise<void> {
+      const before = await vm.run(describeFiles);
+
+      const { code, stderr } = await runUserData(vm, getCrashingAgent());
+
+      match(stderr, /did not join the cluster[^]*read-only file system[^]*rolled back/);
+      equal(code, 1);
+      equal(await vm.run(describeFiles), before);
+      deepEqual(await listServices(vm), services);
+      await vm.waitUntil("systemctl is-active orders");
+    }
+
+    before(async () => {
+      ({ agent } = getTestbed());
+      vm = await getTestbed().network.createMachine({ name: "db-1", address: "10.16.8.7" });
+      await vm.boot();
+      await installPackagedAgent(vm, getTestbed());
+      originalFiles = await vm.run(describeFiles);
+    });
+
+    after(() => vm.powerOff());
+
+    it("leaves it running if the download fails", () =>
+      assertRejected({ ...agent, downloadMirror: `${agent.downloadMirror}/missing` }, /cannot fetch/));
+
+    itInFullRun("leaves it running if the configuration is invalid", () =>
+      assertRejected(withConfig(agent, { extraConfig: { dns_config: { node_ttl: "30" } } }), /invalid.*node_ttl/),
+    );
+
+    itInFullRun("leaves it running if the servers are unreachable", () =>
+      assertRejected(withConfig(agent, { retryJoin: [vm.address] }), /most servers are unreachable/),
+    );
+
+    itInFullRun("brings it back if the new agent exits", assertRolledBack);
+
+    itInFullRun("brings it back if a service depends on its default token", async () => {
+      const config = { acl: { tokens: { default: getTestbed().token } }, service: { name: "redis" } };
+      const checkRedis = `curl -sSf ${api}/catalog/service/redis | grep db-1`;
+      await writeFiles(vm, { "/etc/consul.d/redis.json": JSON.stringify(config) });
+      await vm.run("systemctl restart consul");
+      await vm.waitUntil(checkRedis);
+
+      const { stderr } = await runUserData(vm, agent);
+
+      match(stderr, /did not return to the catalog: redis\. Give each a token[^]*rolled back/);
+      await vm.waitUntil(checkRedis);
+      await vm.run("rm /etc/consul.d/redis.json && systemctl restart consul");
+      await vm.waitUntil(`curl -sSf ${api}/catalog/node/db-1 | grep orders | grep -v redis`);
+    });
+
+    it("takes over its node and its services, and keeps a copy of its configuration", async () => {
+      const { server, token } = getTestbed();
+      const config = await vm.run("cat /etc/consul.d/consul.hcl");
+
+      const output = await applyUserData(vm, agent);
+
+      deepEqual(await listServices(vm), services);
+      doesNotMatch(output, new RegExp(token));
+      equal(await vm.run("cat /var/lib/consul-agent/previous-agent/files/etc/consul.d/consul.hcl"), config);
+      await vm.run("cmp /opt/consul/node-id /opt/consul/data/node-id");
+      await vm.waitUntil("systemctl is-active orders");
+
+      await vm.run(`curl -sSf -X PUT -H 'X-Consul-Token: ${token}' ${api}/agent/check/pass/service:orders`);
+      for (const name of services) {
+        await server.waitUntil(`curl -sSf ${api}/health/service/${name}?passing | grep db-1`);
+      }
+    });
+
+    it("rolls back an update that makes the agent exit", assertRolledBack);
+
+    const mistakes = [
+      ["is invalid", '{"service":{"nmae":"x"}}', "644", /invalid.*new\.json/],
+      ["is unreadable", '{"service":{"name":"x"}}', "600", /cannot read \S+new\.json/],
+      ["has a script check", '{"check":{"name":"x","args":["true"],"interval":"9s"}}', "644", /has a script check/],
+    ] as const;
+    for (const [mistake, content, mode, message] of mistakes) {
+      itInFullRun(`does not restart the agent if a new file ${mistake}`, async () => {
+        await vm.run(`cat >/etc/consul.d/new.json; chmod ${mode} /etc/consul.d/new.json`, { input: content });
+
+        await assertRejected(withConfig(agent, { logLevel: "warn" }), message).finally(() =>
+          vm.run("rm -f /etc/consul.d/new.json"),
+        );
+      });
+    }
+
+    itInFullRun("completes an update that was killed before it restarted the agent", async () => {
+      const update = withConfig(agent, { logLevel: "warn" });
+      const pid = await vm.run(readPid);
+      const killAtRestart = 'systemctl() { [ "$1" != restart ] || kill -KILL $$; command systemctl "$@"; }\n';
+      await vm.run("! sh -s", { input: killAtRestart + renderAgentUserData(update) });
+
+      match(await applyUserData(vm, update), /restarted with \/etc\/consul\.d\/consul\.json/);
+
+      notEqual(await vm.run(readPid), pid);
+    });
+
+    itInFullRun("keeps the services after a reboot", async () => {
+      await reboot(vm);
+
+      deepEqual(await listServices(vm), services);
+    });
+
+    it("goes back to it with the manual's command", async () => {
+      await vm.run(quoteManual(/^(sh .*rollback\.sh)$/m));
+
+      equal(await vm.run(describeFiles), originalFiles);
+      deepEqual(await listServices(vm), services);
+      match(await vm.run("ps -o args= -C consul"), /^\/usr\/bin\/consul /);
+    });
+
+    itInFullRun("takes it over at boot, also with another node name and our data directory", async () => {
+      await vm.run(`systemctl stop consul && cd /opt/consul && mv services checks data/ &&
+        sed -i 's|"/opt/consul"|"/opt/consul/data"\\nnode_name = "database"|' /etc/consul.d/consul.hcl`);
+      vm.setUserData(renderAgentUserData(agent));
+
+      await reboot(vm);
+
+      await vm.waitUntil(`journalctl -b -t consul-agent | grep 'replaced the previous agent' && ${checkLeader}`, 120);
+      deepEqual(await listServices(vm), services);
+      await vm.waitUntil(`curl -sSf ${api}/catalog/service/orders | grep db-1`);
+    });
+
+    itInFullRun("does not inherit the node ID of an unused agent in a disk image", async () => {
+      const imageId = "11111111-2222-3333-4444-555555555555";
+      await vm.shutdown();
+      await vm.replaceSystemDisk();
+      vm.setUserData(undefined);
+      await vm.boot();
+      await writeFiles(vm, { "/etc/consul.d/consul.hcl": 'data_dir = "/opt/consul"', "/opt/consul/node-id": imageId });
+      vm.setUserData(renderAgentUserData(agent));
+
+      await reboot(vm);
+
+      await vm.waitUntil(checkLeader);
+      notEqual(await vm.run("cat /opt/consul/data/node-id"), imageId);
+    });
+  });
+}
