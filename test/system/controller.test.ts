@@ -133,7 +133,7 @@ describe("the controller, with a real API server and Consul", function () {
 
   class TestPod {
     readonly ip = `${cluster.prefix}.${++addressCount}`;
-    readonly name = `orders-${addressCount}`;
+    name = `orders-${addressCount}`;
     /** Consul allows any character in an ID. */
     readonly id = `orders/${addressCount} ?#%`;
     isHung = false;
@@ -152,6 +152,10 @@ describe("the controller, with a real API server and Consul", function () {
         readinessGates: [{ conditionType: readinessGate }],
       };
       await createObject({ name: this.name, namespace }, spec);
+      await this.start(state);
+    }
+
+    async start(state: ContainerState): Promise<void> {
       await this.listen();
       await this.report(state);
 
@@ -379,6 +383,42 @@ describe("the controller, with a real API server and Consul", function () {
     }
     for (const pod of cold) await pod.expectChecks(["readiness critical"]);
     await expectMetric("hidden_instances", 3);
+  });
+
+  it("hides the cold new pod and then the old pod of a Deployment whose release changes a tag", async () => {
+    const container = buildContainer("orders", { readinessProbe: httpProbe });
+    const deployment = { apiVersion: "apps/v1", kind: "Deployment", metadata: { name: "orders", namespace } };
+
+    async function release(version: string, ready: boolean): Promise<TestPod> {
+      const template = {
+        metadata: { labels: { app: "orders", version } },
+        spec: { nodeName: "agent-1", containers: [{ ...container, image: "example:1" }] },
+      };
+      const manifest = { ...deployment, spec: { selector: { matchLabels: { app: "orders" } }, template } };
+      await kube.apply([manifest]);
+      const name = await eventually("the Deployment has no new pod", async () => {
+        const { items } = await core.listNamespacedPod({ namespace, labelSelector: `version=${version}` });
+        return items[0]?.metadata?.name ?? assert.fail();
+      });
+
+      const pod = new TestPod(container, "agent-1", []);
+      pod.name = name;
+      pod.isHung = !ready;
+      await pod.start({ ...running, ready });
+      await pod.register("", { Tags: [`version=${version}`] });
+      return pod;
+    }
+
+    const old = await release("1", true);
+    await old.setCondition("Ready", "True");
+    const next = await release("2", false);
+    deferInTest(() => kube.objects.delete(deployment));
+    await next.expectChecks(["readiness critical"]);
+
+    await next.setReady(true);
+    await next.setCondition("Ready", "True");
+    await old.expectChecks(["terminating critical"]);
+    await next.expectChecks([]);
   });
 
   it("hides an exited container behind a proxy that accepts every connection, with or without a probe", async () => {

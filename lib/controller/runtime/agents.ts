@@ -15,12 +15,19 @@ export interface Watcher {
   readonly onAddedChecks: (checks: readonly CheckObject[] | undefined) => void;
 }
 
+interface ReadOptions {
+  /** Waits for an agent that is blocked. */
+  readonly isPatient?: boolean;
+  /** Saves a request if only the addresses matter. */
+  readonly omitsChecks?: boolean;
+}
+
 /** Each function takes the node's address. A change to an instance that no longer exists succeeds. */
 export interface Agents {
   /** Nothing is sent to any other node. */
   readonly exists: (ip: string) => boolean;
   readonly isUp: (ip: string) => Promise<boolean>;
-  readonly readInstances: (ip: string, options?: { readonly isPatient: boolean }) => Promise<Instance[]>;
+  readonly readInstances: (ip: string, options?: ReadOptions) => Promise<Instance[]>;
   readonly readCatalog: (ip: string, service: string) => Promise<Catalog>;
   /** Rejects unless the agent reaches a leader that accepts the token. The agent itself would use its cache of tokens. */
   readonly checkLeader: (ip: string, nodeName: string) => Promise<void>;
@@ -112,13 +119,13 @@ export function connectToAgents(port: number, token: string, exists: Agents["exi
       return (await Promise.race([first, sleep(slowPingMs, undefined)])) ?? Promise.race([first, ping(ip)]);
     },
 
-    async readInstances(ip, { isPatient } = { isPatient: false }) {
+    async readInstances(ip, { isPatient, omitsChecks } = {}) {
       // Only a new connection shows quickly that the node is down.
       const options = isPatient ? { agent: false, timeoutMs: patientReadTimeoutMs } : {};
 
       // In this order, no instance is seen without the checks that it was registered with.
       const services = await list<ServiceObject>(ip, "agent/services", options);
-      const checks = await list<CheckObject>(ip, "agent/checks", options);
+      const checks = omitsChecks ? [] : await list<CheckObject>(ip, "agent/checks", options);
 
       // One that has left during a long wait would seem to pass, for lack of checks.
       const latest = isPatient ? await list<ServiceObject>(ip, "agent/services", options) : services;

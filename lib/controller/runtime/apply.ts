@@ -8,6 +8,7 @@ import { catalogErrorPrefix, ControllerConfig, listNamespaceServices, matchesSer
 import type { Kubernetes } from "./kubernetes";
 import { canOwn, mayBecomeOwner } from "./match";
 import { Pod, summarizePod } from "./pod";
+import type { RecentReads } from "./recent-reads";
 
 export interface Clients {
   readonly config: ControllerConfig;
@@ -23,7 +24,12 @@ export interface NodeAddress {
 export class CatalogError extends Error {}
 
 /** @returns false if the action is outdated, and nothing has changed */
-export async function applyAction(clients: Clients, node: NodeAddress, action: Action): Promise<boolean> {
+export async function applyAction(
+  clients: Clients,
+  node: NodeAddress,
+  action: Action,
+  reads: RecentReads,
+): Promise<boolean> {
   const { agents, kubernetes } = clients;
   if ("pod" in action) {
     const isOpen = action.type === "open-gate";
@@ -31,8 +37,8 @@ export async function applyAction(clients: Clients, node: NodeAddress, action: A
   }
 
   const { instance } = action.match;
-  await checkCatalog(agents, node);
-  if (!(await confirm(clients, node, action))) return false;
+  await reads.share("leader", () => checkCatalog(agents, node));
+  if (!(await confirm(clients, node, action, reads))) return false;
 
   switch (action.type) {
     case "add-check":
@@ -66,7 +72,12 @@ async function checkCatalog(agents: Agents, { ip, name }: NodeAddress): Promise<
   }
 }
 
-async function confirm(clients: Clients, node: NodeAddress, action: InstanceAction): Promise<boolean> {
+async function confirm(
+  clients: Clients,
+  node: NodeAddress,
+  action: InstanceAction,
+  reads: RecentReads,
+): Promise<boolean> {
   const { instance } = action.match;
 
   if (action.type === "remove-check") {
@@ -79,11 +90,12 @@ async function confirm(clients: Clients, node: NodeAddress, action: InstanceActi
   }
 
   const substitute = action.type === "add-check" ? action.substitute : undefined;
-  if (substitute && !(await isCurrent(clients, substitute))) return false;
+  if (substitute && !(await reads.share(substitute.uid, () => isCurrent(clients, substitute)))) return false;
   if (!(await isOwnerCurrent(clients, node, action))) return false;
 
   // Meanwhile, another pod may have registered the same ID.
-  const current = (await clients.agents.readInstances(node.ip)).find(({ id }) => id === instance.id);
+  const instances = await clients.agents.readInstances(node.ip, { omitsChecks: action.type !== "deregister" });
+  const current = instances.find(({ id }) => id === instance.id);
   if (current?.address !== instance.address || current.port !== instance.port) return false;
   return action.type !== "deregister" || findPortCheck(current)?.isPassing === false;
 }

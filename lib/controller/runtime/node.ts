@@ -3,12 +3,13 @@
 import { Action, describeAction } from "./action";
 import { applyAction, CatalogError, Clients } from "./apply";
 import { CheckHistory } from "./check-history";
-import { isReadinessCheck } from "./checks";
+import { findCheck, isReadinessCheck } from "./checks";
 import { matchesService, ServicePatterns } from "./config";
 import { isWaitingAtGate } from "./gate";
 import type { Instance } from "./instance";
 import { Match, matchInstances } from "./match";
 import { isStarting, Pod } from "./pod";
+import { RecentReads } from "./recent-reads";
 
 export interface Environment extends Clients {
   readonly now: () => number;
@@ -54,6 +55,8 @@ export class Node {
   private isBusy = false;
   private readAt = -Infinity;
   private failures = 0;
+  /** Counts the events of all pods, on any node. */
+  private podEvents = 0;
 
   constructor(
     public name: string,
@@ -103,6 +106,7 @@ export class Node {
 
   /** Call it after the event of any pod, because an action can also depend on a pod of another node. */
   retryOutdatedActions(): void {
+    this.podEvents++;
     for (const [action, { wasOutdated }] of this.attempts) if (wasOutdated) this.attempts.delete(action);
   }
 
@@ -197,21 +201,25 @@ export class Node {
 
   private async apply(actions: readonly Action[]): Promise<void> {
     const { log, now } = this.environment;
-    const { pods } = this;
+    const { pods, podEvents } = this;
+    const reads = new RecentReads(now);
     let catalogError: CatalogError | undefined;
 
     for (const action of actions) {
+      // The next plan may have an instance to hide, which must not wait for this.
+      if (this.pods !== pods && isCleanup(action)) continue;
+
       const description = describeAction(action);
       try {
         // Each of the other instances would wait as long for a leader, and delay the gates.
         if (catalogError && "match" in action) throw catalogError;
 
-        const isApplied = await applyAction(this.environment, this, action);
+        const isApplied = await applyAction(this.environment, this, action, reads);
         if (isApplied) log(`${this.name}: ${description}`);
         if (isApplied && action.type === "add-check") this.checks.forget(action.check.id);
 
         // An outdated pod's event may have arrived.
-        const canRepeatNow = isApplied ? isUrgent(action) : this.pods !== pods;
+        const canRepeatNow = isApplied ? isUrgent(action) : this.podEvents !== podEvents;
         if (canRepeatNow) this.attempts.delete(description);
         else this.attempts.set(description, { at: now(), wasOutdated: !isApplied });
       } catch (error) {
@@ -230,6 +238,14 @@ export class Node {
 function describeOldSandbox(pod: Pod): Pod {
   const containers = pod.containers.map((container) => ({ ...container, state: "exited" as const }));
   return { ...pod, uid: `${pod.uid}@${pod.ip}`, containers };
+}
+
+/** Whether callers get the same instances before and after it. */
+function isCleanup(action: Action): boolean {
+  if (action.type !== "remove-check") return action.type === "deregister";
+
+  const check = findCheck(action.match.instance, action.checkId);
+  return check?.isPassing === true && !check.isOutOfSync;
 }
 
 /** A client that registers again can drop the checks of its instance. */

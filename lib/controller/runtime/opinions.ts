@@ -3,7 +3,7 @@
 import { buildReadinessCheck, buildStoppingCheck, Check, findCheck, findPortCheck, isHidden } from "./checks";
 import { isStopping, isUnready, Match } from "./match";
 import { isRunning, Pod } from "./pod";
-import { findEntry, findSubstitute, isReady, Surroundings } from "./substitutes";
+import { findEntry, findSubstitute, listReady, Surroundings } from "./substitutes";
 
 export interface Opinion {
   readonly check: Check;
@@ -30,7 +30,7 @@ function buildCheck(match: Match, now: number): Check | undefined {
 }
 
 function judgeService(replicas: readonly Match[], surroundings: Surroundings, now: number): Map<Match, Opinion> {
-  const ready = replicas.filter((match) => isReady(match, surroundings, now));
+  const ready = listReady(replicas, surroundings, now);
   const opinions = new Map<Match, Opinion>();
 
   for (const match of replicas) {

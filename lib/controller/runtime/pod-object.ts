@@ -59,6 +59,12 @@ export interface ConditionObject {
   readonly lastTransitionTime?: string | null;
 }
 
+interface OwnerObject {
+  readonly kind: string;
+  readonly name: string;
+  readonly controller?: boolean;
+}
+
 export interface PodObject {
   readonly metadata: {
     readonly name: string;
@@ -66,6 +72,8 @@ export interface PodObject {
     readonly uid: string;
     readonly resourceVersion: string;
     readonly deletionTimestamp?: string;
+    readonly labels?: Readonly<Record<string, string>>;
+    readonly ownerReferences?: readonly OwnerObject[];
   };
   readonly spec: {
     readonly nodeName?: string;

@@ -4,6 +4,7 @@
 import { listsReadinessGate, NamespaceConfig, readinessGate, ServicePatterns } from "./config";
 import type { ConditionObject, ContainerObject, ContainerStatusObject, PodObject } from "./pod-object";
 import { CheckFields, resolveProbePort, translateReadinessProbe } from "./probe";
+import { getStatelessWorkload } from "./workload";
 
 export interface Port {
   readonly port: number;
@@ -37,6 +38,8 @@ export interface Pod {
   readonly name: string;
   readonly uid: string;
   readonly resourceVersion: string;
+  /** The same for pods that are interchangeable. */
+  readonly statelessWorkload: string | undefined;
   readonly nodeName: string;
   /** Empty until the kubelet has reported it. */
   readonly hostIp: string;
@@ -105,6 +108,7 @@ export function summarizePod(object: PodObject, config: NamespaceConfig): Pod {
     name: metadata.name,
     uid: metadata.uid,
     resourceVersion: metadata.resourceVersion,
+    statelessWorkload: getStatelessWorkload(object),
     nodeName: spec.nodeName ?? "",
     hostIp: status.hostIP ?? "",
     ip: status.podIP ?? "",

@@ -1,4 +1,4 @@
-// Finds the substitute for an instance: another one that serves, and that every lookup of the first also returns.
+// Finds the substitute for an instance: another one that serves, and that its callers can use instead.
 
 import { Catalog, CatalogEntry, getEntryKey } from "./catalog";
 import { findPortCheck, hasPassed, isHidden } from "./checks";
@@ -20,8 +20,17 @@ export interface Surroundings {
 /** More than one, so that the loss of a node does not leave the answer open. */
 const observedSubstitutes = 3;
 
+/**
+ * In order of preference. A substitute that is deleted next voids every action that was planned with it, and among
+ * similar pods, a ReplicaSet deletes the one with the highest UID last.
+ */
+export function listReady(matches: readonly Match[], surroundings: Surroundings, now: number): Match[] {
+  const getUid = ({ pod }: Match): string => pod?.uid ?? "";
+  return matches.filter((match) => isReady(match, surroundings, now)).sort((a, b) => (getUid(a) > getUid(b) ? -1 : 1));
+}
+
 /** Whether Kubernetes and the instance's agent both report that it serves. */
-export function isReady(match: Match, { isWatching }: Surroundings, now: number): boolean {
+function isReady(match: Match, { isWatching }: Surroundings, now: number): boolean {
   const { instance, pod, containers } = match;
   if (pod?.phase !== "live" || !isWatching(pod.namespace)) return false;
   if (pod.isNotReady || isStopping(match, now)) return false;
@@ -36,6 +45,12 @@ export function findEntry({ instance, pod }: Match, { observeCatalog }: Surround
   return entry?.address === instance.address ? entry : undefined;
 }
 
+/** Tags can mark a role, such as `primary`. But clients also put the version, the process ID or the time there. */
+function canReplace({ instance, pod, hasBeenReady }: Match, otherTags: readonly string[], otherPod?: Pod): boolean {
+  const isSameWorkload = pod?.statelessWorkload !== undefined && pod.statelessWorkload === otherPod?.statelessWorkload;
+  return isSameWorkload || !hasBeenReady || instance.tags.every((tag) => otherTags.includes(tag));
+}
+
 /** @param ready the ready instances of the same service */
 export function findSubstitute(
   match: Match,
@@ -43,22 +58,19 @@ export function findSubstitute(
   surroundings: Surroundings,
   now: number,
 ): { readonly pod: Pod | undefined } | "none" | "pending" {
-  const { service, tags } = match.instance;
-  const hasTags = (other: { readonly tags: readonly string[] }): boolean =>
-    tags.every((tag) => other.tags.includes(tag));
-
   // Nothing shows whether an instance on a VM or in another cluster is overloaded too, so it replaces no unready one.
   const acceptsExternal = isStopping(match, now);
-  if (!acceptsExternal && !ready.some(({ instance }) => hasTags(instance))) return "none";
+  if (!acceptsExternal && !ready.some(({ instance, pod }) => canReplace(match, instance.tags, pod))) return "none";
 
-  const catalog = surroundings.observeCatalog(service);
+  const catalog = surroundings.observeCatalog(match.instance.service);
   if (catalog === undefined) return "pending";
 
-  const isFound = (entry: CatalogEntry | undefined): boolean => entry?.isPassing === true && hasTags(entry);
+  const isFound = (entry: CatalogEntry | undefined, pod?: Pod): boolean =>
+    entry?.isPassing === true && canReplace(match, entry.tags, pod);
   const pods: Pod[] = [];
   for (const other of ready) {
     if (pods.length === observedSubstitutes) break;
-    if (other.pod === undefined || !isFound(findEntry(other, surroundings))) continue;
+    if (other.pod === undefined || !isFound(findEntry(other, surroundings), other.pod)) continue;
     if (surroundings.observeAgent(other.pod.hostIp) !== false) pods.push(other.pod);
   }
 

@@ -17,11 +17,18 @@ export interface ContainerState {
   readonly ready?: boolean;
 }
 
+export interface Owner {
+  readonly kind: "Deployment" | "Rollout" | "CloneSet" | "StatefulSet" | "DaemonSet" | "ReplicaSet";
+  readonly name: string;
+  readonly revision: number;
+}
+
 export interface PodState {
   readonly name: string;
   readonly hostIp: string;
   readonly ip?: string | undefined;
   readonly containers: readonly (readonly [ContainerObject, ContainerState])[];
+  readonly owner?: Owner | undefined;
   readonly phase?: string;
   readonly isTerminating?: boolean;
   readonly hasGate?: boolean;
@@ -43,6 +50,20 @@ function getNodeName(hostIp: string): string {
   return `node-${hostIp.replaceAll(".", "-")}`;
 }
 
+/** A Deployment and Argo's Rollout own their pods through a ReplicaSet for each revision. */
+export function buildOwnerMetadata({ kind, name, revision }: Owner) {
+  const hash = `5d8f7c${revision}`;
+  const hasReplicaSet = kind === "Deployment" || kind === "Rollout";
+  const owner = hasReplicaSet ? { kind: "ReplicaSet", name: `${name}-${hash}` } : { kind, name };
+  const apiVersion = kind === "CloneSet" ? "apps.kruise.io/v1alpha1" : "apps/v1";
+  const hashLabel = kind === "Rollout" ? "rollouts-pod-template-hash" : "pod-template-hash";
+
+  return {
+    labels: hasReplicaSet ? { [hashLabel]: hash } : {},
+    ownerReferences: [{ ...owner, apiVersion, uid: `uid-${owner.name}`, controller: true }],
+  };
+}
+
 export function buildPodObject(state: PodState): PodObject {
   const { name, hostIp, ip, containers, phase = "Running", isTerminating, hasGate, conditions = [] } = state;
   return {
@@ -51,6 +72,7 @@ export function buildPodObject(state: PodState): PodObject {
       namespace: shop.name,
       uid: `uid-${name}-x`,
       resourceVersion: String(state.resourceVersion ?? 1),
+      ...(state.owner && buildOwnerMetadata(state.owner)),
       ...(isTerminating ? { deletionTimestamp: new Date(0).toISOString() } : {}),
     },
     spec: {

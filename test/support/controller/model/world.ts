@@ -8,6 +8,7 @@ import { Datacenter } from "./consul/datacenter";
 import type { Change } from "./consul/environment";
 import { Deployment } from "./controller/deployment";
 import type { Program } from "./controller/program";
+import type { Exchange } from "./exchange";
 import { Cluster } from "./kubernetes/cluster";
 import { describeVirtualNodePod } from "./kubernetes/pod-status";
 import { drawShape } from "./kubernetes/shape";
@@ -17,7 +18,6 @@ import type { Random } from "./random";
 export const stepMs = 250;
 export const nodeAddresses = ["10.0.0.1", "10.0.0.2", "10.0.0.3"] as const;
 export const services = ["orders", "stock", "billing"];
-export const tags = ["stable", "canary"];
 /** An instance of a followed service that no pod has registered. It always serves. */
 export const external = { ID: "stock-on-a-vm", Name: "stock", Address: "10.9.9.9", Port: 8081, Tags: [] };
 
@@ -28,6 +28,8 @@ export class World {
   readonly observers: ((change: Change) => void)[] = [];
   /** The addresses without an agent that the controller has sent a request to. */
   readonly strangers = new Set<string>();
+  /** Told of each request of the controller. */
+  onRequest: ((request: Exchange) => void) | undefined;
   readonly discardsOutput: boolean;
   readonly ours: Datacenter;
   readonly twin: Datacenter;
@@ -35,7 +37,8 @@ export class World {
   readonly workloads: Workload[] = [];
   readonly controller: Deployment;
 
-  constructor(random: Random, { files, sweepKnowsController }: Program) {
+  /** @param isEmpty whether the caller creates the pods itself */
+  constructor(random: Random, { files, sweepKnowsController }: Program, { isEmpty = false } = {}) {
     const { clock } = this;
     const discardsOutput = random.chance(0.2);
     const probe = (target: URL) => this.cluster.probe(target);
@@ -53,7 +56,7 @@ export class World {
     });
     this.cluster = new Cluster(nodes, clock);
     this.controller = new Deployment(this, files, random.fork("controller"));
-    clock.after(0, () => this.populate(random));
+    if (!isEmpty) clock.after(0, () => this.populate(random));
   }
 
   note(line: string): void {
@@ -72,8 +75,8 @@ export class World {
   private populate(random: Random): void {
     const { cluster } = this;
     const add = (name: string, names: readonly string[], tag: string, replicas: number): void => {
-      const shape = drawShape(random, names, [tag]);
-      this.workloads.push(new Workload(name, shape, replicas, cluster, random.fork(name)));
+      const shape = drawShape(random, name, names, [tag]);
+      this.workloads.push(new Workload(shape, replicas, cluster, random.fork(name)));
       this.note(`${name} has ${replicas} of ${JSON.stringify(shape)}`);
     };
 

@@ -2,7 +2,7 @@
 import type { Clock, Timer } from "../clock";
 import { serveAgent } from "../consul/agent-api";
 import type { Datacenter } from "../consul/datacenter";
-import type { StreamingExchange } from "../exchange";
+import type { Exchange, StreamingExchange } from "../exchange";
 import type { Cluster } from "../kubernetes/cluster";
 import type { Random } from "../random";
 import { apiServerHost, Files, Handler, runProgram } from "./loader";
@@ -14,6 +14,7 @@ export interface Surroundings {
   readonly cluster: Cluster;
   readonly ours: Datacenter;
   readonly strangers: Set<string>;
+  readonly onRequest: ((request: Exchange) => void) | undefined;
   note(line: string): void;
 }
 
@@ -87,6 +88,7 @@ export class Replica implements Network {
     const { cluster, ours, strangers } = this.world;
     const agent = ours.agents.find(({ ip }) => ip === host);
     this.requestsLeft--;
+    this.world.onRequest?.(exchange);
 
     if (host === apiServerHost) {
       cluster.api.serve(exchange.query.has("watch") ? this.allowStalls(exchange) : exchange);

@@ -25,6 +25,8 @@ export interface Finding {
   /** Identifies it from one step to the next. */
   readonly subject: string;
   readonly service: string;
+  /** The tag that the caller has looked up. */
+  readonly tag?: string | undefined;
   /** The address of each node on which a change would end it. */
   readonly nodes: readonly string[];
   /** The instances that are wrongly found or missing. */

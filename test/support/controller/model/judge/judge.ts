@@ -25,7 +25,7 @@ interface Episode {
 function describeCatalog({ servers }: Datacenter, service: string): string[] {
   return servers.getHealth(service).map(({ Service, Checks }) => {
     const checks = Checks.map(({ CheckID, Status }) => `${CheckID.replace(`:${Service.ID}`, "")} ${Status}`);
-    return `${Service.ID} at ${Service.Address}: ${checks.join(", ")}`;
+    return `${Service.ID} at ${Service.Address} [${Service.Tags.join()}]: ${checks.join(", ")}`;
   });
 }
 

@@ -1,4 +1,4 @@
-/** The only excuses for a finding. Each quotes docs/reference/controller.md, and a test checks the quotation. */
+/** The only excuses for a finding. Each quotes the manual or the design notes, and a test checks the quotation. */
 import type { Agent } from "../consul/agent";
 import type { HealthEntry } from "../consul/servers";
 import { isControllerCheck } from "../consul/sweep";
@@ -7,7 +7,7 @@ import type { Application } from "../kubernetes/pod";
 import { forcedGraceMs } from "../kubernetes/cluster";
 import type { World } from "../world";
 import type { Finding, Rule } from "./finding";
-import { listHidingChecks } from "./lookups";
+import { listHidingChecks, roleTags } from "./lookups";
 import type { Outage, Outages } from "./outages";
 
 interface Situation extends Finding {
@@ -182,17 +182,43 @@ function awaitsOldHeartbeat({ rule, world, pod }: Situation): boolean {
   return rule === "a gate stays closed" && pod?.shape.ownCheck === "ttl" && pod.applications.some(hasRestarted);
 }
 
+/** The lookups without that tag are judged too, and have no such excuse. */
+function losesChangingTag({ world, tag, entries = [] }: Situation): boolean {
+  const isStateless = ({ Service }: HealthEntry): boolean =>
+    world.cluster.findPod(Service.Address)?.shape.kind !== "StatefulSet";
+  return tag !== undefined && !roleTags.includes(tag) && entries.every(isStateless);
+}
+
+/** The twin may also have that tag on an instance that a dead pod has left. */
+function losesTagOfColdPod(situation: Situation): boolean {
+  const { world, tag, entries = [] } = situation;
+  const isCold = ({ Service }: HealthEntry): boolean => world.cluster.findApplication(Service)?.hasBeenReady === false;
+  return tag !== undefined && startsAfresh({ ...situation, entries: entries.filter((entry) => !isCold(entry)) });
+}
+
+function keepsTagOfStatefulPod({ rule, world, outages, entries = [], answer = [] }: Situation): boolean {
+  const reachable = answer.filter(({ Node }) => !outages.has([`agent ${Node.Address}`, `kubelet ${Node.Address}`]));
+  const isNeeded = ({ Service }: HealthEntry): boolean =>
+    world.cluster.findPod(Service.Address)?.shape.kind === "StatefulSet" &&
+    Service.Tags.some((tag) => !reachable.some((other) => other.Service.Tags.includes(tag)));
+  return rule === "a dispensable instance is found" && entries.every(isNeeded);
+}
+
 export const limits: readonly Limit[] = [
   { name: "outage", quotation: "A dead instance then leaves when its own check fails.", applies: isUnableToHelp },
   { name: "fresh start", quotation: "A new pod inherits no instance.", applies: startsAfresh },
-  { name: "frozen catalog", quotation: "Without a leader or its agent, any hidden instance does.", applies: isFrozen },
+  { name: "frozen catalog", quotation: "A hidden instance stays hidden after it recovers", applies: isFrozen },
   {
     name: "no controller",
-    quotation: "While the controller is down or its token is revoked, an unready or terminating instance stays hidden",
+    quotation: "An unready or terminating instance stays hidden even if it loses its substitute.",
     applies: awaitsController,
   },
   { name: "revoked token", quotation: "returns up to 8 s late", applies: awaitsSweep },
-  { name: "unreported failure", quotation: "The substitute fails unnoticed.", applies: isFailureUnreported },
+  {
+    name: "unreported failure",
+    quotation: "Calls fail until its probe or its own check notices",
+    applies: isFailureUnreported,
+  },
   { name: "probe in progress", quotation: "A probe is in progress.", applies: awaitsProbe },
   {
     name: "failed heartbeat",
@@ -209,7 +235,7 @@ export const limits: readonly Limit[] = [
     quotation: "if no replica saw its pod end, or those that did have stopped since",
     applies: hasEndedUnseen,
   },
-  { name: "address taken", quotation: "if another pod has its address and accepts connections", applies: isTakenOver },
+  { name: "address taken", quotation: "another server takes its address and port", applies: isTakenOver },
   {
     name: "proxy",
     quotation: "Behind a proxy, a container that has restarted counts as running.",
@@ -221,5 +247,12 @@ export const limits: readonly Limit[] = [
     name: "old heartbeat",
     quotation: "the gate waits up to 30 s for its last heartbeat to expire",
     applies: awaitsOldHeartbeat,
+  },
+  { name: "changing tag", quotation: "A caller that looks up the old version's tag", applies: losesChangingTag },
+  { name: "cold pod's tag", quotation: "A lookup of a tag that only it has finds nothing", applies: losesTagOfColdPod },
+  {
+    name: "stateful pod's tag",
+    quotation: "A pod with a tag of its own is not drained",
+    applies: keepsTagOfStatefulPod,
   },
 ];

@@ -2,10 +2,11 @@
 import type { Datacenter } from "../consul/datacenter";
 import type { Check, HealthEntry } from "../consul/servers";
 import { isControllerCheck } from "../consul/sweep";
-import { external, tags, World } from "../world";
+import { external, World } from "../world";
 
 export interface Lookup {
   readonly name: string;
+  readonly tag?: string;
   readonly includes: (entry: HealthEntry) => boolean;
 }
 
@@ -18,13 +19,22 @@ const filters: readonly Lookup[] = [
   { name: "unfiltered", includes: () => true },
 ];
 
-export const lookups: readonly Lookup[] = filters.flatMap((filter) => [
-  filter,
-  ...tags.map((tag): Lookup => ({
-    name: `${filter.name}, tag ${tag}`,
-    includes: (entry) => entry.Service.Tags.includes(tag) && filter.includes(entry),
-  })),
-]);
+/** The tags that callers rely on through every release. */
+export const roleTags = ["stable", "canary", "primary"];
+
+/** Each filter, alone and with each tag that the twin's catalog has now. */
+export function listLookups({ twin }: World, service: string): Lookup[] {
+  const tags = new Set(twin.servers.getHealth(service).flatMap(({ Service }) => Service.Tags));
+
+  return filters.flatMap((filter) => [
+    filter,
+    ...[...tags].map((tag): Lookup => ({
+      name: `${filter.name}, tag ${tag}`,
+      tag,
+      includes: (entry) => entry.Service.Tags.includes(tag) && filter.includes(entry),
+    })),
+  ]);
+}
 
 /** While the servers are down, callers keep the last answer. */
 export function lookUp({ servers }: Datacenter, service: string, includes: Lookup["includes"]): HealthEntry[] {

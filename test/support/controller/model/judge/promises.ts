@@ -6,10 +6,10 @@ import { isTrue } from "../kubernetes/api-server";
 import type { Pod } from "../kubernetes/pod";
 import { World } from "../world";
 import { describeInstance, Finding } from "./finding";
-import { hasAddress, isNotCritical, isPassing, listHidingChecks, lookUp } from "./lookups";
+import { hasAddress, isNotCritical, isPassing, listHidingChecks, lookUp, roleTags } from "./lookups";
 import { isReadyAndServing } from "./twin-rules";
 
-/** Instances that are leaving, cold or alone in hanging, while callers have a flawless pod with the same tags. */
+/** Instances that are leaving, cold or alone in hanging, and that no caller would miss. */
 function findDispensable(world: World, service: string): Finding[] {
   const getApplication = ({ Service }: HealthEntry) => world.cluster.findApplication(Service);
   const isFlawless = (entry: HealthEntry): boolean => {
@@ -19,6 +19,7 @@ function findDispensable(world: World, service: string): Finding[] {
   };
 
   const found = lookUp(world.ours, service, isNotCritical);
+  const answers = [found, ...roleTags.map((tag) => found.filter(({ Service }) => Service.Tags.includes(tag)))];
   const unready = world.ours.servers.getHealth(service).filter((entry) => getApplication(entry)?.isReady === false);
 
   return found.flatMap((entry) => {
@@ -29,7 +30,9 @@ function findDispensable(world: World, service: string): Finding[] {
     const isFailing = !isReady && !isServing && (!hasBeenReady || unready.length === 1);
     if (!isFailing && !pod.isLeaving) return [];
 
-    const answer = found.filter((other) => isFlawless(other) && other.Service.Tags[0] === entry.Service.Tags[0]);
+    // Every lookup that returns it must have another. But nobody can miss an instance that has never worked.
+    const affected = hasBeenReady || isServing ? answers.filter((entries) => entries.includes(entry)) : [found];
+    const answer = found.filter((other) => isFlawless(other) && affected.every((entries) => entries.includes(other)));
     const rule = hasBeenReady || pod.isLeaving ? "a dispensable instance is found" : "a cold instance is found";
     return answer.length > 0 ? [{ ...describeInstance(rule, entry), answer }] : [];
   });

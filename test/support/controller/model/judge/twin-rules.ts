@@ -3,7 +3,7 @@ import type { HealthEntry } from "../consul/servers";
 import { isTrue } from "../kubernetes/api-server";
 import { external, services, World } from "../world";
 import { describeInstance, Finding } from "./finding";
-import { hasAddress, isNotCritical, isPassing, Lookup, lookUp, lookups, serves } from "./lookups";
+import { hasAddress, isNotCritical, isPassing, listLookups, Lookup, lookUp, serves } from "./lookups";
 
 export function isReadyAndServing(world: World, entry: HealthEntry): boolean {
   const application = world.cluster.findApplication(entry.Service);
@@ -19,11 +19,11 @@ export function isReadyAndServing(world: World, entry: HealthEntry): boolean {
 function isAnythingWorse(world: World, service: string): boolean {
   const passing = lookUp(world.ours, service, isPassing);
   const isMatched = ({ Service: { Address, Tags } }: HealthEntry): boolean =>
-    passing.some(({ Service }) => Service.Address === Address && Service.Tags === Tags);
+    passing.some(({ Service }) => Service.Address === Address && Service.Tags.join() === Tags.join());
   return world.twin.servers.getHealth(service).some((entry) => !isMatched(entry) && serves(world, entry));
 }
 
-function compareLookup(world: World, service: string, { name, includes }: Lookup): Finding[] {
+function compareLookup(world: World, service: string, { name, tag, includes }: Lookup): Finding[] {
   const answer = lookUp(world.ours, service, includes);
   const entries = lookUp(world.twin, service, includes).filter(
     (entry) => !hasAddress(answer, entry) && serves(world, entry),
@@ -35,7 +35,8 @@ function compareLookup(world: World, service: string, { name, includes }: Lookup
   if (entries.length === 0 || answer.some((entry) => serves(world, entry))) return missing;
 
   const nodes = entries.map(({ Node }) => Node.Address);
-  return [...missing, { rule: "no instance serves", subject: `${service} (${name})`, service, nodes, entries, answer }];
+  const subject = `${service} (${name})`;
+  return [...missing, { rule: "no instance serves", subject, service, tag, nodes, entries, answer }];
 }
 
 /** An application that registers before it first listens has not exited. */
@@ -58,7 +59,7 @@ export function compareWithTwin(world: World): Finding[] {
   const findings = compareAgents(world);
 
   for (const service of services) {
-    for (const lookup of isAnythingWorse(world, service) ? lookups : []) {
+    for (const lookup of isAnythingWorse(world, service) ? listLookups(world, service) : []) {
       findings.push(...compareLookup(world, service, lookup));
     }
     for (const entry of lookUp(world.ours, service, isNotCritical)) {

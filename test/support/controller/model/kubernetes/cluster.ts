@@ -58,8 +58,8 @@ export class Cluster {
     return this.findPod(target.hostname)?.respond(target) ?? (isNode ? "failure" : "timeout");
   }
 
-  createPod(name: string, shape: Shape, node: Node): Pod {
-    const pod = new Pod(name, `uid-${++this.podCount}-x`, shape, node, this.clock);
+  createPod(name: string, shape: Shape, revision: number, node: Node): Pod {
+    const pod = new Pod(name, `uid-${++this.podCount}-x`, shape, revision, node, this.clock);
     const gates = shape.kind === "CloneSet" ? [{ type: inPlaceGate, status: "True" }] : [];
     this.pods.push(pod);
     this.api.write(describePod(pod), [...listConditions(pod, undefined), ...gates]);

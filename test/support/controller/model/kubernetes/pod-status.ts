@@ -1,7 +1,7 @@
 /** A pod as its kubelet reports it. */
 import { readinessGate } from "../../../../../lib/controller/runtime/config";
 import type { ConditionObject, ContainerObject, PodObject } from "../../../../../lib/controller/runtime/pod-object";
-import { buildContainer, buildPodObject, httpProbe, shop } from "../../pod-objects";
+import { buildContainer, buildOwnerMetadata, buildPodObject, httpProbe, shop } from "../../pod-objects";
 import { formatTime, isTrue } from "./api-server";
 import { Application, Pod, proxyStatusPort } from "./pod";
 
@@ -58,7 +58,7 @@ export function describePod(pod: Pod): PodObject {
   const progress = { phase: pod.hasEnded ? "Failed" : phase, startTime };
 
   return {
-    metadata: { ...metadata, ...identity },
+    metadata: { ...metadata, ...identity, ...buildOwnerMetadata({ ...shape, revision: pod.revision }) },
     spec: { ...spec, containers, readinessGates, hostNetwork: shape.isHostNetwork },
     status: { ...status, ...progress, containerStatuses },
   };

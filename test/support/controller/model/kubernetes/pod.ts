@@ -45,6 +45,7 @@ export class Pod {
     readonly name: string,
     readonly uid: string,
     readonly shape: Shape,
+    public revision: number,
     readonly node: Node,
     readonly clock: Clock,
   ) {
@@ -228,6 +229,16 @@ export class Application {
     const { ip, shape } = this.pod;
     const http = { HTTP: `http://${ip}:${this.port}/health`, Interval: "10s", Timeout: "2s" };
     const Check = { ttl: { TTL: "20s" }, http, none: undefined }[shape.ownCheck];
-    return { ID: this.id, Name: this.service, Address: ip, Port: this.port, Tags: shape.tags, Check };
+    return { ID: this.id, Name: this.service, Address: ip, Port: this.port, Tags: this.listTags(), Check };
+  }
+
+  private listTags(): string[] {
+    const { shape, name, revision, clock } = this.pod;
+    const tags = [...shape.tags];
+
+    if (shape.changingTag === "version") tags.push(`version=${revision}`);
+    if (shape.changingTag === "timestamp") tags.push(`timestamp=${clock.now}`);
+    if (shape.kind === "StatefulSet" && shape.hasPrimary && name.endsWith("-0")) tags.push("primary");
+    return tags;
   }
 }

@@ -15,20 +15,25 @@ export class Workload {
   /** The pods that are being updated in place, until OpenKruise sees their new containers. */
   private readonly updating = new Set<Pod>();
   private podCount = 0;
+  private revision = 1;
 
   constructor(
-    readonly name: string,
     readonly shape: Shape,
     public replicas: number,
     private readonly cluster: Cluster,
     private readonly random: Random,
   ) {}
 
+  get name(): string {
+    return this.shape.name;
+  }
+
   get pods(): Pod[] {
     return this.cluster.pods.filter((pod) => pod.shape === this.shape && !pod.isDeleted && !pod.hasEnded);
   }
 
   roll(): void {
+    this.revision++;
     this.outdated = this.pods;
   }
 
@@ -63,6 +68,7 @@ export class Workload {
 
     if (pod.isUpdating) {
       pod.isUpdating = false;
+      pod.revision = this.revision;
       pod.canRegister = this.random.chance(0.8);
       for (const application of pod.applications) application.shutDown(this.random.pick([250, 3000]));
     } else if (pod.applications.every(({ startedAt }) => startedAt !== undefined)) {
@@ -72,13 +78,13 @@ export class Workload {
   }
 
   private createPod(): void {
-    const { cluster, shape, random } = this;
+    const { cluster, shape, revision, random } = this;
     const isPortTaken = (node: Node): boolean =>
       shape.isHostNetwork && cluster.pods.some((pod) => pod.node === node && pod.shape.isHostNetwork && !pod.hasEnded);
 
     const node = random.pick(cluster.nodes.filter((other) => cluster.canReport(other) && !isPortTaken(other)));
     const name = this.chooseName();
-    if (node && name !== undefined) cluster.createPod(name, shape, node).canRegister = random.chance(0.95);
+    if (node && name !== undefined) cluster.createPod(name, shape, revision, node).canRegister = random.chance(0.95);
   }
 
   /** A StatefulSet waits until the earlier pod with the name is gone. */

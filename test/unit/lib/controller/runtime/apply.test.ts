@@ -4,6 +4,7 @@ import type { Instance } from "../../../../../lib/controller/runtime/instance";
 import type { Match } from "../../../../../lib/controller/runtime/match";
 import type { Action } from "../../../../../lib/controller/runtime/action";
 import type { PodObject } from "../../../../../lib/controller/runtime/pod-object";
+import { RecentReads } from "../../../../../lib/controller/runtime/recent-reads";
 import { buildContainer, buildPodObject, shop } from "../../../../support/controller/pod-objects";
 
 const node = { name: "node-1", ip: "10.0.0.1" };
@@ -51,6 +52,7 @@ async function apply(action: Action, pods: readonly PodObject[] | undefined, onA
     { config: { agentPods: { namespace: "consul" }, agentPort: 8500, namespaces: [shop] }, agents, kubernetes },
     node,
     action,
+    new RecentReads(() => 0),
   );
   return writes;
 }

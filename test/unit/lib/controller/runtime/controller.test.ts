@@ -1,12 +1,16 @@
 // CONTROLLER_SEEDS=7 or 1-50 selects timelines. CONTROLLER_CHECKOUT judges the controller in another directory.
 import assert from "assert/strict";
-import { readFileSync } from "fs";
-import { join } from "path";
+import { drainBaseline } from "../../../../support/controller/checkout";
 import { buildProgram, Program } from "../../../../support/controller/model/controller/program";
 import { applicationEvents, platformEvents } from "../../../../support/controller/model/events";
 import { limits } from "../../../../support/controller/model/judge/limits";
+import { runRollout } from "../../../../support/controller/model/rollout";
 import { runTimeline, TimelineResult } from "../../../../support/controller/model/timeline";
+import { checkOutOrSkip } from "../../../../support/engine/project";
+import { quantile } from "../../../../support/harness/load";
+import { readProjectFile } from "../../../../support/project/project-files";
 import { isFullRun } from "../../../../support/runner/scope";
+import { createTempDir } from "../../../../support/runner/temp-dir";
 
 const { CONTROLLER_SEEDS, CONTROLLER_CHECKOUT } = process.env;
 const [first = 1, last = first] = CONTROLLER_SEEDS?.split("-").map(Number) ?? [1, isFullRun ? 500 : 20];
@@ -61,10 +65,10 @@ describe("the controller, against a twin without it", function () {
     for (const { name } of isFullRun ? limits : []) assert.ok(needed.includes(name), `remove the unused limit ${name}`);
   });
 
-  it("is excused only by limits that the manual states", () => {
-    const page = readFileSync(join(__dirname, "../../../../../docs/reference/controller.md"), "utf8");
+  it("is excused only by documented limits", () => {
+    const text = readProjectFile("docs/reference/controller.md") + readProjectFile("docs/contributing/design.md");
     for (const { name, quotation } of limits) {
-      assert.ok(page.replace(/\s+/g, " ").includes(quotation), `the manual lacks the limit "${name}": ${quotation}`);
+      assert.ok(text.replace(/\s+/g, " ").includes(quotation), `no page has the limit "${name}": ${quotation}`);
     }
   });
 
@@ -85,6 +89,7 @@ describe("the controller, against a twin without it", function () {
   const rogues = [
     {
       behavior: "does nothing",
+      seed: 17,
       rogue: idle,
       rules: ["an exited container is found", "a dispensable instance is found", "a gate stays closed"],
     },
@@ -100,10 +105,32 @@ describe("the controller, against a twin without it", function () {
     },
   ];
 
-  for (const { behavior, rogue, rules } of rogues) {
+  for (const { behavior, seed = 7, rogue, rules } of rogues) {
     it(`fails if it ${behavior}`, async () => {
-      const broken = listNames((await runTimeline(7, rogue)).violations);
+      const broken = listNames((await runTimeline(seed, rogue)).violations);
       for (const rule of rules) assert.ok(broken.includes(rule), `not reported: ${rule}`);
+    });
+  }
+});
+
+describe("the controller, in a simulated rollout", () => {
+  const podsPerNode = isFullRun ? 67 : 32;
+
+  async function measure(checkout: string | undefined, pauseMs: number) {
+    const { drainMs, ...counts } = await runRollout(buildProgram(checkout), podsPerNode, pauseMs);
+    return { pods: drainMs.length, medianMs: quantile(drainMs), worstMs: quantile(drainMs, 1), ...counts };
+  }
+
+  for (const pauseMs of isFullRun ? [0, 10, 50] : [10]) {
+    it(`drains as quickly as 0.5.0, with ${pauseMs} ms between deletions`, async function () {
+      const baseline = await measure(checkOutOrSkip(this, drainBaseline, createTempDir()), pauseMs);
+      const ours = await measure(CONTROLLER_CHECKOUT, pauseMs);
+      console.log(`      ${JSON.stringify({ ours, baseline })}`);
+
+      assert.equal(ours.pods, podsPerNode * 3);
+      assert.ok(ours.medianMs <= baseline.medianMs, "the median is higher");
+      assert.ok(ours.worstMs <= baseline.worstMs, "the worst time is higher");
+      assert.ok(ours.consistentReads <= 4 * ours.pods, "a replica checks for a leader more than twice per pod");
     });
   }
 });

@@ -13,6 +13,7 @@ import {
   buildPodObject,
   ContainerState,
   httpProbe,
+  Owner,
   PodState,
   shop,
 } from "../../../../support/controller/pod-objects";
@@ -248,6 +249,54 @@ describe("the controller's plan", () => {
           { old: hide, next: [] },
         );
       }
+    });
+  });
+
+  describe("for an instance with a tag that no other has", () => {
+    const tagged = [buildInstance(1, { tags: ["version=1"] }), buildInstance(2, { tags: ["version=2"] })];
+    const owned = (kind: Owner["kind"], revision: number, name = "orders"): Owner => ({ kind, name, revision });
+
+    function listHiddenStates(owner: Owner | undefined, otherOwner: Owner | undefined): string[] {
+      const states = {
+        cold: buildPod(1, unready, { owner }),
+        "cold and terminating": buildPod(1, unready, { owner, isTerminating: true }),
+        unready: buildPod(1, unready, { owner, conditions: [buildCondition("ContainersReady", 1000)] }),
+        terminating: buildPod(1, running, { owner, isTerminating: true }),
+      };
+      return Object.entries(states)
+        .filter(([, pod]) => plan([pod, buildPod(2, running, { owner: otherOwner })], tagged).length > 0)
+        .map(([state]) => state);
+    }
+
+    for (const kind of ["Deployment", "Rollout", "CloneSet", "ReplicaSet"] as const) {
+      it(`accepts any pod of the same ${kind}`, () => {
+        for (const revision of [1, 2]) {
+          const hidden = listHiddenStates(owned(kind, 1), owned(kind, revision));
+          assert.deepEqual(hidden, ["cold", "cold and terminating", "unready", "terminating"]);
+        }
+      });
+    }
+
+    const distinct: Record<string, readonly Owner[]> = {
+      "in a StatefulSet": [owned("StatefulSet", 1), owned("StatefulSet", 1)],
+      "in a DaemonSet": [owned("DaemonSet", 1), owned("DaemonSet", 1)],
+      "between Deployments": [owned("Deployment", 1), owned("Deployment", 1, "orders-canary")],
+      "between ReplicaSets": [owned("ReplicaSet", 1, "orders-a"), owned("ReplicaSet", 1, "orders-b")],
+      "between a Deployment and a Rollout of one name": [owned("Deployment", 1), owned("Rollout", 2)],
+      "between bare pods": [],
+    };
+    for (const [place, [owner, otherOwner]] of Object.entries(distinct)) {
+      it(`hides it ${place} only if it has never been ready`, () => {
+        assert.deepEqual(listHiddenStates(owner, otherOwner), ["cold", "cold and terminating"]);
+      });
+    }
+
+    it("does not accept a Deployment of the same name in another namespace", () => {
+      const pods = ["shop", "preview"].map((namespace, i) => {
+        const pod = buildPodObject(buildPod(i + 1, running, { owner: owned("Deployment", 1), isTerminating: i === 0 }));
+        return summarizePod({ ...pod, metadata: { ...pod.metadata, namespace } }, shop);
+      });
+      assert.deepEqual(planNode({ pods, matches: matchInstances(pods, tagged) }), []);
     });
   });
 
