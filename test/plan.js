@@ -92,6 +92,7 @@ const table = {
     tier: "full",
     needs: [
       "nodes",
+      "kubernetes",
       "coredns",
       "traefik",
       "prometheus-2.34",
