@@ -21,6 +21,7 @@ import { useCleanups } from "../support/runner/cleanup";
 import { createTempDir } from "../support/runner/temp-dir";
 import { buildExampleOrSkip, findToolOrSkip, skipFor } from "../support/runner/tools";
 import { installHaproxy } from "../support/system/debian-packages";
+import { startControlPlane } from "../support/system/kube";
 import { requireMachines } from "../support/system/machines-available";
 import { callCache } from "../support/system/node-cache";
 
@@ -66,6 +67,7 @@ describe("the clients of docs/reference/clients.md, with the settings of their r
     let haproxy: ClientPod;
     let prometheus: ClientPod;
     let orders: Deployment;
+    let dubbo: Deployment;
 
     async function deployOrders(context: Mocha.Context): Promise<Deployment> {
       const micronautBuild = await buildExampleOrSkip(context, "micronaut");
@@ -166,7 +168,7 @@ describe("the clients of docs/reference/clients.md, with the settings of their r
     async function rollOut(): Promise<void> {
       const replace = async (deployment: Deployment) => {
         const next = deployment.startPod();
-        await testbed.waitUntilPassing(next);
+        await testbed.deploy(next);
         await testbed.terminate(deployment.pod);
         deployment.pod = next;
       };
@@ -177,10 +179,19 @@ describe("the clients of docs/reference/clients.md, with the settings of their r
     }
 
     before(async function () {
+      await findToolOrSkip(this, "kube-apiserver");
+      const kube = await startControlPlane();
+      defer(() => kube.stop());
+
       defer(() => testbed.stopPods());
       orders = await deployOrders(this);
-      deployments.push(orders, await deployDubbo(this));
+      dubbo = await deployDubbo(this);
+      deployments.push(orders, dubbo);
       prometheus = await deployPrometheus(this);
+
+      defer(() => testbed.stopController());
+      await testbed.startController(kube, [orders.pod.app, dubbo.pod.app]);
+      for (const { pod } of deployments) await testbed.deploy(pod);
     });
 
     it("start, and find their service", waitForCurrentPods);
@@ -207,6 +218,24 @@ describe("the clients of docs/reference/clients.md, with the settings of their r
     });
 
     it("fail no call in a rolling update", () => assertNoCallFails(rollOut));
+
+    it("send no call to an unready Dubbo provider, although each provider has tags of its own", async () => {
+      const expectCalled = (label: string, pods: readonly ClientPod[]) =>
+        eventually(label, async () => {
+          const calls = Object.values(dubbo.callers).flatMap((call) => Array.from({ length: 30 }, call));
+          deepEqual(new Set(await Promise.all(calls)), new Set(pods.map(({ address }) => address)));
+        });
+
+      // Dubbo prefers the provider that has run longer, so the newer one could get no call by chance.
+      const old = dubbo.pod;
+      dubbo.pod = dubbo.startPod();
+      await testbed.deploy(dubbo.pod);
+      await expectCalled("a ready provider gets no call", [old, dubbo.pod]);
+
+      await testbed.setReady(old, false);
+      await expectCalled("the unready provider gets calls", [dubbo.pod]);
+      await testbed.terminate(old);
+    });
 
     it("fail no call while their agent restarts, and in the next rolling update", async () => {
       await assertNoCallFails(async () => {

@@ -18,7 +18,7 @@ export interface Container {
 export const httpPort = 8080;
 
 /** Dubbo rejects a loopback address, but not a name for one. */
-export function formatHostName(address: string): string {
+function formatHostName(address: string): string {
   return `pod-${address.replaceAll(".", "-")}.test`;
 }
 

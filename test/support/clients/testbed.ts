@@ -1,4 +1,5 @@
 // Two Kubernetes nodes as local processes: each has an agent and the real cache, and pods have loopback addresses.
+// The real controller follows the pods that are deployed.
 
 import { ok } from "assert/strict";
 import { randomUUID } from "crypto";
@@ -8,15 +9,21 @@ import { buildAppEnvironment } from "../../../components/kubernetes/app-environm
 import { buildAppRules, listAppServices } from "../../../lib/consul/acl/applications";
 import { cacheEndpoint } from "../../../lib/apps/endpoint";
 import { apps } from "../../../settings/apps";
+import { buildContainer } from "../controller/pod-objects";
+import type { ControllerProcess } from "../controller/process";
+import { ScriptedPod, ScriptedPods } from "../controller/scripted-pods";
 import { eventually, listNodeNames } from "../harness/health";
 import { Pod, resolvePodEnv } from "../local/app-pod";
 import { TestCluster } from "../local/cluster";
+import type { Kube } from "../system/kube";
 import { RunningCache, startCache } from "../system/node-cache";
-import { Container, formatHostName } from "./containers";
+import { Container } from "./containers";
 import { ClientRow } from "./table";
 
 /** An entry of consul:apps, with the settings of its row. */
 export interface ClientApp {
+  readonly name: string;
+  readonly services: readonly string[];
   readonly row: ClientRow;
   readonly token: string;
   readonly environment: readonly EnvVar[];
@@ -25,16 +32,42 @@ export interface ClientApp {
 export interface ClientPod {
   readonly address: string;
   readonly container: Pod;
+  readonly app: ClientApp;
 }
 
 /** The default of `drainSeconds`. */
 const drainMs = 10_000;
 
+/** Nothing listens here, so the probe fails whenever the agent repeats it. It does so only for an unready pod. */
+const readinessProbe = { tcpSocket: { port: 8099 }, periodSeconds: 2 };
+
+function describePod({ app, address }: ClientPod): ScriptedPod {
+  const container = buildContainer(app.name, { readinessProbe });
+  return { name: `${app.name}-${address}`, ip: address, nodeName: "agent-1", container };
+}
+
 export class Testbed {
   private readonly pods: ClientPod[] = [];
   private readonly caches: RunningCache[] = [];
+  private scriptedPods: ScriptedPods | undefined;
+  private controller: ControllerProcess | undefined;
 
   constructor(readonly cluster: TestCluster) {}
+
+  private get kubernetes(): ScriptedPods {
+    ok(this.scriptedPods, "call startController first");
+    return this.scriptedPods;
+  }
+
+  async startController(kube: Kube, followed: readonly ClientApp[]): Promise<void> {
+    const tokens = Object.fromEntries(followed.map(({ name, services }) => [`${name}-consul-token`, services]));
+    this.scriptedPods = await ScriptedPods.setUp(kube, this.cluster);
+    this.controller = await this.scriptedPods.startController(tokens);
+  }
+
+  async stopController(): Promise<void> {
+    await this.controller?.kill();
+  }
 
   async startCaches(): Promise<void> {
     const [first, second] = [this.cluster.node("agent-1").address, this.cluster.node("agent-2").address];
@@ -74,7 +107,7 @@ export class Testbed {
       ...tokenEnvironment({ secretName: name, key: "token" }),
       ...row.variables,
     ];
-    return { row, token, environment };
+    return { name, services: listAppServices(app), row, token, environment };
   }
 
   /** Expands `$(NAME)` in the command, as the kubelet does. */
@@ -87,7 +120,7 @@ export class Testbed {
     );
     const expanded = command.map((word) => word.replace(/\$\((\w+)\)/g, (text, name: string) => env[name] ?? text));
 
-    const pod = { address, container: new Pod(expanded, { ...ownEnv, ...env }) };
+    const pod = { address, app, container: new Pod(expanded, { ...ownEnv, ...env }) };
     this.pods.push(pod);
     return pod;
   }
@@ -97,15 +130,16 @@ export class Testbed {
     await Promise.all(this.pods.map(({ container }) => container.stop("SIGTERM")));
   }
 
-  /** The end of each pod's log. */
+  /** The end of each pod's log, and the controller's. */
   formatLogs(): string {
-    return this.pods.map(({ address, container }) => `--- ${address}\n${container.logs.slice(-2500)}`).join("\n");
+    const logs = this.pods.map(({ address, container }) => `--- ${address}\n${container.logs.slice(-2500)}`);
+    return [...logs, `--- controller\n${this.controller?.log ?? ""}`].join("\n");
   }
 
   /** Returns the IDs of a pod's instances on agent-1. */
   private async listInstances({ address }: ClientPod): Promise<string[]> {
     const services = await this.cluster.api("agent-1").get<Record<string, { Address: string }>>("agent/services");
-    const isOwn = (id: string) => [address, formatHostName(address)].includes(services[id]?.Address ?? "");
+    const isOwn = (id: string) => services[id]?.Address === address;
     return Object.keys(services).filter(isOwn);
   }
 
@@ -118,17 +152,37 @@ export class Testbed {
     });
   }
 
-  /** Deletes a pod on agent-1: the controller fails its instances, and the pod sleeps in `preStop` before SIGTERM. */
-  async terminate(pod: ClientPod): Promise<void> {
-    const instances = await this.listInstances(pod);
-    ok(instances.length > 0, `${pod.address} is not registered`);
+  /** Adds a pod on agent-1 to Kubernetes, and waits for its gate, as a rollout does. */
+  async deploy(pod: ClientPod): Promise<void> {
+    await this.kubernetes.create(describePod(pod));
+    await this.setReady(pod, true);
+    await eventually(`the gate of ${pod.address} is closed`, async () =>
+      ok(await this.kubernetes.isGateOpen(describePod(pod))),
+    );
+  }
 
-    for (const ServiceID of instances) {
-      const check = { ServiceID, Name: `terminating-${ServiceID}`, TTL: "1h", Status: "critical" };
-      await this.cluster.api("agent-1").put("agent/check/register", check);
-    }
+  setReady(pod: ClientPod, ready: boolean): Promise<void> {
+    return this.kubernetes.report(describePod(pod), { startedAt: 1000, ready });
+  }
+
+  /**
+   * Deletes a deployed pod, which sleeps in `preStop` before SIGTERM.
+   * @throws if it is not hidden by then. A client that deregisters itself in time could mask that.
+   */
+  async terminate(pod: ClientPod): Promise<void> {
+    await this.kubernetes.terminate(describePod(pod));
     await sleep(drainMs);
+
+    const instances = await this.listInstances(pod);
+    const checks = await this.cluster.api("agent-1").get<{ ServiceID: string }[]>("health/state/critical");
     await pod.container.stop("SIGTERM");
+    await this.kubernetes.remove(describePod(pod));
+
+    const isHidden = (id: string): boolean => checks.some(({ ServiceID }) => ServiceID === id);
+    ok(
+      instances.length > 0 && instances.every(isHidden),
+      `${pod.app.name} at ${pod.address} was not hidden at SIGTERM`,
+    );
   }
 
   /** Kills all servers, and returns when they are back. */

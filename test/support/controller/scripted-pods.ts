@@ -1,0 +1,130 @@
+/** A real API server for the controller, whose nodes are the agents of a local cluster. The caller acts as their kubelet. */
+import * as k8s from "@kubernetes/client-node";
+import { equal } from "assert/strict";
+import { join } from "path";
+import { programDir } from "../../../cli/project/paths";
+import { ports } from "../../../lib/consul/config/node-config";
+import { buildControllerRules } from "../../../lib/controller/rules";
+import { NamespaceConfig, readinessGate } from "../../../lib/controller/runtime/config";
+import type { ContainerObject } from "../../../lib/controller/runtime/pod-object";
+import { eventually, listNodeNames } from "../harness/health";
+import { reservePrefix } from "../local/addresses";
+import type { TestCluster } from "../local/cluster";
+import type { Kube } from "../system/kube";
+import { compileController } from "./checkout";
+import { buildOwnerMetadata, buildPodObject, ContainerState, shop } from "./pod-objects";
+import { ControllerProcess } from "./process";
+
+export interface ScriptedPod {
+  readonly name: string;
+  readonly ip: string;
+  readonly nodeName: string;
+  /** Its name is also that of the pod's workload. */
+  readonly container: ContainerObject;
+}
+
+const namespace = shop.name;
+const account = { name: "default", namespace: "default" };
+const image = "example:1";
+
+export class ScriptedPods {
+  private readonly core: k8s.CoreV1Api;
+
+  private constructor(
+    private readonly kube: Kube,
+    private readonly cluster: TestCluster,
+  ) {
+    this.core = kube.kubeconfig.makeApiClient(k8s.CoreV1Api);
+  }
+
+  /** test/system/controller.test.ts covers the controller's own Role, so here it gets every permission. */
+  static async setUp(kube: Kube, cluster: TestCluster): Promise<ScriptedPods> {
+    const pods = new ScriptedPods(kube, cluster);
+    const binding = {
+      apiVersion: "rbac.authorization.k8s.io/v1",
+      kind: "ClusterRoleBinding",
+      metadata: { name: "controller" },
+      roleRef: { apiGroup: "rbac.authorization.k8s.io", kind: "ClusterRole", name: "cluster-admin" },
+      subjects: [{ kind: "ServiceAccount", ...account }],
+    };
+    await kube.apply([binding, { apiVersion: "v1", kind: "Namespace", metadata: { name: namespace } }]);
+
+    for (const name of listNodeNames(cluster, "agent")) {
+      const agent = { name, namespace: account.namespace };
+      await kube.apply([{ apiVersion: "v1", kind: "Node", metadata: { name } }]);
+      await pods.createObject(agent, { nodeName: name, containers: [{ name: "consul", image }] });
+      await pods.patchStatus(agent, { hostIP: cluster.node(name).address });
+    }
+    return pods;
+  }
+
+  /** Starts one replica, and waits until it is ready. */
+  async startController(tokens: NamespaceConfig["tokens"], checkout = programDir): Promise<ControllerProcess> {
+    const { cluster, kube, core } = this;
+    const address = `${reservePrefix()}.1`;
+    const name = `controller-${address.replaceAll(".", "-")}`;
+    const namespaces = [{ ...shop, tokens }];
+    const config = { agentPods: { namespace: account.namespace }, agentPort: ports.http, namespaces };
+
+    const api = cluster.api(await cluster.waitForLeader());
+    await api.put("acl/policy", { Name: name, Rules: buildControllerRules(namespaces).join("\n") });
+    const { SecretID } = await api.put<{ SecretID: string }>("acl/token", { Policies: [{ Name: name }] });
+    const request = { ...account, body: { spec: { audiences: [] } } };
+    const { status } = await core.createNamespacedServiceAccountToken(request);
+    const { server = "", caData = "" } = kube.kubeconfig.getCurrentCluster() ?? {};
+
+    const controller = new ControllerProcess({
+      directory: join(cluster.tempDir, name),
+      files: compileController(checkout, config),
+      address,
+      consulToken: SecretID,
+      apiServer: { url: server, ca: Buffer.from(caData, "base64").toString(), token: status?.token ?? "" },
+    });
+    process.once("exit", () => controller.child.kill());
+    await eventually("the controller is not ready", async () => equal((await controller.get("/ready")).status, 200));
+    return controller;
+  }
+
+  /** Its owner is a CloneSet, because Kubernetes would delete the pod of a ReplicaSet that does not exist. */
+  async create({ name, nodeName, container }: ScriptedPod): Promise<void> {
+    const owner = buildOwnerMetadata({ kind: "CloneSet", name: container.name, revision: 1 });
+    const spec = {
+      nodeName,
+      containers: [{ ...container, image }],
+      readinessGates: [{ conditionType: readinessGate }],
+    };
+    await this.createObject({ name, namespace, ...owner }, spec);
+  }
+
+  async report({ name, ip, nodeName, container }: ScriptedPod, state: ContainerState): Promise<void> {
+    const hostIp = this.cluster.node(nodeName).address;
+    const { status } = buildPodObject({ name, ip, hostIp, containers: [[container, state]] });
+    await this.patchStatus({ name, namespace }, { ...status, conditions: undefined });
+  }
+
+  async isGateOpen({ name }: ScriptedPod): Promise<boolean> {
+    const pod = await this.core.readNamespacedPod({ name, namespace });
+    return pod.status?.conditions?.find(({ type }) => type === readinessGate)?.status === "True";
+  }
+
+  /** The pod is terminating until `remove` is called. */
+  async terminate({ name }: ScriptedPod): Promise<void> {
+    await this.core.deleteNamespacedPod({ name, namespace });
+  }
+
+  async remove(pod: ScriptedPod): Promise<void> {
+    await this.report(pod, { hasExited: true });
+    await this.core.deleteNamespacedPod({ name: pod.name, namespace, gracePeriodSeconds: 0 });
+  }
+
+  /** A new namespace rejects pods until it has its service account. */
+  private async createObject(metadata: { name: string; namespace: string }, spec: object): Promise<void> {
+    const manifest = { apiVersion: "v1", kind: "Pod", metadata, spec };
+    await eventually("the pod is rejected", () => this.kube.objects.create(manifest));
+  }
+
+  private async patchStatus(pod: { name: string; namespace: string }, status: object): Promise<void> {
+    const options = k8s.setHeaderOptions("Content-Type", k8s.PatchStrategy.StrategicMergePatch);
+    await this.core.patchNamespacedPodStatus({ ...pod, body: { status } }, options);
+  }
+}
