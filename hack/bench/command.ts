@@ -19,6 +19,7 @@ import { benchmarkKeys } from "./keys";
 import { benchmarkProgram } from "./program";
 import { assertQuietHost } from "./quiet-host";
 import type { BenchmarkResult } from "./result";
+import { benchmarkRollout } from "./rollout";
 import { benchmarkScale } from "./scale";
 import { benchmarkThroughput } from "./throughput";
 import { formatTimelineTable, measureTimelines } from "./timeline";
@@ -85,6 +86,10 @@ const benchmarks: Readonly<Record<string, Benchmark>> = {
   controller: {
     title: "one replica on Node 24, with 5,000 simulated pods on 200 nodes, in 20 namespaces",
     run: async () => ({ text: await benchmarkController(progress) }),
+  },
+  rollout: {
+    title: "draining 200 scripted pods on four agents, compared with an earlier controller",
+    run: withConsul(async (binary, commit) => ({ text: await benchmarkRollout(binary, progress, commit) })),
   },
   scale: {
     title: "1 to 50 agents, 151 to 5,000 services",
