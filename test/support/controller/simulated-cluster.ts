@@ -109,6 +109,7 @@ export class SimulatedCluster {
       name: `pod-${index}`,
       hostIp: this.getHostIp(index),
       ip: getPodIp(index),
+      owner: { kind: "Deployment", name: getService(index), revision: 1 },
       containers: [[{ ...container, env }, state]],
       resourceVersion: state.version,
     });
