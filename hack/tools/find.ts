@@ -11,7 +11,7 @@ interface Sources {
   /** Where the tool's own installer puts it. */
   readonly installedAt?: () => string;
   readonly conda?: CondaPackage;
-  /** The program's name in the conda package, if it is not the tool's name. */
+  /** The program's path from the conda package's `bin`, if it is not the tool's name. */
   readonly condaProgram?: string;
   readonly goModule?: Tool;
   /** How to install it manually, to complete the sentence "To install it, …". */
@@ -24,6 +24,16 @@ function fromKubernetes(condaPackage: string): Sources {
   return {
     conda: { name: condaPackage, version: kubernetesVersion },
     hint: "download it from https://kubernetes.io/releases/download/",
+  };
+}
+
+function fromTerraformProvider(provider: string, version: string): Sources {
+  const name = `terraform-provider-${provider}`;
+  const platform = `${process.platform}_${process.arch === "x64" ? "amd64" : process.arch}`;
+  return {
+    conda: { name, version },
+    condaProgram: `../plugins/registry.terraform.io/hashicorp/${provider}/${version}/${platform}/${name}_v${version}`,
+    hint: `download https://releases.hashicorp.com/${name}/${version}/ and rename the binary to ${name}`,
   };
 }
 
@@ -74,6 +84,8 @@ const sourcesByTool = {
   kwok: { goModule: "kwok", hint: "install Go" },
   coredns: { goModule: "coredns", hint: "install Go" },
   pulumi: { goModule: "pulumi", hint: "install Go, or see https://www.pulumi.com/docs/install/" },
+  "terraform-provider-random": fromTerraformProvider("random", "3.9.0"),
+  "terraform-provider-tls": fromTerraformProvider("tls", "4.3.0"),
   "pulumi-resource-kubernetes": {
     installedAt: getProviderPluginPath,
     hint: `run \`pulumi plugin install resource kubernetes ${providerVersion}\``,
@@ -82,6 +94,9 @@ const sourcesByTool = {
 
 /** A third-party program that tests run. */
 export type ToolName = keyof typeof sourcesByTool;
+
+/** They create the keys and certificates of every stack that a test deploys with Pulumi. */
+export const providerTools = ["terraform-provider-random", "terraform-provider-tls"] as const;
 
 /** A tool is not installed, and neither is a program that could install it. Tests that need it are skipped. */
 export class ToolMissingError extends Error {}

@@ -5,6 +5,7 @@ import { writeFileSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { useCleanups } from "../support/runner/cleanup";
+import { setDaysLeft } from "../support/engine/certificates";
 import { Project, requirePulumi } from "../support/engine/project";
 import { readRegion, setInstanceStatus } from "../support/engine/region";
 
@@ -74,17 +75,8 @@ describe("the pipelines' commands, with the Pulumi CLI", function () {
     }
   });
 
-  /** The fake provider ignores the time. Like a certificate that is due, a tainted one is replaced. */
-  async function taintCertificates(count: number): Promise<void> {
-    const urns = await project.expectSuccess("pulumi stack --show-urns -s prod");
-    const certificates = urns.match(/urn:\S+:LocallySignedCert::\S+/g) ?? [];
-    for (const urn of certificates.slice(0, count)) {
-      await project.expectSuccess(`pulumi state taint '${urn}' -s prod --yes`);
-    }
-  }
-
   it("renew a certificate from the deployed commit", async () => {
-    await taintCertificates(1);
+    await setDaysLeft(project, /consul-1-cert$/, 59);
 
     // The CA is due too, which takes a person.
     const { status, text } = await project.run(applyDue);
@@ -99,7 +91,7 @@ describe("the pipelines' commands, with the Pulumi CLI", function () {
     const before = listDigests();
     const listRenewed = () => listDigests().map((digest, i) => digest !== before[i]);
     const [secondId = ""] = listInstances()[1] ?? [];
-    await taintCertificates(3);
+    await setDaysLeft(project, /-cert$/, 59);
 
     setInstanceStatus(project.regionFile, secondId, "Stopped");
     match(await project.expectFailure(applyDue), /`pulumi up` failed/);

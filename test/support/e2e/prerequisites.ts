@@ -1,6 +1,6 @@
 import { logToStderr } from "../../../cli/tools/progress";
 import { buildTool } from "../../../hack/tools/build";
-import { findTool, ToolMissingError } from "../../../hack/tools/find";
+import { findTool, providerTools, ToolMissingError } from "../../../hack/tools/find";
 import { checkMachineSupport } from "../system/machines-available";
 import { installMissingTools } from "../system/rootfs";
 import { skipFor } from "../runner/tools";
@@ -29,7 +29,7 @@ export async function findClusterSkipReason({ withPulumi = true } = {}): Promise
 
   try {
     for (const tool of tools) await findTool(tool, logToStderr);
-    if (withPulumi) await findTool("pulumi", logToStderr);
+    if (withPulumi) for (const tool of ["pulumi", ...providerTools] as const) await findTool(tool, logToStderr);
   } catch (error) {
     if (error instanceof ToolMissingError) return error.message;
     throw error;

@@ -5,6 +5,7 @@ import { tmpdir } from "os";
 import { join, relative, sep } from "path";
 import { parse, stringify } from "yaml";
 import { programDir } from "../../../cli/project/paths";
+import { providerTools } from "../../../hack/tools/find";
 import { pinnedVersion } from "../../../lib/consul/versions/releases";
 import { copyStackFiles, removeAddOns } from "../project/project-files";
 import { findToolOrSkip, skipFor } from "../runner/tools";
@@ -20,9 +21,9 @@ export function isDeploymentFile(name: string): boolean {
   return isProjectFile || currentFolders.includes(name) || legacyFolders.includes(name);
 }
 
-/** For a `before` hook: puts the Pulumi CLI on PATH, or skips the tests if it can be neither found nor built. */
+/** For a `before` hook: puts the Pulumi CLI on PATH, or skips the tests if it or a provider is unavailable. */
 export async function requirePulumi(context: Mocha.Context): Promise<void> {
-  await findToolOrSkip(context, "pulumi");
+  for (const tool of ["pulumi", ...providerTools] as const) await findToolOrSkip(context, tool);
   await addPulumiToPath();
 }
 
@@ -33,7 +34,7 @@ export function requireLanguageHost(context: Mocha.Context, language: string): v
   skipFor(context, `pulumi-language-${language} is missing: install a Pulumi release, which includes it`);
 }
 
-/** The plugins that provider.ts fakes. The engine never downloads one. */
+/** The plugins that provider-host.ts serves. The engine never downloads one. */
 const fakePlugins = ["alicloud", "kubernetes", "random", "tls"];
 
 /**
@@ -95,7 +96,7 @@ export class Project {
   readonly destroy: string;
 
   constructor(
-    private readonly stack: string,
+    readonly stack: string,
     extraEnv: Readonly<Record<string, string>> = {},
     { source = programDir, realPlugins = {} }: ProjectOptions = {},
   ) {

@@ -6,8 +6,9 @@ import { once } from "events";
 import { AddressInfo, createServer, Socket } from "net";
 import { createKubectlProvider } from "../e2e/kubernetes-provider";
 import { FakeProvider } from "./provider";
-import { serveProvider } from "./provider-service";
+import { Provider, serveProvider } from "./provider-service";
 import type { HostAddresses } from "./pulumi-cli";
+import { createBridgedProvider } from "./terraform/bridge";
 import { startFakeVault } from "./vault";
 
 /** Reads `NAME=VALUE` entries that each end with NUL, up to an empty one. */
@@ -26,15 +27,19 @@ function readEnvironment(socket: Socket): Promise<NodeJS.ProcessEnv> {
   });
 }
 
+function createProvider(env: NodeJS.ProcessEnv): Provider {
+  const name = env.FAKE_PLUGIN ?? "";
+  if (name === "random" || name === "tls") return createBridgedProvider(name);
+  return name === "kubectl" ? createKubectlProvider(env) : new FakeProvider(name, env);
+}
+
 /** Serves a new provider for as long as its plugin stays connected. */
 async function servePlugin(socket: Socket): Promise<void> {
   // The engine kills its plugins, which may reset the connection.
   socket.on("error", () => undefined);
   const closed = new Promise((resolve) => socket.once("close", resolve));
 
-  const env = await readEnvironment(socket);
-  const name = env.FAKE_PLUGIN ?? "";
-  const provider = name === "kubectl" ? createKubectlProvider(env) : new FakeProvider(name, env);
+  const provider = createProvider(await readEnvironment(socket));
   const { port, stop } = await serveProvider(provider, socket);
   socket.write(`${port}\n`);
 

@@ -1,7 +1,6 @@
 import { randomBytes } from "crypto";
 import { readFile } from "fs/promises";
 import { setTimeout as sleep } from "timers/promises";
-import { LocalProviders } from "../../../cli/local-cluster/providers";
 import { unwrapSecrets } from "../../../cli/offline/secret-values";
 import { expandConfigTags } from "../../../lib/instance/tags";
 import type { ProviderConfig } from "./kubernetes-config";
@@ -9,8 +8,8 @@ import type { Provider } from "./provider-service";
 import { getPluginVersion } from "./pulumi-cli";
 import { detachDisk, readRegion, updateRegion } from "./region";
 
-// A fake of Pulumi's provider plugins for the engine suite. Keys and certificates are real. It accepts any Alibaba
-// Cloud or Kubernetes resource, and records instances in the fake region (region.ts).
+// A fake of Pulumi's provider plugins for the engine suite. It accepts any Alibaba Cloud or Kubernetes resource,
+// and records instances in the fake region (region.ts).
 
 const instanceResource = "alicloud:ecs/instance:Instance";
 const getClusterCredential = "alicloud:cs/getClusterCredential:getClusterCredential";
@@ -57,7 +56,6 @@ interface InstanceInputs {
 
 const getType = (urn: string) => urn.split("::")[2]?.split("$").at(-1) ?? "";
 const getName = (urn: string) => urn.split("::").at(-1) ?? "";
-const isGeneratedValue = (type: string) => /^(random|tls):/.test(type);
 const isKubernetesObject = (type: string) => type.startsWith("kubernetes:");
 
 function listChangedInputs(olds: unknown, news: unknown): string[] {
@@ -72,9 +70,7 @@ function getJsonAt(inputs: unknown, path: string): string | undefined {
 }
 
 function listReplacingInputs(type: string, olds: unknown, news: unknown, config: ProviderConfig): string[] {
-  const paths = isGeneratedValue(type)
-    ? ["*"]
-    : [...(immutableInputs[type] ?? []), ...(isKubernetesObject(type) ? identityInputs : [])];
+  const paths = [...(immutableInputs[type] ?? []), ...(isKubernetesObject(type) ? identityInputs : [])];
   // As in the Kubernetes provider's forceNewProperties (docs/contributing/assumptions/pulumi.md).
   const isMutable = config.enableSecretMutable === "true" && getJsonAt(news, "immutable") !== "true";
   if (type === secretResource && !isMutable) paths.push("data", "stringData");
@@ -118,10 +114,6 @@ export class FakeProvider implements Provider {
   async create(urn: string, news: unknown) {
     const type = getType(urn);
     const inputs = unwrapSecrets(news) as Inputs;
-    if (isGeneratedValue(type)) {
-      const created = await new LocalProviders("").resource({ type, name: getName(urn), inputs });
-      return { id: created.id, outs: created.state };
-    }
     if (type === "kubernetes:core/v1:Namespace") {
       return { id: (inputs.metadata as { name: string }).name, outs: inputs };
     }

@@ -6,7 +6,7 @@ import { tmpdir } from "os";
 import { delimiter, dirname, join } from "path";
 import { findOnPath } from "../../../cli/tools/consul-binary";
 import { logToStderr, Progress } from "../../../cli/tools/progress";
-import { findTool } from "../../../hack/tools/find";
+import { findTool, providerTools } from "../../../hack/tools/find";
 import { shellQuote } from "../../../lib/consul/commands";
 
 /** Holds the launcher of language-host.ts. */
@@ -69,6 +69,8 @@ export function hasLanguageHost(language: string): boolean {
 export async function addPulumiToPath(progress: Progress = logToStderr): Promise<void> {
   appendToPath(dirname(await findTool("pulumi", progress)));
   if (!hasLanguageHost("nodejs")) appendToPath(fallbackHostDir);
+
+  for (const tool of providerTools) await findTool(tool, progress);
   await (providerHost ??= startProviderHost());
 }
 

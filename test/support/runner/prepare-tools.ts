@@ -1,7 +1,7 @@
 import { logToStderr } from "../../../cli/tools/progress";
 import { buildTool, isGoTool } from "../../../hack/tools/build";
 import { buildExample, Example, examples } from "../../../hack/tools/examples";
-import { findTool, ToolName } from "../../../hack/tools/find";
+import { findTool, providerTools, ToolName } from "../../../hack/tools/find";
 import { resolveTestedConsul } from "./consul-binary";
 import {
   installBusyBox,
@@ -55,7 +55,7 @@ function describeError(error: unknown): string {
 async function main(needs: readonly string[]): Promise<void> {
   const consulPath = await resolveTestedConsul();
 
-  for (const need of needs) {
+  for (const need of needs.includes("pulumi") ? [...needs, ...providerTools] : needs) {
     await prepare(need).catch((error: unknown) => logToStderr(describeError(error)));
   }
   console.log(consulPath);

@@ -1,7 +1,7 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { mkdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
-import { findTool, ToolMissingError } from "../../../../hack/tools/find";
+import { findTool, providerTools, ToolMissingError } from "../../../../hack/tools/find";
 import { readProjectFile } from "../../../support/project/project-files";
 import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
@@ -68,9 +68,18 @@ describe("findTool", () => {
 
   it("installs the same versions as the weekly pipelines", async () => {
     install("micromamba", workingMicromamba);
-    for (const name of ["kubectl", "docker-compose", "helm", "actionlint", "node-24"] as const) await findTool(name);
+    const names = [
+      "kubectl",
+      "docker-compose",
+      "helm",
+      "actionlint",
+      "consul-1.7",
+      ...providerTools,
+      "node-24",
+    ] as const;
+    for (const name of names) await findTool(name);
 
     const versions = readCalls().map((call) => call.split("==")[1]);
-    deepEqual(readProjectFile(".ci/install-tools").match(/(?<=[/@=]v)\d+\.\d+\.\d+/g), versions);
+    deepEqual(readProjectFile(".ci/install-tools").match(/(?<=[/@=]v| )\d+\.\d+\.\d+/g), versions);
   });
 });
