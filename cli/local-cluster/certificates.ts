@@ -1,6 +1,14 @@
 import "reflect-metadata"; // required by @peculiar/x509
 import * as x509 from "@peculiar/x509";
-import { createHash, createPrivateKey, createPublicKey, generateKeyPairSync, randomBytes, webcrypto } from "crypto";
+import {
+  createHash,
+  createPrivateKey,
+  createPublicKey,
+  generateKeyPairSync,
+  randomBytes,
+  webcrypto,
+  X509Certificate,
+} from "crypto";
 import { isIP } from "net";
 
 // Local implementations of the resources of Pulumi's tls provider.
@@ -92,6 +100,11 @@ export async function issueLocallySignedCert(inputs: ResourceInputs, now: Date):
   const request = new x509.Pkcs10CertificateRequest(String(inputs.certRequestPem));
   if (!(await request.verify())) throw new Error("the certificate request is not signed by its own key");
 
+  const caKey = createPrivateKey(String(inputs.caPrivateKeyPem));
+  if (!new X509Certificate(String(inputs.caCertPem)).checkPrivateKey(caKey)) {
+    throw new Error("the CA's private key does not match its certificate");
+  }
+
   const ca = new x509.X509Certificate(String(inputs.caCertPem));
   const caKeys = await importKeyPair(inputs.caPrivateKeyPem);
   const caKeyId = ca.getExtension(x509.SubjectKeyIdentifierExtension)?.keyId;
@@ -111,9 +124,7 @@ export async function issueLocallySignedCert(inputs: ResourceInputs, now: Date):
 }
 
 async function issueCertificate(inputs: ResourceInputs, now: Date, parts: CertificateParts): Promise<CreatedResource> {
-  // Validity times have a resolution of one second.
-  const notBefore = new Date(Math.floor(now.getTime() / 1000) * 1000);
-  const notAfter = new Date(notBefore.getTime() + Number(inputs.validityPeriodHours) * millisecondsPerHour);
+  const end = new Date(now.getTime() + Number(inputs.validityPeriodHours) * millisecondsPerHour);
 
   const extensions = [
     new x509.BasicConstraintsExtension(inputs.isCaCertificate === true, undefined, true),
@@ -127,8 +138,8 @@ async function issueCertificate(inputs: ResourceInputs, now: Date, parts: Certif
     serialNumber: `01${randomBytes(15).toString("hex")}`,
     subject: parts.subject,
     issuer: parts.issuer,
-    notBefore,
-    notAfter,
+    notBefore: truncateToSeconds(now),
+    notAfter: truncateToSeconds(end),
     publicKey: parts.publicKey,
     signingKey: parts.signingKey,
     signingAlgorithm: { ...signingAlgorithm, name: parts.signingKey.algorithm.name },
@@ -142,8 +153,8 @@ async function issueCertificate(inputs: ResourceInputs, now: Date, parts: Certif
       certPem,
       keyAlgorithm: "ECDSA",
       readyForRenewal: false,
-      validityStartTime: formatTime(notBefore),
-      validityEndTime: formatTime(notAfter),
+      validityStartTime: formatLocalTime(now),
+      validityEndTime: formatLocalTime(end),
     },
   };
 }
@@ -211,9 +222,17 @@ function encodePem(data: { toString(format: "pem"): string }): string {
   return `${data.toString("pem").trimEnd()}\n`;
 }
 
-/** Formats a time as RFC 3339 without fractional seconds. */
-function formatTime(date: Date): string {
-  return date.toISOString().replace(".000Z", "Z");
+function truncateToSeconds(date: Date): Date {
+  return new Date(Math.floor(date.getTime() / 1000) * 1000);
+}
+
+/** Formats a time as RFC 3339 like the provider: with the local offset, and more precisely than the certificate has it. */
+function formatLocalTime(date: Date): string {
+  const offsetMs = -date.getTimezoneOffset() * 60_000;
+  if (offsetMs === 0) return date.toISOString();
+
+  const hoursAndMinutes = new Date(Math.abs(offsetMs)).toISOString().slice(11, 16);
+  return new Date(date.getTime() + offsetMs).toISOString().replace("Z", (offsetMs > 0 ? "+" : "-") + hoursAndMinutes);
 }
 
 function sha1(text: string): string {

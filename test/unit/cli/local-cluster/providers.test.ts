@@ -94,8 +94,8 @@ describe("local providers", () => {
       [parsedCa, ca, 3650],
       [parsedCert, cert, 365],
     ] as const) {
-      equal(outputs.validityStartTime, "2026-11-21T08:00:00Z");
-      equal(Date.parse(certificate.validTo), Date.parse(outputs.validityEndTime ?? ""));
+      equal(Date.parse(outputs.validityStartTime ?? ""), now.getTime());
+      equal(Date.parse(certificate.validTo) + now.getMilliseconds(), Date.parse(outputs.validityEndTime ?? ""));
       equal(Date.parse(certificate.validTo) - Date.parse(certificate.validFrom), days * day);
     }
     notEqual(parsedCa.serialNumber, parsedCert.serialNumber);
