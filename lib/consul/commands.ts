@@ -92,6 +92,8 @@ export interface CertificateDates {
   readonly until: number;
   /** The current time on the server's clock. */
   readonly now: number;
+  /** Peers then reject the certificate, whatever its own dates are. */
+  readonly hasExpiredCa: boolean;
 }
 
 /** Returns undefined if the output has no dates, for example because the instance does not exist. */
@@ -100,12 +102,16 @@ export function parseCertificateDates(output: string): CertificateDates | undefi
   const from = parseDate("notBefore");
   const until = parseDate("notAfter");
   const now = Number(getLastLine(output));
-  return from && until && now ? { from, until, now } : undefined;
+  return from && until && now ? { from, until, now, hasExpiredCa: output.includes("expiredCa") } : undefined;
 }
 
-/** @param pem the certificate and its private key */
-export function renewCertificate(pem: string, managementToken: string): Command {
-  return [{ script: "instance/certificate.sh", args: ["renew"], files: { pem }, managementToken }];
+/**
+ * @param pem the certificate and its private key
+ * @param ca replaces the bundle of trusted CAs
+ */
+export function renewCertificate(pem: string, managementToken: string, ca?: string): Command {
+  const files = { pem, ...(ca !== undefined && { ca }) };
+  return [{ script: "instance/certificate.sh", args: ["renew"], files, managementToken }];
 }
 
 function getLastLine(output: string): string {

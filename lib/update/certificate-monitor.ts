@@ -92,7 +92,7 @@ export class CertificateMonitor {
   }
 
   /**
-   * Lists the certificates that have less than a day left or are not valid yet, unless the new ones are not yet valid
+   * Lists the certificates that have less than a day left or are invalid, unless the new ones are not yet valid
    * by some server's clock. Hosts that do not accept commands are left for the quorum gate to report.
    */
   async findDue(): Promise<CertificateStatus[]> {
@@ -106,10 +106,10 @@ export class CertificateMonitor {
     this.renewedHosts.add(id);
   }
 
-  /** Lists the servers whose current certificate has expired. Ignores servers in gate.skip. */
+  /** Lists the servers whose current certificate, or its CA, has expired. Ignores servers in gate.skip. */
   async findExpiredServers(): Promise<string[]> {
     const statuses = await this.getStatuses();
-    const expired = statuses.filter(({ until, now }) => until <= now);
+    const expired = statuses.filter(({ until, now, hasExpiredCa }) => until <= now || hasExpiredCa);
     return expired.map(({ host }) => host.name).filter((name) => !this.isSkipped(name));
   }
 
@@ -148,8 +148,8 @@ export class CertificateMonitor {
   }
 }
 
-function needsUrgentRenewal({ from, until, now }: CertificateDates): boolean {
-  return until - now < urgentRenewalSeconds || from > now;
+function needsUrgentRenewal({ from, until, now, hasExpiredCa }: CertificateDates): boolean {
+  return until - now < urgentRenewalSeconds || from > now || hasExpiredCa;
 }
 
 function formatTime(epochSeconds: number): string {

@@ -41,8 +41,8 @@ async function installCertificate(update: EcsUpdate, status: CertificateStatus):
   if (pem === undefined) return undefined;
 
   log.info(`${name}: its certificate ${describeValidity(status)}; renewing it before any other change`);
-  const { managementToken, rotatedTokens } = await update.getCredentials();
-  const command = renewCertificate(pem, managementToken);
+  const { caCertificate, managementToken, rotatedTokens } = await update.getCredentials();
+  const command = renewCertificate(pem, managementToken, status.hasExpiredCa ? caCertificate : undefined);
 
   // If this update rotates the management token, the server does not have the new one yet.
   const result = rotatedTokens
@@ -56,7 +56,8 @@ async function installCertificate(update: EcsUpdate, status: CertificateStatus):
 }
 
 /** Describes a certificate that needs urgent renewal. */
-function describeValidity({ from, until, now }: CertificateDates): string {
+function describeValidity({ from, until, now, hasExpiredCa }: CertificateDates): string {
+  if (hasExpiredCa) return "is from a CA that has expired";
   if (from > now) return "is not valid yet";
   if (until > now) return "expires within a day";
 
