@@ -64,15 +64,17 @@ export function findKeyProblems(keys: readonly Expiration[], warnDays: number): 
     .map((key) => {
       // Unlike a certificate, a gossip key keeps working after its date.
       const deadline = key.what === gossipKeyLabel ? describeRotationDeadline(key) : describeExpiration(key);
-      const fix = key.what === foreignCaLabel ? "finish the migration" : "rotate it";
-      return { message: `the ${key.what} ${deadline}: ${fix}`, status: "fail", docs: selectRunbook(key) };
+      const { fix, docs } = selectFix(key);
+      return { message: `the ${key.what} ${deadline}: ${fix}`, status: "fail", docs };
     });
 }
 
-function selectRunbook({ what }: Expiration): string {
-  if (what === gossipKeyLabel) return formatDocsPath("operations/rotate.md");
-  if (what === foreignCaLabel) return formatDocsPath("operations/migration.md");
-  return formatDocsPath("runbooks/certificate-expired.md#rotate-the-servers-ca");
+function selectFix({ what, daysLeft }: Expiration): { fix: string; docs: string } {
+  if (what === gossipKeyLabel) return { fix: "rotate it", docs: formatDocsPath("operations/rotate.md") };
+  if (what === foreignCaLabel) return { fix: "finish the migration", docs: formatDocsPath("operations/migration.md") };
+  if (daysLeft < 0)
+    return { fix: "run `pulumi up` to renew it", docs: formatDocsPath("runbooks/certificate-expired.md") };
+  return { fix: "rotate it", docs: formatDocsPath("runbooks/certificate-expired.md#rotate-the-servers-ca") };
 }
 
 function describeRotationDeadline({ daysLeft, expires }: Expiration): string {

@@ -42,9 +42,12 @@ export function listDueItems(
     items.push({ ...fail(`a server certificate expires on ${serverCertificate}`, "`pulumi up` renews it"), by: "up" });
   }
 
-  // The CA is due once a newly issued server certificate would outlive it.
   const caStep = describeNextStep(getNextCaSettings(settings));
-  if (isWithinDays(ca, certificates.serverDays)) {
+  if (isWithinDays(ca, 0)) {
+    const fix = `run \`pulumi up\` to renew it (${formatDocsPath("runbooks/certificate-expired.md")})`;
+    items.push({ ...fail(`the certificate authority expired on ${ca}`, fix), by: "person" });
+  } else if (isWithinDays(ca, certificates.serverDays)) {
+    // A newly issued server certificate would outlive it.
     items.push({ ...fail(`the certificate authority expires on ${ca}`, caStep), by: "person" });
   } else if (certificates.caAlsoTrusted.length > 0) {
     items.push({ ...fail("a CA rotation is in progress", caStep), by: "person" });

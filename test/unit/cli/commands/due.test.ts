@@ -144,6 +144,15 @@ describe("listDueItems", () => {
     match(inProgress, /^person: a CA rotation is in progress: .*caGeneration: 2, caAlsoTrusted: \[1\]/);
   });
 
+  it("has an operator renew an expired CA before any step of a rotation", () => {
+    for (const certificates of [{}, { caAlsoTrusted: [2] }]) {
+      match(
+        listDue({ certificates }, { ca: "2026-12-01T07:59:59.123456789+08:00" }).join(),
+        /^person: the certificate authority expired on \S+ run `pulumi up` to renew it/,
+      );
+    }
+  });
+
   it("ignores certificates and keys in a stack that has only agents", () => {
     const agents = parseSettings(readRawSettings("prod-agents"));
     deepEqual(listDueItems(agents, deployed({ serverCertificate: inDays(-1), gossipKey: inDays(-1) }), now), []);

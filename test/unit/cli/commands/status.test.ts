@@ -342,6 +342,13 @@ describe("evaluating the status of a deployment", () => {
     ]);
   });
 
+  it("recommends an update for an expired CA, because a rotation would not start", async () => {
+    const outputs = { ...stack.outputs, caCertificate: await createCa(1, 3650.5) };
+    deepEqual(evaluateHealth({ ...stack, outputs }, buildResults(), now).status.problems, [
+      `the certificate authority 1 expired on ${inDays(-0.5).toISOString()}: run \`pulumi up\` to renew it`,
+    ]);
+  });
+
   it("counts every agent of 1,000, and names 25 of them", () => {
     const lines = Array.from({ length: 1000 }, (_, i) => (i < 300 ? `failed node-${i}` : `node-${i}`));
     const agents = parseAgentSummary([...lines, "members 1000", ...serverNames].join("\n"), serverNames);
