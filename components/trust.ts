@@ -20,6 +20,12 @@ const hoursPerDay = 24;
 const millisecondsPerDay = 86_400_000;
 const keyAlgorithm = { algorithm: "ECDSA", ecdsaCurve: "P256" };
 
+/**
+ * The provider replaces a certificate by its age, so protecting one, or inheriting that from a parent, would fail every
+ * update from then on. A CA's identity is its key and its name, which a reissued certificate keeps.
+ */
+const reissuable = { protect: false };
+
 /** A server and its certificate's subject alternative names, besides 127.0.0.1, localhost and the Consul names. */
 interface ServerNames {
   readonly name: string;
@@ -218,7 +224,7 @@ function createCa(name: string, args: TrustArgs, generation: number, parent: pul
       allowedUses: ["cert_signing", "crl_signing", "digital_signature"],
       validityPeriodHours: certificates.caDays * hoursPerDay,
     },
-    { parent, protect },
+    { parent, ...reissuable },
   );
 
   return { generation, keyPem, cert };
@@ -285,7 +291,7 @@ function createServerTrust(
       dnsNames: [serverHostname, `${server.name}.${serverHostname}`, "localhost", ...server.dnsNames],
       ipAddresses: ["127.0.0.1", ...server.addresses.filter((address) => address !== "127.0.0.1")],
     },
-    { parent },
+    { parent, ...reissuable },
   );
 
   const cert = new LocallySignedCert(
@@ -298,7 +304,7 @@ function createServerTrust(
       validityPeriodHours: certificates.serverDays * hoursPerDay,
       earlyRenewalHours: certificates.renewDays * hoursPerDay,
     },
-    { parent },
+    { parent, ...reissuable },
   );
 
   // Whoever had the management token, or root on the server, could read this token too.

@@ -29,8 +29,8 @@ export const isConfigMap = ({ type }: ResourceView): boolean => /^kubernetes:cor
 export const isSecret = ({ type }: ResourceView): boolean => type === "kubernetes:core/v1:Secret";
 
 /** Whether the resource is the private key or the certificate of a CA. */
-export function isCa({ type, name }: ResourceView): boolean {
-  return /^tls:index\/(privateKey|selfSignedCert):/.test(type) && name.includes("-ca-");
+export function isCaKey({ type, name }: ResourceView): boolean {
+  return type.startsWith("tls:index/privateKey:") && name.includes("-ca-");
 }
 
 export function isAgentDaemonSet(resource: ResourceView): boolean {

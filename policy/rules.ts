@@ -8,7 +8,7 @@ import {
   getContainers,
   getPath,
   getPodSpec,
-  isCa,
+  isCaKey,
   isDisk,
   isInstance,
   isRecord,
@@ -296,8 +296,8 @@ function getIngressCidrs({ type, props }: ResourceView): unknown[] {
 function checkProtection(resource: ResourceView, { environment, caGeneration = 1 }: StackSettings): string[] {
   if (environment !== "prod" || resource.protect) return [];
 
-  const isSigningCa = isCa(resource) && resource.name.endsWith(`-${caGeneration}`);
-  const isStateful = isInstance(resource) || isDisk(resource) || isSigningCa;
+  const isSigningKey = isCaKey(resource) && resource.name.endsWith(`-${caGeneration}`);
+  const isStateful = isInstance(resource) || isDisk(resource) || isSigningKey;
   return isStateful ? ["the resource is not protected: set consul:servers.protect to true"] : [];
 }
 

@@ -45,7 +45,9 @@ export const certificates = z
     caAlsoTrusted: generations.describe(
       "Other CA generations to trust. During a rotation, list the new CA before it signs, and the old CA until it is no longer in use.",
     ),
-    caDays: integer(30, 7300, "days").default(3650).describe("Validity period of the CA certificate, in days."),
+    caDays: integer(30, 7300, "days")
+      .default(3650)
+      .describe("Validity period of the CA certificate, in days. A change reissues it with the same key."),
     serverDays: integer(2, 3650, "days")
       .default(365)
       .describe("Validity period of server certificates, in days. Must not exceed `certificates.caDays`."),

@@ -98,7 +98,7 @@ export interface ConsulClusterArgs {
      */
     caAlsoTrusted?: number[];
     /**
-     * Validity period of the CA certificate, in days. Default: 3650.
+     * Validity period of the CA certificate, in days. A change reissues it with the same key. Default: 3650.
      */
     caDays?: number;
     /**

@@ -138,7 +138,7 @@ describe("servers in the whole program", () => {
     }
   });
 
-  it("trust both CAs during a CA rotation, and protect the one that signs", async () => {
+  it("trust both CAs during a CA rotation, and protect only the key that signs", async () => {
     for (const [signer, other] of [
       [1, 2],
       [2, 1],
@@ -155,13 +155,11 @@ describe("servers in the whole program", () => {
         match(String(inputs.caCertPem), new RegExp(`consul-trust-ca-${signer}\n`));
       }
 
-      for (const type of [":PrivateKey", ":SelfSignedCert"]) {
-        const caResources = filterByType(resources, type).filter(({ name }) => /-ca(-key)?-\d$/.test(name));
-        deepEqual(
-          caResources.map(({ name, options }) => [name.endsWith(String(signer)), options.protect]),
-          [signer === 1, signer === 2].map((signs) => [signs, signs]),
-        );
-      }
+      const protectedResources = resources.filter(({ type, options }) => type.startsWith("tls:") && options.protect);
+      deepEqual(
+        protectedResources.map(({ name }) => name),
+        [`consul-trust-ca-key-${signer}`],
+      );
 
       equal(readSecretData({ resources, outputs }, "consul-agent-secrets")["ca.pem"], bundle);
     }
