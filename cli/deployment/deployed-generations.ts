@@ -68,7 +68,9 @@ function readCas(state: State): OverlappingGenerations | undefined {
   const cas = listGenerations(state, caType, names.caCertificate);
   const { caCertificate = "", expiry } = getStackOutputs(state) as { caCertificate?: string; expiry?: { ca: string } };
 
-  const trusted = [...cas].filter(([, { certPem }]) => caCertificate.includes(String(certPem)));
+  // Until an update has finished renewing a CA, the state has two certificates of that generation.
+  const inBundle = state.filter(({ outputs }) => caCertificate.includes(String(outputs?.certPem)));
+  const trusted = [...listGenerations(inBundle, caType, names.caCertificate)];
   const signing = trusted.find(([, { validityEndTime }]) => validityEndTime === expiry?.ca);
   if (signing === undefined) return undefined;
 
