@@ -1,4 +1,4 @@
-import { deepEqual, equal, match, ok } from "assert/strict";
+import { deepEqual, equal, match } from "assert/strict";
 import { openPage, Page } from "../support/docs/page";
 import { startInTerminal } from "../support/docs/shell";
 import { serverPlacements } from "../support/e2e/cluster";
@@ -8,6 +8,8 @@ import { useCleanups } from "../support/runner/cleanup";
 import { deployEcsStack, EcsStack } from "../support/system/ecs-stack";
 import { Machine } from "../support/system/machine";
 import { requireMachines } from "../support/system/machines-available";
+
+const queryLeader = "curl -sf 127.0.0.1:8500/v1/status/leader";
 
 describe("the runbook for an expired CA, as printed, on instances in prod", function () {
   this.timeout("20m").bail(true);
@@ -63,10 +65,9 @@ describe("the runbook for an expired CA, as printed, on instances in prod", func
     await Promise.all(machines.map((machine) => machine.shutdown()));
     // cloud-init would wait for a leader.
     for (const machine of machines) await machine.boot({ wait: false });
-    for (const machine of machines) {
-      await machine.waitUntil("journalctl -b -u consul | grep -q 'certificate has expired'", 180);
-      ok(!(await machine.run("curl -s 127.0.0.1:8500/v1/status/leader")).includes(":8300"), "there is a leader");
-    }
+    for (const machine of machines) await machine.waitUntil(queryLeader, 180);
+    await machines[0]?.waitUntil("journalctl -u consul | grep -q 'requestVote.*certificate has expired'", 180);
+    for (const machine of machines) equal((await machine.run(queryLeader)).trim(), '""');
     stack.project.editConfig((config) => (config["consul:telemetryRetention"] = "4h"));
 
     await verify(await renew());
