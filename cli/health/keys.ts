@@ -72,8 +72,9 @@ export function findKeyProblems(keys: readonly Expiration[], warnDays: number): 
 function selectFix({ what, daysLeft }: Expiration): { fix: string; docs: string } {
   if (what === gossipKeyLabel) return { fix: "rotate it", docs: formatDocsPath("operations/rotate.md") };
   if (what === foreignCaLabel) return { fix: "finish the migration", docs: formatDocsPath("operations/migration.md") };
-  if (daysLeft < 0)
+  if (daysLeft < 0) {
     return { fix: "run `pulumi up` to renew it", docs: formatDocsPath("runbooks/certificate-expired.md") };
+  }
   return { fix: "rotate it", docs: formatDocsPath("runbooks/certificate-expired.md#rotate-the-servers-ca") };
 }
 

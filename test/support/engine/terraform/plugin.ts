@@ -11,8 +11,11 @@ import { encodeMessage, readField, readRepeated } from "./protobuf";
 export type Values = Readonly<Record<string, unknown>>;
 
 /** The attributes and nested blocks of a resource, by name. */
-export interface Schema {
-  readonly [name: string]: { readonly isComputed: boolean; readonly block?: Schema };
+export type Schema = Readonly<Record<string, Attribute>>;
+
+interface Attribute {
+  readonly isComputed: boolean;
+  readonly block?: Schema;
 }
 
 interface Plan {
@@ -117,7 +120,7 @@ async function call(client: grpc.Client, method: Method, request: Buffer): Promi
 }
 
 function parseBlock(message: Buffer): Schema {
-  const schema: Record<string, Schema[string]> = {};
+  const schema: Record<string, Attribute> = {};
 
   for (const attribute of readRepeated(message, fields.block.attributes)) {
     const isComputed = readRepeated(attribute, fields.attribute.computed).length > 0;
